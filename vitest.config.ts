@@ -1,6 +1,6 @@
 import { availableParallelism } from "node:os"
 import { defineConfig } from "vitest/config"
-import { parseCLI, type Reporter } from "vitest/node"
+import { BaseSequencer, parseCLI, type Reporter, type TestSpecification } from "vitest/node"
 import { hangMillis } from "./test/processes/HangGuard.ts"
 import * as Tiers from "./test/Tiers.ts"
 
@@ -22,6 +22,14 @@ const tier = isNamed ? "all" : Tiers.tierOf(process.env.TEST_TIER)
 
 const files = Tiers.filesOf(tier)
 
+/** A slow file that began last would run while the other cores are idle. */
+class SlowestFirst extends BaseSequencer {
+  override async sort(specifications: Array<TestSpecification>) {
+    const others = await super.sort(specifications)
+    return others.toSorted((a, b) => Tiers.rankOf(a.moduleId) - Tiers.rankOf(b.moduleId))
+  }
+}
+
 export default defineConfig({
   test: {
     // Processes, because lmdb is native code; a file finds the modules that the one before it has loaded.
@@ -30,10 +38,16 @@ export default defineConfig({
     // Longer than any wait inside a test, which names what hangs.
     testTimeout: 3 * hangMillis,
     hookTimeout: 3 * hangMillis,
+    sequence: { sequencer: SlowestFirst },
     projects: [
       {
         extends: true,
-        test: { name: "together", include: files.together, maxWorkers: availableParallelism() }
+        test: {
+          name: "together",
+          include: files.together,
+          // One more than there are cores: many tests wait for elections and disks.
+          maxWorkers: availableParallelism() + 1
+        }
       },
       {
         extends: true,

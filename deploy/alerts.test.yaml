@@ -46,3 +46,44 @@ tests:
             exp_annotations:
               summary: n1 has met an envelope that does not open
               do: Data or keys are damaged. Read the log of that node, and save no snapshot over a good one.
+  # The node saved a snapshot on day 0 and was restarted on day 1; the timer has failed since.
+  - interval: 1h
+    input_series:
+      - { series: 'sealog_snapshot_saved_timestamp_seconds{job="sealog",node="n1"}', values: 3600x24 0x216 }
+    alert_rule_test:
+      - { eval_time: 36h, alertname: SealogBackupOld }
+      - eval_time: 240h
+        alertname: SealogBackupOld
+        exp_alerts:
+          - exp_labels: { severity: warning, job: sealog }
+            exp_annotations:
+              summary: No snapshot was saved for two days
+              do: Look at the timer that saves them.
+  # Nobody has set up a timer. On the first day that is no reason for an alert.
+  - interval: 1h
+    input_series:
+      - { series: 'sealog_snapshot_saved_timestamp_seconds{job="sealog",node="n1"}', values: 0x72 }
+    alert_rule_test:
+      - { eval_time: 24h, alertname: SealogBackupOld }
+      - eval_time: 60h
+        alertname: SealogBackupOld
+        exp_alerts:
+          - exp_labels: { severity: warning, job: sealog }
+            exp_annotations:
+              summary: No snapshot was saved for two days
+              do: Look at the timer that saves them.
+  # All nodes are dead.
+  - interval: 15s
+    input_series:
+      - { series: 'up{job="sealog",instance="n1"}', values: 1x8 0x60 }
+      - { series: 'up{job="sealog",instance="n2"}', values: 1x8 0x60 }
+      - { series: 'sealog_raft_is_leader{job="sealog",node="n1"}', values: 1x8 stale }
+      - { series: 'sealog_raft_is_leader{job="sealog",node="n2"}', values: 0x8 stale }
+    alert_rule_test:
+      - eval_time: 12m
+        alertname: SealogNobodyLeads
+        exp_alerts:
+          - exp_labels: { severity: critical, job: sealog }
+            exp_annotations:
+              summary: Nobody leads, so writes and linearizable reads wait
+              do: Start nodes until a majority of the voters runs.

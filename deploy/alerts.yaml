@@ -11,7 +11,8 @@ groups:
           summary: "{{ $labels.node }} has met an envelope that does not open"
           do: Data or keys are damaged. Read the log of that node, and save no snapshot over a good one.
       - alert: SealogNobodyLeads
-        expr: sum by (job) (sealog_raft_is_leader) == 0
+        # The second part is for nodes that are all down, and say nothing.
+        expr: sum by (job) (sealog_raft_is_leader) == 0 or sum by (job) (up{job="sealog"}) == 0
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -91,7 +92,10 @@ groups:
           summary: "The certificate of {{ $labels.node }} ends in {{ $value }} days"
           do: Put a new one in the place of the files; no restart is needed.
       - alert: SealogBackupOld
-        expr: time() - (max by (job) (sealog_snapshot_saved_timestamp_seconds) > 0) > 172800
+        # A node that was restarted says 0, and a cluster may be younger than two days.
+        expr: >-
+          time() - max by (job) (max_over_time(sealog_snapshot_saved_timestamp_seconds[30d])) > 172800
+          and on (job) count by (job) (sealog_snapshot_saved_timestamp_seconds offset 2d)
         labels: { severity: warning }
         annotations:
           summary: No snapshot was saved for two days

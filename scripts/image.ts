@@ -56,7 +56,7 @@ function main(): number {
   buildah("build", "--isolation", "chroot", "--pull=never", "--tag", "sealog", "--file", file, ".")
   const image = buildah("mount", buildah("from", "--pull=never", "localhost/sealog"))
   const test = ["run", "test/deploy/Kubernetes.test.ts", "--testNamePattern", "is a cluster"]
-  const env = { ...process.env, SEALOG_IMAGE: image }
+  const env = { ...process.env, SEALOG_TEST_IMAGE: image }
   const { status } = spawnSync("vitest", test, { cwd: root, env, stdio: "inherit" })
   buildah("rm", "--all")
   return status ?? 1

@@ -37,6 +37,8 @@ export type { Compare as KvCompare, Operation as KvOperation } from "./domain/kv
 export type { StoredValue } from "./domain/machine/ValueStore.ts"
 export type { Change as KvChange, ChangeSet as KvChangeSet } from "./domain/watch/Change.ts"
 export { ClusterAdmin, type MemberStatus } from "./services/ClusterAdmin.ts"
+/** Every other operation: access, members, audits, scrubs, backups. */
+export { ClusterOperations } from "./services/ClusterOperations.ts"
 export { Cutover } from "./services/Cutover.ts"
 export { Elections, type Leading } from "./services/Elections.ts"
 export { EncryptionAdmin, type EncryptionStatus } from "./services/EncryptionAdmin.ts"

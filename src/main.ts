@@ -10,6 +10,9 @@ import * as Effect from "effect/Effect"
 import * as CommandFailure from "./layers/command/CommandFailure.ts"
 import * as CommandLine from "./layers/command/CommandLine.ts"
 
+// Else Node opens a debugger, which could read keys.
+process.on("SIGUSR1", () => {})
+
 CommandLine.run.pipe(
   Effect.provide(NodeServices.layer),
   NodeRuntime.runMain({ disableErrorReporting: true, teardown: CommandFailure.teardown })

@@ -27,3 +27,9 @@ it("a mistyped tier is refused", () => {
   expect(Tiers.tierOf(undefined)).toBe("all")
   expect(() => Tiers.tierOf("usaul")).toThrow(/usual, rest or all/)
 })
+
+it("slow files begin before others", () => {
+  const rankOf = (file: string) => Tiers.rankOf(join(root, file))
+  expect(rankOf("test/package/Package.test.ts")).toBe(0)
+  expect(rankOf("test/e2e/Scrub.test.ts")).toBeLessThan(rankOf("test/tidy.test.ts"))
+})

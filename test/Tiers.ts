@@ -23,8 +23,33 @@ const usual: ReadonlyArray<string> = [
   "test/e2e/{OpenLevel,Recover,Report,RotateKek,Serve,Snapshot}.test.ts"
 ]
 
-/** They measure time or memory, or fill a disk: nothing runs beside them. */
-const alone: ReadonlyArray<string> = ["test/e2e/{FullDisk,Progress}.test.ts"]
+/**
+ * They measure time or memory, or fill a disk: nothing runs beside them. The example of the ledgers fails if
+ * one of its requests times out, as on a busy machine.
+ */
+const alone: ReadonlyArray<string> = [
+  "test/e2e/{FullDisk,Progress}.test.ts",
+  "test/examples/Ledgers.test.ts"
+]
+
+/** They begin first, in this order. `.ci/run` prints how long the slowest files take. */
+const slowest: ReadonlyArray<string> = [
+  "test/package/Package.test.ts",
+  "test/e2e/Upgrade.test.ts",
+  "test/simulation/Simulation.test.ts",
+  "test/machines/Machines.test.ts",
+  "test/nemesis/Nemesis.test.ts",
+  "test/power-loss/PowerLoss.test.ts",
+  "test/bench/ClusterBench.test.ts",
+  "test/disaster/Disaster.test.ts",
+  "test/simulation/SecondLine.test.ts",
+  "test/examples/Programs.test.ts",
+  "test/nemesis/Cutover.test.ts",
+  "test/e2e/{DeadPath,ServePeers,EffectClusterKilled,HttpGateway}.test.ts",
+  "test/simulation/{PlantedBugs,SomeSeeds}.test.ts",
+  "test/e2e/{SnapshotCrash,Scrub}.test.ts",
+  "test/{demo/Demo,nemesis/OneEpisode}.test.ts"
+]
 
 /** `.ci/run` sets TEST_TIER to run the tiers one after the other. */
 export const tierOf = (variable: string | undefined): Tier => {
@@ -37,7 +62,7 @@ const found = (globs: ReadonlyArray<string>): ReadonlySet<string> =>
   new Set(globSync([...globs], { cwd: root }))
 
 /** For the test of these lists. */
-export const named: ReadonlyArray<string> = [...usual, ...alone]
+export const named: ReadonlyArray<string> = [...usual, ...alone, ...slowest]
 
 export interface Files {
   readonly together: Array<string>
@@ -56,3 +81,10 @@ export const filesOf = (tier: Tier): Files => {
     alone: files.filter((file) => aloneFiles.has(file))
   }
 }
+
+const ranks = new Map(
+  slowest.flatMap((glob, rank) => [...found([glob])].map((file) => [join(root, file), rank]))
+)
+
+/** Files of a lower rank begin earlier. */
+export const rankOf = (path: string): number => ranks.get(path) ?? slowest.length

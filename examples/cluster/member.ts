@@ -54,7 +54,8 @@ const watch = Effect.flatMap(Leadership, ({ changes }) =>
 const member = Member.layer({
   directory: join(directory, name),
   nodeName: NodeName.make(name),
-  bootstrap
+  bootstrap,
+  beginSealed: true
 }).pipe(
   Layer.provide([LedgerMachine.layer, KekProviderFile.layer({ path: join(directory, "kek") })])
 )

@@ -1,13 +1,11 @@
 /**
- * The program: clients move money, and in the middle of it the node goes from plaintext to
- * ciphertext. It asks only for services, so it runs alike on LMDB (`main.ts`) and in memory
- * (`test/examples/Embedded.test.ts`).
+ * The program: clients move money. It asks only for services, so it runs alike on LMDB (`main.ts`) and in
+ * memory (`test/examples/Embedded.test.ts`).
  */
 import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
-import * as Latch from "effect/Latch"
 import * as Random from "effect/Random"
-import { Cutover, EncryptionAdmin, NodeStatus, Sealog } from "../../src/index.ts"
+import { NodeStatus, Sealog } from "../../src/index.ts"
 import { Ledger } from "./Ledger.ts"
 
 const accounts = ["ada", "blaise", "carl", "dorothy", "emmy", "felix", "grace", "henri"]
@@ -16,12 +14,10 @@ const clientCount = 4
 const transfersPerClient = 100
 const amountMax = 400
 
-/** How many transfers there were, and a signal once there are enough of them. */
+/** How many transfers there were. */
 interface Progress {
   done: number
   refused: number
-  readonly aQuarter: Latch.Latch
-  readonly aHalf: Latch.Latch
 }
 
 /** After the first run they are all there: what a run has written, the next one finds. */
@@ -43,7 +39,6 @@ const openAccounts = Effect.gen(function* () {
 /** One client; the ids of its transfers are its own, also over restarts. */
 const client = Effect.fnUntraced(function* (name: string, progress: Progress) {
   const ledger = yield* Ledger
-  const total = clientCount * transfersPerClient
   for (let number = 1; number <= transfersPerClient; number++) {
     const [from, to] = yield* Random.shuffle(accounts)
     const amount = yield* Random.nextIntBetween(1, amountMax)
@@ -54,30 +49,7 @@ const client = Effect.fnUntraced(function* (name: string, progress: Progress) {
       })
     )
     progress.done += 1
-    if (progress.done >= total / 4) progress.aQuarter.openUnsafe()
-    if (progress.done >= total / 2) progress.aHalf.openUnsafe()
   }
-})
-
-/** Phase 0 → 1 → 2, while the clients go on. Both steps may be repeated and say if they were done. */
-const encrypt = Effect.fnUntraced(function* (progress: Progress) {
-  const admin = yield* EncryptionAdmin
-  const cutover = yield* Cutover
-  yield* progress.aQuarter.await
-  const storage = yield* admin.enableStorageEnvelope
-  yield* Console.log(
-    storage.wasAlreadyActive
-      ? `phase 1 since index ${storage.index}: values are sealed`
-      : `phase 1 at index ${storage.index}: values are sealed from here on`
-  )
-  yield* progress.aHalf.await
-  const done = yield* cutover.enableRaftEnvelope
-  yield* Console.log(
-    done.wasAlreadyActive
-      ? `phase 2 since index ${done.cutoverIndex}: every log entry above it is sealed`
-      : `phase 2 at index ${done.cutoverIndex}: every log entry above it is sealed; ` +
-          `transfers waited ${done.barrierClosedMillis.toFixed(1)} ms and none was refused`
-  )
 })
 
 const work = Effect.gen(function* () {
@@ -90,16 +62,11 @@ const work = Effect.gen(function* () {
     `node ${nodeName}, opened ${bootCount} times, phase ${phase}: ` +
       `${opened} accounts opened, ${accounts.length - opened} found, ${before} in all`
   )
-  const progress: Progress = {
-    done: 0,
-    refused: 0,
-    aQuarter: yield* Latch.make(false),
-    aHalf: yield* Latch.make(false)
-  }
+  const progress: Progress = { done: 0, refused: 0 }
   const clients = Array.from({ length: clientCount }, (_, number) =>
     client(`run-${bootCount}/client-${number + 1}`, progress)
   )
-  yield* Effect.all([...clients, encrypt(progress)], { concurrency: "unbounded" })
+  yield* Effect.all(clients, { concurrency: "unbounded" })
   const after = yield* ledger.total
   yield* Console.log(
     `${progress.done} transfers by ${clientCount} clients, ` +

@@ -42,7 +42,8 @@ const kekFile = (path: string) =>
 mkdirSync(directory, { recursive: true })
 const node = Sealog.layer({
   directory: join(directory, "node"),
-  nodeName: NodeName.make("ledger-1")
+  nodeName: NodeName.make("ledger-1"),
+  beginSealed: true
 }).pipe(Layer.provide([LedgerMachine.layer, kekFile(join(directory, "kek"))]))
 
 program.pipe(

@@ -14,6 +14,7 @@ import * as Console from "effect/Console"
 import * as RunnerAddress from "effect/cluster/RunnerAddress"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Logger from "effect/Logger"
 import * as Option from "effect/Option"
 import * as Redacted from "effect/Redacted"
 import * as References from "effect/References"
@@ -72,6 +73,8 @@ const program = Effect.gen(function* () {
 
 program.pipe(
   Effect.provide(ledgers),
+  // Whoever has started it reads the answers from stdout.
+  Effect.provide(Logger.layer([Logger.withConsoleError(Logger.formatLogFmt)])),
   Effect.provideService(References.MinimumLogLevel, "Error"),
   NodeRuntime.runMain
 )

@@ -27,7 +27,8 @@ const { bootstrap, runners } = JSON.parse(readFileSync(join(directory, "cluster.
 const member = Member.layerKv({
   directory: join(directory, name),
   nodeName: NodeName.make(name),
-  bootstrap
+  bootstrap,
+  beginSealed: true
 }).pipe(Layer.provide(KekProviderFile.layer({ path: join(directory, "kek") })))
 
 const shardingConfig = {

@@ -66,6 +66,11 @@ export const historyBytesMax = 64 * 1024 * mebibyte
 export const historyBytesDefault = 64 * mebibyte
 /** Leases that there may be at a time. */
 export const leasesMax = 16_384
+/**
+ * The leases of a removed client live so long at most. The leader notices that some seconds later, so they
+ * end within a minute.
+ */
+export const orphanedLeaseMillis = 50_000
 /** Keys of one lease: they go in one turn. */
 export const leaseKeysMax = 1_024
 /** How long a lease lives without being kept alive. */

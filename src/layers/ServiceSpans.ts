@@ -16,6 +16,8 @@ import { Cutover } from "../services/Cutover.ts"
 import { EncryptionAdmin } from "../services/EncryptionAdmin.ts"
 import { KvStore } from "../services/KvStore.ts"
 import type { Replica } from "../services/Replica.ts"
+import { Watch } from "../services/Watch.ts"
+import * as GivenBytes from "./GivenBytes.ts"
 
 /** What a span says of its call: sizes, counts and fixed words. */
 export type Attributes = Readonly<Record<string, number | string>>
@@ -99,8 +101,14 @@ export const administration = Layer.mergeAll(
   Layer.effect(Cutover, Effect.map(Cutover, cutover))
 )
 
-/** The same, of the key-value store. */
-export const store = Layer.effect(KvStore, Effect.map(KvStore, kvStore))
+/** The same, of the key-value store. Text is taken for bytes before it is measured. */
+export const store = Layer.merge(
+  Layer.effect(
+    KvStore,
+    Effect.map(KvStore, (service) => GivenBytes.kvStore(kvStore(service)))
+  ),
+  Layer.effect(Watch, Effect.map(Watch, GivenBytes.watch))
+)
 
 /** The tracer of Effect's own keeps spans in memory and shows them to nobody. */
 const isTraced = (fiber: Fiber.Fiber<unknown, unknown>): boolean =>

@@ -24,10 +24,15 @@ export interface Granted {
 }
 
 export interface Revoked {
-  /** Nobody had that name. */
+  /** No client had that name. */
   readonly wasAlready: boolean
-  /** Who has access now; with nobody, whoever uses the machine of a node is served again. */
+  /** Clients that still have access. */
   readonly clientCount: number
+  /** Without any client: does the cluster reject local users? Otherwise they may do everything. */
+  readonly isClosed?: boolean
+  /** Leases of the removed client. They end within a minute, and their keys with them. */
+  readonly leaseCount?: number
+  readonly leasedKeyCount?: number
 }
 
 /** A client has used the key of the cluster that is made of this DEK. */
@@ -41,6 +46,8 @@ export class AccessAdmin extends Context.Service<
   {
     /** As this node has applied it. */
     readonly current: () => Access
+    /** Does the cluster reject local users although no client has access? */
+    readonly isClosed: () => boolean
     /** Returns once this node has applied what the cluster had decided, or cannot find out. */
     readonly confirmed: Effect.Effect<void>
     /** Raises the cluster to the level that has access first, if need be: there is no way down. */
@@ -76,7 +83,12 @@ export class AccessAdmin extends Context.Service<
     readonly recorded: (use: KeyUse) => void
     /** Writes it to the log, unless the state has it. */
     readonly record: (use: KeyUse) => Effect.Effect<void, LeaderLost | ProposeFailure>
-    /** It counts at once, on connections that are open too. */
+    /** Takes effect at once, on open connections too. */
     readonly remove: (name: string) => Effect.Effect<Revoked, LeaderLost | ProposeFailure>
+    /** Lets local users in again, once no client has access. */
+    readonly open: Effect.Effect<
+      { readonly wasAlready: boolean },
+      AccessRefused | LeaderLost | ProposeFailure
+    >
   }
 >()("sealog/AccessAdmin") {}

@@ -17,6 +17,8 @@ import type { PinTable } from "../domain/peer/PinTable.ts"
 export interface Admitted extends AdmittedAs {
   /** The first voters, in order, if it is this node that founds the cluster. */
   readonly founding: ReadonlyArray<Member> | undefined
+  /** The newest level that all founders read; absent of a node that founds alone. */
+  readonly level?: number | undefined
   /** By which the members are known until the log of this node says it; none where nobody has any. */
   readonly pins?: PinTable | undefined
 }

@@ -15,6 +15,7 @@ export class AppliedState extends Context.Service<
     | "canApply"
     | "feed"
     | "history"
+    | "keyDates"
     | "members"
     | "position"
     | "read"

@@ -6,13 +6,14 @@
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
 import type { AccessCommand, AccessOutcome } from "../domain/access/Access.ts"
+import type { DateKeys } from "../domain/encryption/KeyDates.ts"
 import type { ResealCommand, ResealOutcome } from "../domain/encryption/ResealCommand.ts"
 import type { SidecarOutcome } from "../domain/encryption/SidecarState.ts"
 import type { ProposalSuperseded, ProposalTimedOut, SpaceLow } from "../domain/engine/Errors.ts"
 import type { RequestOutcome, SessionRefusal } from "../domain/engine/Outcome.ts"
 import type { LeaseId, Term } from "../domain/Ids.ts"
 import type { TooManyLeases } from "../domain/lease/Errors.ts"
-import type { GrantLease } from "../domain/lease/LeaseCommand.ts"
+import type { GrantLease, LeaseTime } from "../domain/lease/LeaseCommand.ts"
 import type { LevelOutcome, RaiseLevel } from "../domain/level/Level.ts"
 import type { IdleSession } from "../domain/log/Payload.ts"
 import type { Request, SessionId, SessionSequence } from "../domain/log/Request.ts"
@@ -77,8 +78,14 @@ export class Coordinator extends Context.Service<
     readonly grantLease: (
       lease: Omit<GrantLease, "_tag">
     ) => Effect.Effect<void, ProposeFailure | TooManyLeases>
-    /** Ends leases, and removes their keys; returns how many there were. */
-    readonly endLeases: (leaseIds: ReadonlyArray<LeaseId>) => Effect.Effect<number, ProposeFailure>
+    /**
+     * Ends leases, and removes their keys; returns how many there were. With a term: in that one, or not at
+     * all.
+     */
+    readonly endLeases: (
+      leaseIds: ReadonlyArray<LeaseId>,
+      term?: Term
+    ) => Effect.Effect<number, ProposeFailure>
     /**
      * Proposes a command of the encryption administration, in an entry of its own; passes a closed
      * barrier. Returns what applying it did.
@@ -97,6 +104,16 @@ export class Coordinator extends Context.Service<
       command: ResealCommand,
       administering: Administering
     ) => Effect.Effect<ResealOutcome, ProposeFailure>
+    /** The same, of what the next leader gives these leases. Only from level 11 on. */
+    readonly recordLeaseTimes: (
+      leases: ReadonlyArray<LeaseTime>,
+      administering: Administering
+    ) => Effect.Effect<void, ProposeFailure>
+    /** The same, of when keys were created. Only from level 11 on. */
+    readonly dateKeys: (
+      command: Omit<DateKeys, "_tag">,
+      administering: Administering
+    ) => Effect.Effect<void, ProposeFailure>
     /** The same, of who may use the cluster. */
     readonly changeAccess: (
       command: AccessCommand,

@@ -20,6 +20,8 @@ export interface RetireOptions {
 export class KeyRetirement extends Context.Service<
   KeyRetirement,
   {
+    /** Fails if the cluster does not have that DEK, or if it is active. Asks no other member. */
+    readonly requireReplaced: (keyId: KeyId) => Effect.Effect<void, RetireFailure>
     /**
      * Of the node itself: the caller has proven that no member needs the DEK. The service in front of it,
      * which users call, asks every member first.

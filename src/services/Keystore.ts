@@ -46,7 +46,7 @@ export interface FileKey {
 /** Which KEKs open the DEKs (SPEC §4). Each method is given wrapped bytes, and asks no custodian. */
 export interface KeystoreSlots {
   readonly of: (wrapped: Uint8Array) => Slotted
-  /** The slot with which this node has started. */
+  /** The slot of the KEK that this node has read last. */
   readonly own: (wrapped: Uint8Array) => KeySlot | undefined
   /** These DEKs, all of which it has unwrapped, to be opened from these slots and no other. */
   readonly wrap: (

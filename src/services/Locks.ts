@@ -16,6 +16,11 @@ export interface Held {
    * refuse a smaller one. A process that was paused may not know yet that it has lost the lock.
    */
   readonly fencing: Revision
+  /**
+   * Returns when the lock is lost, or is about to be: see `grace` of the layer. Absent in doubles that were
+   * written for earlier releases.
+   */
+  readonly lost?: Effect.Effect<void>
 }
 
 export type LockFailure =

@@ -46,6 +46,8 @@ export interface NodeSettings {
   readonly historyIdleMillis: number
   /** Things sealed under a DEK after which the leader makes another one active. */
   readonly keySealsMax: number
+  /** Age of a DEK after which the leader makes another one active; 0: never. */
+  readonly keyAgeMaxMillis: number
   /** Committed entries that a learner may lack when it is promoted. */
   readonly learnerLagMax: number
   /** How long adding a voter waits for it to catch up; then it stays a learner. */

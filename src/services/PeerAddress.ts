@@ -9,5 +9,10 @@ import type { Endpoint } from "../domain/Endpoint.ts"
 
 export class PeerAddress extends Context.Service<
   PeerAddress,
-  { readonly address: Endpoint | undefined; readonly listen: Endpoint | undefined }
+  {
+    readonly address: Endpoint | undefined
+    readonly listen: Endpoint | undefined
+    /** The state knows that this node is no member any more, so nobody will dial it. */
+    readonly isRemoved?: boolean
+  }
 >()("sealog/PeerAddress") {}

@@ -1,27 +1,18 @@
 /** `npm run -s bench:cluster`: every figure is there and makes sense, however fast anything is. */
-import { execFile } from "node:child_process"
-import { join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as ProgramRun from "../processes/ProgramRun.ts"
 
-const program = join(import.meta.dirname, "../../bench/cluster-bench.ts")
 const small = ["--callers", "8", "--rounds", "1", "--seconds", "0.2", "--warm-seconds", "0.1"]
 
 /** What it prints for programs. */
 const run = <Found>(...options: ReadonlyArray<string>) =>
-  Effect.callback<Found>((resume) => {
-    const line = [program, "--json", ...small, ...options]
-    const child = execFile(process.execPath, line, (_, stdout, stderr) => {
-      const output = `${stdout}${stderr}`
-      resume(
-        Effect.sync(() => {
-          assert.strictEqual(child.exitCode, 0, output)
-          assert.match(stdout, /^[^\n]+\n$/, output)
-          return JSON.parse(stdout) as Found
-        })
-      )
-    })
-    return Effect.sync(() => child.kill("SIGTERM"))
+  Effect.promise(async () => {
+    const line = ["--json", ...small, ...options]
+    const { code, stderr, stdout } = await ProgramRun.runSource("bench/cluster-bench.ts", ...line)
+    assert.strictEqual(code, 0, `${stdout}${stderr}`)
+    assert.match(stdout, /^[^\n]+\n$/, stderr)
+    return JSON.parse(stdout) as Found
   })
 
 interface Stretch {

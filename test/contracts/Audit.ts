@@ -97,13 +97,16 @@ const filled = Effect.gen(function* () {
   return cutoverIndex
 })
 
+/** The keys, the storage envelope and the marker: entries in clear that have nothing of a user in them. */
+const keyEntryCount = 3
+
 /** What an audit must say of such a node; the number of entries is that of another look at the log. */
 const expected = (cutoverIndex: number) =>
   Effect.map(entriesOf, (entries) => {
     const normal = entries.filter(({ kind }) => kind === "normal")
     const clear = normal.filter(({ index }) => index <= cutoverIndex)
     return {
-      entries: { clear: clear.length, sealed: normal.length - clear.length },
+      entries: { clear: clear.length - keyEntryCount, sealed: normal.length - clear.length },
       values: { clear: counts.values, sealed: counts.sealed },
       results: { clear: counts.results, sealed: 0 }
     }

@@ -138,7 +138,11 @@ export const cutOver = Effect.fnUntraced(function* (stage: Stage) {
 export const survive = Effect.fnUntraced(function* (stage: Stage, killed: string) {
   const { cluster, ledger, operator, say } = stage
   const canary = marked("canary")
-  yield* operator.put(canary.key, canary.value)
+  // The killed leader may have taken the request with it; the same value may be written twice.
+  yield* Effect.retry(operator.put(canary.key, canary.value), {
+    while: ({ _tag }) => _tag === "ConnectionLost",
+    times: commandsMax
+  })
   const successor = yield* cluster.leader
   yield* say(`${successor} leads now; the writes go on`)
   const again = yield* operator.enableRaftEnvelope
@@ -151,12 +155,10 @@ export const giveWrongKek = Effect.fnUntraced(function* (stage: Stage, spared: s
   const { cluster, ledger, say, wrongKekFile } = stage
   const leader = yield* cluster.leader
   const nodeName = otherThan(stage, leader, spared)[0]!
-  const { keys } = yield* encryptionAt(stage, nodeName)
   yield* cluster.stop(nodeName)
   const wrong = yield* cluster.attempt(nodeName, { kekFile: wrongKekFile, flags: compacting })
   const { code, stderr, stdout } = yield* wrong.end
-  const isNamed = keys.every(({ id }) => stderr.includes(`${id}`))
-  const isRefused = code === 1 && stdout === "" && stderr.includes("does not unwrap") && isNamed
+  const isRefused = code === 1 && stdout === "" && stderr.includes("KekMismatch")
   yield* say(`${nodeName} under the wrong KEK: exit code ${code}, ${stderr.trim()}`)
   yield* ledger.more(writesPerScene)
   yield* cluster.restart(nodeName, { flags: compacting })

@@ -30,7 +30,7 @@ const [container] = pod.containers as [IContainer]
 const checkout = join(import.meta.dirname, "../..")
 const program = { from: checkout, to: checkout, isReadOnly: true }
 /** The root of an image. */
-const image = process.env.SEALOG_IMAGE
+const image = process.env.SEALOG_TEST_IMAGE
 
 export const names = Array.from({ length: replicas! }, (_, ordinal) => `${set!.name}-${ordinal}`)
 

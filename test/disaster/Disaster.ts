@@ -16,6 +16,7 @@ import * as RpcClientSocket from "../../src/layers/rpc/RpcClientSocket.ts"
 import * as Cluster from "../processes/Cluster.ts"
 import * as NodeProcess from "../processes/NodeProcess.ts"
 import * as TemporaryDirectory from "../processes/TemporaryDirectory.ts"
+import * as CommandInProcess from "../support/CommandInProcess.ts"
 
 export class DisasterWon extends Data.TaggedError("DisasterWon")<{ readonly message: string }> {}
 
@@ -38,7 +39,7 @@ const keyOf = (at: number) => `value-${at}`
 const valueOf = (at: number) => Buffer.alloc(valueBytes, `value ${at} of the disaster; `)
 
 const command = Effect.fnUntraced(function* (...line: ReadonlyArray<string>) {
-  const ended = yield* NodeProcess.run(...line)
+  const ended = yield* CommandInProcess.run(line)
   if (ended.code === 0) return ended.stdout
   return yield* new DisasterWon({ message: `sealog ${line[0]} ${line[1]}: ${ended.stderr.trim()}` })
 })

@@ -12,8 +12,8 @@ import * as Effect from "effect/Effect"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
 import * as RpcClientSocket from "../../src/layers/rpc/RpcClientSocket.ts"
 import * as Cluster from "../processes/Cluster.ts"
-import * as NodeProcess from "../processes/NodeProcess.ts"
 import * as TemporaryDirectory from "../processes/TemporaryDirectory.ts"
+import * as CommandInProcess from "../support/CommandInProcess.ts"
 
 export class KeyDisasterWon extends Data.TaggedError("KeyDisasterWon")<{
   readonly message: string
@@ -22,7 +22,7 @@ export class KeyDisasterWon extends Data.TaggedError("KeyDisasterWon")<{
 const names = ["n1", "n2", "n3"] as const
 
 const command = Effect.fnUntraced(function* (...line: ReadonlyArray<string>) {
-  const ended = yield* NodeProcess.run(...line)
+  const ended = yield* CommandInProcess.run(line)
   if (ended.code === 0) return ended.stdout
   return yield* new KeyDisasterWon({
     message: `sealog ${line.slice(0, 3).join(" ")}: ${ended.stderr.trim()}`

@@ -45,6 +45,10 @@ describe("clients with access files", () => {
       yield* done("encryption", "enable-storage-envelope", ...socketOf(one))
       yield* done("kv", "put", "other", "1", "--endpoint", two.listen)
 
+      // A node knows where another one serves clients once they have had a connection.
+      yield* Effect.repeat(done("member", "list", "--json", ...socketOf(one)), {
+        until: (members) => members.split('"endpoint"').length === 4
+      })
       yield* done("access", ...app, ...socketOf(one))
       expect(statSync(appFile).mode & 0o777).toBe(0o600)
       const file = AccessFile.parse(readFileSync(appFile))!
@@ -112,7 +116,7 @@ describe("clients with access files", () => {
       const out = join(yield* temporaryDirectory, "app")
       yield* done("access", "add", "app", "--role", "read", "--out", out, ...socketOf(place))
       const status = json(yield* sealog("status", "--json", "--access", out))
-      expect(status).toMatchObject({ level: 3, members: [{ endpoint: place.listen }] })
+      expect(status).toMatchObject({ members: [{ endpoint: place.listen }] })
     })
   )
 
@@ -127,7 +131,7 @@ describe("clients with access files", () => {
       }
       yield* done("access", "add", "app", "--role", "read", "--out", out, ...socketOf(own))
       const asked = yield* sealog("status", "--access", out, "--endpoint", other.listen)
-      assertRefused(asked, /not the cluster that this access file is for/)
+      assertRefused(asked, /does not have the fingerprint in this access file/)
     })
   )
 

@@ -2,10 +2,13 @@
  * SPEC §18: whoever encrypts a running cluster asks what is in clear still, on every member. What a search of
  * the disks finds, the audit names.
  */
+
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
+import * as Level from "../../src/domain/level/Level.ts"
 import * as DiskScan from "../processes/DiskScan.ts"
+import { atLevel } from "../processes/NodeProcess.ts"
 import * as ReleasedPrograms from "../processes/ReleasedPrograms.ts"
 import * as OperatedCluster from "../support/ProcessOperatedCluster.ts"
 import * as Cluster from "../support/ProcessSealedCluster.ts"
@@ -96,7 +99,7 @@ describe("sealog encryption audit", () => {
       const before = yield* Effect.promise(() => ReleasedPrograms.commandOf(released))
       if (before === undefined)
         return context.skip(`no history here, reason: ${released} is not in it`)
-      const cluster = yield* OperatedCluster.start({})
+      const cluster = yield* OperatedCluster.start({ launch: atLevel(Level.renewable) })
       yield* cluster.leader
       const [first, , third] = cluster.names as unknown as readonly [string, string, string]
       yield* cluster.end(third, "SIGTERM")

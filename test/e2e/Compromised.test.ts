@@ -4,17 +4,18 @@
  */
 import { readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
-import { assert, expect, it } from "@effect/vitest"
+import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import { founded } from "../support/ProcessFoundedCluster.ts"
-import { assertRefused, fresh, json, sealog, temporaryDirectory } from "../support/ProcessSealog.ts"
-
-const done = (...line: ReadonlyArray<string>) =>
-  Effect.map(sealog(...line), (ended) => {
-    assert.strictEqual(ended.code, 0, ended.stderr)
-    return ended.stdout
-  })
+import {
+  assertRefused,
+  fresh,
+  json,
+  sealog,
+  succeed,
+  temporaryDirectory
+} from "../support/ProcessSealog.ts"
 
 interface Removed {
   readonly id?: number
@@ -29,8 +30,8 @@ it.live("the keys of a member that was stolen are replaced, and clients go on", 
     const { nodes } = yield* founded(all, () => ["--kek-file", kekFile])
     const socket = ["--endpoint", join(all[0]!.directory, "SOCKET")]
     const out = join(yield* temporaryDirectory, "app")
-    yield* done("encryption", "enable-storage-envelope", ...socket)
-    yield* done("access", "add", "app", "--role", "write", "--out", out, ...socket)
+    yield* succeed("encryption", "enable-storage-envelope", ...socket)
+    yield* succeed("access", "add", "app", "--role", "write", "--out", out, ...socket)
     const before = json(yield* sealog("encryption", "status", "--json", ...socket))
 
     const remove = ["member", "remove", "n3", "--compromised", "--json", ...socket]
@@ -43,13 +44,16 @@ it.live("the keys of a member that was stolen are replaced, and clients go on", 
     const file = JSON.parse(readFileSync(out, "utf8")) as { readonly fingerprint: string }
     expect(file.fingerprint).not.toBe(removed.fingerprint)
     const [first] = all
-    yield* done("kv", "put", "a", "1", "--access", out, "--endpoint", first!.listen)
+    yield* succeed("kv", "put", "a", "1", "--access", out, "--endpoint", first!.listen)
     yield* nodes[0]!.said(/event=ClientKnowsOldKey client=app/)
     writeFileSync(out, JSON.stringify({ ...file, fingerprint: removed.fingerprint }))
-    yield* done("kv", "put", "a", "2", "--access", out, "--endpoint", first!.listen)
+    yield* succeed("kv", "put", "a", "2", "--access", out, "--endpoint", first!.listen)
     writeFileSync(out, JSON.stringify({ ...file, fingerprint: "0".repeat(64) }))
     const put = ["kv", "put", "a", "3", "--access", out, "--endpoint", first!.listen]
-    assertRefused(yield* sealog(...put), /not the cluster that this access file is for/)
+    assertRefused(
+      yield* sealog(...put),
+      /does not have the fingerprint in this access file.*EndpointUnreachable/
+    )
 
     // After a failure in the middle the same command goes on.
     const again = json(yield* sealog(...remove)) as Removed

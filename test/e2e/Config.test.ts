@@ -1,9 +1,10 @@
 /** What flags say may stand in a file, or in the environment; and a file can change the level of the log. */
-import { writeFileSync } from "node:fs"
+import { existsSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { assert, describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
+import { answered } from "../processes/Asking.ts"
 import * as NodeProcess from "../processes/NodeProcess.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import {
@@ -11,6 +12,7 @@ import {
   json,
   sealog,
   sealogProcess,
+  stop,
   temporaryDirectory
 } from "../support/ProcessSealog.ts"
 
@@ -46,6 +48,52 @@ describe("a configuration file", () => {
       const asked = Effect.forever(sealog(...finish))
       const log = yield* Effect.raceFirst(node.said(/event=Administered/), asked)
       expect(log).not.toMatch(/event=Opened/)
+    })
+  )
+
+  live("is not needed to outlive SIGHUP, unless the terminal of the node has closed", () =>
+    Effect.gen(function* () {
+      const [place] = (yield* ProcessCluster.places(1)) as [ProcessCluster.Place]
+      const service = yield* ProcessCluster.serveAt(place)
+      service.kill("SIGHUP")
+      yield* service.said(/there is nothing to read again/)
+      // Node would open a debugger.
+      service.kill("SIGUSR1")
+      yield* ProcessCluster.put([place], "k", "v")
+      assert.notMatch((yield* stop(service, "SIGTERM")).stderr, /Debugger/)
+
+      const inTerminal = ["sh", "-c", 'exec script -qec "exec $*" /dev/null', "sh"]
+      const terminal = yield* ProcessCluster.startAt(place, [], { wrapper: inTerminal })
+      yield* terminal.firstLine
+      terminal.kill("SIGKILL")
+      yield* terminal.end
+      // Its directory is locked until it has ended.
+      const next = yield* answered(ProcessCluster.serveAt(place))
+      assert.strictEqual(yield* ProcessCluster.get(place, "k"), "v")
+      yield* stop(next, "SIGTERM")
+    })
+  )
+
+  live("in the environment has no name that is none, unless the node has its data already", () =>
+    Effect.gen(function* () {
+      const [place] = (yield* ProcessCluster.places(1)) as [ProcessCluster.Place]
+      const typo = { environment: { SEALOG_BOOTSTRP: "n1=127.0.0.1:7171,n2=127.0.0.1:7172" } }
+      const refused = yield* ProcessCluster.startAt(place, [], typo)
+      assertRefused(yield* refused.end, /there is no setting SEALOG_BOOTSTRP.*\(SettingUnknown\)/)
+      assert.isFalse(existsSync(place.directory))
+
+      const others = {
+        ...{ SEALOG_FENCING: "3", SEALOG_SECRET_KEK: Buffer.alloc(32, 7).toString("base64") },
+        // As Kubernetes has them for the services `sealog` and `sealog-peers`.
+        ...{ SEALOG_SERVICE_HOST: "10.0.0.1", SEALOG_SERVICE_PORT_CLIENTS: "7070" },
+        ...{ SEALOG_PORT: "tcp://10.0.0.1:7070", SEALOG_PEERS_PORT_7170_TCP_ADDR: "10.0.0.2" }
+      }
+      const kek = ["--kek-env", "SEALOG_SECRET_KEK"]
+      const first = yield* ProcessCluster.serveAt(place, kek, { environment: others })
+      yield* stop(first, "SIGTERM")
+      const environment = { ...others, ...typo.environment }
+      const again = yield* ProcessCluster.serveAt(place, kek, { environment })
+      yield* again.said(/level=WARN.*there is no setting SEALOG_BOOTSTRP.*ignores it/)
     })
   )
 

@@ -2,6 +2,8 @@
  * `sealog encryption enable` (SPEC §12, §18): one command from a cluster in clear to one that has nothing in
  * clear, whoever kills it on the way; and nothing without a confirmation.
  */
+import { existsSync } from "node:fs"
+import { join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
@@ -64,12 +66,15 @@ describe("sealog encryption enable", () => {
       }
       assert.strictEqual((yield* client.encryptionStatus).phase, 0)
 
+      const backup = join(yield* Process.temporaryDirectory, "backup")
       for (const moment of [/\[3\/6\]/, /\[4\/6\]/, /anew, which takes up to/]) {
-        const running = yield* Process.start([...command, "--yes"])
+        // The file is made once: before the first step.
+        const running = yield* Process.start([...command, "--yes", "--backup", backup])
         yield* running.said(moment)
         const { signal } = yield* Process.stop(running, "SIGKILL")
         assert.strictEqual(signal, "SIGKILL", `it was over before it was killed at ${moment}`)
       }
+      assert.isTrue(existsSync(backup))
       const done = yield* Process.sealog(...command, "--yes", "--json")
       const answer = Process.json(done) as Answer
       assert.match(done.stderr, /1\. storage envelope: done already, skipped/)
@@ -105,8 +110,18 @@ describe("sealog encryption enable", () => {
       assert.strictEqual(declined.code, 1)
       assert.strictEqual((yield* client.encryptionStatus).phase, 0)
 
-      yield* client.enableStorageEnvelope
       const away = yield* cluster.follower
+      yield* cluster.end(away, "SIGKILL")
+      const out = join(yield* Process.temporaryDirectory, "backup")
+      const early = yield* onTerminal(`yes\n${out}`, command)
+      assert.match(early.stdout, /Back up first, into which new file\?.*saved revision .* to /s)
+      assert.match(early.stdout, new RegExp(`${away}.*\\(CapabilityCheckFailed\\)`))
+      const verified = ["snapshot", "verify", out, "--kek-file", cluster.kekFile]
+      yield* Process.succeed(...verified, "--allow-unauthenticated")
+      assert.strictEqual((yield* client.encryptionStatus).phase, 0)
+
+      yield* cluster.restart(away)
+      yield* client.enableStorageEnvelope
       yield* cluster.end(away, "SIGKILL")
       const refused = yield* onTerminal("yes", command)
       assert.match(refused.stdout, new RegExp(`${away}.*\\(CapabilityCheckFailed\\)`))

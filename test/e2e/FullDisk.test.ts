@@ -8,6 +8,7 @@ import {
   existsSync,
   mkdirSync,
   openSync,
+  readFileSync,
   rmSync,
   statfsSync,
   statSync,
@@ -21,6 +22,7 @@ import * as Fiber from "effect/Fiber"
 import * as Limits from "../../src/domain/Limits.ts"
 import * as NodeConfigLive from "../../src/layers/node/NodeConfigLive.ts"
 import * as RpcClientSocket from "../../src/layers/rpc/RpcClientSocket.ts"
+import { answered } from "../processes/Asking.ts"
 import { serveArguments } from "../processes/NodeProcess.ts"
 import * as Mount from "../support/Mount.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
@@ -130,7 +132,6 @@ describe("sealog serve on a disk that fills up", () => {
         const { options, path } = disk
         const node = yield* serve(options)
         const client = yield* RpcClientSocket.connect(node.endpoint)
-        yield* client.enableStorageEnvelope
         const writers = new Writers({ valueBytes: 5000 })
 
         const running = yield* writers.run(client, { count: 16, atLeast: 200 })
@@ -140,13 +141,22 @@ describe("sealog serve on a disk that fills up", () => {
         yield* writers.readBack(client)
 
         // Between the marks the administration goes on; below both it is refused as well.
+        yield* client.enableStorageEnvelope
         yield* client.enableRaftEnvelope
+        // The node has a new key then, and is to tell so by an entry that nobody waits for.
+        const keyFile = join(options.directory, "NODE-KEY")
+        yield* answered(
+          Effect.sync(() =>
+            readFileSync(keyFile, "latin1").startsWith("-----") ? undefined : true
+          )
+        )
         fillTo(path, 0)
         assert.isBelow(freeBytes(path), Limits.mebibyte)
         const refused = yield* Effect.flip(client.put("k", "v"))
         assert.strictEqual(refused._tag, "SpaceLow")
         assert.match(refused.message, /bytes free on the disk of node a, .*free some disk space/)
-        yield* writers.readBack(client)
+        // It looks for the new key once a second.
+        yield* Effect.repeat(writers.readBack(client), { times: 40 })
         assert.strictEqual((yield* client.status).role, "Leader")
 
         // What restarts there is refused before it writes, and the dumps still read.

@@ -3,6 +3,7 @@
  * and more strangers than it remembers: it refuses or hangs up, keeps nothing, and goes on serving (SPEC
  * §3, §9).
  */
+
 import { assert, describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
@@ -16,9 +17,11 @@ import type {
   OpeningId
 } from "../../src/domain/Ids.ts"
 import * as Limits from "../../src/domain/Limits.ts"
+import * as Level from "../../src/domain/level/Level.ts"
 import * as Frame from "../../src/domain/peer/Frame.ts"
 import * as Handshake from "../../src/domain/peer/Handshake.ts"
 import { mutated } from "../fuzz/Mutation.ts"
+import { atLevel, type Launch } from "../processes/NodeProcess.ts"
 import { conversation, memoryOf, recorded, socketsOf } from "../support/HostileSockets.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import { sealog, stop } from "../support/ProcessSealog.ts"
@@ -30,10 +33,13 @@ const { mebibyte } = Limits
 const live = (name: string, body: () => Effect.Effect<void, unknown, Scope.Scope>) =>
   it.live(name, () => Effect.scoped(body()))
 
+/** Members without pins hear whoever says to be a newer member. */
+const hearing = atLevel(Level.first)
+
 /** A cluster of one that listens for peers. */
-const lone = Effect.gen(function* () {
+const lone = Effect.fnUntraced(function* (launch?: Launch) {
   const [place] = (yield* places(1)) as [ProcessCluster.Place]
-  const node = yield* serveAt(place, ["--peer-listen", place.peer])
+  const node = yield* serveAt(place, ["--peer-listen", place.peer], launch)
   yield* put([place], "before", "1")
   const { clusterId } = yield* statusOf(place)
   const [peer, client] = [place.peer, place.listen].map((text) => Endpoint.parse(text)!)
@@ -41,7 +47,7 @@ const lone = Effect.gen(function* () {
   return { node, place, peer, client, clusterId: clusterId as ClusterId }
 })
 
-type Lone = Effect.Success<typeof lone>
+type Lone = Effect.Success<ReturnType<typeof lone>>
 
 const frame = (type: Frame.FrameType, body: Uint8Array): Buffer =>
   Buffer.concat([Frame.header(type, body.length), body])
@@ -103,7 +109,7 @@ const sizesOf = ({ node }: Lone): Sizes => ({
 describe("the peer port", () => {
   live("hangs up on garbage, cut, oversize, silent and slow connections, and serves on", () =>
     Effect.gen(function* () {
-      const one = yield* lone
+      const one = yield* lone()
       const { clusterId, peer } = one
       const before = sizesOf(one)
       const good = hello(clusterId, 1)
@@ -136,7 +142,7 @@ describe("the peer port", () => {
 
   live("hangs up on a stranger that it hears and that then sends what is no message", () =>
     Effect.gen(function* () {
-      const one = yield* lone
+      const one = yield* lone(hearing)
       const before = sizesOf(one)
       const good = hello(one.clusterId, 1)
       const header = (bytes: number) => Frame.header("messages", bytes)
@@ -164,7 +170,7 @@ describe("the peer port", () => {
 
   live("remembers only so many strangers, and tells the others so", () =>
     Effect.gen(function* () {
-      const one = yield* lone
+      const one = yield* lone(hearing)
       const before = sizesOf(one)
       const answers: Array<string> = []
       for (let number = 1; number <= Limits.strangersMax + 20; number++) {
@@ -187,7 +193,7 @@ describe("the peer port", () => {
 describe("the client port", () => {
   live("outlives garbage, cut, oversize, silent and slow connections, and serves on", () =>
     Effect.gen(function* () {
-      const one = yield* lone
+      const one = yield* lone()
       const { client } = one
       const before = sizesOf(one)
       const good = yield* recorded(client, (address) =>

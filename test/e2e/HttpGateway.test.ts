@@ -2,8 +2,10 @@
 import { spawnSync } from "node:child_process"
 import { chmodSync, readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
-import { assert, describe, expect, it } from "@effect/vitest"
+import { assert, describe, expect, it, layer } from "@effect/vitest"
+import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
 import * as Process from "../support/ProcessSealog.ts"
 
 const page = readFileSync(join(import.meta.dirname, "../../docs/OPERATIONS.md"), "utf8")
@@ -44,10 +46,16 @@ const served = Effect.gen(function* () {
   return { node, url, ask, tokens, at }
 })
 
-describe("sealog http", () => {
-  it.live("does what the page of operators shows, in curl's own words", () =>
+/** A node and a gateway for all tests that use keys of their own. */
+class Shared extends Context.Service<Shared, Effect.Success<typeof served>>()("test/Shared") {
+  static readonly layer = Layer.effect(Shared, served)
+}
+
+layer(Shared.layer, { excludeTestServices: true })("sealog http", (it) => {
+  // First, because the page shows the revisions of a new node.
+  it.effect("does what the page of operators shows, in curl's own words", () =>
     Effect.gen(function* () {
-      const { url } = yield* served
+      const { url } = yield* Shared
       expect(shown).toHaveLength(10)
       const env = { ...process.env, URL: `${url}/v1`, TOKEN: token }
       /** What the terminal remembers. */
@@ -65,9 +73,9 @@ describe("sealog http", () => {
     }).pipe(Effect.scoped)
   )
 
-  it.live("lets nobody in without a token, and lets readers read", () =>
+  it.effect("lets nobody in without a token, and lets readers read", () =>
     Effect.gen(function* () {
-      const { ask } = yield* served
+      const { ask } = yield* Shared
       const put = { method: "PUT", body: JSON.stringify({ value: "x" }) }
       const wrong = yield* ask("/v1/keys/a", put, token.slice(0, -1))
       assert.deepStrictEqual([wrong.status, wrong.body.error], [401, "NoToken"])
@@ -78,35 +86,9 @@ describe("sealog http", () => {
     }).pipe(Effect.scoped)
   )
 
-  it.live("takes any bytes, and says what is wrong without repeating it", () =>
+  it.effect("tells what is changed, and goes on behind the last event that somebody had", () =>
     Effect.gen(function* () {
-      const { ask } = yield* served
-      const put = (body: string, path = "/v1/keys/AP8%3D?base64=true") =>
-        ask(path, { method: "PUT", body })
-      assert.strictEqual((yield* put('{"valueBase64":"/wA="}')).status, 200)
-      const { body } = yield* ask("/v1/keys")
-      assert.deepStrictEqual(body.entries, [
-        { keyBase64: "AP8=", valueBase64: "/wA=", revision: 1, createRevision: 1 }
-      ])
-      for (const given of [
-        "{",
-        '{"secret":"s3cret"}',
-        '{"value":1}',
-        "{}",
-        '{"value":"\\ud800"}'
-      ]) {
-        const answer = yield* put(given)
-        assert.strictEqual(answer.status, 400, given)
-        assert.notInclude(JSON.stringify(answer.body), "s3cret")
-      }
-      const tooLarge = yield* put(JSON.stringify({ value: "x".repeat(1_100_000) }), "/v1/keys/k")
-      assert.deepStrictEqual([tooLarge.status, tooLarge.body.error], [400, "ValueTooLarge"])
-    }).pipe(Effect.scoped)
-  )
-
-  it.live("tells what is changed, and goes on behind the last event that somebody had", () =>
-    Effect.gen(function* () {
-      const { ask, url } = yield* served
+      const { ask, url } = yield* Shared
       /** The events of a watch that has this header, one by one. */
       const watch = async function* (last?: string) {
         const headers = {
@@ -144,9 +126,32 @@ describe("sealog http", () => {
     }).pipe(Effect.scoped)
   )
 
-  it.live("keeps keys for as long as a lease is kept, and tells an old lease", () =>
+  it.effect(
+    "refuses by the status whoever comes too late, and marks how far others have come",
+    () =>
+      Effect.gen(function* () {
+        const { ask, url } = yield* Shared
+        const headers = { authorization: `Bearer ${reading}` }
+        // The first watch of all has changes kept from then on, and not those from before.
+        yield* ask("/v1/keys/early", { method: "PUT", body: JSON.stringify({ value: "x" }) })
+        const { body } = yield* Effect.promise(() =>
+          fetch(`${url}/v1/watch?key=seldom`, { headers })
+        )
+        const events = body!.pipeThrough(new TextDecoderStream())[Symbol.asyncIterator]()
+        const first = yield* Effect.promise(() => events.next())
+        const [, id] = /^id: (\d+)\nevent: mark\ndata: {"revision":\d+,"changes":\[\]}\n\n$/.exec(
+          first.value!
+        )!
+        yield* Effect.promise(() => events.return!())
+        const late = yield* ask("/v1/watch", { headers: { ...headers, "last-event-id": "0" } })
+        assert.deepStrictEqual([late.status, late.body.error], [410, "Compacted"])
+        assert.isAbove(Number(id), 0)
+      }).pipe(Effect.scoped)
+  )
+
+  it.effect("keeps keys for as long as a lease is kept, and tells an old lease", () =>
     Effect.gen(function* () {
-      const { ask } = yield* served
+      const { ask } = yield* Shared
       const { body } = yield* ask("/v1/leases", { method: "POST", body: '{"seconds":600}' })
       const value = JSON.stringify({ value: "x", lease: body.id })
       assert.strictEqual((yield* ask("/v1/keys/k", { method: "PUT", body: value })).status, 200)
@@ -160,9 +165,9 @@ describe("sealog http", () => {
     }).pipe(Effect.scoped)
   )
 
-  it.live("gives a lock to one lease at a time, and says who has it", () =>
+  it.effect("gives a lock to one lease at a time, and says who has it", () =>
     Effect.gen(function* () {
-      const { ask, url } = yield* served
+      const { ask, url } = yield* Shared
       const granted = Effect.map(
         ask("/v1/leases", { method: "POST", body: '{"seconds":2}' }),
         ({ body }) => body.id
@@ -191,6 +196,34 @@ describe("sealog http", () => {
       const { delete: left, get, post } = (described as OpenApi).paths["/v1/locks/{name}"]!
       assert.isTrue(left !== undefined && get !== undefined)
       assert.containsAllKeys(post!.responses, ["200", "400", "404", "409", "503", "504"])
+    }).pipe(Effect.scoped)
+  )
+})
+
+describe("sealog http, on a node of its own", () => {
+  it.live("takes any bytes, and says what is wrong without repeating it", () =>
+    Effect.gen(function* () {
+      const { ask } = yield* served
+      const put = (body: string, path = "/v1/keys/AP8%3D?base64=true") =>
+        ask(path, { method: "PUT", body })
+      assert.strictEqual((yield* put('{"valueBase64":"/wA="}')).status, 200)
+      const { body } = yield* ask("/v1/keys")
+      assert.deepStrictEqual(body.entries, [
+        { keyBase64: "AP8=", valueBase64: "/wA=", revision: 1, createRevision: 1 }
+      ])
+      for (const given of [
+        "{",
+        '{"secret":"s3cret"}',
+        '{"value":1}',
+        "{}",
+        '{"value":"\\ud800"}'
+      ]) {
+        const answer = yield* put(given)
+        assert.strictEqual(answer.status, 400, given)
+        assert.notInclude(JSON.stringify(answer.body), "s3cret")
+      }
+      const tooLarge = yield* put(JSON.stringify({ value: "x".repeat(1_100_000) }), "/v1/keys/k")
+      assert.deepStrictEqual([tooLarge.status, tooLarge.body.error], [400, "ValueTooLarge"])
     }).pipe(Effect.scoped)
   )
 

@@ -1,9 +1,11 @@
 /** SPEC §15: real processes found a cluster by a secret, and let in whom they have invited, once. */
+
 import { assert, describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import * as Level from "../../src/domain/level/Level.ts"
 import { answered } from "../processes/Asking.ts"
+import { atLevel } from "../processes/NodeProcess.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import { founded, invited } from "../support/ProcessFoundedCluster.ts"
 import { assertRefused, json, sealog, stop } from "../support/ProcessSealog.ts"
@@ -76,9 +78,11 @@ describe("a cluster that was founded by a secret", () => {
   live("lets in nobody while its members have no keys", () =>
     Effect.gen(function* () {
       const [one] = (yield* places(1)) as [ProcessCluster.Place]
-      yield* serveAt(one, ["--peer-listen", one.peer])
+      const first = yield* serveAt(one, ["--peer-listen", one.peer], atLevel(Level.first))
       const refusal = yield* sealog("member", "invite", "--endpoint", one.listen)
       assertRefused(refusal, /upgrade finish/)
+      yield* stop(first, "SIGTERM")
+      yield* serveAt(one, ["--peer-listen", one.peer])
       assert.strictEqual((yield* sealog("upgrade", "finish", "--endpoint", one.listen)).code, 0)
       expect(yield* invited(one)).toContain(`${one.peer}/`)
     })

@@ -35,6 +35,7 @@ describe("sealog kv range", () => {
         isComplete: false,
         continuation: base64("b2")
       })
+      assert.include(page.stderr, `there is more: go on with --continuation ${base64("b2")}`)
       const goOn = ["--continuation", base64("b2")]
       const [rest, between, all, empty] = yield* Effect.all(
         [

@@ -65,7 +65,7 @@ describe("leases", () => {
         const isThere = Effect.map(store.get(key), (found) => found !== undefined)
         yield* Effect.scoped(
           Effect.gen(function* () {
-            const held = yield* Effect.provideContext(HeldLease.make(8_000), client)
+            const held = yield* Effect.provideContext(HeldLease.make({ ttlMillis: 8_000 }), client)
             yield* store.put(key, key, { lease: held.leaseId })
             const paused = yield* cluster.leader
             cluster.nodes.get(paused)!.kill("SIGSTOP")

@@ -43,8 +43,15 @@ const events = [
 /** Who has asked is told when he is answered, which may be before what follows, or after it. */
 const assertEvents = (found: ReadonlyArray<unknown>) => {
   const isOfCaller = (event: unknown) => event === "Administered"
+  // Of a machine that has much else to do.
+  const isOfMachine = (event: unknown) => event === "ThreadHeld" || event === "LogSyncSlow"
+  // The node seals its own key in the background, and the members then learn the new one.
+  const isOfOwnKey = (event: unknown, at: number) =>
+    event === "MembershipChanged" && at > found.indexOf("MembershipChanged")
   assert.deepStrictEqual(
-    found.filter((event) => !isOfCaller(event)),
+    found.filter(
+      (event, at) => !isOfCaller(event) && !isOfMachine(event) && !isOfOwnKey(event, at)
+    ),
     events
   )
   assert.strictEqual(found.filter(isOfCaller).length, 3)

@@ -1,5 +1,7 @@
 /** `--metrics-listen`: a real process, scraped over HTTP and read by a strict reader. */
-import { existsSync } from "node:fs"
+import { existsSync, writeFileSync } from "node:fs"
+import { get } from "node:https"
+import { join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as RpcClientSocket from "../../src/layers/rpc/RpcClientSocket.ts"
@@ -62,15 +64,40 @@ describe("sealog serve --metrics-listen", () => {
       }
 
       assert.deepInclude(yield* fetched(ready.metrics, "/healthz"), { status: 200, text: "ok\n" })
-      for (const [path, method] of [
-        ["/", "GET"],
-        ["/metrics/", "POST"],
-        ["/nothing", "GET"]
-      ]) {
-        assert.strictEqual((yield* fetched(ready.metrics, path!, method)).status, 404, path)
+      for (const [path, method, status] of [
+        ["/", "GET", 404],
+        ["/metrics/", "POST", 405],
+        ["/nothing", "GET", 404]
+      ] as const) {
+        assert.strictEqual((yield* fetched(ready.metrics, path, method)).status, status, path)
       }
       assert.strictEqual((yield* stop(node, "SIGTERM")).code, 0)
     })
+  )
+
+  it.live("serves metrics with access only, if a flag or a variable says so", () =>
+    Effect.gen(function* () {
+      const config = join(yield* Process.temporaryDirectory, "config")
+      writeFileSync(config, "SEALOG_METRICS_NEED_ACCESS=true\n")
+      for (const given of [["--metrics-need-access"], ["--config", config]]) {
+        const flags = ["--metrics-listen", "127.0.0.1:0", ...given]
+        const node = yield* serve({ ...(yield* Process.fresh), flags })
+        const { metrics } = JSON.parse(node.readyLine)
+        const asked = (path: string) =>
+          Effect.promise(
+            () =>
+              new Promise<number | undefined>((resolve, reject) => {
+                const options = { agent: false as const, rejectUnauthorized: false }
+                get(`https://${metrics}${path}`, options, (answer) => {
+                  resolve(answer.resume().statusCode)
+                }).on("error", reject)
+              })
+          )
+        assert.strictEqual(yield* asked("/metrics"), 403)
+        assert.strictEqual(yield* asked("/healthz"), 200)
+        yield* stop(node, "SIGTERM")
+      }
+    }).pipe(Effect.scoped)
   )
 
   it.live("is refused where it must not be served, and then nothing is opened", () =>

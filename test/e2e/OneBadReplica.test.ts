@@ -3,12 +3,15 @@
  * and in front of that entry; the other two take writes meanwhile, and once it is mended it replays the
  * entry and catches up.
  */
+
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { DataKey } from "../../src/domain/encryption/DataKey.ts"
 import * as WrappedDek from "../../src/domain/encryption/WrappedDek.ts"
+import * as Level from "../../src/domain/level/Level.ts"
 import type { Entry } from "../../src/domain/raft/Entry.ts"
 import type { Running } from "../processes/NodeProcess.ts"
+import { atLevel } from "../processes/NodeProcess.ts"
 import * as SealedCluster from "../support/ProcessSealedCluster.ts"
 import * as StoppedDirectory from "../support/StoppedDirectory.ts"
 
@@ -55,7 +58,8 @@ const writeWithout = Effect.fnUntraced(function* (
 describe("one bad replica of three", () => {
   it.live("halts at the bootstrap that it cannot unwrap, under another KEK and under none", () =>
     Effect.gen(function* () {
-      const cluster = yield* SealedCluster.start()
+      // Above this level its own key may be sealed by then, and another KEK is refused at the start.
+      const cluster = yield* SealedCluster.start(atLevel(Level.sealedKeys - 1))
       const client = yield* cluster.clientOf(...cluster.names)
       yield* client.put("plain", "of phase 0")
       const bad = yield* cluster.follower
@@ -120,7 +124,8 @@ describe("one bad replica of three", () => {
 
   it.live("halts at an entry that was changed in its own log, and the cluster does not", () =>
     Effect.gen(function* () {
-      const cluster = yield* SealedCluster.start()
+      // Above this level members get new keys meanwhile, and the last entry may be about that.
+      const cluster = yield* SealedCluster.start(atLevel(Level.sealedKeys - 1))
       yield* cluster.cutOver
       const client = yield* cluster.clientOf(...cluster.names)
       const bad = yield* cluster.follower

@@ -1,13 +1,16 @@
 /** Whoever waits at a terminal sees how far a command is; a pipe, and a program, see nothing of it. */
+
 import { spawn, spawnSync } from "node:child_process"
 import { writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Level from "../../src/domain/level/Level.ts"
 import * as RpcClientSocket from "../../src/layers/rpc/RpcClientSocket.ts"
 import * as BuiltPrograms from "../processes/BuiltPrograms.ts"
 import * as Cluster from "../processes/Cluster.ts"
 import { hangMillis } from "../processes/HangGuard.ts"
+import { atLevel } from "../processes/NodeProcess.ts"
 import * as OperatedCluster from "../support/ProcessOperatedCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
@@ -62,7 +65,9 @@ const onTerminal = (...given: ReadonlyArray<string>) =>
 it.live("whoever waits for other nodes is told what they do, and for how long", (context) =>
   Effect.gen(function* () {
     context.skip(isMissing, missing)
-    const { names, newcomer, ...cluster } = yield* OperatedCluster.start()
+    // Above the first level a newcomer is asked for its key before it receives the log.
+    const launch = atLevel(Level.first)
+    const { names, newcomer, ...cluster } = yield* OperatedCluster.start({ launch })
     const leader = yield* cluster.leader
     const others = names.filter((name) => name !== leader)
     const held = others[0]!

@@ -2,17 +2,18 @@
 import { createHash } from "node:crypto"
 import { globSync, readFileSync, statSync } from "node:fs"
 import { join } from "node:path"
-import { assert, expect, it } from "@effect/vitest"
+import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import { founded } from "../support/ProcessFoundedCluster.ts"
-import { assertRefused, fresh, json, sealog, temporaryDirectory } from "../support/ProcessSealog.ts"
-
-const done = (...line: ReadonlyArray<string>) =>
-  Effect.map(sealog(...line), (ended) => {
-    assert.strictEqual(ended.code, 0, ended.stderr)
-    return ended.stdout
-  })
+import {
+  assertRefused,
+  fresh,
+  json,
+  sealog,
+  succeed,
+  temporaryDirectory
+} from "../support/ProcessSealog.ts"
 
 /** Of every file that says something. */
 const contentOf = (directory: string) =>
@@ -37,11 +38,11 @@ it.live("a member that is left has all it had, under another cluster, and stays 
       ProcessCluster.Place
     ]
     const at = (place: ProcessCluster.Place) => ["--endpoint", join(place.directory, "SOCKET")]
-    yield* done("encryption", "enable-storage-envelope", ...at(one))
-    yield* done("encryption", "enable-raft-envelope", ...at(one))
-    for (let key = 0; key < 5; key++) yield* done("kv", "put", `k${key}`, `v${key}`, ...at(one))
+    yield* succeed("encryption", "enable-storage-envelope", ...at(one))
+    yield* succeed("encryption", "enable-raft-envelope", ...at(one))
+    for (let key = 0; key < 5; key++) yield* succeed("kv", "put", `k${key}`, `v${key}`, ...at(one))
     // It has them all, and has not heard of each that it counts.
-    yield* done("kv", "get", "k4", ...at(three))
+    yield* succeed("kv", "get", "k4", ...at(three))
     const into = join(yield* temporaryDirectory, "new")
     const recover = ["recover", "--data-dir", three.directory, "--into", into]
     assertRefused(yield* sealog(...recover, ...kek), /DataDirectoryLocked/)
@@ -63,8 +64,8 @@ it.live("a member that is left has all it had, under another cluster, and stays 
     const old = yield* ProcessCluster.startAt(two, kek)
     yield* old.said(/event=PeerRefused/)
     for (let key = 0; key < 5; key++) {
-      expect(yield* done("kv", "get", `k${key}`, ...at(again))).toBe(`v${key}\n`)
+      expect(yield* succeed("kv", "get", `k${key}`, ...at(again))).toBe(`v${key}\n`)
     }
-    yield* done("kv", "put", "k5", "v5", ...at(again))
+    yield* succeed("kv", "put", "k5", "v5", ...at(again))
   })
 )

@@ -15,6 +15,8 @@ describe("a member that was removed", () => {
       const [at, others] = [place.listen, cluster.placeOf(leader).listen]
       const put = yield* sealog("kv", "put", "k", "v", "--endpoint", others)
       assert.strictEqual(put.code, 0, put.stderr)
+      // Answered once that node has applied the write.
+      assert.strictEqual((yield* sealog("kv", "get", "k", "--endpoint", at)).stdout, "v\n")
       const removed = yield* sealog("member", "remove", gone, "--endpoint", others)
       assert.strictEqual(removed.code, 0, removed.stderr)
 
@@ -31,9 +33,14 @@ describe("a member that was removed", () => {
       const elsewhere = yield* sealog("kv", "get", "k", "--endpoint", `${at},${others}`)
       assert.strictEqual(elsewhere.stdout, "v\n", elsewhere.stderr)
 
+      const wayBack =
+        /was removed from the cluster; stop it.*empty its data directory, start it with --join/
+      yield* cluster.end(gone, "SIGTERM")
+      yield* cluster.restart(gone)
+      yield* cluster.said(gone, wayBack)
       yield* cluster.end(gone, "SIGTERM")
       const old = yield* cluster.join(place, leader)
-      yield* old.said(/no member, or none any more.*empty its data directory, start it with --join/)
+      yield* old.said(wayBack)
       old.kill("SIGTERM")
       yield* old.end
       yield* Effect.promise(() => rm(place.directory, { recursive: true }))

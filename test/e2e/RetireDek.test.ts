@@ -1,6 +1,10 @@
 /** SPEC §18: a key is retired once no member has anything under it, and nobody opens with it afterwards. */
+import { readFileSync, writeFileSync } from "node:fs"
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as AccessFile from "../../src/domain/api/AccessFile.ts"
+import * as RpcClientSocket from "../../src/layers/rpc/RpcClientSocket.ts"
+import * as ProcessCluster from "../support/ProcessCluster.ts"
 import * as SealedCluster from "../support/ProcessSealedCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
@@ -19,10 +23,7 @@ it.live("a key is refused to be retired by whoever needs it, and then it is gone
     const active = keys.find((key) => key.isActive && key.purpose === "storage")!.id
 
     Process.assertRefused(yield* encryption("retire-dek", "1"), /the cluster has no key 1/)
-    Process.assertRefused(
-      yield* encryption("retire-dek", `${active}`),
-      /active key|values under it/
-    )
+    Process.assertRefused(yield* encryption("retire-dek", `${active}`), /active storage key/)
     const needed = yield* encryption("retire-dek", `${old}`)
     Process.assertRefused(needed, /n1 has 1 values under it.*n2 has 1 values.*n3 has 1 values/)
 
@@ -60,4 +61,44 @@ it.live("a key is refused to be retired by whoever needs it, and then it is gone
     const known = (yield* again.encryptionStatus).keys.map(({ id }) => id)
     assert.notInclude(known, old)
   })
+)
+
+it.live(
+  "a key is not retired while a client is connected with the old file, and has a new one too",
+  () =>
+    Effect.gen(function* () {
+      const { all, fileOf, kek } = yield* ProcessCluster.setUp(1)
+      const [place] = all as [ProcessCluster.Place]
+      yield* ProcessCluster.serveAt(place, kek)
+      const operator = ProcessCluster.socketOf(place)
+      yield* Process.succeed("encryption", "enable-storage-envelope", ...operator)
+      const { keys } = Process.json(
+        yield* Process.sealog("encryption", "status", "--json", ...operator)
+      ) as { readonly keys: ReadonlyArray<{ readonly id: number; readonly purpose: string }> }
+      const old = `${keys.find(({ purpose }) => purpose === "storage")!.id}`
+      const [before, after] = [fileOf("before"), fileOf("after")]
+      yield* Process.succeed(
+        "access",
+        "add",
+        "shop",
+        "--role",
+        "write",
+        "--out",
+        before,
+        ...operator
+      )
+
+      const file = AccessFile.parse(readFileSync(before))!
+      const client = yield* RpcClientSocket.connect(file.endpoints, { credentials: file })
+      yield* client.put("k", "v")
+      const renewed = yield* Process.sealog("access", "renew-key", "--json", ...operator)
+      const { fingerprint } = Process.json(renewed) as { readonly fingerprint: string }
+      yield* Process.succeed("encryption", "rewrite", ...operator)
+      const parsed = JSON.parse(readFileSync(before, "utf8")) as object
+      writeFileSync(after, JSON.stringify({ ...parsed, fingerprint }), { mode: 0o600 })
+      yield* Process.succeed("kv", "get", "k", "--access", after)
+      const refused = yield* Process.sealog("encryption", "retire-dek", old, ...operator)
+      Process.assertRefused(refused, /access files of shop .*--lock-out/)
+      yield* client.put("k", "still there")
+    })
 )

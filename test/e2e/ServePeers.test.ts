@@ -1,9 +1,12 @@
 /** How a real process comes into a cluster, and what is refused (SPEC §3, §15). */
+
 import { existsSync } from "node:fs"
 import { rm } from "node:fs/promises"
 import { assert, describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
+import * as Level from "../../src/domain/level/Level.ts"
+import { atLevel } from "../processes/NodeProcess.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import {
   assertRefused,
@@ -284,14 +287,14 @@ describe("the peer address of an admitted directory", () => {
     })
   )
 
-  live("with other members is what they know; another one is refused", () =>
+  live("with other members is what they know at level 1; another one is refused", () =>
     Effect.gen(function* () {
       const [one, two, other] = (yield* places(3)) as [
         ProcessCluster.Place,
         ProcessCluster.Place,
         ProcessCluster.Place
       ]
-      const first = yield* serveAt(one, ["--peer-listen", one.peer])
+      const first = yield* serveAt(one, ["--peer-listen", one.peer], atLevel(Level.first))
       yield* startAt(two, joinFlags(two, one))
       yield* addMember(one, two)
       yield* stop(first, "SIGTERM")

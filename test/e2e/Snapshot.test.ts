@@ -4,19 +4,20 @@
  */
 import { readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
-import { assert, describe, expect, it } from "@effect/vitest"
+import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import { founded } from "../support/ProcessFoundedCluster.ts"
-import { assertRefused, fresh, json, sealog, temporaryDirectory } from "../support/ProcessSealog.ts"
+import {
+  assertRefused,
+  fresh,
+  json,
+  sealog,
+  succeed,
+  temporaryDirectory
+} from "../support/ProcessSealog.ts"
 
-const done = (...line: ReadonlyArray<string>) =>
-  Effect.map(sealog(...line), (ended) => {
-    assert.strictEqual(ended.code, 0, ended.stderr)
-    return ended.stdout
-  })
-
-const socketOf = ({ directory }: ProcessCluster.Place) => ["--endpoint", join(directory, "SOCKET")]
+const { socketOf } = ProcessCluster
 
 describe("a snapshot of an encrypted cluster", () => {
   it.live("is saved while it runs, opened by its KEK, and goes on as a cluster of its own", () =>
@@ -26,10 +27,10 @@ describe("a snapshot of an encrypted cluster", () => {
       const kek = ["--kek-file", kekFile]
       const { nodes } = yield* founded(all, () => kek)
       const [one, two] = all as [ProcessCluster.Place, ProcessCluster.Place]
-      yield* done("kv", "put", "canary-before", "of phase 0", ...socketOf(one))
-      yield* done("encryption", "enable-storage-envelope", ...socketOf(one))
-      yield* done("encryption", "enable-raft-envelope", ...socketOf(one))
-      yield* done("kv", "put", "canary-after", "sealed", ...socketOf(one))
+      yield* succeed("kv", "put", "canary-before", "of phase 0", ...socketOf(one))
+      yield* succeed("encryption", "enable-storage-envelope", ...socketOf(one))
+      yield* succeed("encryption", "enable-raft-envelope", ...socketOf(one))
+      yield* succeed("kv", "put", "canary-after", "sealed", ...socketOf(one))
       // By a client that may do that and read nothing.
       const [out, access] = ["cluster.snapshot", "backup.access"].map(
         (
@@ -38,7 +39,7 @@ describe("a snapshot of an encrypted cluster", () => {
         )(yield* temporaryDirectory)
       ) as [string, string]
       const add = ["access", "add", "backup", "--role", "backup", "--out", access]
-      yield* done(...add, ...socketOf(one))
+      yield* succeed(...add, ...socketOf(one))
       const asBackup = ["--access", access, "--endpoint", two.listen]
       const read = yield* sealog("kv", "get", "canary-after", ...asBackup)
       assertRefused(read, /backup may not do that: it takes the role read/)
@@ -51,7 +52,7 @@ describe("a snapshot of an encrypted cluster", () => {
       const again = yield* sealog("snapshot", "save", "--out", out, ...socketOf(two))
       assertRefused(again, /must not exist/)
 
-      yield* done("kv", "put", "canary-after", "too late", ...socketOf(one))
+      yield* succeed("kv", "put", "canary-after", "too late", ...socketOf(one))
       for (const node of nodes) node.kill("SIGKILL")
       expect(json(yield* sealog("snapshot", "inspect", out, "--json"))).toMatchObject({
         revision: saved.revision
@@ -72,13 +73,13 @@ describe("a snapshot of an encrypted cluster", () => {
       ]
       const at = ["--data-dir", place.directory, "--name", place.nodeName, ...kek]
       assertRefused(yield* sealog("snapshot", "restore", damaged, ...at), /truncated/)
-      yield* done("snapshot", "restore", out, ...at)
+      yield* succeed("snapshot", "restore", out, ...at)
       assertRefused(yield* sealog("snapshot", "restore", out, ...at), /is not empty/)
       yield* ProcessCluster.serveAt(place, [...kek, "--peer-listen", place.peer])
-      const get = (key: string) => done("kv", "get", key, ...socketOf(place))
+      const get = (key: string) => succeed("kv", "get", key, ...socketOf(place))
       expect(yield* get("canary-before")).toBe("of phase 0\n")
       expect(yield* get("canary-after")).toBe("sealed\n")
-      const put = yield* done("kv", "put", "canary-new", "1", ...socketOf(place))
+      const put = yield* succeed("kv", "put", "canary-new", "1", ...socketOf(place))
       expect(Number(put.replace("revision ", ""))).toBe(saved.revision + 1_000_000_001)
       const invited = json(yield* sealog("member", "invite", "--json", ...socketOf(place)))
       const { join: invitation } = invited as { readonly join: string }
@@ -86,7 +87,7 @@ describe("a snapshot of an encrypted cluster", () => {
         ...[...kek, "--peer-listen", joining.peer],
         ...["--join", invitation]
       ])
-      expect(yield* done("kv", "get", "canary-after", ...socketOf(joining))).toBe("sealed\n")
+      expect(yield* succeed("kv", "get", "canary-after", ...socketOf(joining))).toBe("sealed\n")
     })
   )
 })

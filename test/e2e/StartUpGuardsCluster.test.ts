@@ -48,7 +48,10 @@ describe("a node of a cluster in phase 2", () => {
         key: "during the wrong KEK",
         kekFile: cluster.otherKekFile,
         spoil: () => Effect.void,
-        says: new RegExp(`does not unwrap data keys ${ids.join(", ")};`)
+        // Its own key is under a KEK as well, or will be in a moment.
+        says: new RegExp(
+          `does not (unwrap data keys ${ids.join(", ")}|open the node's own key, .*NODE-KEY);`
+        )
       })
       yield* refusedAlone(cluster, {
         key: "during the divergence",

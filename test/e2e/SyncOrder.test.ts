@@ -2,11 +2,14 @@
  * SPEC §8, §19 (I4): an acknowledgement leaves only after the entry is on disk. Observed from outside,
  * in the system calls of a real node; `support/StraceSyncOrder.ts` says what counts.
  */
+
 import { readFileSync, realpathSync } from "node:fs"
 import { join } from "node:path"
 import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Level from "../../src/domain/level/Level.ts"
 import * as RpcClientSocket from "../../src/layers/rpc/RpcClientSocket.ts"
+import { atLevel } from "../processes/NodeProcess.ts"
 import * as PlantedLogOptions from "../support/PlantedLogOptions.ts"
 import * as Process from "../support/ProcessSealog.ts"
 import * as StraceProcess from "../support/StraceProcess.ts"
@@ -59,7 +62,9 @@ describe("an acknowledgement leaves after the sync", () => {
           yield* client.enableStorageEnvelope
           yield* client.enableRaftEnvelope
           yield* putInOrder(client, sealed)
-        }, Effect.scoped)
+        }, Effect.scoped),
+        // Above this level the node changes its key meanwhile: an entry that nobody waits for.
+        atLevel(Level.sealedKeys - 1).environment
       )
       const inPlain = StraceSyncOrder.check(events, { file, canaries: plain, entry: "canary" })
       assert.deepStrictEqual(inPlain.violations, [])

@@ -1,7 +1,7 @@
 /**
- * `sealog ui` in a real browser: a newcomer starts three nodes, opens the page, seals a cluster that is
- * written to, and sees it happen while a node is killed. With `PICTURE=FILE` it leaves the picture of the
- * README.
+ * `sealog ui` in a real browser: a newcomer starts three nodes and opens the page; and somebody seals a
+ * cluster that is written to, and sees it happen while a node is killed. With `PICTURE=FILE` the first test
+ * leaves the picture of the README.
  */
 import { execFileSync, spawn } from "node:child_process"
 import { join } from "node:path"
@@ -16,13 +16,18 @@ import * as Browser from "../support/Browser.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
 /** `npm start`, and the addresses of the page that it prints, one for each browser. */
-const started = Effect.gen(function* () {
+const started = Effect.fnUntraced(function* (environment: Readonly<Record<string, string>> = {}) {
   const directory = yield* Process.temporaryDirectory
   const [port] = yield* keptPorts(30)
   const program = BuiltPrograms.pathOf("scripts/start.ts")
   const given = [program, "--port", String(port), "--data-dir", directory]
   const running = yield* Effect.acquireRelease(
-    Effect.sync(() => spawn(process.execPath, given, { stdio: ["ignore", "pipe", "inherit"] })),
+    Effect.sync(() =>
+      spawn(process.execPath, given, {
+        stdio: ["ignore", "pipe", "inherit"],
+        env: { ...process.env, ...environment }
+      })
+    ),
     (child) =>
       Effect.callback<void>((resume) => {
         child.once("exit", () => resume(Effect.void))
@@ -53,10 +58,32 @@ const started = Effect.gen(function* () {
 })
 
 describe("sealog ui", () => {
-  it.live("shows a newcomer how a cluster is sealed, while a node is killed", (context) =>
+  it.live("shows a newcomer that everything is sealed, and how much is written", (context) =>
     Effect.gen(function* () {
       context.skip(Browser.missing !== undefined, Browser.missing)
-      const { address, connect, kill } = yield* started
+      const { address, connect } = yield* started()
+      const page = yield* Browser.open({ width: 1_100, height: 880 })
+      const url = yield* address
+      const client = yield* connect
+      const written = client.put("greeting", Buffer.from("hello"))
+      yield* Effect.forkScoped(Effect.forever(Effect.andThen(written, Effect.sleep(5))))
+      yield* Effect.promise(async () => {
+        await page.goto(url)
+        await page.getByText("Values sealed").waitFor()
+        await page.getByText("Log sealed").waitFor()
+        await page.getByText("All is well").waitFor()
+        const picture = process.env.PICTURE
+        if (picture === undefined) return
+        await page.waitForTimeout(20_000)
+        await page.screenshot({ path: picture })
+      })
+    }).pipe(Effect.scoped)
+  )
+
+  it.live("shows how a cluster is sealed, while a node is killed", (context) =>
+    Effect.gen(function* () {
+      context.skip(Browser.missing !== undefined, Browser.missing)
+      const { address, connect, kill } = yield* started({ SEALOG_BEGIN_IN_PLAINTEXT: "true" })
       const page = yield* Browser.open({ width: 1_100, height: 1_000 })
       const faults: Array<string> = []
       page.on("pageerror", (error) => faults.push(String(error)))
@@ -93,11 +120,13 @@ describe("sealog ui", () => {
         await page.getByText(/n3 does not answer/).waitFor()
         await page.getByText(/has switched the log over; writes waited/).waitFor()
         await page.getByText(/^marker: written, and at a majority/).waitFor()
-        await page.getByText("All is well").waitFor()
-        const picture = process.env.PICTURE
-        if (picture === undefined) return
-        await page.waitForTimeout(20_000)
-        await page.screenshot({ path: picture })
+        await page.getByText("Values sealed from now on").waitFor()
+        await page.getByText("sealog encryption rewrite").waitFor()
+      })
+      yield* client.rewrite
+      yield* Effect.promise(async () => {
+        await page.getByText("Values sealed ✓").waitFor()
+        await page.getByText("sealog encryption scrub").waitFor()
       })
       assert.deepStrictEqual(faults, [])
     }).pipe(Effect.scoped)
@@ -108,7 +137,7 @@ describe("sealog ui", () => {
     (context) =>
       Effect.gen(function* () {
         context.skip(Browser.missing !== undefined, Browser.missing)
-        const { address } = yield* started
+        const { address } = yield* started()
         const page = yield* Browser.open({ width: 360, height: 740 })
         const url = yield* address
         yield* Effect.promise(async () => {
@@ -123,17 +152,22 @@ describe("sealog ui", () => {
             .getByText(/^n\d leads now$/)
             .waitFor()
           const { origin } = new URL(url)
-          // The address was for one browser.
-          const [again, state] = [await fetch(url), await fetch(`${origin}/state`)]
-          assert.deepStrictEqual([again.status, state.status], [403, 403])
-          const cookies = await page.context().cookies()
-          const cookie = cookies.map(({ name, value }) => `${name}=${value}`).join("; ")
-          const asked = (from: string) =>
-            fetch(`${origin}/do`, {
+          const post = (path: string, body: object, from = origin, authorization = "") =>
+            fetch(`${origin}${path}`, {
               method: "POST",
-              headers: { cookie, origin: from, "content-type": "application/json" },
-              body: '{"_tag":"Rehearse"}'
+              headers: { authorization, origin: from, "content-type": "application/json" },
+              body: JSON.stringify(body)
             })
+          // The address was for one browser.
+          const again = await post("/open", { token: url.split("/").at(-1) })
+          assert.deepStrictEqual(
+            [again.status, (await fetch(`${origin}/state`)).status],
+            [403, 403]
+          )
+          assert.deepStrictEqual(await page.context().cookies(), [])
+          const secret = await page.evaluate<string>("localStorage.getItem('sealog')")
+          const asked = (from: string) =>
+            post("/do", { _tag: "Rehearse" }, from, `Bearer ${secret}`)
           assert.strictEqual((await asked("http://evil.example")).status, 403)
           assert.notStrictEqual((await asked(origin)).status, 403)
         })

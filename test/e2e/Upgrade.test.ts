@@ -122,25 +122,18 @@ describe("an encrypted cluster of the second release", () => {
 })
 
 describe("sealog upgrade finish", () => {
-  it.live("gives every member its pin, whoever is asked, and the cluster goes on", () =>
+  it.live("has nothing to do in a new cluster, whoever is asked: its members have their pins", () =>
     Effect.gen(function* () {
       const { endpoints, names, ...cluster } = yield* OperatedCluster.start()
       yield* cluster.leader
       const writers = yield* SessionWriters.start([endpoints, endpoints.toReversed()])
       yield* writers.more(5, "the beginning")
       const at = ["--endpoint", cluster.placeOf(names[2]!).listen]
-      const finish = () => Process.sealog("upgrade", "finish", "--json", ...at)
-      const first = yield* finish()
-      assert.strictEqual(first.code, 0, first.stderr)
-      assert.deepStrictEqual(JSON.parse(first.stdout), {
-        level: Level.newest,
-        wasAlreadyActive: false
-      })
-      assert.deepStrictEqual(JSON.parse((yield* finish()).stdout), {
+      const finished = yield* Process.sealog("upgrade", "finish", "--json", ...at)
+      assert.deepStrictEqual(Process.json(finished), {
         level: Level.newest,
         wasAlreadyActive: true
       })
-      yield* writers.more(5, "the new level")
       for (const name of names) {
         yield* cluster.end(name, "SIGKILL")
         yield* writers.more(5, `SIGKILL of ${name}`)

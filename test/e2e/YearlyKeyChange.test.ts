@@ -2,19 +2,20 @@
  * SPEC §18, §21: the yearly change of the data keys, as OPERATIONS has it, while a client writes and a
  * scraper reads the metrics of every node: neither is refused once.
  */
+
 import { readFileSync, renameSync, writeFileSync } from "node:fs"
 import { request } from "node:https"
-import { join } from "node:path"
-import { assert, describe, expect, it } from "@effect/vitest"
+import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as AccessFile from "../../src/domain/api/AccessFile.ts"
 import * as Level from "../../src/domain/level/Level.ts"
 import * as RpcClientSocket from "../../src/layers/rpc/RpcClientSocket.ts"
 import { keptPorts } from "../processes/KeptPort.ts"
+import { atLevel } from "../processes/NodeProcess.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import { founded } from "../support/ProcessFoundedCluster.ts"
-import { assertRefused, fresh, json, sealog, temporaryDirectory } from "../support/ProcessSealog.ts"
+import { assertRefused, json, sealog, succeed } from "../support/ProcessSealog.ts"
 
 /** The state of each access file, by the name of its client. */
 type Files = Readonly<Record<string, string>>
@@ -78,32 +79,32 @@ const always = <E extends { readonly _tag: string }>(
 }
 
 describe("the yearly change of the data keys", () => {
-  for (const level of [Level.open, Level.newest]) {
+  for (const level of [Level.seenKeys - 1, Level.newest]) {
     it.live(`locks no client out, at level ${level}`, () =>
       Effect.scoped(
         Effect.gen(function* () {
-          const all = yield* ProcessCluster.places(3)
+          const { all, fileOf: at, kek } = yield* ProcessCluster.setUp(3)
           const metricsPorts = yield* keptPorts(3)
-          const { kekFile } = yield* fresh
-          const launch = { environment: { SEALOG_TEST_LEVEL: String(level) } }
           const flagsOf = (place: ProcessCluster.Place) => [
-            ...["--kek-file", kekFile],
+            ...kek,
             ...["--metrics-listen", `0.0.0.0:${metricsPorts[all.indexOf(place)]}`]
           ]
-          yield* founded(all, flagsOf, launch)
-          const operator = ["--endpoint", join(all[0]!.directory, "SOCKET")]
-          const done = (...line: ReadonlyArray<string>) =>
-            Effect.map(sealog(...line), (ended) => {
-              assert.strictEqual(ended.code, 0, ended.stderr)
-              return ended.stdout
-            })
-          const directory = yield* temporaryDirectory
-          const at = (name: string) => join(directory, name)
-          yield* done("upgrade", "finish", ...operator)
-          yield* done("encryption", "enable", "--yes", ...operator)
-          yield* done("access", "add", "shop", "--role", "write", "--out", at("shop"), ...operator)
+          yield* founded(all, flagsOf, atLevel(level))
+          const operator = ProcessCluster.socketOf(all[0]!)
+          yield* succeed("upgrade", "finish", ...operator)
+          yield* succeed("encryption", "enable", "--yes", ...operator)
+          yield* succeed(
+            "access",
+            "add",
+            "shop",
+            "--role",
+            "write",
+            "--out",
+            at("shop"),
+            ...operator
+          )
           const metrics = ["add", "prometheus", "--role", "metrics", "--out", at("prometheus")]
-          yield* done("access", ...metrics, ...operator)
+          yield* succeed("access", ...metrics, ...operator)
           const pemOf = Effect.fnUntraced(function* (out: string) {
             const answer = json(
               yield* sealog("access", "pem", at("prometheus"), "--out", out, "--json")
@@ -141,7 +142,7 @@ describe("the yearly change of the data keys", () => {
           const idOf = (purpose: string) => `${old.find((key) => key.purpose === purpose)!.id}`
           const retire = sealog("encryption", "retire-dek", idOf("storage"), ...operator)
           const encryption = (...line: ReadonlyArray<string>) =>
-            done("encryption", ...line, ...operator)
+            succeed("encryption", ...line, ...operator)
           const sealedAgain = Effect.andThen(encryption("rewrite"), encryption("scrub", "--again"))
 
           yield* encryption("rotate-dek", "--purpose", "raft")

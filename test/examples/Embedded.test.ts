@@ -65,9 +65,10 @@ const kekFrom = (service: KeyService): Layer.Layer<KekProvider> => {
   })
 }
 
-const ledgerOn = (disk: MemoryDisk, service = new KeyService({})) =>
+const nodeName = NodeName.make("ledger-1")
+const ledgerOn = (disk: MemoryDisk, service = new KeyService({}), beginSealed = false) =>
   Ledger.layer.pipe(
-    Layer.provideMerge(Sealog.layerMemory({ disk, nodeName: NodeName.make("ledger-1") })),
+    Layer.provideMerge(Sealog.layerMemory({ disk, nodeName, beginSealed })),
     Layer.provide([LedgerMachine.layer, kekFrom(service)])
   )
 
@@ -83,21 +84,21 @@ const enableStorage = Effect.flatMap(EncryptionAdmin, (admin) => admin.enableSto
 const cutOver = Effect.flatMap(Cutover, (cutover) => cutover.enableRaftEnvelope)
 
 describe("the embedded example, in memory", () => {
-  it.effect("does what it does on LMDB: the money stays, the log ends sealed", () =>
+  it.effect("does what it does on LMDB: the money stays, and no entry shows what it did", () =>
     Effect.gen(function* () {
       const disk = new MemoryDisk()
-      const first = yield* Effect.provide(program, ledgerOn(disk))
+      const sealed = () => ledgerOn(disk, new KeyService({}), true)
+      const first = yield* Effect.provide(program, sealed())
       expect(first).toMatchObject({ opened: 8, before: 8000, after: 8000, phase: 2, bootCount: 1 })
-      const lines = (yield* TestConsole.logLines).join("\n")
-      expect(lines).toMatch(/phase 0: 8 accounts opened/)
-      const cutoverIndex = Number(/phase 2 at index (\d+)/.exec(lines)?.[1])
-      expect(first.lastIndex).toBeGreaterThan(cutoverIndex)
-      for (const [index, bytes] of disk.entries) {
-        if (index > cutoverIndex) expect(bytes.includes("Transfer"), `${index}`).toBe(false)
-      }
-      expect(disk.entries.get(3)?.includes("Open"), "the beginning is in clear").toBe(true)
+      expect((yield* TestConsole.logLines).join("\n")).toMatch(/phase 2: 8 accounts opened/)
+      const inClear = [...disk.entries.values()].filter((bytes) => /Open|Transfer/.test(`${bytes}`))
+      expect(inClear).toEqual([])
 
-      const second = yield* Effect.provide(program, ledgerOn(disk))
+      const plain = new MemoryDisk()
+      yield* Effect.provide(open("ada", 1), ledgerOn(plain))
+      expect([...plain.entries.values()].some((bytes) => bytes.includes("Open"))).toBe(true)
+
+      const second = yield* Effect.provide(program, sealed())
       expect(second).toMatchObject({ opened: 0, before: 8000, after: 8000, bootCount: 2 })
     })
   )
@@ -224,14 +225,10 @@ describe("the embedded example, on LMDB", () => {
       return stdout
     }
     const first = run()
-    expect(first).toMatch(/opened 1 times, phase 0: 8 accounts opened, 0 found, 8000 in all/)
-    expect(first).toMatch(/phase 1 at index \d+/)
-    const cutoverIndex = /phase 2 at index (\d+)/.exec(first)?.[1]
-    expect(cutoverIndex).toBeDefined()
+    expect(first).toMatch(/opened 1 times, phase 2: 8 accounts opened, 0 found, 8000 in all/)
     expect(first).toMatch(/400 transfers by 4 clients, \d+ refused for lack of funds; 8000 in all/)
     const second = run()
     expect(second).toMatch(/opened 2 times, phase 2: 0 accounts opened, 8 found, 8000 in all/)
-    expect(second).toContain(`phase 2 since index ${cutoverIndex}:`)
     expect(second).toMatch(/8000 in all\n$/)
   })
 })

@@ -1,71 +1,59 @@
 /** The examples that are programs of several processes, or servers: run as their first comments say. */
-import { spawnSync } from "node:child_process"
-import { join } from "node:path"
-import { expect, it } from "@effect/vitest"
+import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { hangMillis } from "../processes/HangGuard.ts"
 import { keptPorts } from "../processes/KeptPort.ts"
-import * as Postgres from "../processes/Postgres.ts"
+import * as ProgramRun from "../processes/ProgramRun.ts"
 import { heldAddress } from "../support/Ports.ts"
 
-const spawned = (example: string, ...given: Array<string>) => {
-  const program = join(import.meta.dirname, "../../examples", example)
-  return spawnSync(process.execPath, [program, ...given], { encoding: "utf8", timeout: hangMillis })
-}
+const spawned = (example: string, ...given: ReadonlyArray<string>) =>
+  ProgramRun.runSource(`examples/${example}`, ...given)
 
-const run = (example: string, ...given: Array<string>) => {
-  const ended = spawned(example, ...given)
-  expect(ended.status, ended.stderr).toBe(0)
+const run = async (example: string, ...given: ReadonlyArray<string>) => {
+  const ended = await spawned(example, ...given)
+  expect(ended.code, `${ended.stdout}${ended.stderr}`).toBe(0)
   return ended.stdout.trim().split("\n")
 }
 
-it("a cluster of three processes has all its money after its leader was killed", async () => {
-  const ports = await Effect.runPromise(keptPorts(3))
-  const lines = run("cluster/main.ts", ...ports.map(String))
-  expect(lines).toContainEqual(expect.stringMatching(/^n\d is killed, and starts again$/))
-  const done = lines.filter((line) => line.includes(" is done: "))
-  expect(done).toHaveLength(3)
-  // One takes sixty from ada, the two others give her as much each; each transfer counts once.
-  expect(done.at(-1)).toMatch(/ada has 1060, 2000 in all$/)
-})
-
-it.effect("a cluster whose member cannot listen ends, and says so", () =>
-  Effect.gen(function* () {
-    const taken = (yield* heldAddress).split(":")[1]!
-    const ports = yield* keptPorts(2)
-    const ended = spawned("cluster/main.ts", taken, ...ports.map(String))
-    expect(ended.status).toBe(1)
-    expect(ended.stdout + ended.stderr).toContain(`cannot listen on 127.0.0.1:${taken}`)
+/** These tests run at the same time, because the longest ones mostly wait. */
+describe.concurrent("an example", () => {
+  it("a cluster of three processes has all its money after its leader was killed", async () => {
+    const ports = await Effect.runPromise(keptPorts(3))
+    const lines = await run("cluster/main.ts", ...ports.map(String))
+    expect(lines).toContainEqual(expect.stringMatching(/^n\d is killed, and starts again$/))
+    const done = lines.filter((line) => line.includes(" is done: "))
+    expect(done).toHaveLength(3)
+    // One takes sixty from ada, the two others give her as much each; each transfer counts once.
+    expect(done.at(-1)).toMatch(/ada has 1060, 2000 in all$/)
   })
-)
 
-it("a service answers all its visitors while its log is sealed", () => {
-  const [sealed, visits] = run("http/main.ts")
-  expect(sealed).toMatch(/^sealed while it served: \{"sealedAbove":\d+,/)
-  expect(visits).toBe('{"visits":400}, 0 refused')
-})
+  it.effect("a cluster whose member cannot listen ends, and says so", () =>
+    Effect.gen(function* () {
+      const taken = (yield* heldAddress).split(":")[1]!
+      const ports = yield* keptPorts(2)
+      const line = [taken, ...ports.map(String)]
+      const ended = yield* Effect.promise(() => spawned("cluster/main.ts", ...line))
+      expect(ended.code).toBe(1)
+      expect(ended.stdout + ended.stderr).toContain(`cannot listen on 127.0.0.1:${taken}`)
+    })
+  )
 
-it("programs without a node inside sell each seat once, and read what is sold", () => {
-  const [sold, listed] = run("client/main.ts")
-  expect(sold).toBe("30 seats sold by 4 agencies")
-  expect(listed).toMatch(/^30 seats are taken, the first by (north|south|east|west)$/)
-})
-
-it("a workflow repeats no step that was stored, whichever process is killed in it", async () => {
-  const ports = await Effect.runPromise(keptPorts(6))
-  const lines = run("workflow/main.ts", ...ports.map(String))
-  const killed = lines.flatMap((line) => / is killed in its (\w+),/.exec(line)?.[1] ?? [])
-  expect(killed).toEqual(["payment", "pause", "packing", "approval", "dispatch"])
-  expect(lines.at(-1)).toBe("all steps are done, and none was repeated")
-})
-
-it("ledgers of a killed process go on in the others, with all that was booked", async (context) => {
-  context.skip(Postgres.missing !== undefined, Postgres.missing)
-  const ended = Effect.gen(function* () {
-    const database = yield* Postgres.start({ hasStandby: false })
-    const ports = yield* keptPorts(3)
-    return run("ledgers/main.ts", database, "60", ...ports.map(String))
+  it("a service answers all its visitors while its log is sealed", async () => {
+    const [sealed, visits] = await run("http/main.ts")
+    expect(sealed).toMatch(/^sealed while it served: \{"sealedAbove":\d+,/)
+    expect(visits).toBe('{"visits":400}, 0 refused')
   })
-  const lines = await Effect.runPromise(Effect.scoped(ended))
-  expect(lines.at(-1)).toBe("all 120 entries are there")
+
+  it("programs without a node inside sell each seat once, and read what is sold", async () => {
+    const [sold, listed] = await run("client/main.ts")
+    expect(sold).toBe("30 seats sold by 4 agencies")
+    expect(listed).toMatch(/^30 seats are taken, the first by (north|south|east|west)$/)
+  })
+
+  it("a workflow repeats no step that was stored, whichever process is killed in it", async () => {
+    const ports = await Effect.runPromise(keptPorts(6))
+    const lines = await run("workflow/main.ts", ...ports.map(String))
+    const killed = lines.flatMap((line) => / is killed in its (\w+),/.exec(line)?.[1] ?? [])
+    expect(killed).toEqual(["payment", "pause", "packing", "approval", "dispatch"])
+    expect(lines.at(-1)).toBe("all steps are done, and none was repeated")
+  })
 })

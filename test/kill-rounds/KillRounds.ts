@@ -15,6 +15,7 @@ import * as DiskScan from "../processes/DiskScan.ts"
 import { hangMillis } from "../processes/HangGuard.ts"
 import * as NodeProcess from "../processes/NodeProcess.ts"
 import * as TemporaryDirectory from "../processes/TemporaryDirectory.ts"
+import * as CommandInProcess from "../support/CommandInProcess.ts"
 import { Ledger } from "./Ledger.ts"
 import * as Load from "./Load.ts"
 import * as Plan from "./Plan.ts"
@@ -219,7 +220,7 @@ const searchFiles = Effect.fnUntraced(function* (life: Life) {
 const playLife = Effect.fnUntraced(function* (rounds: Plan.Life, options: Options, tally: Tally) {
   const directory = yield* TemporaryDirectory.make("kill-rounds")
   const kekFile = join(directory, "kek")
-  const generated = yield* NodeProcess.run("kek", "generate", "--out", kekFile)
+  const generated = yield* CommandInProcess.run(["kek", "generate", "--out", kekFile])
   if (generated.code !== 0) return yield* new RoundsEnded({ message: generated.stderr })
   const life: Life = {
     options: { directory: join(directory, "data"), nodeName: "killed", kekFile },

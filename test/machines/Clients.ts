@@ -7,6 +7,7 @@ import * as Effect from "effect/Effect"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
 import { NotAsItMustBe, type Stage } from "../demo/Scenes.ts"
 import * as NodeProcess from "../processes/NodeProcess.ts"
+import * as CommandInProcess from "../support/CommandInProcess.ts"
 import type { Hosts } from "./Hosts.ts"
 
 const clientPort = 7070
@@ -24,7 +25,7 @@ export interface Parts {
 
 /** Fails with what the command has said. */
 const done = Effect.fnUntraced(function* (...line: ReadonlyArray<string>) {
-  const { code, stderr, stdout } = yield* NodeProcess.run(...line)
+  const { code, stderr, stdout } = yield* CommandInProcess.run(line)
   if (code !== 0) return yield* new NotAsItMustBe({ message: stderr.trim() })
   return stdout.trim()
 })

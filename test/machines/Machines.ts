@@ -6,8 +6,8 @@ import * as Demonstration from "../demo/Demonstration.ts"
 import { NotAsItMustBe, type Stage } from "../demo/Scenes.ts"
 import * as Writers from "../demo/Writers.ts"
 import * as DiskScan from "../processes/DiskScan.ts"
-import * as NodeProcess from "../processes/NodeProcess.ts"
 import * as TemporaryDirectory from "../processes/TemporaryDirectory.ts"
+import * as CommandInProcess from "../support/CommandInProcess.ts"
 import * as Clients from "./Clients.ts"
 import * as Hardships from "./Hardships.ts"
 import * as Hosts from "./Hosts.ts"
@@ -30,7 +30,7 @@ export const run = Effect.fnUntraced(function* (say: Stage["say"]) {
     millis
   })
   const secret = join(directory, "secret")
-  const { code, stderr } = yield* NodeProcess.run("secret", "generate", "--out", secret)
+  const { code, stderr } = yield* CommandInProcess.run(["secret", "generate", "--out", secret])
   if (code !== 0) return yield* new NotAsItMustBe({ message: stderr.trim() })
   const told = `echo ${control} > /dev/udp/${hosts.addressOf("n2")}/9`
   yield* hosts.on("n1", "bash", "-c", told)

@@ -30,8 +30,8 @@ export type Step =
   | "opened"
 
 /** `DIRECTORY` and the name of the node, in the environment of a process. */
-export const directoryVariable = "SEALOG_NEMESIS_FAILPOINTS"
-export const nameVariable = "SEALOG_NEMESIS_NAME"
+export const directoryVariable = "SEALOG_TEST_NEMESIS_FAILPOINTS"
+export const nameVariable = "SEALOG_TEST_NEMESIS_NAME"
 
 export const armedFile = (directory: string, step: Step): string => join(directory, step)
 

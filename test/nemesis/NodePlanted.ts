@@ -22,8 +22,8 @@ export function install(planted: string): void {
   }
   if (planted === "short-lease") {
     const { keep } = LeaseTimes.prototype
-    LeaseTimes.prototype.keep = function ({ leaseId, ttlMillis }, fromMillis) {
-      keep.call(this, { leaseId, ttlMillis: ttlMillis * timeLeft }, fromMillis)
+    LeaseTimes.prototype.keep = function (lease, fromMillis) {
+      return keep.call(this, { ...lease, ttlMillis: lease.ttlMillis * timeLeft }, fromMillis)
     }
   }
 }

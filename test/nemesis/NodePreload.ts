@@ -15,14 +15,14 @@ import * as NodeFailpoints from "./NodeFailpoints.ts"
 import * as NodePlanted from "./NodePlanted.ts"
 
 /** `KNOWN=BOUND`: who wants to listen at the first port listens at the second. */
-const moved = process.env.SEALOG_NEMESIS_LISTEN
+const moved = process.env.SEALOG_TEST_NEMESIS_LISTEN
 /** By which proxies know it. */
-const from = process.env.SEALOG_NEMESIS_FROM
+const from = process.env.SEALOG_TEST_NEMESIS_FROM
 /** `ENTRIES,TAIL`. */
-const compaction = process.env.SEALOG_NEMESIS_COMPACTION
+const compaction = process.env.SEALOG_TEST_NEMESIS_COMPACTION
 /** Only of a planted bug. */
-const patience = process.env.SEALOG_NEMESIS_PATIENCE_MILLIS
-const planted = process.env.SEALOG_NEMESIS_PLANTED
+const patience = process.env.SEALOG_TEST_NEMESIS_PATIENCE_MILLIS
+const planted = process.env.SEALOG_TEST_NEMESIS_PLANTED
 
 if (moved !== undefined) {
   const [known, bound] = moved.split("=").map(Number)

@@ -206,11 +206,11 @@ const launchOf = (
   wrapper: [...intoFile, log],
   environment: {
     NODE_OPTIONS: `--import ${pathToFileURL(BuiltPrograms.pathOf("test/nemesis/NodePreload.ts"))}`,
-    SEALOG_NEMESIS_LISTEN: `${peer.port}=${boundPort}`,
-    SEALOG_NEMESIS_FROM: PeerOrigin.addressOf(nodeName),
-    ...(planted === undefined ? {} : { SEALOG_NEMESIS_PLANTED: planted }),
-    ...(isImpatient ? { SEALOG_NEMESIS_PATIENCE_MILLIS: "500" } : {}),
-    ...(keepsLog(nodeName) ? {} : { SEALOG_NEMESIS_COMPACTION: compaction }),
+    SEALOG_TEST_NEMESIS_LISTEN: `${peer.port}=${boundPort}`,
+    SEALOG_TEST_NEMESIS_FROM: PeerOrigin.addressOf(nodeName),
+    ...(planted === undefined ? {} : { SEALOG_TEST_NEMESIS_PLANTED: planted }),
+    ...(isImpatient ? { SEALOG_TEST_NEMESIS_PATIENCE_MILLIS: "500" } : {}),
+    ...(keepsLog(nodeName) ? {} : { SEALOG_TEST_NEMESIS_COMPACTION: compaction }),
     ...(failpoints === undefined
       ? {}
       : { [Failpoint.directoryVariable]: failpoints, [Failpoint.nameVariable]: nodeName })

@@ -2,24 +2,18 @@
  * A project outside of the repository that has the package in its `node_modules`, however it came there:
  * what it type-checks under strict settings, libraries included, and which examples of the package it runs.
  */
-import { spawnSync } from "node:child_process"
-import { cpSync, readdirSync, writeFileSync } from "node:fs"
+import { hash } from "node:crypto"
+import { cpSync, globSync, readdirSync, readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import * as Effect from "effect/Effect"
-import { hangMillis } from "../processes/HangGuard.ts"
 import { keptPorts } from "../processes/KeptPort.ts"
+import * as ProgramRun from "../processes/ProgramRun.ts"
 
 export const root = join(import.meta.dirname, "../..")
 
-/** Runs a program to its end. */
-export const run = (cwd: string, command: string, ...given: ReadonlyArray<string>) => {
-  const { error, status, stderr, stdout } = spawnSync(command, given, {
-    cwd,
-    encoding: "utf8",
-    timeout: hangMillis
-  })
-  return { code: status ?? error?.message, stdout, stderr }
-}
+/** Runs a program to its end in this folder. */
+export const run = (cwd: string, command: string, ...given: ReadonlyArray<string>) =>
+  ProgramRun.run(command, given, { cwd, variables: ProgramRun.keepsCompiled })
 
 export const tsc = (cwd: string, project: string) =>
   run(cwd, process.execPath, join(root, "node_modules/typescript/bin/tsc"), "-p", project)
@@ -140,6 +134,22 @@ export const examples: Readonly<Record<string, RegExp>> = {
 /** Those of the package that is installed there. */
 export const examplesIn = (folder: string): ReadonlyArray<string> =>
   readdirSync(join(folder, "node_modules/sealog/dist/examples"))
+
+/**
+ * A digest of each JavaScript file of the library and the examples, by path. The command is left out: the
+ * names of its files depend on the machine that has bundled it.
+ */
+export const programsOf = (folder: string): Readonly<Record<string, string>> => {
+  const cwd = join(folder, "node_modules/sealog/dist")
+  const paths = globSync("**/*.js", { cwd, exclude: ["command"] }).toSorted()
+  return Object.fromEntries(
+    paths.map((path) => [path, hash("sha256", readFileSync(join(cwd, path)))])
+  )
+}
+
+/** The version of a package that programs in this folder import. */
+export const versionOf = (folder: string, name: string): string =>
+  JSON.parse(readFileSync(join(folder, "node_modules", name, "package.json"), "utf8")).version
 
 /** Ports that an example takes: two projects may run it at once. */
 const portCounts: Readonly<Record<string, number>> = { cluster: 3, workflow: 6 }

@@ -2,8 +2,9 @@
  * The package as it would be published: built, packed, installed beside another program, which is
  * type-checked against the `.d.ts` files and run by plain Node. No network: what it depends on is
  * linked, and only what package.json declares. One build and one pack serve all tests of this file.
+ * `npm install git+…` is compared with that package.
  */
-import { spawn, spawnSync } from "node:child_process"
+import { spawn } from "node:child_process"
 import { once } from "node:events"
 import {
   cpSync,
@@ -17,8 +18,10 @@ import {
 } from "node:fs"
 import { tmpdir } from "node:os"
 import { dirname, join } from "node:path"
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest"
+import { afterAll, beforeAll, describe, expect, it } from "vitest"
+import * as ProgramRun from "../processes/ProgramRun.ts"
 import * as Consumer from "./Consumer.ts"
+import * as GitInstall from "./GitInstall.ts"
 
 const { root, run, tsc } = Consumer
 const folder = mkdtempSync(join(tmpdir(), "sealog-package-"))
@@ -79,25 +82,28 @@ function link(name: string) {
 }
 
 let packed: ReadonlyArray<string> = []
+/** The packages that the consumer has besides. */
+let needed: ReadonlyArray<string> = []
 
-beforeAll(() => {
+beforeAll(async () => {
   mkdirSync(source)
   const described = ["package.json", "tsconfig.json", "tsconfig.build.json", "README.md", "LICENSE"]
   const copied = [...described, "src", "examples", "deploy", "scripts/build.ts", "scripts/build"]
   for (const name of copied) cpSync(join(root, name), join(source, name), { recursive: true })
   symlinkSync(join(root, "node_modules"), join(source, "node_modules"))
-  const build = run(source, process.execPath, "scripts/build.ts")
+  const build = await run(source, process.execPath, "scripts/build.ts")
   expect(build).toEqual({ code: 0, stdout: "", stderr: "" })
-  const pack = run(source, "npm", "pack", "--ignore-scripts", "--json", "--offline")
+  const pack = await run(source, "npm", "pack", "--ignore-scripts", "--json", "--offline")
   expect(pack.code, pack.stderr).toBe(0)
   const [{ filename, files }] = JSON.parse(pack.stdout)
   packed = files.map(({ path }: { readonly path: string }) => path)
 
   mkdirSync(installed, { recursive: true })
   const archive = join(source, filename)
-  expect(run(folder, "tar", "-xzf", archive, "-C", installed, "--strip-components=1").code).toBe(0)
+  const unpacking = ["-xzf", archive, "-C", installed, "--strip-components=1"]
+  expect((await run(folder, "tar", ...unpacking)).code).toBe(0)
   const { dependencies, peerDependencies } = manifestOf(installed)
-  const needed = Object.keys({ ...dependencies, ...peerDependencies }).filter(
+  needed = Object.keys({ ...dependencies, ...peerDependencies }).filter(
     // Whoever has no token does not install it.
     (name) => name !== "pkcs11js"
   )
@@ -146,37 +152,8 @@ describe("the package", () => {
     }
   })
 
-  it.each(Consumer.resolutions)(
-    "type-checks where it is used, its declarations included: $moduleResolution",
-    ({ module }) => {
-      expect(tsc(consumer, `tsconfig.${module}.json`)).toEqual(Consumer.clean)
-    }
-  )
-
   it("has examples that are all run here", () => {
     expect(Consumer.examplesIn(consumer).toSorted()).toEqual(Object.keys(Consumer.examples))
-  })
-
-  it.each(Object.entries(Consumer.examples))(
-    "runs its example with one command: %s",
-    async (name, says) => {
-      const { code, stderr, stdout } = await Consumer.runExample(consumer, name)
-      expect(code, stderr).toBe(0)
-      expect(stdout).toMatch(says)
-    }
-  )
-
-  it("runs on plain Node, on LMDB", () => {
-    const { code, stderr, stdout } = node("program.js", join(folder, "data"))
-    expect(code, stderr).toBe(0)
-    expect(stdout).toMatch(/^kept$/m)
-  })
-
-  it("does what its README begins with", () => {
-    const first = node("readme.ts")
-    expect(first.code, first.stderr).toBe(0)
-    expect(first.stdout).toMatch(/^hello at revision 1$/m)
-    expect(node("readme.ts").stdout).toMatch(/^hello at revision 2$/m)
   })
 
   it("is shown in programs that are all found here, and run but for one of several machines", () => {
@@ -185,61 +162,24 @@ describe("the package", () => {
     expect(clients).toHaveLength(2)
   })
 
-  it.each(embedding)("runs what docs/EMBEDDING.md shows: $printed.0", ({ name, printed }) => {
-    const { code, stderr, stdout } = node(name)
-    const lines = [...stdout.split("\n"), `exit code ${code}`]
-    const expected = printed.some((line) => line.startsWith("exit code"))
-      ? printed
-      : [...printed, "exit code 0"]
-    expect(lines, stderr).toEqual(expect.arrayContaining(expected))
-  })
-
-  it.each(clients)(
-    "serves a client of docs/EMBEDDING.md: $printed.0",
-    async ({ name, printed }) => {
-      const flags = [
-        "--data-dir",
-        join(folder, `served-${name}`),
-        "--name",
-        "n1",
-        "--listen",
-        "127.0.0.1:0"
-      ]
-      const main = join(installed, "dist/main.js")
-      const served = spawn(process.execPath, [main, "serve", ...flags, "--log-level", "none"])
-      onTestFinished(async () => {
-        const ended = once(served, "exit")
-        if (served.kill()) await ended
-      })
-      const [line] = await once(served.stdout, "data")
-      const env = { ...process.env, SEALOG_ENDPOINT: JSON.parse(line).listen }
-      const { stdout } = spawnSync(process.execPath, [name], {
-        cwd: consumer,
-        encoding: "utf8",
-        env
-      })
-      expect(stdout).toBe(`${printed.join("\n")}\n`)
-    }
-  )
-
-  it("lets nobody import what is inside", () => {
-    const { code, stderr } = node("-e", 'await import("sealog/dist/layers/node/Node.js")')
+  it("lets nobody import what is inside", async () => {
+    const { code, stderr } = await node("-e", 'await import("sealog/dist/layers/node/Node.js")')
     expect(code).toBe(1)
     expect(stderr).toContain("ERR_PACKAGE_PATH_NOT_EXPORTED")
   })
 
-  it("brings the command line", () => {
+  it("brings the command line", async () => {
     const { bin, version } = manifestOf(installed)
-    const { code, stdout } = node(join(installed, bin.sealog), "--version")
+    const { code, stdout } = await node(join(installed, bin.sealog), "--version")
     expect({ code, stdout: stdout.trim() }).toEqual({ code: 0, stdout: `sealog v${version}` })
     expect(readFileSync(join(installed, bin.sealog), "utf8")).toMatch(/^#!\/usr\/bin\/env node\n/)
   })
 
-  it("says which Node the command needs, on an older one", () => {
+  it("says which Node the command needs, on an older one", async () => {
     const path = join(installed, "package.json")
     const manifest = readFileSync(path, "utf8")
     writeFileSync(path, manifest.replace(/(?<="node": ">=)[\d.]+/, "99.1"))
-    const { code, stderr, stdout } = node(join(installed, "dist/main.js"), "--version")
+    const { code, stderr, stdout } = await node(join(installed, "dist/main.js"), "--version")
     writeFileSync(path, manifest)
     const said = `sealog: needs Node 99.1 or later, and this is Node ${process.versions.node}\n`
     expect({ code, stderr, stdout }).toEqual({ code: 1, stderr: said, stdout: "" })
@@ -250,4 +190,93 @@ describe("the package", () => {
     expect(licences).toMatch(/^effect \d.*\(MIT\)\n\n.*Permission is hereby granted/ms)
     expect(packed.filter((path) => path.includes("node_modules"))).toEqual([])
   })
+})
+
+describe("the package in use", () => {
+  // At the same time as the examples, of which the longest ones mostly wait.
+  it.concurrent("is the same when npm installs the repository, and works with what npm finds", async (context) => {
+    const isReached = await GitInstall.reachesRegistry()
+    context.skip(!isReached, "the registry of npm cannot be reached")
+    const project = await GitInstall.install(folder)
+    const command = join(project, "node_modules/.bin/sealog")
+    const version = await run(project, process.execPath, command, "--version")
+    expect(version.stdout).toMatch(/^sealog v\d/)
+    const program = 'console.log(typeof (await import("sealog")).Sealog.layer)'
+    expect((await run(project, process.execPath, "-e", program)).stdout).toBe("function\n")
+
+    Consumer.writeProject(project, [])
+    for (const { module } of Consumer.resolutions) {
+      expect(await tsc(project, `tsconfig.${module}.json`), module).toEqual(Consumer.clean)
+    }
+    expect(Consumer.programsOf(project)).toEqual(Consumer.programsOf(consumer))
+    // The other tests run these files with these packages. One example shows that npm has installed LMDB; all
+    // of them run if npm has found another version of a package.
+    const hasSamePackages = needed.every(
+      (name) =>
+        name === "@types/node" ||
+        Consumer.versionOf(project, name) === Consumer.versionOf(consumer, name)
+    )
+    for (const [name, says] of Object.entries(Consumer.examples)) {
+      if (hasSamePackages && name !== "embedded") continue
+      const { stderr, stdout } = await Consumer.runExample(project, name)
+      expect(stdout, stderr).toMatch(says)
+    }
+  })
+
+  it.concurrent.each(Object.entries(Consumer.examples))(
+    "runs its example with one command: %s",
+    async (name, says) => {
+      const { code, stderr, stdout } = await Consumer.runExample(consumer, name)
+      expect(code, stderr).toBe(0)
+      expect(stdout).toMatch(says)
+    }
+  )
+
+  it.each(Consumer.resolutions)(
+    "type-checks where it is used, its declarations included: $moduleResolution",
+    async ({ module }) => {
+      expect(await tsc(consumer, `tsconfig.${module}.json`)).toEqual(Consumer.clean)
+    }
+  )
+
+  it("runs on plain Node, on LMDB", async () => {
+    const { code, stderr, stdout } = await node("program.js", join(folder, "data"))
+    expect(code, stderr).toBe(0)
+    expect(stdout).toMatch(/^kept$/m)
+  })
+
+  it("does what its README begins with", async () => {
+    const first = await node("readme.ts")
+    expect(first.code, first.stderr).toBe(0)
+    expect(first.stdout).toMatch(/^hello at revision 1$/m)
+    expect((await node("readme.ts")).stdout).toMatch(/^hello at revision 2$/m)
+  })
+
+  it.each(embedding)("runs what docs/EMBEDDING.md shows: $printed.0", async ({ name, printed }) => {
+    const { code, stderr, stdout } = await node(name)
+    const lines = [...stdout.split("\n"), `exit code ${code}`]
+    const expected = printed.some((line) => line.startsWith("exit code"))
+      ? printed
+      : [...printed, "exit code 0"]
+    expect(lines, stderr).toEqual(expect.arrayContaining(expected))
+  })
+
+  it.for(clients)(
+    "serves a client of docs/EMBEDDING.md: $printed.0",
+    async ({ name, printed }, { onTestFinished }) => {
+      const data = join(folder, `served-${name}`)
+      const flags = ["--data-dir", data, "--name", "n1", "--listen", "127.0.0.1:0"]
+      const main = join(installed, "dist/main.js")
+      const served = spawn(process.execPath, [main, "serve", ...flags, "--log-level", "none"])
+      onTestFinished(async () => {
+        const ended = once(served, "exit")
+        if (served.kill()) await ended
+      })
+      const [line] = await once(served.stdout, "data")
+      const variables = { SEALOG_ENDPOINT: JSON.parse(line).listen }
+      const options = { cwd: consumer, variables }
+      const { stdout } = await ProgramRun.run(process.execPath, [name], options)
+      expect(stdout).toBe(`${printed.join("\n")}\n`)
+    }
+  )
 })

@@ -87,7 +87,12 @@ export const run = Effect.fnUntraced(function* (options: Options) {
     const seed = options.seed + first / imagesPerRecording
     const count = Math.min(imagesPerRecording, options.images - first)
     const folder = mkdtempSync(join(options.parent, "sealog-power-loss-"))
-    const recording = yield* Recording.record({ folder, seed, writesPerClient, bug: options.bug })
+    const recorded = yield* Effect.result(
+      Recording.record({ folder, seed, writesPerClient, bug: options.bug })
+    )
+    // A run has plain kills in it: a planted bug may end it there, and leaves no image to look at.
+    if (recorded._tag === "Failure" && options.bug !== undefined) continue
+    const recording = yield* Effect.fromResult(recorded)
     const found = yield* checkImages(recording, numbersBelow(count), { ...options, seed }, report)
     if (found === 0) rmSync(folder, { recursive: true })
     if (options.isEnough?.(report) === true) break

@@ -25,7 +25,7 @@ const replacements: Readonly<Record<string, Replacement>> = {
   }
 }
 
-const variable = "SEALOG_PLANTED_POWER_LOSS_BUG"
+const variable = "SEALOG_TEST_PLANTED_POWER_LOSS_BUG"
 const replacing = (name: string) => ({
   NODE_OPTIONS: `--import=${import.meta.url}`,
   [variable]: name

@@ -3,8 +3,8 @@
  * which whoever imports this module first has built.
  *
  * What must never happen: a bundle of other sources than those that are there. The folder is named by a
- * digest of them all, and a module from elsewhere fails the build. `SEALOG_FROM_SOURCE=1` runs the sources
- * themselves: for a debugger, or after a change in `node_modules`.
+ * digest of them all, and a module from elsewhere fails the build. `SEALOG_TEST_FROM_SOURCE=1` runs the
+ * sources themselves: for a debugger, or after a change in `node_modules`.
  */
 import { createHash } from "node:crypto"
 import {
@@ -54,7 +54,7 @@ const programs = [
 export type Program = (typeof programs)[number]
 
 /** Inherited by programs that start others, so that they need not look. */
-const variable = "SEALOG_PROGRAMS"
+const variable = "SEALOG_TEST_PROGRAMS"
 
 /** A folder that nobody has asked for in so long is removed. */
 const unusedMillisMax = 24 * 60 * 60_000
@@ -71,7 +71,7 @@ export const pathOf = (program: Program): string => {
 
 /** Built if there is none of these sources. */
 async function prepared(): Promise<string | undefined> {
-  if (process.env.SEALOG_FROM_SOURCE !== undefined) return undefined
+  if (process.env.SEALOG_TEST_FROM_SOURCE !== undefined) return undefined
   const inherited = process.env[variable]
   if (inherited !== undefined) return inherited
   const directory = join(cache, digest())

@@ -40,6 +40,14 @@ export interface Launch {
   readonly input?: string
 }
 
+/** A cluster that this node founds begins at this level, and `upgrade finish` ends there. */
+export const atLevel = (level: number): Launch => ({
+  environment: { SEALOG_TEST_LEVEL: String(level) }
+})
+
+/** Most tests encrypt a cluster themselves. */
+const beginning = { SEALOG_BEGIN_IN_PLAINTEXT: "true" }
+
 /** One `sealog` process; killed with SIGKILL when the scope closes, if it still runs. */
 export const start = (commandArguments: ReadonlyArray<string>, launch: Launch = {}) =>
   Effect.acquireRelease(
@@ -58,7 +66,7 @@ const running = (commandArguments: ReadonlyArray<string>, launch: Launch) => {
   const program = [process.execPath, launch.program ?? BuiltPrograms.pathOf("src/main.ts")]
   const [command, ...rest] = [...(launch.wrapper ?? []), ...program]
   const child = spawn(command!, [...rest, ...commandArguments], {
-    env: { ...process.env, ...launch.environment },
+    env: { ...beginning, ...process.env, ...launch.environment },
     stdio: "pipe"
   })
   // A process that refuses its input may be gone before it has been written.

@@ -12,6 +12,7 @@ import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { describe, expect, it, onTestFinished } from "vitest"
 import { hangMillis } from "../processes/HangGuard.ts"
+import { keepsCompiled } from "../processes/ProgramRun.ts"
 
 const root = join(import.meta.dirname, "../..")
 
@@ -45,7 +46,12 @@ const temporary = () => {
 }
 
 const node = (cwd: string, ...given: ReadonlyArray<string>) =>
-  spawnSync(process.execPath, given, { cwd, encoding: "utf8", timeout: hangMillis })
+  spawnSync(process.execPath, given, {
+    cwd,
+    encoding: "utf8",
+    env: { ...process.env, ...keepsCompiled },
+    timeout: hangMillis
+  })
 
 describe("programs of earlier releases", () => {
   it("are all run here", () => {

@@ -1,25 +1,22 @@
 /** SPEC §16: backups of earlier releases restore here, and those of today with an earlier release. */
-import { join } from "node:path"
+
 import { assert, describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Level from "../../src/domain/level/Level.ts"
 import * as NodeProcess from "../processes/NodeProcess.ts"
 import * as ReleasedPrograms from "../processes/ReleasedPrograms.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
-import { assertRefused, fresh, json, sealog, temporaryDirectory } from "../support/ProcessSealog.ts"
+import { assertRefused, json, sealog, succeed } from "../support/ProcessSealog.ts"
 
 /** The last release whose backups have no proof. */
 const commit = "cb64c79"
 const program = await ReleasedPrograms.commandOf(commit)
 const missing = `no history here, reason: ${commit} is not in it`
 
-const succeeded = <E, R>(command: Effect.Effect<NodeProcess.Ended, E, R>) =>
-  Effect.map(command, (ended) => {
-    assert.strictEqual(ended.code, 0, ended.stderr)
-    return ended
-  })
-const done = (...line: ReadonlyArray<string>) => succeeded(sealog(...line))
 const released = (...line: ReadonlyArray<string>) =>
-  succeeded(NodeProcess.runReleased(program!, ...line))
+  Effect.map(NodeProcess.runReleased(program!, ...line), (ended) =>
+    assert.strictEqual(ended.code, 0, ended.stderr)
+  )
 
 describe("a backup", () => {
   it.live(
@@ -27,14 +24,8 @@ describe("a backup", () => {
     (context) =>
       Effect.gen(function* () {
         if (program === undefined) return context.skip(missing)
-        const [place, restored] = (yield* ProcessCluster.places(2)) as [
-          ProcessCluster.Place,
-          ProcessCluster.Place
-        ]
-        const { kekFile } = yield* fresh
-        const kek = ["--kek-file", kekFile]
-        const directory = yield* temporaryDirectory
-        const at = (name: string) => join(directory, name)
+        const { all, fileOf: at, kek } = yield* ProcessCluster.setUp(2)
+        const [place, restored] = all as [ProcessCluster.Place, ProcessCluster.Place]
         const cluster = ["--endpoint", place.listen]
         const before = yield* ProcessCluster.serveAt(place, kek, { program })
         yield* released("kv", "put", "k", "v", ...cluster)
@@ -45,9 +36,10 @@ describe("a backup", () => {
         yield* released("snapshot", "save", "--out", at("old"), ...cluster)
         // Such a node proves nothing, and here the KEK that was given does.
         const early = ["snapshot", "rewrap", at("old"), "--out", at("early"), ...kek, ...cluster]
-        const warned = yield* done(...early, "--allow-unauthenticated")
+        const warned = yield* sealog(...early, "--allow-unauthenticated")
+        assert.strictEqual(warned.code, 0, warned.stderr)
         assert.match(warned.stderr, /not proven the new file.*: the node runs an earlier release/)
-        yield* done("snapshot", "verify", at("early"), ...kek)
+        yield* succeed("snapshot", "verify", at("early"), ...kek)
         before.kill("SIGTERM")
         yield* before.end
         yield* ProcessCluster.serveAt(place, kek)
@@ -66,33 +58,45 @@ describe("a backup", () => {
         assertRefused(yield* sealog(...restore("old", restored)), /--allow-unauthenticated/)
         const rewrap = ["snapshot", "rewrap", at("old"), "--out", at("proven"), ...kek, ...cluster]
         assertRefused(yield* sealog(...rewrap), /--allow-unauthenticated/)
-        const rewrapped = yield* done(...rewrap, "--allow-unauthenticated")
-        assert.match(rewrapped.stdout, /nothing shows who made that snapshot/)
+        const rewrapped = yield* succeed(...rewrap, "--allow-unauthenticated")
+        assert.match(rewrapped, /nothing shows who made that snapshot/)
         const verified = yield* sealog("snapshot", "verify", at("proven"), ...kek, "--json")
         expect(json(verified)).toMatchObject({ keyCount: 2, sealedCount: 1, authenticated: true })
 
-        yield* done(...restore("old", restored, "--allow-unauthenticated"))
+        yield* succeed(...restore("old", restored, "--allow-unauthenticated"))
         yield* ProcessCluster.serveAt(restored, kek)
         assert.strictEqual(yield* ProcessCluster.get(restored, "k"), "v")
         assert.strictEqual(yield* ProcessCluster.get(restored, "sealed"), "too")
       })
   )
 
-  it.live("of today is verified and restored by the command of cb64c79", (context) =>
+  it.live("of a later level is not taken for damaged by the command of cb64c79", (context) =>
     Effect.gen(function* () {
       if (program === undefined) return context.skip(missing)
-      const [place, restored] = (yield* ProcessCluster.places(2)) as [
-        ProcessCluster.Place,
-        ProcessCluster.Place
-      ]
-      const { kekFile } = yield* fresh
-      const kek = ["--kek-file", kekFile]
-      const file = join(yield* temporaryDirectory, "new")
-      const cluster = ["--endpoint", place.listen]
+      const { all, fileOf, kek } = yield* ProcessCluster.setUp(1)
+      const [place] = all as [ProcessCluster.Place]
       yield* ProcessCluster.serveAt(place, kek)
-      yield* done("encryption", "enable-storage-envelope", ...cluster)
-      yield* done("kv", "put", "k", "v", ...cluster)
-      yield* done("snapshot", "save", "--out", file, ...cluster)
+      yield* succeed("snapshot", "save", "--out", fileOf("new"), "--endpoint", place.listen)
+      yield* succeed("snapshot", "verify", fileOf("new"), ...kek)
+      const earlier = yield* NodeProcess.runReleased(
+        program,
+        ...["snapshot", "verify", fileOf("new"), ...kek]
+      )
+      assertRefused(earlier, /has version .*, which this release does not know; upgrade/)
+    })
+  )
+
+  it.live("of a cluster at level 9 is verified and restored by the command of cb64c79", (context) =>
+    Effect.gen(function* () {
+      if (program === undefined) return context.skip(missing)
+      const { all, fileOf, kek } = yield* ProcessCluster.setUp(2)
+      const [place, restored] = all as [ProcessCluster.Place, ProcessCluster.Place]
+      const file = fileOf("new")
+      const cluster = ["--endpoint", place.listen]
+      yield* ProcessCluster.serveAt(place, kek, NodeProcess.atLevel(Level.commonToPinned))
+      yield* succeed("encryption", "enable-storage-envelope", ...cluster)
+      yield* succeed("kv", "put", "k", "v", ...cluster)
+      yield* succeed("snapshot", "save", "--out", file, ...cluster)
       yield* released("snapshot", "verify", file, ...kek)
       const into = ["--data-dir", restored.directory, "--name", restored.nodeName]
       yield* released("snapshot", "restore", file, ...into, ...kek)

@@ -2,6 +2,7 @@
  * SPEC §9: whether a caller is a member follows from its connection. A client that marks a request as members
  * do gets nothing into the log that a node cannot apply.
  */
+
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
@@ -13,11 +14,13 @@ import * as AccessFile from "../../src/domain/api/AccessFile.ts"
 import * as ForwardedHeader from "../../src/domain/api/ForwardedHeader.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
 import { Incarnation, NodeName, Pin } from "../../src/domain/Ids.ts"
+import * as Level from "../../src/domain/level/Level.ts"
 import { ClusterAdmin, KekProviderNone, Member } from "../../src/index.ts"
 import * as ClientTls from "../../src/layers/rpc/ClientTls.ts"
 import * as RpcConnection from "../../src/layers/rpc/RpcConnection.ts"
 import * as SocketDial from "../../src/layers/socket/SocketDial.ts"
 import { answered } from "../processes/Asking.ts"
+import { atLevel } from "../processes/NodeProcess.ts"
 import * as CounterMachine from "../support/CounterMachine.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import { founded } from "../support/ProcessFoundedCluster.ts"
@@ -53,11 +56,14 @@ const vouchForNode = (connection: RpcConnection.RpcConnection) =>
   })
 
 describe("a client that marks its request as a member does", () => {
-  it.live("halts no node of a cluster on loopback", () =>
+  it.live.each([
+    ["whose members have no pins", Level.first, /cannot apply this request; nothing was proposed/],
+    ["that is new", Level.newest, /does not lead/]
+  ] as const)("halts no node of a cluster on loopback %s", ([, level, refusal]) =>
     Effect.scoped(
       Effect.gen(function* () {
         const all = yield* ProcessCluster.places(3)
-        const nodes = yield* ProcessCluster.bootstrap(all)
+        const nodes = yield* ProcessCluster.bootstrap(all, atLevel(level))
         yield* ProcessCluster.put(all, "k", "v")
         const refusals: Array<string> = []
         for (const { listen } of all) {
@@ -65,7 +71,7 @@ describe("a client that marks its request as a member does", () => {
           const connection = yield* RpcConnection.open(listen, SocketDial.inClear(at))
           refusals.push((yield* forge(connection)).message)
         }
-        assert.match(refusals.join("\n"), /cannot apply this request; nothing was proposed/)
+        assert.match(refusals.join("\n"), refusal)
         yield* ProcessCluster.put(all, "after", "it")
         for (const place of all) assert.strictEqual(yield* ProcessCluster.get(place, "after"), "it")
         for (const node of nodes) assert.isUndefined(node.ended())

@@ -4,7 +4,6 @@
  */
 import { randomBytes } from "node:crypto"
 import { existsSync, readFileSync, writeFileSync } from "node:fs"
-import { join } from "node:path"
 import { assert, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
@@ -19,13 +18,7 @@ import {
 } from "../../src/domain/snapshot/SnapshotFile.ts"
 import * as SnapshotProof from "../../src/domain/snapshot/SnapshotProof.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
-import { assertRefused, fresh, json, sealog, temporaryDirectory } from "../support/ProcessSealog.ts"
-
-const done = (...line: ReadonlyArray<string>) =>
-  Effect.map(sealog(...line), (ended) => {
-    assert.strictEqual(ended.code, 0, ended.stderr)
-    return ended.stdout
-  })
+import { assertRefused, json, sealog, succeed } from "../support/ProcessSealog.ts"
 
 /** The content of `clear`, encrypted for the KEKs that open `backup`; it takes no key to make it. */
 function forged(backup: Buffer, clear: Buffer): Buffer {
@@ -54,27 +47,21 @@ function forged(backup: Buffer, clear: Buffer): Buffer {
 
 it.live("a backup that was not made with the KEK is refused, unless a flag allows it", () =>
   Effect.gen(function* () {
-    const [victim, own] = (yield* ProcessCluster.places(2)) as [
-      ProcessCluster.Place,
-      ProcessCluster.Place
-    ]
-    const { kekFile } = yield* fresh
-    const kek = ["--kek-file", kekFile]
-    const directory = yield* temporaryDirectory
-    const at = (name: string) => join(directory, name)
+    const { all, fileOf: at, kek } = yield* ProcessCluster.setUp(2)
+    const [victim, own] = all as [ProcessCluster.Place, ProcessCluster.Place]
     const cluster = ["--endpoint", victim.listen]
     yield* ProcessCluster.serveAt(victim, kek)
-    yield* done("encryption", "enable-storage-envelope", ...cluster)
+    yield* succeed("encryption", "enable-storage-envelope", ...cluster)
     const slot = ["encryption", "slot", "add", "safe", "--recovery", "--json"]
     const added = json(yield* sealog(...slot, ...cluster)) as Record<string, string>
     writeFileSync(at("paper"), added.recoveryKey!, { mode: 0o600 })
     const onPaper = ["--kek-file", at("paper"), "--fingerprint", added.fingerprint!]
-    yield* done("kv", "put", "price", "100", ...cluster)
-    yield* done("snapshot", "save", "--out", at("backup"), ...cluster)
+    yield* succeed("kv", "put", "price", "100", ...cluster)
+    yield* succeed("snapshot", "save", "--out", at("backup"), ...cluster)
     // A node of the attacker, which has no key of the victim.
     yield* ProcessCluster.serveAt(own)
-    yield* done("kv", "put", "price", "1", "--endpoint", own.listen)
-    yield* done("snapshot", "save", "--out", at("clear"), "--endpoint", own.listen)
+    yield* succeed("kv", "put", "price", "1", "--endpoint", own.listen)
+    yield* succeed("snapshot", "save", "--out", at("clear"), "--endpoint", own.listen)
     const [backup, clear] = [readFileSync(at("backup")), readFileSync(at("clear"))]
     writeFileSync(at("forged"), forged(backup, clear))
 
@@ -85,8 +72,11 @@ it.live("a backup that was not made with the KEK is refused, unless a flag allow
     ]
     for (const name of ["clear", "forged"]) {
       for (const use of uses(name)) {
-        const refused = yield* sealog("snapshot", ...use)
-        assertRefused(refused, /who made .*--allow-unauthenticated .*SnapshotNotAuthenticated/)
+        const hasNoKek = name === "clear" && use[0] === "rewrap"
+        const sentence = hasNoKek
+          ? /is not encrypted, so it has no KEK to replace.*SnapshotInClear/
+          : /who made .*--allow-unauthenticated .*SnapshotNotAuthenticated/
+        assertRefused(yield* sealog("snapshot", ...use), sentence)
       }
       assert.isFalse(existsSync(at(`from-${name}`)) || existsSync(at(`again-${name}`)))
       const allowed = ["--allow-unauthenticated", "--json", ...kek]

@@ -46,6 +46,6 @@ it.live(
       assert.strictEqual(refused._tag, "NotLeader")
 
       const log = yield* nodes[leaderAt]!.said(/by way of a member/)
-      assert.match(log, /event=Administered request=UpgradeFinish .*outcome=done/)
+      assert.match(log, /event=Administered request=UpgradeFinish .*outcome="was so already"/)
     })
 )

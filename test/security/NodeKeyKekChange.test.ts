@@ -2,18 +2,15 @@
 import { copyFileSync, renameSync } from "node:fs"
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as Level from "../../src/domain/level/Level.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import { founded } from "../support/ProcessFoundedCluster.ts"
 import { assertRefused, fresh, sealog, stop } from "../support/ProcessSealog.ts"
-
-const launch = { environment: { SEALOG_TEST_LEVEL: String(Level.open) } }
 
 it.live("members that are killed right after `rotate-kek` start with the new KEK", () =>
   Effect.gen(function* () {
     const all = yield* ProcessCluster.places(3)
     const { kekFile } = yield* fresh
-    const { flags, nodes } = yield* founded(all, () => ["--kek-file", kekFile], launch)
+    const { flags, nodes } = yield* founded(all, () => ["--kek-file", kekFile])
     const at = ["--endpoint", all.map(({ listen }) => listen).join()]
     const done = (...line: ReadonlyArray<string>) =>
       Effect.map(sealog(...line, ...at), (ended) => assert.strictEqual(ended.code, 0, ended.stderr))
@@ -28,11 +25,11 @@ it.live("members that are killed right after `rotate-kek` start with the new KEK
     yield* Effect.forEach(nodes, (node) => stop(node, "SIGKILL"))
 
     const withOld = [...flags, "--kek-file", oldFile]
-    const refused = yield* ProcessCluster.startAt(all[0]!, withOld, launch)
+    const refused = yield* ProcessCluster.startAt(all[0]!, withOld)
     assertRefused(yield* refused.end, /KekMismatch/)
     yield* Effect.forEach(
       all,
-      (place) => ProcessCluster.serveAt(place, [...flags, "--kek-file", kekFile], launch),
+      (place) => ProcessCluster.serveAt(place, [...flags, "--kek-file", kekFile]),
       { concurrency: "unbounded" }
     )
     assert.strictEqual(yield* ProcessCluster.get(all[2]!, "k"), "v")

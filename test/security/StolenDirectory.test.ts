@@ -7,7 +7,6 @@ import { readFileSync } from "node:fs"
 import { join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as Level from "../../src/domain/level/Level.ts"
 import * as NodeKey from "../../src/domain/peer/NodeKey.ts"
 import * as RpcConnection from "../../src/layers/rpc/RpcConnection.ts"
 import { answered } from "../processes/Asking.ts"
@@ -30,8 +29,6 @@ const readAs = Effect.fnUntraced(function* (
   return Buffer.from(found!.value).toString()
 }, Effect.scoped)
 
-const launch = { environment: { SEALOG_TEST_LEVEL: String(Level.open) } }
-
 describe("the data directory of a member, without the KEK", () => {
   it.live("opens nothing, and neither does its key from before", () =>
     Effect.gen(function* () {
@@ -42,7 +39,7 @@ describe("the data directory of a member, without the KEK", () => {
         ProcessCluster.Place
       ]
       const { kekFile } = yield* fresh
-      const { flags, nodes } = yield* founded(all, () => ["--kek-file", kekFile], launch)
+      const { flags, nodes } = yield* founded(all, () => ["--kek-file", kekFile])
       const operator = ["--endpoint", join(first.directory, "SOCKET")]
       const done = (...line: ReadonlyArray<string>) =>
         Effect.map(sealog(...line, ...operator), (ended) =>
@@ -67,10 +64,10 @@ describe("the data directory of a member, without the KEK", () => {
       assert.isFalse(sealed.includes(NodeKey.seedOf(stolen)))
 
       yield* stop(nodes[2]!, "SIGTERM")
-      const without = yield* ProcessCluster.startAt(third, flags, launch)
+      const without = yield* ProcessCluster.startAt(third, flags)
       assertRefused(yield* without.end, /KEK/)
       assert.isTrue(sealed.equals(readFileSync(keyFile)), "it is not replaced")
-      yield* ProcessCluster.serveAt(third, [...flags, "--kek-file", kekFile], launch)
+      yield* ProcessCluster.serveAt(third, [...flags, "--kek-file", kekFile])
       yield* done("kv", "put", "secret", "another one")
       assert.strictEqual(yield* ProcessCluster.get(third, "secret"), "another one")
     })

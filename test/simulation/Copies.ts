@@ -3,8 +3,8 @@
  * too, and then members of different lives are put into one cluster. All that any of them seals goes into
  * the table of nonces of the cluster (SPEC §6, §19: I9).
  *
- * Nothing else is judged: the histories of two lives are not one. The greeting between members, which
- * refuses most mixtures, is not simulated, so all of them are tried.
+ * Nothing else is judged: the histories of two lives are not one. The members of a life have not seen each
+ * other before. So they accept mixtures that real members, which remember each other's openings, refuse.
  */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"

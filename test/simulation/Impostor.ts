@@ -5,11 +5,10 @@
  * Members with pins accept none of it (SPEC §9); from a cluster without pins it keeps away.
  */
 import * as Effect from "effect/Effect"
-import type { LogIndex, MemberId, Term } from "../../src/domain/Ids.ts"
+import type { MemberId } from "../../src/domain/Ids.ts"
 import type { Members } from "../../src/domain/members/Members.ts"
-import type { Message } from "../../src/domain/raft/Message.ts"
-import type { Status } from "../../src/domain/raft/Status.ts"
 import { identityOf } from "../support/NodeIdentities.ts"
+import * as Claims from "./Claims.ts"
 import type { Operators } from "./Operators.ts"
 import type { World } from "./World.ts"
 
@@ -17,31 +16,13 @@ const { pin } = identityOf(255)
 /** No cluster here comes to so many members. */
 const newcomer = 99 as MemberId
 
-const asFollower = (from: MemberId, { id: to, lastIndex: index, term }: Status): Message => ({
-  ...{ _tag: "AppendResponse", from, to, term, index },
-  rejectionHint: undefined
-})
-
-/** With an entry that nobody has proposed, committed. */
-const asLeader = (
-  { id: to, lastIndex, term }: Status,
-  lastTerm: Term,
-  from: MemberId = newcomer
-): Message => {
-  const [next, index] = [(term + 1) as Term, (lastIndex + 1) as LogIndex]
-  return {
-    ...{ _tag: "Append", from, to, term: next, commit: index },
-    previous: { term: lastTerm, index: lastIndex },
-    entries: [{ term: next, index, kind: "noop", data: Buffer.alloc(0) }]
-  }
-}
-
 /**
  * A follower that has yet to learn that a member joined and was removed, and that reaches a member that knows
  * of the removal. The signatures of others still speak for the removed one there.
  */
 const misled = ({ cluster, nameOf, network, watch }: World, pinnedAt: number, leader: string) => {
-  const membersOf = (id: MemberId) => cluster.applier(nameOf.get(id)!).members
+  const applierOf = (id: MemberId) => cluster.applier(nameOf.get(id)!)
+  const membersOf = (id: MemberId) => applierOf(id).members
   const isGone = ({ byId, nextMemberId }: Members, id: MemberId) =>
     id < nextMemberId && !byId.has(id)
   const newest = cluster.applier(leader).members
@@ -57,8 +38,10 @@ const misled = ({ cluster, nameOf, network, watch }: World, pinnedAt: number, le
     const removed = gone.find((id) => id >= nextMemberId)
     if (removed === undefined) continue
     const isTold = followers.some(
-      ({ id }) =>
+      ({ applied, id }) =>
         id !== status.id &&
+        // Until the round is over that applies the removal, it answers for the member that it was.
+        applierOf(id).position.index <= applied &&
         byId.has(id) &&
         network.reaches(status.id, id) &&
         isGone(membersOf(id), removed)
@@ -66,6 +49,18 @@ const misled = ({ cluster, nameOf, network, watch }: World, pinnedAt: number, le
     if (isTold) return { status, removed }
   }
   return undefined
+}
+
+/** To a member that knows neither that this one joined nor that it was removed, if there is such a member. */
+export function speakAsRemovedNewcomer(world: World, { pinnedAt }: Operators): void {
+  const { cluster, findings, network } = world
+  const leader = cluster.readyLeader()
+  const returning =
+    leader === undefined || pinnedAt === undefined ? undefined : misled(world, pinnedAt, leader)
+  if (leader === undefined || returning === undefined) return
+  const { term } = cluster.engine(leader).status()
+  network.forge(Claims.asLeader(returning.removed, returning.status, term))
+  findings.reach("removedNewcomerSpoke")
 }
 
 export const speaks = (world: World, operators: Operators): Effect.Effect<void> =>
@@ -78,14 +73,10 @@ export const speaks = (world: World, operators: Operators): Effect.Effect<void> 
       const status = cluster.engine(leader).status()
       if (status.applied < operators.pinnedAt) continue
       for (const from of status.membership.voters.filter((voter) => voter !== status.id)) {
-        network.forge(asFollower(from, status), pin)
+        network.forge(Claims.asFollower(from, status), pin)
         findings.reach("impostorSpoke")
       }
-      const returning = misled(world, operators.pinnedAt, leader)
-      if (returning !== undefined) {
-        network.forge(asLeader(returning.status, status.term, returning.removed))
-        findings.reach("removedNewcomerSpoke")
-      }
+      speakAsRemovedNewcomer(world, operators)
       const deceived = world.watch
         .watched()
         .map(({ raft }) => raft)
@@ -93,7 +84,7 @@ export const speaks = (world: World, operators: Operators): Effect.Effect<void> 
           (raft) => raft.status().id !== status.id && raft.status().applied >= operators.pinnedAt!
         )
       if (deceived === undefined) continue
-      network.forge(asLeader(deceived.status(), status.term), pin)
+      network.forge(Claims.asLeader(newcomer, deceived.status(), status.term), pin)
       const { members, position } = cluster.applier(world.nameOf.get(deceived.status().id)!)
       // Until the round is over that removes it, it is heard as the member that it was.
       if (position.index > deceived.status().applied) continue
@@ -102,7 +93,7 @@ export const speaks = (world: World, operators: Operators): Effect.Effect<void> 
         (id) => id < nextMemberId && !byId.has(id as MemberId)
       )
       if (removed === undefined) continue
-      network.forge(asLeader(deceived.status(), status.term, removed as MemberId))
+      network.forge(Claims.asLeader(removed as MemberId, deceived.status(), status.term))
       findings.reach("removedSpoke")
     }
   })

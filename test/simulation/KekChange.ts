@@ -25,7 +25,7 @@ export const values: ReadonlyArray<number> = [next, kekValue]
 /** Of all simulated clusters. */
 export const keks: ReadonlyArray<KeyEncryptionKey> = values.map(PrefixEncryption.kekOf)
 
-const sourceOf = (value: () => number): Layer.Layer<KekProvider> =>
+export const sourceOf = (value: () => number): Layer.Layer<KekProvider> =>
   Layer.succeed(KekProvider, {
     source: "the simulator",
     load: Effect.sync(() => PrefixEncryption.kekOf(value()))
@@ -58,8 +58,12 @@ export class KekChange {
     const { names } = this.world
     const { kek } = this.world.node(name)
     if (kek === "missing") return KekProviderNone.layer
-    const right = () => (this.left.includes(name) ? kekValue : this.placed)
-    return sourceOf(() => (kek === "right" ? right() : 100 + names.indexOf(name)))
+    return sourceOf(() => (kek === "right" ? this.rightOf(name) : 100 + names.indexOf(name)))
+  }
+
+  /** Which KEK this node is started with unless an operator makes a mistake. */
+  rightOf(name: string): number {
+    return this.left.includes(name) ? kekValue : this.placed
   }
 
   /** One step of the way, if it can be taken now. */

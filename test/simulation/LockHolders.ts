@@ -44,7 +44,7 @@ export class LockHolders {
   private contender(name: string): Effect.Effect<void> {
     return Effect.gen({ self: this }, function* () {
       const { findings, sim } = this.world
-      const line = yield* WaitingLine.make(ttlMillis, () => drawLeaseId(sim.numbers))
+      const line = yield* WaitingLine.make({ ttlMillis }, () => drawLeaseId(sim.numbers))
       while (!this.world.isOver) {
         yield* Effect.sleep(sim.numbers.below(100))
         const leader = this.world.cluster.readyLeader()

@@ -42,7 +42,7 @@ export class MembershipFaults {
     return Effect.asVoid(Effect.forkDetach(joining))
   }
 
-  private promotes(name: NodeName): Effect.Effect<void> {
+  promotes(name: NodeName): Effect.Effect<void> {
     return this.asks({
       call: Effect.flatMap(ClusterAdmin, (admin) => admin.promote(name)),
       isDone: ({ byId, configuration: { voters } }) =>
@@ -52,12 +52,19 @@ export class MembershipFaults {
 
   /** One that was not there yet becomes a learner; `undefined` if there is none, or no time left. */
   private admits(wrongKekMillis: number): Effect.Effect<NodeName | undefined> {
+    return Effect.suspend(() => {
+      const { founders, spares } = this.world.program
+      if (this.joined === spares) return Effect.succeed(undefined)
+      const name = this.world.names[founders + this.joined] as NodeName
+      this.joined += 1
+      return this.admitted(name, wrongKekMillis)
+    })
+  }
+
+  /** This node becomes a learner; `undefined` if there is no time left. */
+  admitted(name: NodeName, wrongKekMillis = 0): Effect.Effect<NodeName | undefined> {
     return Effect.gen({ self: this }, function* () {
       const { world } = this
-      const { names, program } = world
-      const name = names[program.founders + this.joined] as NodeName | undefined
-      if (name === undefined) return undefined
-      this.joined += 1
       yield* this.begins(name, wrongKekMillis)
       const introduction = yield* this.introductionOf(name)
       const { address } = introduction
@@ -178,7 +185,7 @@ export class MembershipFaults {
   }
 
   /** Until it is so by the word of whoever leads, or there is no time left. */
-  private removes(name: string, struck: Struck): Effect.Effect<void> {
+  removes(name: string, struck: Struck): Effect.Effect<void> {
     return this.changes(({ byId, configuration: { voters } }) => {
       const known = [...byId.values()].find(({ nodeName }) => nodeName === name)
       // A cluster that is left with less than three voters is another test.

@@ -14,11 +14,13 @@ import { OpeningFaults } from "./OpeningFaults.ts"
 import type { Operators } from "./Operators.ts"
 import type { Fault, FaultKind, FaultOfNode, TimedFault } from "./Program.ts"
 import type { SimulatedNode } from "./SimulatedNode.ts"
+import { UnseenRemovals } from "./UnseenRemovals.ts"
 import type { World } from "./World.ts"
 
 export class Nemesis {
   private readonly world: World
   private readonly members: MembershipFaults
+  private readonly removals: UnseenRemovals
   private readonly operators: Operators
   private readonly damage: DiskFaults
   private readonly opened: OpeningFaults
@@ -30,11 +32,17 @@ export class Nemesis {
   constructor(world: World, operators: Operators) {
     this.world = world
     this.members = new MembershipFaults(world)
+    this.removals = new UnseenRemovals(world, operators, this.members)
     this.operators = operators
     this.damage = new DiskFaults(world)
     this.opened = new OpeningFaults(world)
     world.watch.steps.onEntered = (step, name) => this.entered(step, name)
     world.watch.onCommit = (name) => this.committed(name)
+  }
+
+  /** Does one of its faults need a cluster that works to end? */
+  get isRemoving(): boolean {
+    return this.removals.isRunning
   }
 
   /** All of the program, at its times and at the steps of the cutover. */
@@ -109,6 +117,8 @@ export class Nemesis {
         return this.members.replaces(node, fault.count, struck)
       case "endUnheard":
         return this.members.endsUnheard(fault.millis, struck)
+      case "removedUnseen":
+        return this.removals.strikes(fault, struck)
       case "transfer":
         return this.transfer(fault.to, struck)
       case "oneWay":

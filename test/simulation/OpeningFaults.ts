@@ -36,8 +36,8 @@ export class OpeningFaults {
   }
 
   /**
-   * Only its epochs are old: a log that is old breaks a promise that Raft stands on, and is refused by
-   * other members when it greets them, which is not simulated. For so long; then they are as before.
+   * Only its epochs are old, for so long; then they are as before. Other members refuse a node whose log is
+   * old too (`CopiedDirectories`).
    */
   withOldEpochs(
     { back, millis }: Fault & { kind: "oldEpochs" },

@@ -12,7 +12,7 @@ import { EncryptionAdmin } from "../../src/services/EncryptionAdmin.ts"
 import { KeyRetirement } from "../../src/services/KeyRetirement.ts"
 import { gateReasonsOf, tagOf } from "./ClusterCalls.ts"
 import type { Struck } from "./Findings.ts"
-import type { Fault } from "./Program.ts"
+import * as Program from "./Program.ts"
 import type { World } from "./World.ts"
 
 const patienceMillis = 1_500
@@ -55,7 +55,7 @@ export class Operators {
   get upgrader(): Effect.Effect<void> {
     return Effect.gen({ self: this }, function* () {
       const { cluster, findings, program, sim } = this.world
-      if (program.seed % 4 === 0) return
+      if (!Program.hasPins(program.seed)) return
       yield* Effect.sleep(sim.numbers.below(program.pace.horizonMillis))
       while (!this.world.isOver) {
         const name = cluster.readyLeader()
@@ -72,7 +72,7 @@ export class Operators {
 
   /** Strikes once there is a leader that is called. */
   strike(
-    fault: Fault & { kind: "rotation" | "anotherOperator" },
+    fault: Program.Fault & { kind: "rotation" | "anotherOperator" },
     struck: Struck
   ): Effect.Effect<void> {
     const calling =

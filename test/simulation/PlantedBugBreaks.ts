@@ -38,6 +38,8 @@ export const breaks: Readonly<Record<string, Broken>> = {
   learnsCommittedOfAnyTerm: lost,
   hearsAnyKey: lost,
   hearsAnyNewcomer: ["I1", "I2", "I6", ...lost],
+  hearsAnyCluster: ["I1", "I2", "I6", ...lost],
+  acceptsOldCopy: ["I1", "I2", "I6", ...lost],
   followsRemovedNewcomer: ["I1", "I2", "I6", ...lost],
   guardOff: plain,
   sealsMarkerItself: ["I8"],

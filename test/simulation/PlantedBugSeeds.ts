@@ -6,19 +6,19 @@ import type { Caught } from "./Catching.ts"
 
 export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
   votesTwice: [
-    { seed: 58, nodes: 3, invariant: "I1" },
-    { seed: 87, nodes: 3, invariant: "I1" },
-    { seed: 41, nodes: 3, invariant: "I1" }
+    { seed: 10, nodes: 3, invariant: "I1" },
+    { seed: 16, nodes: 3, invariant: "I1" },
+    { seed: 84, nodes: 3, invariant: "I1" }
   ],
   votesForAnyLog: [
-    { seed: 38, nodes: 3, invariant: "I3" },
-    { seed: 95, nodes: 3, invariant: "I3" },
-    { seed: 24, nodes: 3, invariant: "I3" }
+    { seed: 2, nodes: 3, invariant: "I3" },
+    { seed: 1, nodes: 3, invariant: "I3" },
+    { seed: 10, nodes: 3, invariant: "I3" }
   ],
   appendsWithoutMatch: [
+    { seed: 65, nodes: 3, invariant: "I2" },
     { seed: 152, nodes: 3, invariant: "I2" },
-    { seed: 92, nodes: 3, invariant: "I2" },
-    { seed: 39, nodes: 3, invariant: "I2" }
+    { seed: 92, nodes: 3, invariant: "I2" }
   ],
   cutsBehindAppend: [
     { seed: 23, nodes: 3, invariant: "I3" },
@@ -32,28 +32,28 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
   ],
   countsLearners: [
     { seed: 70, nodes: 3, invariant: "I4" },
-    { seed: 46, nodes: 3, invariant: "I4" },
-    { seed: 54, nodes: 3, invariant: "I4" }
+    { seed: 54, nodes: 3, invariant: "I4" },
+    { seed: 46, nodes: 3, invariant: "I4" }
   ],
   commitsEarlierTerms: [
-    { seed: 154, nodes: 3, invariant: "I3" },
-    { seed: 40, nodes: 3, invariant: "I3" },
-    { seed: 62, nodes: 3, invariant: "I3" }
+    { seed: 25, nodes: 3, invariant: "I3" },
+    { seed: 17, nodes: 3, invariant: "I3" },
+    { seed: 3, nodes: 3, invariant: "I3" }
   ],
   ignoresOutgoingVoters: [
-    { seed: 21, nodes: 3, invariant: "I4" },
-    { seed: 14, nodes: 3, invariant: "I4" },
-    { seed: 8, nodes: 3, invariant: "I4" }
+    { seed: 2, nodes: 3, invariant: "I4" },
+    { seed: 20, nodes: 3, invariant: "I4" },
+    { seed: 23, nodes: 3, invariant: "I4" }
   ],
   refusesWithoutCommitted: [
-    { seed: 9, nodes: 3, invariant: "liveness" },
-    { seed: 29, nodes: 3, invariant: "liveness" },
-    { seed: 38, nodes: 3, invariant: "liveness" }
+    { seed: 2, nodes: 3, invariant: "liveness" },
+    { seed: 7, nodes: 3, invariant: "liveness" },
+    { seed: 5, nodes: 3, invariant: "liveness" }
   ],
   learnsCommittedOfAnyTerm: [
-    { seed: 98, nodes: 3, invariant: "I5" },
-    { seed: 29, nodes: 3, invariant: "I5" },
-    { seed: 27, nodes: 3, invariant: "I5" }
+    { seed: 20, nodes: 3, invariant: "I5" },
+    { seed: 65, nodes: 3, invariant: "I5" },
+    { seed: 98, nodes: 3, invariant: "I5" }
   ],
   guardOff: [
     { seed: 12, nodes: 3, invariant: "I7" },
@@ -61,8 +61,8 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
     { seed: 38, nodes: 3, invariant: "I7" }
   ],
   sealsMarkerItself: [
-    { seed: 36, nodes: 3, invariant: "I8" },
     { seed: 38, nodes: 3, invariant: "I8" },
+    { seed: 36, nodes: 3, invariant: "I8" },
     { seed: 35, nodes: 3, invariant: "I8" }
   ],
   flagUnsetAtStart: [
@@ -71,14 +71,14 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
     { seed: 17, nodes: 3, invariant: "I12" }
   ],
   flagSetByLeaderOnly: [
-    { seed: 11, nodes: 3, invariant: "I12" },
-    { seed: 21, nodes: 3, invariant: "I7" },
-    { seed: 40, nodes: 3, invariant: "I12" }
+    { seed: 2, nodes: 3, invariant: "I7" },
+    { seed: 7, nodes: 3, invariant: "I12" },
+    { seed: 17, nodes: 3, invariant: "I12" }
   ],
   snapshotLeavesFlag: [
+    { seed: 141, nodes: 3, invariant: "I12" },
     { seed: 316, nodes: 3, invariant: "I12" },
-    { seed: 307, nodes: 3, invariant: "I12" },
-    { seed: 25, nodes: 3, invariant: "I12" }
+    { seed: 307, nodes: 3, invariant: "I12" }
   ],
   flagSetBeforeApply: [
     { seed: 23, nodes: 3, invariant: "I8" },
@@ -91,29 +91,29 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
     { seed: 5, nodes: 3, invariant: "I8" }
   ],
   secondMarkerLetIn: [
-    { seed: 36, nodes: 3, invariant: "I7" },
     { seed: 38, nodes: 3, invariant: "I7" },
+    { seed: 36, nodes: 3, invariant: "I7" },
     { seed: 35, nodes: 3, invariant: "I7" }
   ],
   intakeBeforeNoop: [
     { seed: 11, nodes: 3, invariant: "I12" },
     { seed: 5, nodes: 3, invariant: "I12" },
-    { seed: 20, nodes: 3, invariant: "I12" }
+    { seed: 20, nodes: 3, invariant: "I7" }
   ],
   proposalNotBoundToTerm: [
+    { seed: 3, nodes: 3, invariant: "I12" },
     { seed: 11, nodes: 3, invariant: "I7" },
-    { seed: 10, nodes: 3, invariant: "I12" },
-    { seed: 12, nodes: 3, invariant: "I12" }
+    { seed: 10, nodes: 3, invariant: "I12" }
   ],
   drainNotAwaited: [
-    { seed: 11, nodes: 3, invariant: "I12" },
-    { seed: 10, nodes: 3, invariant: "I12" },
-    { seed: 29, nodes: 3, invariant: "I12" }
+    { seed: 16, nodes: 3, invariant: "I12" },
+    { seed: 1, nodes: 3, invariant: "I7" },
+    { seed: 32, nodes: 3, invariant: "I12" }
   ],
   barrierLetsUsersIn: [
+    { seed: 7, nodes: 3, invariant: "I12" },
     { seed: 11, nodes: 3, invariant: "I12" },
-    { seed: 38, nodes: 3, invariant: "I12" },
-    { seed: 8, nodes: 3, invariant: "I12" }
+    { seed: 38, nodes: 3, invariant: "I12" }
   ],
   barrierOpensOnTimeOut: [
     { seed: 23, nodes: 3, invariant: "I12" },
@@ -121,8 +121,8 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
     { seed: 29, nodes: 3, invariant: "I12" }
   ],
   barrierGatesMarker: [
-    { seed: 36, nodes: 3, invariant: "I11" },
     { seed: 19, nodes: 3, invariant: "I11" },
+    { seed: 36, nodes: 3, invariant: "I11" },
     { seed: 35, nodes: 3, invariant: "I11" }
   ],
   releaseNotBoundToTerm: [
@@ -151,8 +151,8 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
     { seed: 4, nodes: 3, invariant: "gate" }
   ],
   readsMarkerAsSealed: [
-    { seed: 36, nodes: 3, invariant: "halt" },
     { seed: 38, nodes: 3, invariant: "halt" },
+    { seed: 36, nodes: 3, invariant: "halt" },
     { seed: 35, nodes: 3, invariant: "halt" }
   ],
   zeroMeansAll: [
@@ -161,19 +161,19 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
     { seed: 12, nodes: 3, invariant: "halt" }
   ],
   unwrapsWholeEntry: [
-    { seed: 36, nodes: 3, invariant: "halt" },
+    { seed: 23, nodes: 3, invariant: "halt" },
     { seed: 38, nodes: 3, invariant: "halt" },
     { seed: 35, nodes: 3, invariant: "halt" }
   ],
   cutoverReadPerBatch: [
-    { seed: 84, nodes: 3, invariant: "halt" },
     { seed: 79, nodes: 3, invariant: "halt" },
-    { seed: 108, nodes: 3, invariant: "halt" }
+    { seed: 111, nodes: 3, invariant: "halt" },
+    { seed: 40, nodes: 3, invariant: "halt" }
   ],
   skipsFailedEntry: [
-    { seed: 31, nodes: 3, invariant: "I6" },
     { seed: 19, nodes: 3, invariant: "I6" },
-    { seed: 22, nodes: 3, invariant: "I6" }
+    { seed: 31, nodes: 3, invariant: "I6" },
+    { seed: 34, nodes: 3, invariant: "I6" }
   ],
   staleMarkerCutsOver: [
     { seed: 10, nodes: 3, invariant: "I8" },
@@ -182,18 +182,18 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
   ],
   snapshotWithoutCutover: [
     { seed: 19, nodes: 3, invariant: "I6" },
-    { seed: 35, nodes: 3, invariant: "I6" },
+    { seed: 20, nodes: 3, invariant: "I6" },
     { seed: 7, nodes: 3, invariant: "I6" }
   ],
   rewriteEndsAtOnce: [
     { seed: 8, nodes: 3, invariant: "I13" },
     { seed: 6, nodes: 3, invariant: "I13" },
-    { seed: 16, nodes: 3, invariant: "I13" }
+    { seed: 31, nodes: 3, invariant: "I13" }
   ],
   kekPlacedTooEarly: [
+    { seed: 4, nodes: 3, invariant: "liveness" },
     { seed: 79, nodes: 3, invariant: "liveness" },
-    { seed: 8, nodes: 3, invariant: "liveness" },
-    { seed: 28, nodes: 3, invariant: "liveness" }
+    { seed: 8, nodes: 3, invariant: "liveness" }
   ],
   sealsBeforeCommitted: [
     { seed: 11, nodes: 3, invariant: "I9" },
@@ -212,8 +212,8 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
   ],
   nonceWithoutPlace: [
     { seed: 12, nodes: 3, invariant: "I9" },
-    { seed: 36, nodes: 3, invariant: "I9" },
-    { seed: 38, nodes: 3, invariant: "I9" }
+    { seed: 38, nodes: 3, invariant: "I9" },
+    { seed: 36, nodes: 3, invariant: "I9" }
   ],
   epochNotDurable: [
     { seed: 23, nodes: 3, invariant: "epochs" },
@@ -231,13 +231,13 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
     { seed: 11, nodes: 3, invariant: "linearizable" }
   ],
   wakesNobody: [
-    { seed: 35, nodes: 3, invariant: "watch" },
     { seed: 37, nodes: 3, invariant: "watch" },
-    { seed: 19, nodes: 3, invariant: "watch" }
+    { seed: 31, nodes: 3, invariant: "watch" },
+    { seed: 7, nodes: 3, invariant: "watch" }
   ],
   beginsBehindRevision: [
-    { seed: 31, nodes: 3, invariant: "watch" },
     { seed: 6, nodes: 3, invariant: "watch" },
+    { seed: 31, nodes: 3, invariant: "watch" },
     { seed: 14, nodes: 3, invariant: "watch" }
   ],
   snapshotWithoutHistory: [
@@ -246,9 +246,9 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
     { seed: 39, nodes: 3, invariant: "I6" }
   ],
   newLeaderEndsLeases: [
-    { seed: 45, nodes: 3, invariant: "lease" },
-    { seed: 74, nodes: 3, invariant: "lease" },
-    { seed: 46, nodes: 3, invariant: "lease" }
+    { seed: 6, nodes: 3, invariant: "lease" },
+    { seed: 11, nodes: 3, invariant: "lease" },
+    { seed: 31, nodes: 3, invariant: "lease" }
   ],
   leasesNeverEnd: [
     { seed: 37, nodes: 3, invariant: "lease" },
@@ -256,19 +256,29 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
     { seed: 22, nodes: 3, invariant: "lease" }
   ],
   keepAliveForgotten: [
-    { seed: 190, nodes: 3, invariant: "lease" },
-    { seed: 131, nodes: 3, invariant: "lock" },
-    { seed: 238, nodes: 3, invariant: "lock" }
+    { seed: 54, nodes: 3, invariant: "lease" },
+    { seed: 74, nodes: 3, invariant: "lock" },
+    { seed: 190, nodes: 3, invariant: "lease" }
   ],
   readsLineStale: [
-    { seed: 6, nodes: 3, invariant: "lock" },
-    { seed: 31, nodes: 3, invariant: "lock" },
-    { seed: 75, nodes: 3, invariant: "lock" }
+    { seed: 14, nodes: 3, invariant: "lock" },
+    { seed: 2, nodes: 3, invariant: "lock" },
+    { seed: 21, nodes: 3, invariant: "lock" }
   ],
   hearsAnyKey: [
+    { seed: 10, nodes: 3, invariant: "I3" },
+    { seed: 23, nodes: 3, invariant: "I4" },
+    { seed: 37, nodes: 3, invariant: "I5" }
+  ],
+  hearsAnyCluster: [
+    { seed: 10, nodes: 3, invariant: "I3" },
+    { seed: 29, nodes: 3, invariant: "I5" },
+    { seed: 23, nodes: 3, invariant: "I5" }
+  ],
+  acceptsOldCopy: [
+    { seed: 20, nodes: 3, invariant: "I4" },
     { seed: 37, nodes: 3, invariant: "I4" },
-    { seed: 22, nodes: 3, invariant: "I4" },
-    { seed: 31, nodes: 3, invariant: "I4" }
+    { seed: 34, nodes: 3, invariant: "I4" }
   ],
   hearsAnyNewcomer: [
     { seed: 19, nodes: 3, invariant: "I3" },
@@ -276,14 +286,14 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
     { seed: 6, nodes: 3, invariant: "I3" }
   ],
   followsRemovedNewcomer: [
-    { seed: 10, nodes: 3, invariant: "I3" },
-    { seed: 13, nodes: 3, invariant: "I3" },
-    { seed: 18, nodes: 3, invariant: "I3" }
+    { seed: 31, nodes: 3, invariant: "I3" },
+    { seed: 30, nodes: 3, invariant: "I3" },
+    { seed: 22, nodes: 3, invariant: "I3" }
   ],
   forgetsVote: [
-    { seed: 42, nodes: 3, invariant: "I1" },
-    { seed: 25, nodes: 3, invariant: "I1" },
-    { seed: 41, nodes: 3, invariant: "I1" }
+    { seed: 4, nodes: 3, invariant: "I1" },
+    { seed: 68, nodes: 3, invariant: "I1" },
+    { seed: 80, nodes: 3, invariant: "I1" }
   ],
   answersBeforeSync: [
     { seed: 29, nodes: 3, invariant: "I4" },
@@ -321,9 +331,9 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
     { seed: 12, nodes: 3, invariant: "I6" }
   ],
   readsBeforeApplied: [
+    { seed: 2, nodes: 3, invariant: "I10" },
     { seed: 23, nodes: 3, invariant: "I10" },
-    { seed: 32, nodes: 3, invariant: "I10" },
-    { seed: 24, nodes: 3, invariant: "I10" }
+    { seed: 32, nodes: 3, invariant: "I10" }
   ],
   servesStaleReads: [
     { seed: 23, nodes: 3, invariant: "I10" },
@@ -331,8 +341,9 @@ export const seeds: Readonly<Record<string, ReadonlyArray<Caught>>> = {
     { seed: 12, nodes: 3, invariant: "I10" }
   ],
   ignoresChecksums: [
-    { seed: 49, nodes: 3, invariant: "halt" },
-    { seed: 90, nodes: 3, invariant: "I6" }
+    { seed: 31, nodes: 3, invariant: "halt" },
+    { seed: 35, nodes: 3, invariant: "halt" },
+    { seed: 49, nodes: 3, invariant: "halt" }
   ],
   appliesRetriedTwice: [
     { seed: 1, nodes: 3, invariant: "once" },

@@ -16,8 +16,9 @@ import type { Message } from "../../src/domain/raft/Message.ts"
 import type { PlantedBug } from "../../src/domain/raft/PlantedBug.ts"
 import type { Ready } from "../../src/domain/raft/Ready.ts"
 import type { Changes } from "../../src/domain/state/Changes.ts"
-import { MemoryNetwork } from "../../src/layers/peer/MemoryNetwork.ts"
+import { type Caller, MemoryNetwork } from "../../src/layers/peer/MemoryNetwork.ts"
 import { MemoryDisk } from "../../src/layers/storage/MemoryDisk.ts"
+import { clusterId } from "../support/MemoryCluster.ts"
 import * as Planted from "./Planted.ts"
 import * as PlantedApplyBugs from "./PlantedApplyBugs.ts"
 import * as PlantedCutoverBugs from "./PlantedCutoverBugs.ts"
@@ -68,7 +69,7 @@ const withGaps = (entries: ReadonlyArray<Entry>): ReadonlyArray<Entry> =>
     entry.kind === "normal" && entry.index % 5 === 0 ? { ...entry, kind: "noop" as const } : entry
   )
 
-type Deliver = (message: Message) => boolean
+type Deliver = (message: Message, caller?: Caller) => boolean
 type Commit = (changes: Changes) => Error | undefined
 
 /** A leader that proposes something else than it is asked for. */
@@ -155,6 +156,17 @@ export const all: Readonly<Record<string, Planted.Planted>> = {
         return original.call(this, message)
       } as Deliver & Method
   ),
+  /** A member does not check which cluster a caller belongs to. */
+  hearsAnyCluster: patched<Deliver & Method>(
+    MemoryNetwork,
+    "deliver",
+    (original) =>
+      function (this: MemoryNetwork, message: Message, caller = this.callerOf(message.from)) {
+        return original.call(this, message, caller && { ...caller, clusterId })
+      } as Deliver & Method
+  ),
+  /** A member forgets how often the directories of others were opened, so it accepts an old copy. */
+  acceptsOldCopy: patched<Method>(MemoryNetwork, "seenOf", () => (() => undefined) as Method),
   /** Who says to be newer than the others know is heard, though nobody has signed for it. */
   hearsAnyNewcomer: patched<Method>(
     MemoryNetwork,
@@ -162,10 +174,11 @@ export const all: Readonly<Record<string, Planted.Planted>> = {
     () => (() => ({ has: () => true })) as Method
   ),
   /** A newcomer is accepted for its signatures alone, though the members say that it was removed. */
-  followsRemovedNewcomer: {
-    ...patched<Method>(MemoryNetwork, "isConfirmed", () => (() => true) as Method),
-    program: PlantedPrograms.newcomerIsRemoved
-  },
+  followsRemovedNewcomer: patched<Method>(
+    MemoryNetwork,
+    "isConfirmed",
+    () => (() => true) as Method
+  ),
   /** A vote is not written with the term it was given in. */
   forgetsVote: {
     ...inLog((store) => ({
@@ -221,7 +234,11 @@ export const all: Readonly<Record<string, Planted.Planted>> = {
   /** A read that is to be linearizable is answered from what is there. */
   servesStaleReads: { ...Planted.none, isStale: true },
   /** Damage at rest is not noticed by who reads it. */
-  ignoresChecksums: { ...Planted.none, isDamageUnseen: true },
+  ignoresChecksums: {
+    ...Planted.none,
+    isDamageUnseen: true,
+    program: PlantedPrograms.newestAreDamaged
+  },
   appliesRetriedTwice: proposing((request) => ({ ...request, session: undefined })),
   /** A transaction writes whatever it finds. */
   ignoresCompares: commanding((command) =>

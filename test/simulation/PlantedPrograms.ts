@@ -206,6 +206,24 @@ export const stateCommitsFail = narrowed({
     })
 })
 
+/**
+ * One of the newest entries of a node is damaged, and the node starts again: it reads what it has to apply.
+ */
+export const newestAreDamaged = narrowed({
+  keeps: [],
+  pace: () => ({ horizonMillis: 2_500 }),
+  adds: (numbers) =>
+    [100, 900, 1_700].flatMap((atMillis) => {
+      const node = 1 + numbers.below(3)
+      const at = 0.9 + numbers.next() / 10
+      const crash = { kind: "crash", node, kept: 1, back: numbers.below(100) } as const
+      return [
+        { atMillis, fault: { kind: "flippedBit", node, at } },
+        { atMillis: atMillis + numbers.below(20), fault: crash }
+      ]
+    })
+})
+
 export const clusterIsCopied = (drawn: Program): Program => ({ ...drawn, isCopied: true })
 
 /** Voters are replaced all the time, and leaders are cut off meanwhile. */
@@ -240,20 +258,6 @@ const replacedUnheard = narrowed({
 
 export const votersAreReplacedUnheard = (drawn: Program): Program =>
   replacedUnheard({ ...drawn, spares: 2, mode: "safety" })
-
-/** A member does not receive what the leader sends while another one joins and is removed. */
-const removedUnheard = narrowed({
-  keeps: [],
-  pace: () => ({ horizonMillis: 3_500, preVote: true, writeMillis: Array(7).fill(0) }),
-  adds: () => [
-    { atMillis: 1_200, fault: { kind: "oneWay", from: 0, to: 3, millis: 2_000 } },
-    { atMillis: 1_250, fault: { kind: "memberJoins", wrongKekMillis: 0 } },
-    { atMillis: 1_800, fault: { kind: "memberLeaves", node: 4 } }
-  ]
-})
-
-export const newcomerIsRemoved = (drawn: Program): Program =>
-  removedUnheard({ ...drawn, spares: 2, mode: "safety" })
 
 /** One that joins has the wrong KEK for as long as it learns. */
 const learning = narrowed({

@@ -74,6 +74,11 @@ export type Fault =
   | { readonly kind: "membersReplaced"; readonly node: Target; readonly count: number }
   /** Of the end of the next joint configuration only those hear who leave with it. */
   | { readonly kind: "endUnheard"; readonly millis: number }
+  /**
+   * While this member is off another one is removed, which it meets when it returns: one that has joined
+   * meanwhile, or one that it knows.
+   */
+  | { readonly kind: "removedUnseen"; readonly away: number; readonly isNewcomer: boolean }
   /** Of the DEK of this purpose. */
   | { readonly kind: "rotation"; readonly purpose: KeyPurpose }
   /** Cuts over as well, and leaves after so long. */
@@ -280,6 +285,28 @@ function aimedOf(
   return [...aimed, ...away, ...fourth]
 }
 
+/** Does somebody finish an upgrade in this run? Members get their pins with that. */
+export const hasPins = (seed: number): boolean => seed % 4 !== 0
+
+/**
+ * In two of three runs in which every node works again in the end. From a stream of its own: what else the
+ * seed draws does not depend on it.
+ */
+function removedUnseenOf({
+  founders,
+  mode,
+  pace,
+  seed
+}: Pick<Program, "founders" | "mode" | "pace" | "seed">): ReadonlyArray<TimedFault> {
+  const numbers = seededNumbers(seed ^ 0x4e3e)
+  if (mode === "liveness" || numbers.below(3) === 0) return []
+  const away = 1 + numbers.below(founders)
+  // Without pins, members accept any newcomer.
+  const isNewcomer = hasPins(seed) && numbers.below(4) > 0
+  const fault = { kind: "removedUnseen", away, isNewcomer } as const
+  return [{ atMillis: numbers.below(pace.horizonMillis), fault }]
+}
+
 export function drawn(seed: number, founders: number): Program {
   // Not the stream that the run itself draws from.
   const numbers = seededNumbers(seed ^ 0x5eed)
@@ -295,13 +322,14 @@ export function drawn(seed: number, founders: number): Program {
     fault: urn[numbers.below(urn.length)]!(numbers, nodes)
   }))
   const aimed = aimedOf(numbers, { founders, seed, spares })
+  const removed = removedUnseenOf({ founders, mode, pace, seed })
   return {
     seed,
     founders,
     spares,
     mode,
     pace,
-    faults: [...faults, ...aimed].toSorted((a, b) => a.atMillis - b.atMillis),
+    faults: [...faults, ...aimed, ...removed].toSorted((a, b) => a.atMillis - b.atMillis),
     isCopied: seed % 4 === 0
   }
 }

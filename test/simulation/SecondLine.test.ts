@@ -35,15 +35,15 @@ const costs: Readonly<Record<string, Cost & { readonly seeds: ReadonlyArray<numb
   sealsMarkerItself: { refused: 50, standsStill: true, seeds: [6, 2, 4] },
   flagUnsetAtStart: { ...all, seeds: [17, 6, 2] },
   flagSetByLeaderOnly: { ...all, seeds: [7, 28, 25] },
-  snapshotLeavesFlag: { ...all, seeds: [183, 281, 307] },
+  snapshotLeavesFlag: { ...all, seeds: [53, 141, 183] },
   flagSetBeforeApply: { ...all, seeds: [3, 1, 10] },
   /** Until there is a cutover, for which all members must be there. */
-  staleMarkerSetsFlag: { refused: 10, standsStill: true, seeds: [32, 29, 5] },
+  staleMarkerSetsFlag: { refused: 10, standsStill: true, seeds: [45, 118, 32] },
   secondMarkerLetIn: { ...some, seeds: [6, 4, 2] },
   intakeBeforeNoop: { ...some, seeds: [7, 20, 22] },
   proposalNotBoundToTerm: { ...some, seeds: [8, 7, 4] },
-  drainNotAwaited: { ...some, seeds: [13, 42, 6] },
-  barrierLetsUsersIn: { ...some, seeds: [6, 7, 2] },
+  drainNotAwaited: { ...some, seeds: [16, 13, 42] },
+  barrierLetsUsersIn: { ...some, seeds: [17, 6, 7] },
   barrierOpensOnTimeOut: { ...some, seeds: [5, 1, 8] }
 }
 

@@ -12,6 +12,8 @@ import type * as Exit from "effect/Exit"
 import type * as Fiber from "effect/Fiber"
 import * as Random from "effect/Random"
 import type * as Scheduler from "effect/Scheduler"
+import * as Level from "../../src/domain/level/Level.ts"
+import { LevelLimit } from "../../src/services/LevelLimit.ts"
 import { type SeededNumbers, seededNumbers } from "../support/SeededNumbers.ts"
 
 interface Timer {
@@ -134,6 +136,8 @@ export class Sim implements Scheduler.Scheduler, Scheduler.SchedulerDispatcher, 
     const fiber = Effect.runFork(
       program.pipe(
         Effect.provideService(Clock.Clock, this),
+        // Also what this release still changes.
+        Effect.provideService(LevelLimit, Level.open),
         Effect.provideService(Random.Random, {
           nextIntUnsafe: () => this.numbers.below(2 ** 31),
           nextDoubleUnsafe: () => this.numbers.next()
@@ -148,6 +152,16 @@ export class Sim implements Scheduler.Scheduler, Scheduler.SchedulerDispatcher, 
       if (exit !== undefined) return exit
       this.passTime()
     }
+  }
+
+  /** Runs all that is due until then, for a run beside it whose time counts. */
+  advance(untilMillis: number): void {
+    this.flush()
+    while (!this.isHalted && this.timers.some(({ at }) => at <= untilMillis)) {
+      this.passTime()
+      this.flush()
+    }
+    this.nowMillis = untilMillis
   }
 
   private passTime(): void {

@@ -124,8 +124,8 @@ export class SimulatedDisk extends MemoryDisk {
    * What somebody has who copies it in this moment, while it is used or not: all of the log, and of the
    * state what was flushed.
    */
-  copy(watch: DiskWatch): SimulatedDisk {
-    const copy = new SimulatedDisk(this.name, watch)
+  copy(watch: DiskWatch, name = this.name): SimulatedDisk {
+    const copy = new SimulatedDisk(name, watch)
     for (const part of ["entries", "meta", "written"] as const) {
       const target: Map<unknown, unknown> = copy[part]
       for (const [key, value] of this[part]) target.set(key, value)

@@ -5,10 +5,16 @@
 import * as Effect from "effect/Effect"
 import type { Pin } from "../../src/domain/Ids.ts"
 import type { InstallSnapshot, Message } from "../../src/domain/raft/Message.ts"
-import type { Exchange, MemoryNetwork } from "../../src/layers/peer/MemoryNetwork.ts"
+import type {
+  Caller,
+  Exchange,
+  MemoryNetwork,
+  Station
+} from "../../src/layers/peer/MemoryNetwork.ts"
 import type { Struck } from "./Findings.ts"
 import type { Sim } from "./Sim.ts"
 import type { SimulatedNode } from "./SimulatedNode.ts"
+import * as Strangers from "./Strangers.ts"
 
 /** Who is at the ends of its links. */
 export interface Ends {
@@ -22,8 +28,8 @@ export interface Ends {
 export type Weather = Record<"loss" | "repeat" | "delayMillis" | "reorder" | "answers", number>
 
 const calm: Weather = { loss: 0, repeat: 0, delayMillis: 1, reorder: 0, answers: 0 }
-/** Five founders at most, and two spares, each admitted once. */
-const ids = [1, 2, 3, 4, 5, 6, 7]
+/** Five founders at most, two spares and a guest, each admitted once. */
+const ids = [1, 2, 3, 4, 5, 6, 7, 8]
 
 export class SimulatedNetwork {
   readonly weather: Weather = { ...calm, delayMillis: 2 }
@@ -31,8 +37,12 @@ export class SimulatedNetwork {
   readonly meets: { [Kind in keyof Weather]?: Struck } = {}
   /** Pieces of snapshots, until a connection breaks. */
   private breaking = { pieces: Number.POSITIVE_INFINITY, struck: (): void => {} }
-  /** How many have cut it, by "from to". */
-  private readonly cuts = new Map<string, number>()
+  /** How many have cut it, by "from to"; a cut that ends after `heal` finds a map that nothing uses. */
+  private cuts = new Map<string, number>()
+  /** By "receiver sender": messages that were accepted, and the newest life of the sender among them. */
+  private readonly accepted = new Map<string, { readonly count: number; readonly life: number }>()
+  /** The node that a sender reaches in the place of a member that is off. */
+  standIn: (ends: Pick<Message, "from" | "to">) => Station | undefined = () => undefined
   private readonly network: MemoryNetwork
   private readonly ends: Ends
 
@@ -42,8 +52,10 @@ export class SimulatedNetwork {
     network.exchange = (exchange, answer) => this.exchanged(exchange, answer)
     network.piece = (message) => this.piece(message)
     const stationOf = network.stationOf.bind(network)
-    network.stationOf = (message, shown) =>
-      this.isCut(message.from, message.to) ? undefined : stationOf(message, shown)
+    network.stationOf = (message, caller) =>
+      this.isCut(message.from, message.to) ? undefined : stationOf(message, caller)
+    const stationAt = network.stationAt.bind(network)
+    network.stationAt = (ends) => stationAt(ends) ?? this.standIn(ends)
     network.reaches = (from, to) => this.reaches(from, to)
     network.fate = (message) => {
       const from = this.member(message.from)
@@ -51,7 +63,7 @@ export class SimulatedNetwork {
       if (from === undefined || from.isOff) return []
       const { life } = from
       for (const millis of this.delays(message)) {
-        ends.sim.after(millis, () => from.hasLost(life) || this.arrive(message))
+        ends.sim.after(millis, () => from.hasLost(life) || this.arrive(message, life))
       }
       return []
     }
@@ -70,7 +82,8 @@ export class SimulatedNetwork {
   /** What is sent from the one to the other is lost, until the function that it returns is called. */
   cut(from: number, to: number): () => void {
     const link = `${from} ${to}`
-    const add = (more: number) => this.cuts.set(link, (this.cuts.get(link) ?? 0) + more)
+    const { cuts } = this
+    const add = (more: number) => cuts.set(link, (cuts.get(link) ?? 0) + more)
     add(1)
     return () => void add(-1)
   }
@@ -87,7 +100,7 @@ export class SimulatedNetwork {
   /** Nothing is lost or late any more, but for those who are not to work. */
   heal(isolated: ReadonlyArray<string>): void {
     Object.assign(this.weather, calm)
-    this.cuts.clear()
+    this.cuts = new Map()
     for (const name of isolated) {
       const id = this.idOf(name)
       if (id !== undefined) this.isolate(id)
@@ -99,9 +112,19 @@ export class SimulatedNetwork {
     this.breaking = { pieces, struck }
   }
 
-  /** Arrives now, from somebody with this key who says to be its sender; without one it has the true key. */
+  /** Arrives now, from a node with this key that says to be its sender; without one it has the true key. */
   forge(message: Message, shown?: Pin): void {
-    this.member(message.to)?.processor.scheduleTask(() => void this.network.deliver(message, shown))
+    const { from } = message
+    const known = this.network.callerOf(from) ?? Strangers.callerOf(from)
+    const caller = shown === undefined ? known : { ...known, pin: shown }
+    this.member(message.to)?.processor.scheduleTask(
+      () => void this.network.deliver(message, caller)
+    )
+  }
+
+  /** Arrives now, outside the turns of the receiver: if that refuses the caller, nothing has happened. */
+  speak(message: Message, caller: Caller): boolean {
+    return this.network.deliver(message, caller)
   }
 
   private member(id: number): SimulatedNode | undefined {
@@ -131,14 +154,32 @@ export class SimulatedNetwork {
     return isMet
   }
 
-  private arrive(message: Message): void {
+  /** In this life of the sender, or a later one, this member has accepted a message of it. */
+  hasAccepted(member: number, from: number, life: number): boolean {
+    return (this.accepted.get(`${member} ${from}`)?.life ?? 0) >= life
+  }
+
+  /** How many messages this member has accepted of another one. */
+  acceptedCount(member: number, from: number): number {
+    return this.accepted.get(`${member} ${from}`)?.count ?? 0
+  }
+
+  private arrive(message: Message, life: number): void {
     const { network } = this
     const { sim } = this.ends
-    this.member(message.to)?.processor.scheduleTask(() => {
-      if (network.deliver(message) || sim.numbers.below(2) === 0) return
-      const { from, to } = message
+    const { from, to } = message
+    this.member(to)?.processor.scheduleTask(() => {
+      const isAccepted = network.deliver(message)
+      if (isAccepted) this.accept({ from, to }, life)
+      if (isAccepted || sim.numbers.below(2) === 0) return
       network.stationOf({ from: to, to: from })?.receiver.unreachable(to)
     })
+  }
+
+  private accept({ from, to }: Pick<Message, "from" | "to">, life: number): void {
+    const ends = `${to} ${from}`
+    const before = this.accepted.get(ends) ?? { count: 0, life: 0 }
+    this.accepted.set(ends, { count: before.count + 1, life: Math.max(before.life, life) })
   }
 
   /** The node that is asked answers in its own time, if it does. */

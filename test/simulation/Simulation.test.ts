@@ -13,7 +13,8 @@ import * as Shrink from "./Shrink.ts"
 import { cells, simulate, states } from "./Simulation.ts"
 
 const first = Number(process.env.SIMULATION_SEED ?? firstSeed())
-const seedsOfThree = Array.from({ length: 300 }, (_, at) => first + at)
+/** Enough that each step meets each fault once, and a tenth more: not each fault gets its chance. */
+const seedsOfThree = Array.from({ length: 360 }, (_, at) => first + at)
 const seedsOfFive = seedsOfThree.slice(0, 30)
 
 /** One seed of 25 reaches them, or fewer; tests of their own make them happen. */
@@ -27,7 +28,6 @@ const seldomStates: ReadonlyArray<string> = [
   "cutOverAfterTruncation",
   "markerStale",
   "markerTruncated",
-  "removedNewcomerSpoke",
   "snapshotAtMarker"
 ]
 
@@ -68,7 +68,12 @@ describe("a simulated cluster", () => {
       ["cutOver", 0.6],
       ["rotated", 0.01],
       ["snapshotInstalled", 0.1],
-      ["transfer", 0.05]
+      ["transfer", 0.05],
+      ["strangerSpoke", 0.9],
+      ["removedUnseen", 0.15],
+      ["removedNewcomerSpoke", 0.07],
+      ["copySpokeBeside", 0.6],
+      ["copySpokeAfter", 0.12]
     ] as const) {
       const has = ({ reached }: Finding) => reached.some(([other]) => other === what)
       expect(

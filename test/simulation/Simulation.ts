@@ -9,6 +9,7 @@ import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import { RaftLogStore } from "../../src/services/RaftLogStore.ts"
 import { Clients } from "./Clients.ts"
+import { CopiedDirectories } from "./CopiedDirectories.ts"
 import { Copies } from "./Copies.ts"
 import { type Step, steps } from "./CutoverSteps.ts"
 import * as Impostor from "./Impostor.ts"
@@ -21,6 +22,7 @@ import * as Planted from "./Planted.ts"
 import { type FaultKind, kinds, type Program } from "./Program.ts"
 import { checkEqualLogs, checkEqualStates, checkNoncesOfLogs } from "./ReplicasCheck.ts"
 import { checkSealedLog } from "./SealedLogCheck.ts"
+import * as Strangers from "./Strangers.ts"
 import { Watchers } from "./Watchers.ts"
 import { World } from "./World.ts"
 
@@ -40,7 +42,14 @@ export const states = [
   "lockTaken",
   "impostorSpoke",
   "removedSpoke",
+  "removedUnseen",
   "removedNewcomerSpoke",
+  "removedAccepted",
+  "strangerSpoke",
+  "strangerIntroduced",
+  "copySpokeBeside",
+  "copySpokeAfter",
+  "copyAsked",
   "entrySealed",
   "leaderChanged",
   "leaderFellAtCommit",
@@ -145,6 +154,7 @@ const run = (
   Effect.gen(function* () {
     const { founders, mode } = world.program
     const names = world.names.slice(0, founders)
+    new CopiedDirectories(world).start()
     for (const name of names) world.start(name)
     yield* world.until(() => names.every((name) => world.node(name).phase === "up"), "a beginning")
     // Until the founder has told the others, nobody else can go on without it.
@@ -152,6 +162,7 @@ const run = (
     if (mode === "liveness") {
       yield* world.until(() => names.every((name) => knows(name) === founders), "a founding")
     }
+    Strangers.speak(world)
     const clients = new Clients(world, isStale)
     const operators = new Operators(world)
     const watchers = new Watchers(world)
@@ -178,6 +189,7 @@ const run = (
     yield* clients.progress
     // Whoever stays away keeps the gate shut; if nobody does, the operator gets through.
     if (mode === "safety") yield* world.until(() => operators.cutoverIndex !== 0, "a cutover")
+    yield* world.until(() => !nemesis.isRemoving, "the end of a removal")
     world.isOver = true
     yield* Fiber.joinAll(fibres)
     yield* barriersOpen(world, healed())

@@ -101,6 +101,24 @@ export class Watch implements DiskWatch {
     this.epochs = new EpochsOnce(findings)
   }
 
+  /**
+   * For the disk of a node that runs from a copy of a member's directory: all that it takes for committed
+   * and has applied must be what members have.
+   */
+  readonly ofCopies: DiskWatch = {
+    logGiven: () => {},
+    logChanged: (disk, { records }) => this.claimsIn(disk, records),
+    stateChanges: (disk, changes) => {
+      this.states.commits(disk, changes)
+      changes.forEach((table, _, { value }) => {
+        if (table !== "applied" || value === undefined) return
+        const { index } = Result.getOrThrow(AppliedRecord.decode(groupId, value))
+        this.states.compare(disk.name, index)
+      })
+    },
+    stateReplaced: (disk) => this.states.replaced(disk)
+  }
+
   readonly nameOf = (member: number): string | undefined => this.diskOf(member)?.name
 
   /** A node has taken a turn. */
@@ -148,10 +166,7 @@ export class Watch implements DiskWatch {
       this.steps.written(disk.name, { index, term: written.term }, this)
     }
     this.onWritten(entries)
-    const hardState = records.find(({ name }) => name === "hardState")
-    if (hardState === undefined) return
-    const { commit } = Result.getOrThrow(HardStateRecord.decode(groupId, hardState.record))
-    this.claims(disk, commit)
+    this.claimsIn(disk, records)
   }
 
   stateChanges(disk: SimulatedDisk, changes: Changes): void {
@@ -241,8 +256,11 @@ export class Watch implements DiskWatch {
     this.durable.committed({ name, holds, ...claim })
   }
 
-  /** Everything through `commit` that this disk holds. */
-  private claims(disk: SimulatedDisk, commit: number): void {
+  /** Everything that this disk holds and the hard state among the records takes for committed. */
+  private claimsIn(disk: SimulatedDisk, records: LogChanges["records"]): void {
+    const hardState = records.find(({ name }) => name === "hardState")
+    if (hardState === undefined) return
+    const { commit } = Result.getOrThrow(HardStateRecord.decode(groupId, hardState.record))
     for (let index = disk.beginsAfter + 1; index <= commit; index++) {
       const entry = disk.written.get(index)
       if (entry !== undefined) this.committed.claimed(disk.name, index, entry)

@@ -53,6 +53,8 @@ export class World {
   readonly nameOf = new Map<number, string>()
   readonly network: SimulatedNetwork
   isOver = false
+  /** A node that is down is about to be started. */
+  onStart: (node: SimulatedNode) => void = () => {}
   /** By then everything that was begun for a time has ended. */
   calmAtMillis = 0
   private readonly planted: Planted
@@ -96,15 +98,21 @@ export class World {
     })
     for (const [at, name] of names.entries()) {
       this.nodes.set(name, new SimulatedNode(name, sim, this.watch))
-      this.disk(name).logWriteMillis = program.pace.writeMillis[at]!
+      this.disk(name).logWriteMillis = program.pace.writeMillis[at] ?? 0
       this.disk(name).onRefused = () => this.mustStop(name)
     }
     this.network = new SimulatedNetwork(this.cluster.network, this)
   }
 
+  /** Founders, then spares, then the guest. */
   get names(): ReadonlyArray<string> {
     const { founders, spares } = this.program
-    return Array.from({ length: founders + spares }, (_, at) => `n${at + 1}`)
+    return Array.from({ length: founders + spares + 1 }, (_, at) => `n${at + 1}`)
+  }
+
+  /** A node that only joins while a member is off (`UnseenRemovals`). */
+  get guest(): string {
+    return this.names.at(-1)!
   }
 
   get up(): ReadonlyArray<SimulatedNode> {
@@ -145,6 +153,7 @@ export class World {
   start(name: string): void {
     const node = this.node(name)
     if (node.phase !== "down") return
+    this.onStart(node)
     node.phase = "starting"
     node.lives(node.kek === "right" ? undefined : `has a KEK that is ${node.kek}`)
     node.mayHalt = this.disk(name).isDamaged || node.kek !== "right"
@@ -235,7 +244,8 @@ export class World {
   ): Effect.Effect<Answer<A>> {
     return Effect.gen({ self: this }, function* () {
       const node = this.node(name)
-      if (!this.cluster.openNames.includes(name)) return "lost" as const
+      // One that is losing its power has memory still, beside a disk that has forgotten some of it.
+      if (node.isOff || !this.cluster.openNames.includes(name)) return "lost" as const
       const { opening } = this.disk(name)
       const services = this.cluster.services(name)
       const asked = node.processor.run(Effect.provideContext(effect, services))

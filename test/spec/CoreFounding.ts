@@ -79,6 +79,7 @@ export function state(): ReplicatedState {
   const members = ids.map((id) => ({ ...identityOf(id), id: id as MemberId, address: undefined }))
   return new ReplicatedState({
     groupId,
+    keyDates: undefined,
     sidecar: {
       clusterId,
       keys: [
@@ -101,6 +102,8 @@ export function state(): ReplicatedState {
       nextMemberId: 4 as MemberId,
       level: 1,
       access: new Map(),
+      isClosed: false,
+      isSealedFromStart: false,
       clusterKeyId: 0 as KeyId
     },
     applied: { index: 0 as LogIndex, term: 0 as Term, revision: 0 as Revision },

@@ -17,7 +17,8 @@ export const open = Effect.fnUntraced(function* (size: { width: number; height: 
     (running) => Effect.promise(() => running.close())
   )
   return yield* Effect.promise(async () => {
-    const page = await browser.newPage({ viewport: size, deviceScaleFactor: 2 })
+    const context = await browser.newContext({ viewport: size, deviceScaleFactor: 2 })
+    const page = await context.newPage()
     page.setDefaultTimeout(hangMillis)
     return page
   })

@@ -111,7 +111,8 @@ const begin = (line: ReadonlyArray<string>, { environment, input }: Given) => {
     interrupt: Fiber.interrupt(fiber),
     end: Effect.map(Effect.tap(Fiber.await(fiber), none), endedWith),
     fibers,
-    lines: stdout.lines
+    lines: stdout.lines,
+    errorLines: stderr.lines
   }
 }
 
@@ -129,17 +130,20 @@ export const start = Effect.fnUntraced(function* (line: ReadonlyArray<string>, g
         failure(`has not ended within ${hangMillis} ms, ${running.fibers.size} of its fibers run`)
       )
   })
+  const whileRunning = <A>(count: number, printed: Effect.Effect<A>) =>
+    Effect.raceFirst(
+      printed,
+      Effect.flatMap(end, ({ stderr }) =>
+        Effect.fail(failure(`ended before it printed ${count} lines: ${stderr.trim()}`))
+      )
+    )
   return {
     end,
     interrupt: running.interrupt,
     /** The first so many lines on stdout. */
-    lines: (count: number) =>
-      Effect.raceFirst(
-        running.lines(count),
-        Effect.flatMap(end, ({ stderr }) =>
-          Effect.fail(failure(`ended before it printed ${count} lines: ${stderr.trim()}`))
-        )
-      )
+    lines: (count: number) => whileRunning(count, running.lines(count)),
+    /** The same on stderr. */
+    errorLines: (count: number) => whileRunning(count, running.errorLines(count))
   }
 })
 

@@ -10,6 +10,7 @@ import * as NodeMemory from "../../src/layers/node/NodeMemory.ts"
 import * as TransportNone from "../../src/layers/peer/TransportNone.ts"
 import type { MemoryDisk } from "../../src/layers/storage/MemoryDisk.ts"
 import { Csprng } from "../../src/services/Csprng.ts"
+import type { KekProvider } from "../../src/services/KekProvider.ts"
 import type { NodeSettings } from "../../src/services/NodeConfig.ts"
 import { seededNumbers } from "./SeededNumbers.ts"
 
@@ -34,7 +35,7 @@ export interface MemoryNodeOptions {
   readonly disk: MemoryDisk
   readonly seed?: number
   readonly nodeName?: string
-  readonly kek?: ReturnType<typeof kek>
+  readonly kek?: Layer.Layer<KekProvider>
   readonly settings?: Partial<NodeSettings>
   /** What the node logs; nobody, unless somebody is named. */
   readonly loggers?: ReadonlyArray<Logger.Logger<unknown, unknown>>

@@ -5,7 +5,7 @@
 import { registerHooks } from "node:module"
 
 /** JSON; the options are added to those of the log environment. */
-const variable = "SEALOG_PLANTED_LOG_OPTIONS"
+const variable = "SEALOG_TEST_PLANTED_LOG_OPTIONS"
 
 /** How to start a process that has the bug. */
 export const environment = (options: Readonly<Record<string, boolean>>) => ({

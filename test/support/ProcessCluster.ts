@@ -4,7 +4,7 @@ import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { keptPorts } from "../processes/KeptPort.ts"
 import { type Launch, serveArguments } from "../processes/NodeProcess.ts"
-import { json, sealog, serve, start, temporaryDirectory } from "./ProcessSealog.ts"
+import { fresh, json, sealog, serve, start, temporaryDirectory } from "./ProcessSealog.ts"
 
 export interface Place {
   readonly nodeName: string
@@ -28,6 +28,21 @@ export const places = Effect.fnUntraced(function* (count: number) {
   )
 })
 
+/** Places for nodes, a KEK file, and names for the other files of a test. */
+export const setUp = Effect.fnUntraced(function* (count: number) {
+  const { kekFile } = yield* fresh
+  const directory = yield* temporaryDirectory
+  return {
+    all: yield* places(count),
+    kekFile,
+    kek: ["--kek-file", kekFile],
+    fileOf: (name: string) => join(directory, name)
+  }
+})
+
+/** The flags of an operator on the machine of that node. */
+export const socketOf = ({ directory }: Place) => ["--endpoint", join(directory, "SOCKET")]
+
 export const bootstrapFlags = (all: ReadonlyArray<Place>): ReadonlyArray<string> => [
   "--bootstrap",
   all.map(({ nodeName, peer }) => `${nodeName}=${peer}`).join(",")
@@ -49,8 +64,10 @@ export const joinFlags = (place: Place, member: Place): ReadonlyArray<string> =>
 export type ClusterNode = Effect.Success<ReturnType<typeof serveAt>>
 
 /** All of them at once, because none serves before all are there. */
-export const bootstrap = (all: ReadonlyArray<Place>) =>
-  Effect.forEach(all, (place) => serveAt(place, bootstrapFlags(all)), { concurrency: "unbounded" })
+export const bootstrap = (all: ReadonlyArray<Place>, launch: Launch = {}) =>
+  Effect.forEach(all, (place) => serveAt(place, bootstrapFlags(all), launch), {
+    concurrency: "unbounded"
+  })
 
 interface Status {
   readonly role: string

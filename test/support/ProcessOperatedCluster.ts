@@ -20,9 +20,25 @@ const askStatus = (place: ProcessCluster.Place): Effect.Effect<NodeStatus, unkno
     )
   )
 
+/** Returns once this node has a connection with every other one. */
+const reachesOthers = (place: ProcessCluster.Place, count: number) =>
+  answered(
+    Effect.scoped(
+      Effect.gen(function* () {
+        const { statusSurvey } = yield* RpcClientSocket.connect(endpointOf(place))
+        const others = yield* Effect.timeout(statusSurvey, 2_000)
+        return others.length === count ? true : undefined
+      })
+    )
+  )
+
 /** Starts three voters; there is room for one more node, `newcomer`. */
 export const start = Effect.fnUntraced(function* (
-  options: { readonly kekFile?: string; readonly program?: string } = {}
+  options: {
+    readonly kekFile?: string
+    readonly program?: string
+    readonly launch?: NodeProcess.Launch
+  } = {}
 ) {
   const all = yield* ProcessCluster.places(4)
   const [founders, newcomer] = [all.slice(0, 3), all[3]!]
@@ -30,11 +46,17 @@ export const start = Effect.fnUntraced(function* (
   const kek = options.kekFile === undefined ? [] : ["--kek-file", options.kekFile]
   const bootstrap = [...ProcessCluster.bootstrapFlags(founders), ...kek]
   const begin = (place: ProcessCluster.Place, program = options.program) =>
-    Effect.map(ProcessCluster.serveAt(place, bootstrap, { program }), (node) => {
+    Effect.map(ProcessCluster.serveAt(place, bootstrap, { ...options.launch, program }), (node) => {
       nodes.set(place.nodeName, node)
       return node
     })
   yield* Effect.forEach(founders, (place) => begin(place), { concurrency: "unbounded" })
+  // The first releases do not know this question.
+  if (options.program === undefined) {
+    yield* Effect.forEach(founders, (place) => reachesOthers(place, founders.length - 1), {
+      concurrency: "unbounded"
+    })
+  }
   const placeOf = (name: string) => all.find(({ nodeName }) => nodeName === name)!
 
   return {

@@ -4,6 +4,7 @@ import * as Effect from "effect/Effect"
 import type { NodeName } from "../../src/domain/Ids.ts"
 import * as RpcClientSocket from "../../src/layers/rpc/RpcClientSocket.ts"
 import { answered } from "../processes/Asking.ts"
+import type { Launch } from "../processes/NodeProcess.ts"
 import * as OperatedCluster from "./ProcessOperatedCluster.ts"
 import * as Process from "./ProcessSealog.ts"
 
@@ -12,10 +13,10 @@ export type Name = NodeName
 export type SealedCluster = Effect.Success<ReturnType<typeof start>>
 
 /** In phase 0 until `cutOver`. */
-export const start = Effect.fnUntraced(function* () {
+export const start = Effect.fnUntraced(function* (launch?: Launch) {
   const { kekFile } = yield* Process.fresh
   const { kekFile: otherKekFile } = yield* Process.fresh
-  const cluster = yield* OperatedCluster.start({ kekFile })
+  const cluster = yield* OperatedCluster.start({ kekFile, ...(launch && { launch }) })
   const { endpoints, names } = cluster
   const endpointOf = (name: string) => endpoints[names.indexOf(name as NodeName)]!
   /** Asks those of these nodes that answer. */

@@ -27,7 +27,14 @@ const inProcess = (line: ReadonlyArray<string>, input?: string) =>
 /** Runs one command in this process. */
 export const sealog = (...line: ReadonlyArray<string>) => inProcess(line)
 
-/** The same, with something on stdin. */
+/** Runs one command that must succeed, and returns what it printed. */
+export const succeed = (...line: ReadonlyArray<string>) =>
+  Effect.map(sealog(...line), (ended) => {
+    assert.strictEqual(ended.code, 0, ended.stderr)
+    return ended.stdout
+  })
+
+/** Runs one command with this text on its stdin. */
 export const sealogReading = (input: string, ...line: ReadonlyArray<string>) =>
   inProcess(line, input)
 
@@ -67,8 +74,10 @@ export const assertRefused = (ended: NodeProcess.Ended, sentence: RegExp, code =
     assert.strictEqual(ended.stdout, `${JSON.stringify({ error, message })}\n`)
     assert.include(ended.stderr, `${message.replace(/\s+/g, " ").trim()} (${error})`)
   }
-  assert.match(ended.stderr, /^sealog: [^\n]+\n$/)
-  assert.match(ended.stderr, sentence)
+  // A command that has to wait for other nodes says so first.
+  const reason = ended.stderr.replace(/^(sealog: waiting [^\n]+\n)+/, "")
+  assert.match(reason, /^sealog: [^\n]+\n$/)
+  assert.match(reason, sentence)
   assert.notMatch(ended.stderr, /\.[jt]s:\d+/)
   assert.strictEqual(ended.code, code)
 }

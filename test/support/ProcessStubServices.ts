@@ -6,6 +6,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import type { EncryptionStatus } from "../../src/domain/api/AdminApi.ts"
 import type * as Errors from "../../src/domain/encryption/Errors.ts"
 import {
   type LeaderNotReady,
@@ -72,10 +73,18 @@ export interface Script {
   readonly enableStorage?: EncryptionAdmin["Service"]["enableStorageEnvelope"]
   /** What a rotation does; a bug in a handler, if not given. */
   readonly rotateDek?: EncryptionAdmin["Service"]["rotateDek"]
+  /** What adding a slot for a KEK does; a bug in a handler, if not given. */
+  readonly addSlot?: EncryptionAdmin["Service"]["addSlot"]
+  /** Of the encryption status, what differs from that of a plaintext cluster. */
+  readonly status?: Partial<EncryptionStatus>
+  /** The members that the cluster has, as this node knows them; none, if not given. */
+  readonly members?: ClusterAdmin["Service"]["members"]
   readonly audit?: Audit["Service"]["read"]
   readonly dryRun?: Cutover["Service"]["dryRun"]
   /** What it says of a removal. */
   readonly removed?: string
+  /** Returns once it has applied what the cluster has; at once, if not given. */
+  readonly caughtUp?: Effect.Effect<void>
   /** Who has access; nobody, if not given. */
   readonly access?: AccessAdmin["Service"]["current"]
   /** The other members, and where they serve clients. */
@@ -125,7 +134,7 @@ const administration = (script: Script) =>
         script.enableStorage ?? Effect.succeed({ index: 3 as LogIndex, wasAlreadyActive: false }),
       rotateDek: script.rotateDek ?? (() => Effect.die("rotations are tested against a node")),
       rewrite: Effect.die("a rewrite is tested against a node"),
-      addSlot: () => Effect.die("slots are tested against a node"),
+      addSlot: script.addSlot ?? (() => Effect.die("slots are tested against a node")),
       removeSlots: () => Effect.die("slots are tested against a node"),
       activeDek: () => Effect.succeed(7 as KeyId),
       readStatus: Effect.die("a stub has the status of its handler only"),
@@ -140,11 +149,12 @@ const administration = (script: Script) =>
         storageEnvelopeIndex: none,
         cutoverIndex: none,
         isBarrierClosed: false,
-        isWrapFlagSet: false
+        isWrapFlagSet: false,
+        ...script.status
       })
     }),
     Layer.succeed(FaultReport, { read: Effect.die("a stub has no faults") }),
-    Layer.mock(Replica, {}),
+    Layer.mock(Replica, { caughtUp: script.caughtUp ?? Effect.void }),
     Layer.mock(AuditSurvey, {}),
     Layer.mock(Watch, {}),
     Layer.mock(Leases, {}),
@@ -173,6 +183,7 @@ const administration = (script: Script) =>
     Layer.succeed(EncryptionSurvey, { read: Effect.succeed([]), statuses: Effect.succeed([]) }),
     Layer.mock(AccessAdmin, {
       current: () => script.access?.() ?? new Map(),
+      isClosed: () => false,
       fileOf: () => "current",
       saw: () => {},
       unrecorded: () => [],
@@ -181,7 +192,7 @@ const administration = (script: Script) =>
       confirmed: Effect.void
     }),
     Layer.succeed(ClusterAdmin, {
-      members: () => [],
+      members: script.members ?? (() => []),
       readMembers: Effect.succeed([]),
       raiseLevel: Effect.succeed({ level: 1, wasAlreadyActive: true }),
       add: () => Effect.die("members are tested against a node"),

@@ -22,7 +22,7 @@ export const rooms: Readonly<Record<string, ReadonlyArray<string>>> = {
   engine: ["encryption"],
   shared: ["storage", "engine"],
   admission: ["encryption", "peer", "rpc"],
-  http: ["program", "encryption", "rpc"],
+  http: ["socket", "program", "encryption", "rpc"],
   node: [
     "storage",
     "socket",

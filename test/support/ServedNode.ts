@@ -8,18 +8,29 @@ import type { Endpoint } from "../../src/domain/Endpoint.ts"
 import * as NodeFront from "../../src/layers/front/NodeFront.ts"
 import * as RpcServerSocket from "../../src/layers/rpc/RpcServerSocket.ts"
 import { MemoryDisk } from "../../src/layers/storage/MemoryDisk.ts"
-import { memoryNode } from "./MemoryNode.ts"
+import { type MemoryNodeOptions, memoryNode } from "./MemoryNode.ts"
 import { ready } from "./NodeCalls.ts"
 
-const server = Layer.provide(RpcServerSocket.layer({ host: "127.0.0.1", port: 0 }), NodeFront.layer)
+const server = (options: Parameters<typeof RpcServerSocket.layer>[1]) =>
+  Layer.provide(RpcServerSocket.layer({ host: "127.0.0.1", port: 0 }, options), NodeFront.layer)
+
+interface Options extends Omit<MemoryNodeOptions, "disk"> {
+  /** Also serves at this `SOCKET` of a directory. */
+  readonly socketPath?: string
+}
 
 /** Serves until the scope closes. */
-export const servedNode = Effect.gen(function* () {
-  const node = yield* Layer.build(memoryNode({ disk: new MemoryDisk() }))
+export const servedNodeAt = Effect.fnUntraced(function* ({ socketPath, ...options }: Options) {
+  const node = yield* Layer.build(memoryNode({ ...options, disk: new MemoryDisk() }))
   yield* Effect.provideContext(ready, node)
-  const served = yield* Effect.provideContext(Layer.build(Layer.fresh(server)), node)
+  const served = yield* Effect.provideContext(
+    Layer.build(Layer.fresh(server({ socketPath }))),
+    node
+  )
   const { address } = Context.get(served, SocketServer.SocketServer)
   assert(address._tag === "InetAddressV4")
   const endpoint: Endpoint = { host: "127.0.0.1", port: address.port }
   return { node, endpoint, address: `127.0.0.1:${address.port}` }
 })
+
+export const servedNode = servedNodeAt({})

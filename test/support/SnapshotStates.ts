@@ -32,6 +32,8 @@ export function stateAt(index: number, term: number): ReplicatedState.Replicated
     nextMemberId: 4 as MemberId,
     level: 1,
     access: new Map(),
+    isClosed: false,
+    isSealedFromStart: false,
     clusterKeyId: 0 as KeyId
   } satisfies Members.Members
   return state

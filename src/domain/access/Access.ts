@@ -52,15 +52,24 @@ export interface ClusterKeySeen extends SeenKey {
   readonly pin: Pin
 }
 
+/**
+ * Ends access control in a cluster without grants: every local user of a node's machine may do everything.
+ */
+export interface OpenAccess {
+  readonly _tag: "OpenAccess"
+}
+
 /** `RenewClusterKey` makes the key by which clients know the cluster of another storage DEK. */
 export type AccessCommand =
   | GrantCommand
   | ClusterKeySeen
+  | OpenAccess
   | { readonly _tag: "RenewClusterKey"; readonly keyId: KeyId }
 
 /**
  * `AlreadySo`: nothing has changed. `NameTaken`: the name is another client's. `TooMany`: there is no room.
- * `KeyUnknown`: there is no such storage DEK. `Refused`: not every member of the cluster could read it.
+ * `KeyUnknown`: there is no such storage DEK. `Refused`: not every member of the cluster could read it, or a
+ * client still has access.
  */
 export type AccessOutcome = {
   readonly _tag: "Applied" | "AlreadySo" | "NameTaken" | "TooMany" | "KeyUnknown" | "Refused"

@@ -9,7 +9,7 @@
  * - seen keys, behind the grant in its row: `count(2)`, then `keyId(4) ‖ day(4)` each, ascending
  * - command: `0x08 ‖ 0x01` ‖ grant, `0x08 ‖ 0x02 ‖ nameLength(1) ‖ name` to revoke it, `0x08 ‖ 0x03 ‖
  *   keyId(4)` to make the key of the cluster of that DEK, or `0x08 ‖ 0x04 ‖ pin(32) ‖ keyId(4) ‖ day(4)`
- *   when the client with that pin has used a key of the cluster
+ *   when the client with that pin has used a key of the cluster, or `0x08 ‖ 0x05` to end access control
  */
 import { ByteReader, type Decoded } from "../bytes/ByteReader.ts"
 import { ByteWriter } from "../bytes/ByteWriter.ts"
@@ -19,12 +19,12 @@ import { type AccessCommand, type Grant, roles } from "./Access.ts"
 import type { SeenKey, SeenKeys } from "./SeenKeys.ts"
 
 export const opcode = 0x08
-const subTags = { grant: 1, revoke: 2, renew: 3, seen: 4 } as const
+const subTags = { grant: 1, revoke: 2, renew: 3, seen: 4, open: 5 } as const
 const nameBytesMax = 64
 
 /** Any other is of a later release. */
 export const isKnown = (subTag: number): boolean =>
-  subTag >= subTags.grant && subTag <= subTags.seen
+  subTag >= subTags.grant && subTag <= subTags.open
 
 export const grantBytesOf = ({ name, prefix }: Grant): number =>
   1 + name.length + 3 + prefix.length + 32
@@ -89,6 +89,7 @@ export function encode(command: AccessCommand): Buffer {
       .u8(subTags.seen)
     return writer.hex256(pin).u32(keyId).u32(day).done()
   }
+  if (command._tag === "OpenAccess") return Buffer.of(opcode, subTags.open)
   const { name } = command
   return ByteWriter.allocate(3 + name.length)
     .u8(opcode)
@@ -101,11 +102,13 @@ export function encode(command: AccessCommand): Buffer {
 export function decode(body: Uint8Array): Decoded<AccessCommand> {
   const reader = new ByteReader("command about access", body)
   reader.choice(opcode, opcode, "unknownTag")
-  switch (reader.choice(subTags.grant, subTags.seen, "unknownTag")) {
+  switch (reader.choice(subTags.grant, subTags.open, "unknownTag")) {
     case subTags.grant:
       return reader.end({ _tag: "GrantAccess", grant: readGrant(reader) })
     case subTags.revoke:
       return reader.end({ _tag: "RevokeAccess", name: readName(reader) })
+    case subTags.open:
+      return reader.end({ _tag: "OpenAccess" })
     case subTags.seen:
       return reader.end({
         _tag: "ClusterKeySeen",

@@ -51,6 +51,8 @@ const sentences = {
   prefixUseless:
     "a prefix limits who reads or writes keys; an administrator can give himself any, and `metrics` reads none, so leave it out",
   nameTaken: "a client of that name has access already; remove it first, or choose another name",
+  clientsLeft:
+    "clients still have access (see `sealog access list`); remove them first, or keep the access control",
   tooMany: "1,024 clients have access; remove some first",
   noKeys:
     "clients on other machines know the cluster by a key that is made of its data keys; run `sealog encryption enable-storage-envelope` first"
@@ -61,6 +63,8 @@ export class AccessRefused extends Schema.TaggedError<AccessRefused>()("AccessRe
   reason: Schema.Literals(Object.keys(sentences) as ReadonlyArray<keyof typeof sentences>)
 }) {
   override get message() {
-    return `no access was given: ${sentences[this.reason]}`
+    const result =
+      this.reason === "clientsLeft" ? "local users stay rejected" : "no access was given"
+    return `${result}: ${sentences[this.reason]}`
   }
 }

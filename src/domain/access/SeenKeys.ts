@@ -23,6 +23,11 @@ export const certificate = 0 as KeyId
 
 /** A client that used an old key within this time may still need it, although it has a new one too. */
 const quietDaysMin = 7
+
+/** Each node notes by which keys its open connections know the cluster, this often. */
+export const notedEachMillis = 2_000
+/** All connections that are open now have been noted by then, and the state has what is new. */
+export const notedWithinMillis = 3 * notedEachMillis
 const dayMillis = 86_400_000
 
 export const dayOf = (atMillis: number): number => Math.max(1, Math.floor(atMillis / dayMillis))

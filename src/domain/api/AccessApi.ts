@@ -67,7 +67,19 @@ export class AccessApi extends RpcGroup.make(
   }),
   Rpc.make("AccessRemove", {
     payload: { name: Name },
-    success: Schema.Struct({ wasAlready: Schema.Boolean, clientCount: Schema.Int }),
+    success: Schema.Struct({
+      wasAlready: Schema.Boolean,
+      clientCount: Schema.Int,
+      /** Absent in answers of earlier releases, as are the next ones. */
+      isClosed: Schema.optionalKey(Schema.Boolean),
+      leaseCount: Schema.optionalKey(Schema.Int),
+      leasedKeyCount: Schema.optionalKey(Schema.Int)
+    }),
     error: Schema.Union([...proposeFailures, LeaderLost])
+  }),
+  /** Lets local users in again. Unknown to members of earlier releases. */
+  Rpc.make("AccessOpen", {
+    success: Schema.Struct({ wasAlready: Schema.Boolean }),
+    error: Schema.Union([...proposeFailures, LeaderLost, AccessRefused])
   })
 ) {}

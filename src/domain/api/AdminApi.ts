@@ -70,6 +70,11 @@ export const KeyStatus = Schema.Struct({
   purpose: Schema.Literals(["storage", "raft"]),
   isActive: Schema.Boolean,
   createdIndex: Ids.LogIndex,
+  /**
+   * By the clock of the leader, in milliseconds since 1970; of a key from before the cluster kept dates, when
+   * it was first seen. Absent if nobody knows.
+   */
+  createdMillis: Schema.optionalKey(Schema.Finite),
   /** Entries applied since: the replicated state has no clock. */
   ageEntries: Schema.Int,
   /** Things sealed under it, of an active one; absent where nobody counts. */
@@ -124,7 +129,7 @@ export type RewriteStatus = typeof RewriteStatus.Type
 /** Which KEKs open the data keys. */
 export const SlotsStatus = Schema.Struct({
   slots: Schema.Array(KeySlot),
-  /** With which this node has started; absent if that one was removed since. */
+  /** Of the KEK that this node has read last; absent if that slot was removed since. */
   own: Schema.optionalKey(SlotName),
   /** Of the entry that has changed them last; 0 if none has. */
   index: Ids.LogIndex,

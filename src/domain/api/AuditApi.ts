@@ -8,7 +8,7 @@ import * as RpcGroup from "effect/rpc/RpcGroup"
 import * as Schema from "effect/Schema"
 import { MemberAudit } from "../audit/MemberAudit.ts"
 import { DekNeeded, DekUnknown } from "../encryption/Errors.ts"
-import { NodeStopped, NotLeader } from "../engine/Errors.ts"
+import { NodeStopped, NotLeader, TooManyProposals } from "../engine/Errors.ts"
 import * as Ids from "../Ids.ts"
 import { proposeFailures } from "./ProposeFailures.ts"
 
@@ -43,8 +43,8 @@ export const ClusterAudit = Schema.Struct({
 })
 export type ClusterAudit = typeof ClusterAudit.Type
 
-/** It is stopping; or the request was meant for another node. */
-const error = Schema.Union([NodeStopped, NotLeader])
+/** `NotLeader`: the request was meant for another node. */
+const error = Schema.Union([NodeStopped, NotLeader, TooManyProposals])
 
 export class AuditApi extends RpcGroup.make(
   /** Of the node that is asked. */

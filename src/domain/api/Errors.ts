@@ -6,12 +6,18 @@
  */
 import * as Schema from "effect/Schema"
 
+/** The cause if nodes answer, and show another key than the one that the access file of the client names. */
+export const otherFingerprint = "it does not have the fingerprint in this access file"
+
 /** No connection could be made, or nobody answers on it; nothing was sent that changes anything. */
 export class EndpointUnreachable extends Schema.TaggedError<EndpointUnreachable>()(
   "EndpointUnreachable",
   { endpoint: Schema.String, cause: Schema.String }
 ) {
   override get message() {
+    if (this.cause === otherFingerprint) {
+      return `the cluster at ${this.endpoint} does not have the fingerprint in this access file. If it was renewed, put the new one into the file: the operator sees it with \`sealog access list\`. Otherwise the file is for another cluster`
+    }
     return `no node can be reached at ${this.endpoint} (${this.cause}); check that it runs, and that this is the address it printed as "listen"`
   }
 }

@@ -6,7 +6,9 @@
  * or sealed by anything but its index; an applied marker that is visible before the wrap flag is set.
  * Proof: `Applier.test.ts`.
  */
+
 import type { Command } from "../encryption/Command.ts"
+import * as KeyDates from "../encryption/KeyDates.ts"
 import * as Sidecar from "../encryption/SidecarState.ts"
 import type * as WriterRegistry from "../encryption/WriterRegistry.ts"
 import { type AppliedOutcome, answerBytesOf, type RequestOutcome } from "../engine/Outcome.ts"
@@ -28,26 +30,15 @@ import { ChangeFeed } from "../watch/ChangeFeed.ts"
 import * as ChangeReading from "../watch/ChangeReading.ts"
 import * as History from "../watch/History.ts"
 import type { Parts } from "./ApplierParts.ts"
+import { type Committed, nothing, type Run, type Stopped } from "./ApplierRun.ts"
 import * as EntryPayload from "./EntryPayload.ts"
-import { type ApplyFailure, isApplyFailure } from "./Errors.ts"
+import { isApplyFailure } from "./Errors.ts"
 import { changeAccess, changeEncryption, changeMembership, register } from "./Participants.ts"
 import type { ReplicatedState } from "./ReplicatedState.ts"
 import * as Resealing from "./Resealing.ts"
 import * as SealedValueStore from "./SealedValueStore.ts"
 import * as StoreChanges from "./StoreChanges.ts"
 import { asApplyFailure, NeedsFormat, NeedsKeys, thrownByMachine } from "./Thrown.ts"
-
-/** What became of the first entries of a run. */
-export interface Run {
-  /** One for each entry applied, from the first on. */
-  readonly outcomes: ReadonlyArray<AppliedOutcome>
-  /** The next entry brings these keys: unwrap them, then go on with it. */
-  readonly missingKeys: ReadonlyArray<Sidecar.WrappedKey>
-  /** The next entry needs a log of this format: raise it, then go on with it. */
-  readonly missingFormat: number | undefined
-  /** The next entry cannot be applied; nothing after it ever is. */
-  readonly failure: ApplyFailure | undefined
-}
 
 /** Mutable: one per opening, driven by the engine's single fibre; everybody may read. */
 export class Applier {
@@ -87,6 +78,11 @@ export class Applier {
 
   get seals() {
     return this.state.seals
+  }
+
+  /** When the data keys were created, as far as that is known. */
+  get keyDates() {
+    return this.state.keyDates
   }
 
   /** How far back the changes go that watchers may ask for; `undefined` if none are kept. */
@@ -295,7 +291,11 @@ export class Applier {
           case "RevokeAccess":
           case "RenewClusterKey":
           case "ClusterKeySeen":
-            return changeAccess(payload, state)
+          case "OpenAccess":
+            return changeAccess(payload, state, transaction)
+          case "DateKeys":
+            state.keyDates = KeyDates.dated(state.keyDates, payload, state.sidecar.keys)
+            return { _tag: "KeysDated" }
           case "BeginReseal":
           case "Reseal": {
             const reading = { ...this.reading(), sidecar: state.sidecar }
@@ -306,6 +306,7 @@ export class Applier {
           case "KeepHistory":
           case "GrantLease":
           case "EndLeases":
+          case "RecordLeaseTimes":
             return StoreChanges.apply(this.changing(state, transaction), payload, entry.index)
           default:
             return this.applyCommand(entry, payload, state)
@@ -318,8 +319,8 @@ export class Applier {
     return EntryPayload.open(entry, sidecar, this.parts)
   }
 
-  private applyCommand({ index }: Entry, command: Command, state: ReplicatedState): AppliedOutcome {
-    return changeEncryption(command, index, state, this.parts.keys)
+  private applyCommand(entry: Entry, command: Command, state: ReplicatedState): AppliedOutcome {
+    return changeEncryption(command, entry, state, this.parts.keys)
   }
 
   private applyRequests(
@@ -385,14 +386,3 @@ export class Applier {
 const never = (): boolean => false
 /** Thrown to end a transaction that is not to be committed. */
 const discarded = new Error("discarded")
-const nothing = { missingKeys: [], missingFormat: undefined, failure: undefined }
-
-interface Committed {
-  readonly _tag: "Committed"
-  readonly outcomes: ReadonlyArray<AppliedOutcome>
-}
-
-interface Stopped extends Omit<Run, "outcomes"> {
-  readonly _tag: "Stopped"
-  readonly offset: number
-}

@@ -13,11 +13,16 @@ import * as Registration from "../encryption/Registration.ts"
 import * as Sidecar from "../encryption/SidecarState.ts"
 import * as WriterRegistry from "../encryption/WriterRegistry.ts"
 import type { AppliedOutcome } from "../engine/Outcome.ts"
-import type { GroupId, LogIndex } from "../Ids.ts"
+import type { GroupId } from "../Ids.ts"
+import * as Limits from "../Limits.ts"
+import * as LeaseTable from "../lease/LeaseTable.ts"
+import * as Level from "../level/Level.ts"
 import { clusterKeyIdOf } from "../members/ClusterKeyId.ts"
+import * as Founding from "../members/Founding.ts"
 import * as Members from "../members/Members.ts"
 import type { Entry } from "../raft/Entry.ts"
 import * as MembershipChange from "../raft/MembershipChange.ts"
+import type { StateTransaction } from "../state/StateTransaction.ts"
 import type { ReplicatedState } from "./ReplicatedState.ts"
 import { failed, NeedsKeys } from "./Thrown.ts"
 
@@ -47,12 +52,22 @@ export function changeMembership(
   return { _tag: "Membership", outcome }
 }
 
-export function changeAccess(command: AccessCommand, state: ReplicatedState): AppliedOutcome {
+export function changeAccess(
+  command: AccessCommand,
+  state: ReplicatedState,
+  transaction: StateTransaction
+): AppliedOutcome {
   const isRenewal = command._tag === "RenewClusterKey"
   const isOfKey =
     isRenewal || (command._tag === "ClusterKeySeen" && command.keyId !== SeenKeys.certificate)
   if (isOfKey && Sidecar.keyOf(state.sidecar, command.keyId)?.purpose !== "storage") {
     return { _tag: "Access", outcome: { _tag: "KeyUnknown" } }
+  }
+  const { level } = state.members
+  if (command._tag === "RevokeAccess" && level >= Level.closable) {
+    const pin = state.members.access.get(command.name)?.pin
+    const ttlMillis = Limits.orphanedLeaseMillis
+    if (pin !== undefined) LeaseTable.shorten(transaction, state.groupId, { pin, ttlMillis })
   }
   const { members, outcome } = isRenewal
     ? Members.renewed(state.members, command.keyId)
@@ -64,7 +79,7 @@ export function changeAccess(command: AccessCommand, state: ReplicatedState): Ap
 /** Throws `NeedsKeys` if the command brings keys that are to be unwrapped first. */
 export function changeEncryption(
   command: Command,
-  index: LogIndex,
+  { index, term }: Entry,
   state: ReplicatedState,
   keys: KeyLookup
 ): AppliedOutcome {
@@ -74,6 +89,10 @@ export function changeEncryption(
   const missing = sidecar.keys.filter(({ id }) => keys(id) === undefined)
   if (missing.length > 0) throw new NeedsKeys(missing)
   state.changeSidecar(sidecar)
+  // A lower level has no place for it.
+  if (command._tag === "EnableRaftEnvelope" && state.members.level >= Level.closable) {
+    state.members = { ...state.members, isSealedFromStart: term === Founding.term }
+  }
   if (command._tag === "Bootstrap") {
     for (const writer of command.writers) {
       state.registry = WriterRegistry.allocate(state.registry, writer).registry

@@ -10,6 +10,7 @@ import { RecordCorrupted } from "../bytes/Errors.ts"
 import * as Record from "../bytes/Record.ts"
 import type { KeyPurpose } from "../encryption/DataKey.ts"
 import { type SidecarInconsistent, SidecarOfAnotherCommit } from "../encryption/Errors.ts"
+import * as KeyDates from "../encryption/KeyDates.ts"
 import * as SidecarRecord from "../encryption/SidecarRecord.ts"
 import * as Sidecar from "../encryption/SidecarState.ts"
 import * as WriterRecord from "../encryption/WriterRecord.ts"
@@ -37,6 +38,8 @@ export class ReplicatedState {
   resealing: ResealingRecord.Resealing | undefined
   /** Of the changes that are kept for watchers; `undefined` until somebody has asked for it. */
   history: HistoryRecord.History | undefined
+  /** When the data keys were created; `undefined` below the level that knows it. */
+  keyDates: KeyDates.KeyDates | undefined
   /** Of the record of the sidecar, as it was saved or loaded last; 0 before. */
   sidecarChecksum: number
 
@@ -49,6 +52,7 @@ export class ReplicatedState {
       | "members"
       | "applied"
       | "history"
+      | "keyDates"
       | "sidecarChecksum"
       | "resealing"
       | "seals"
@@ -62,6 +66,7 @@ export class ReplicatedState {
     this.resealing = fields.resealing
     this.history = fields.history
     this.seals = fields.seals
+    this.keyDates = fields.keyDates
     this.sidecarChecksum = fields.sidecarChecksum
   }
 
@@ -94,7 +99,8 @@ export class ReplicatedState {
 
   /** Writes what differs from `before`, and always the applied index. */
   save(transaction: StateTransaction, before: ReplicatedState | undefined): void {
-    const { applied, groupId, history, members, registry, resealing, seals, sidecar } = this
+    const { applied, groupId, history, keyDates, members, registry, resealing, seals, sidecar } =
+      this
     if (sidecar === before?.sidecar) {
       this.sidecarChecksum = before.sidecarChecksum
     } else {
@@ -114,6 +120,9 @@ export class ReplicatedState {
     }
     if (history !== undefined && history !== before?.history) {
       transaction.put("sidecar", HistoryRecord.key, HistoryRecord.encode(groupId, history))
+    }
+    if (keyDates !== undefined && keyDates !== before?.keyDates) {
+      transaction.put("sidecar", KeyDates.key, KeyDates.encode(groupId, keyDates))
     }
     const knownWriters = before?.registry ?? WriterRegistry.empty
     if (registry !== knownWriters) {
@@ -144,6 +153,7 @@ export const initial = (options: {
     resealing: undefined,
     history: undefined,
     seals: undefined,
+    keyDates: undefined,
     sidecarChecksum: 0
   })
 
@@ -194,8 +204,10 @@ export function load(
     const seals = sealsBytes && (yield* SealsRecord.decode(groupId, sealsBytes))
     const historyBytes = state.get("sidecar", HistoryRecord.key)
     const history = historyBytes && (yield* HistoryRecord.decode(groupId, historyBytes))
+    const datesBytes = state.get("sidecar", KeyDates.key)
+    const keyDates = datesBytes && (yield* KeyDates.decode(groupId, datesBytes))
     return new ReplicatedState({
-      ...{ groupId, sidecar, registry, members, applied, resealing, history, seals },
+      ...{ groupId, sidecar, registry, members, applied, resealing, history, seals, keyDates },
       sidecarChecksum
     })
   })

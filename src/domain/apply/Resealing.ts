@@ -38,14 +38,18 @@ export function apply(
       clearUntil: resealing?.clearUntil ?? (0 as LogIndex),
       ...{ seenCount: 0, next: beginnings.kv }
     }
-    return { _tag: "Applied" }
+    return { _tag: "Applied", sealedCount: 0 }
   }
   if (!isKnown || resealing.endedIndex !== 0) return { _tag: "Stale" }
+  const { from, table } = resealing.next
+  const { bytesMax, rowsMax: limit } = command
+  const rows = transaction.range(table, { from, limit, bytesMax })
+  const sealedCount = reseal(table, rows, { transaction, reading })
   const hasHistory = state.history !== undefined
-  state.resealing = step(command, resealing, { transaction, reading, index, hasHistory })
+  state.resealing = behindRows(resealing, rows, { index, hasHistory })
   // All that it came by: what of it was sealed already, a damaged replica might count otherwise.
-  state.sealed("storage", state.resealing.seenCount - resealing.seenCount)
-  return { _tag: "Applied" }
+  state.sealed("storage", rows.length)
+  return { _tag: "Applied", sealedCount }
 }
 
 interface Parts {
@@ -66,24 +70,20 @@ const following: Readonly<Partial<Record<Place["table"], Place>>> = {
   sessions: beginnings.history
 }
 
-function step(
-  { bytesMax, rowsMax: limit }: Extract<ResealCommand, { readonly _tag: "Reseal" }>,
+function behindRows(
   before: Resealing,
+  rows: ReadonlyArray<Row>,
   {
     hasHistory,
-    index,
-    reading,
-    transaction
-  }: Parts & {
+    index
+  }: {
     readonly index: LogIndex
     /** Members of earlier releases know no such table. */
     readonly hasHistory: boolean
   }
 ): Resealing {
-  const { from, table } = before.next
-  const rows = transaction.range(table, { from, limit, bytesMax })
+  const { table } = before.next
   const last = rows.at(-1)
-  reseal(table, rows, { transaction, reading })
   const progress = { ...before, seenCount: before.seenCount + rows.length }
   // Only a step that finds nothing has come to the end: a short one may have reached its bytes.
   if (last !== undefined)
@@ -94,16 +94,21 @@ function step(
     : { ...progress, next }
 }
 
+/** Returns how many rows were not under the active DEK yet. */
 function reseal(
   table: Place["table"],
   rows: ReadonlyArray<Row>,
   { reading, transaction }: Parts
-): void {
+): number {
   if (table === "sessions") return SessionTable.reseal(transaction, reading, rows)
+  let count = 0
   for (const row of rows) {
     // An old value is sealed as it was in the store, for the same key.
     const key = table === "kv" ? row.key : HistoryRecord.keyOf(row)
     const sealed = SealedValueStore.resealed({ key, value: row.value }, reading)
-    if (sealed !== undefined) transaction.put(table, row.key, sealed)
+    if (sealed === undefined) continue
+    transaction.put(table, row.key, sealed)
+    count += 1
   }
+  return count
 }

@@ -64,6 +64,9 @@ export function apply(
       return { _tag: "LeaseGranted", outcome: LeaseTable.grant(transaction, groupId, command) }
     case "EndLeases":
       return { _tag: "LeasesEnded", count: endLeases(changing, command) }
+    case "RecordLeaseTimes":
+      LeaseTable.recordTimes(transaction, groupId, command)
+      return { _tag: "LeaseTimesRecorded" }
   }
 }
 

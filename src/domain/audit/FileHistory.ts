@@ -23,6 +23,8 @@ export const reasons = [
 export type Reason = (typeof reasons)[number]
 
 interface History {
+  /** Was the cluster sealed before its first write? Then no file of it has held one in plaintext. */
+  readonly isSealedFromStart: boolean
   /** What it holds now and is not sealed. */
   readonly clearCount: number
   /**
@@ -36,6 +38,7 @@ interface History {
 export function whyStateMayKeep({
   clearCount,
   cleanSince,
+  isSealedFromStart,
   storageEnvelopeIndex,
   writtenAnew
 }: History & {
@@ -44,6 +47,7 @@ export function whyStateMayKeep({
 }): Reason | undefined {
   if (storageEnvelopeIndex === 0) return "notEncrypted"
   if (clearCount > 0) return "holdsClear"
+  if (isSealedFromStart) return undefined
   if (writtenAnew === undefined) return "notWrittenAnew"
   if (cleanSince === undefined) return "lastClearUnknown"
   return writtenAnew >= cleanSince ? undefined : "writtenAnewTooEarly"
@@ -53,10 +57,12 @@ export function whyStateMayKeep({
 export function whyLogMayKeep({
   clearCount,
   cutoverIndex,
+  isSealedFromStart,
   writtenAnew
 }: History & { readonly cutoverIndex: LogIndex }): Reason | undefined {
   if (cutoverIndex === 0) return "notEncrypted"
   if (clearCount > 0) return "holdsClear"
+  if (isSealedFromStart) return undefined
   if (writtenAnew === undefined) return "notWrittenAnew"
   return writtenAnew > cutoverIndex ? undefined : "writtenAnewTooEarly"
 }

@@ -8,11 +8,19 @@
 import type * as ReplicatedState from "../apply/ReplicatedState.ts"
 import type { LogIndex } from "../Ids.ts"
 import { LogCorrupted } from "../log/Errors.ts"
+import * as Payload from "../log/Payload.ts"
+import * as ProposalEnvelope from "../log/ProposalEnvelope.ts"
 import type { Entry } from "../raft/Entry.ts"
 import type { LogReader } from "../raft/LogReader.ts"
 import * as Position from "../raft/Position.ts"
 import { EntrySealing, keyIdOf } from "./EntrySealing.ts"
 import { SealCounter } from "./SealCount.ts"
+
+/** Is it about keys and levels? Such an entry has nothing of a user in it. */
+const isOfCluster = ({ data }: Entry): boolean => {
+  const [opcode] = ProposalEnvelope.bodyOf(data) ?? []
+  return opcode !== undefined && Payload.clusterOpcodes.includes(opcode)
+}
 
 /** Of one read of the log. */
 const pageBytesMax = 256 * 1024
@@ -63,7 +71,7 @@ export class LogAudit {
     const isSealed = this.sealing.passed(entry)
     const isNew = entry.index > this.sealing.appliedIndex
     if (isSealed) this.entries.sealedUnder(keyIdOf(entry), isNew)
-    else if (entry.kind === "normal") this.entries.clear()
+    else if (entry.kind === "normal" && !isOfCluster(entry)) this.entries.clear()
   }
 
   /** Those in front of the next damaged one: none if that is the next. */

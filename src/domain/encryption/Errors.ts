@@ -167,6 +167,7 @@ export const DekPlace = Schema.Struct({
     ...(["unanswered", "unconfirmed"] as const)
   ]),
   count: Schema.optionalKey(Schema.Int),
+  /** Of reason `active`: the purpose of the key, which members of earlier releases do not send. */
   detail: Schema.optionalKey(Schema.String),
   /** Of reason `clients`: those whose access files name an older fingerprint, which is made of this DEK. */
   clients: Schema.optionalKey(Schema.Array(Schema.String)),
@@ -176,7 +177,10 @@ export const DekPlace = Schema.Struct({
 export type DekPlace = typeof DekPlace.Type
 
 const needs: Readonly<Record<DekPlace["reason"], (place: DekPlace) => string>> = {
-  active: () => "it is an active key, run `sealog encryption rotate-dek` first",
+  active: ({ detail: purpose }) =>
+    purpose === undefined
+      ? "it is an active key, replace it first with `sealog encryption rotate-dek`"
+      : `it is the active ${purpose} key, replace it first with \`sealog encryption rotate-dek --purpose ${purpose}\``,
   clients: (place) => clientsNeed(place),
   entries: ({ count, nodeName }) =>
     `${nodeName} has ${count} log entries under it, run \`sealog encryption scrub --again\` first`,
@@ -202,13 +206,23 @@ function clientsNeed({ clients, isUnrecorded = false }: DekPlace): string {
     : `the access files of ${names} still name the old fingerprint that is made of it; put the new one into them, or ${flag}`
 }
 
+const activeClusterKey =
+  "it is the active storage key, and clients know the cluster by a key that is made of it; replace both with `sealog access renew-key`, then give clients the new fingerprint"
+
 /** Nothing was changed. */
 export class DekNeeded extends Schema.TaggedError<DekNeeded>()("DekNeeded", {
   keyId: Schema.Int,
   places: Schema.Array(DekPlace)
 }) {
   override get message() {
-    const why = this.places.map((place) => needs[place.reason](place)).join("; ")
+    const isActive = this.places.some(({ reason }) => reason === "active")
+    const isClusterKey = this.places.some(
+      ({ clients, reason }) => reason === "clients" && clients === undefined
+    )
+    const why =
+      isActive && isClusterKey
+        ? activeClusterKey
+        : this.places.map((place) => needs[place.reason](place)).join("; ")
     return `key ${this.keyId} is not retired: ${why}`
   }
 }
@@ -261,9 +275,28 @@ const ofNode = ({ nodeName }: { readonly nodeName?: NodeName }): string =>
 /** The KEK in use does not unwrap these DEKs. */
 export class KekMismatch extends Schema.TaggedError<KekMismatch>()("KekMismatch", {
   keyIds: Schema.Array(Schema.Int),
-  nodeName: Schema.optionalKey(NodeName)
+  nodeName: Schema.optionalKey(NodeName),
+  /**
+   * What was to be opened, if it is not the data keys of a node: a file or a copy by a command, or the node's
+   * own key.
+   */
+  opening: Schema.optionalKey(
+    Schema.Struct({
+      kind: Schema.Literals(["snapshot", "directory", "nodeKey"]),
+      path: Schema.String
+    })
+  )
 }) {
   override get message() {
+    if (this.opening !== undefined) {
+      const { kind, path } = this.opening
+      if (kind === "nodeKey") {
+        return `the key-encryption key${ofNode(this)} does not open the node's own key, ${path}; start the node with the KEK that it has used last`
+      }
+      return kind === "snapshot"
+        ? `the KEK does not open the snapshot ${path}: it is another KEK, or the file was changed. Pass the KEK that the snapshot was saved with, or take another copy of the file. With that KEK \`sealog snapshot rewrap\` makes a snapshot that the present KEKs open`
+        : `the KEK does not open the data keys ${this.keyIds.join(", ")} in ${path}: it is another KEK, or the files were changed. Pass a KEK that the cluster had when that copy was made`
+    }
     return `the key-encryption key${ofNode(this)} does not unwrap data keys ${this.keyIds.join(", ")}; start the node with the KEK they were wrapped under`
   }
 }

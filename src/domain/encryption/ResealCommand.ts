@@ -31,16 +31,20 @@ export interface Reseal {
 export type ResealCommand = BeginReseal | Reseal
 
 /** What applying one did. All but `Applied` changed nothing. */
-export type ResealOutcome = {
-  readonly _tag:
-    | "Applied"
-    /** It was begun for that DEK before. */
-    | "AlreadySo"
-    /** That DEK is not the active one (any more), or there is nothing left to do. */
-    | "Stale"
-    /** Members of the cluster may not know what this is. */
-    | "LevelTooLow"
-}
+export type ResealOutcome =
+  | {
+      readonly _tag: "Applied"
+      /** Rows that were not under that DEK yet. A replica with a damaged row counts fewer. */
+      readonly sealedCount: number
+    }
+  | {
+      readonly _tag: /** It was begun for that DEK before. */
+        | "AlreadySo"
+        /** That DEK is not the active one (any more), or there is nothing left to do. */
+        | "Stale"
+        /** Members of the cluster may not know what this is. */
+        | "LevelTooLow"
+    }
 
 export const opcode = 0x09
 const subTags = { begin: 1, step: 2 } as const

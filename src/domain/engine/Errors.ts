@@ -30,9 +30,14 @@ export class LeaderNotReady extends Schema.TaggedError<LeaderNotReady>()("Leader
 /** Too much is waiting to be appended or applied; nothing was proposed. */
 export class TooManyProposals extends Schema.TaggedError<TooManyProposals>()("TooManyProposals", {
   pendingCount: Schema.Int,
-  pendingBytes: Schema.Int
+  pendingBytes: Schema.Int,
+  /** The limit that was reached, if it is not that of proposals. */
+  held: Schema.optionalKey(Schema.Literals(["watches", "audits", "snapshots"]))
 }) {
   override get message() {
+    if (this.held !== undefined) {
+      return `${this.pendingCount} ${this.held} are under way, which is the limit; end some of them, or ask another node`
+    }
     return `too much is waiting (${this.pendingCount} proposals, ${this.pendingBytes} bytes); slow down and try again`
   }
 }

@@ -26,6 +26,8 @@ export type AppliedOutcome =
   | { readonly _tag: "HistoryKept" }
   | { readonly _tag: "LeaseGranted"; readonly outcome: LeaseTable.GrantOutcome }
   | { readonly _tag: "LeasesEnded"; readonly count: number }
+  | { readonly _tag: "LeaseTimesRecorded" }
+  | { readonly _tag: "KeysDated" }
 
 /** The state machine's result; of a repeated write the recorded one, or why there is none. */
 export type RequestOutcome = Uint8Array | SessionRefusal

@@ -35,9 +35,14 @@ export const refusalOf = ({
     : new LeaseUnknown({ leaseId })
 
 export class TooManyLeases extends Schema.TaggedError<TooManyLeases>()("TooManyLeases", {
-  leasesMax: Schema.Int
+  leasesMax: Schema.Int,
+  /** Is it the limit of this client? */
+  isOwn: Schema.optionalKey(Schema.Boolean)
 }) {
   override get message() {
+    if (this.isOwn === true) {
+      return `this client has ${this.leasesMax} leases, the most that one client may have; revoke one, or put more keys under each`
+    }
     return `there are ${this.leasesMax} leases already; revoke one, or put more keys under each`
   }
 }

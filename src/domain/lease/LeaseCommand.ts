@@ -1,10 +1,12 @@
 /**
- * The commands that grant leases, and end them with all their keys (SPEC §23).
+ * The commands that grant leases, end them with all their keys, and record how much time they have left
+ * (SPEC §23).
  *
  * Proof: `Payload.test.ts`.
  *
  * Shape, of a payload: `0x0b ‖ 0x01 ‖ leaseId(16) ‖ ttlMillis(8)` grants one; `0x0b ‖ 0x02 ‖ count(4)`, then
- * `leaseId(16)` each, ends them.
+ * `leaseId(16)` each, ends them; from level 11 on `0x0b ‖ 0x03 ‖ count(4)`, then `leaseId(16) ‖
+ * remainingMillis(8)` each, records their times.
  */
 import * as Result from "effect/Result"
 import { ByteReader } from "../bytes/ByteReader.ts"
@@ -27,16 +29,36 @@ export interface EndLeases {
   readonly leaseIds: ReadonlyArray<LeaseId>
 }
 
-export type LeaseCommand = GrantLease | EndLeases
+export interface LeaseTime {
+  readonly leaseId: LeaseId
+  /** 0: its full time, from whenever somebody comes to lead. */
+  readonly remainingMillis: number
+}
+
+/** What a new leader gives these leases. Those that are gone already are no error. */
+export interface RecordLeaseTimes {
+  readonly _tag: "RecordLeaseTimes"
+  readonly leases: ReadonlyArray<LeaseTime>
+}
+
+export type LeaseCommand = GrantLease | EndLeases | RecordLeaseTimes
 
 export const opcode = 0x0b
-const subTags = { grant: 1, end: 2 } as const
+const subTags = { grant: 1, end: 2, record: 3 } as const
 const idBytes = 16
+const timeBytes = idBytes + 8
 
 export function encode(command: LeaseCommand): Buffer {
   if (command._tag === "GrantLease") {
     const writer = ByteWriter.allocate(26).u8(opcode).u8(subTags.grant)
     return writer.hex128(command.leaseId).u64(command.ttlMillis).done()
+  }
+  if (command._tag === "RecordLeaseTimes") {
+    const { leases } = command
+    const writer = ByteWriter.allocate(6 + timeBytes * leases.length)
+    writer.u8(opcode).u8(subTags.record).u32(leases.length)
+    for (const { leaseId, remainingMillis } of leases) writer.hex128(leaseId).u64(remainingMillis)
+    return writer.done()
   }
   const { leaseIds } = command
   const writer = ByteWriter.allocate(6 + idBytes * leaseIds.length)
@@ -49,13 +71,20 @@ export function decode(body: Uint8Array): Result.Result<LeaseCommand, Malformed 
   const reader = new ByteReader("lease command", body)
   reader.choice(opcode, opcode, "unknownTag")
   const subTag = reader.u8()
-  if (body.length > 1 && subTag !== subTags.grant && subTag !== subTags.end) {
+  if (body.length > 1 && !(Object.values(subTags) as ReadonlyArray<number>).includes(subTag)) {
     return Result.fail(new UnknownOpcode({ opcode, subTag }))
   }
   if (subTag === subTags.grant) {
     const leaseId = reader.hex128() as LeaseId
     const ttlMillis = reader.within("u64", Limits.leaseMillisMin, Limits.leaseMillisMax)
     return reader.end({ _tag: "GrantLease", leaseId, ttlMillis })
+  }
+  if (subTag === subTags.record) {
+    const leases = Array.from({ length: reader.count("u32", timeBytes) }, () => ({
+      leaseId: reader.hex128() as LeaseId,
+      remainingMillis: reader.within("u64", 0, Limits.leaseMillisMax)
+    }))
+    return reader.end({ _tag: "RecordLeaseTimes", leases })
   }
   const count = reader.count("u32", idBytes)
   const leaseIds = Array.from({ length: count }, () => reader.hex128() as LeaseId)

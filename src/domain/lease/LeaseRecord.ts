@@ -5,7 +5,8 @@
  *
  * Shapes, before the checksum:
  * - key `0x00`: `version 0x01 ‖ count(4)`
- * - key `0x01 ‖ leaseId(16)`: `version 0x01 ‖ ttlMillis(8) ‖ keyCount(4)`
+ * - key `0x01 ‖ leaseId(16)`: `version 0x01 ‖ ttlMillis(8) ‖ keyCount(4)`; from level 11 on, of a lease whose
+ * time   is recorded, `version 0x02 ‖ ttlMillis(8) ‖ keyCount(4) ‖ remainingMillis(8)`
  * - key `0x02 ‖ leaseId(16) ‖ key`: `0x01`, without a checksum
  */
 import type * as Result from "effect/Result"
@@ -20,11 +21,14 @@ export interface Lease {
   /** How long it lives after it was kept alive. */
   readonly ttlMillis: number
   readonly keyCount: number
+  /** What a new leader gives it; without it the full time. */
+  readonly remainingMillis?: number | undefined
 }
 
 type Decoded<A> = Result.Result<A, RecordCorrupted>
 
 const version = 0x01
+const timedVersion = 0x02
 const prefixes = { count: 0x00, lease: 0x01, key: 0x02 } as const
 const idBytes = 16
 
@@ -68,19 +72,21 @@ export const decodeCount = (groupId: GroupId, record: Uint8Array): Decoded<numbe
 export const encodeLease = (
   groupId: GroupId,
   key: Uint8Array,
-  { keyCount, ttlMillis }: Lease
-): Buffer =>
-  Record.encode(
-    identityOf(groupId, key),
-    ByteWriter.allocate(13).u8(version).u64(ttlMillis).u32(keyCount).done()
-  )
+  { keyCount, remainingMillis, ttlMillis }: Lease
+): Buffer => {
+  const isTimed = remainingMillis !== undefined
+  const writer = ByteWriter.allocate(isTimed ? 21 : 13).u8(isTimed ? timedVersion : version)
+  writer.u64(ttlMillis).u32(keyCount)
+  if (isTimed) writer.u64(remainingMillis)
+  return Record.encode(identityOf(groupId, key), writer.done())
+}
 
 export const decodeLease = (groupId: GroupId, { key, value }: Row): Decoded<Lease> =>
   Record.decodeAs(identityOf(groupId, key), value, (body) => {
     const reader = new ByteReader("lease", body)
-    reader.version(version)
-    const ttlMillis = reader.u64()
-    return reader.end({ ttlMillis, keyCount: reader.u32() })
+    const isTimed = reader.versionUpTo(timedVersion) === timedVersion
+    const lease = { ttlMillis: reader.u64(), keyCount: reader.u32() }
+    return reader.end(isTimed ? { ...lease, remainingMillis: reader.u64() } : lease)
   })
 
 const identityOf = (groupId: GroupId, key: Uint8Array): Record.Identity => ({

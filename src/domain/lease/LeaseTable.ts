@@ -6,13 +6,14 @@
  * Proof: `LeaseTable.test.ts`, against a map.
  */
 import * as Result from "effect/Result"
+import * as Owner from "../access/Owner.ts"
 import type { RecordCorrupted } from "../bytes/Errors.ts"
-import type { GroupId, LeaseId } from "../Ids.ts"
+import type { GroupId, LeaseId, Pin } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
 import * as Limits from "../Limits.ts"
 import { behind, type StateReader, type StateTransaction } from "../state/StateTransaction.ts"
 import { TooManyLeases } from "./Errors.ts"
-import type { GrantLease } from "./LeaseCommand.ts"
+import type { GrantLease, RecordLeaseTimes } from "./LeaseCommand.ts"
 import * as LeaseRecord from "./LeaseRecord.ts"
 
 export interface KnownLease extends LeaseRecord.Lease {
@@ -39,6 +40,49 @@ export function grant(
   put(transaction, groupId, { leaseId, ttlMillis, keyCount: 0 })
   putCount(transaction, groupId, count + 1)
   return { _tag: "Granted" }
+}
+
+/** The leases that belong to this client. Throws `RecordCorrupted`. */
+export function ownedBy(
+  reader: StateReader,
+  groupId: GroupId,
+  pin: Pin
+): ReadonlyArray<KnownLease> {
+  const owner = Owner.of(pin)
+  const owned: Array<KnownLease> = []
+  let after = Owner.before(owner) as LeaseId
+  for (;;) {
+    const page = list(reader, groupId, { after, limit: 256 })
+    for (const lease of page) {
+      if (Owner.ownerIn(lease.leaseId) !== owner) return owned
+      owned.push(lease)
+      after = lease.leaseId
+    }
+    if (page.length === 0) return owned
+  }
+}
+
+/** Gives the leases of this client so much time at most. Throws `RecordCorrupted`. */
+export function shorten(
+  transaction: StateTransaction,
+  groupId: GroupId,
+  { pin, ttlMillis }: { readonly pin: Pin; readonly ttlMillis: number }
+): void {
+  for (const lease of ownedBy(transaction, groupId, pin)) {
+    if (lease.ttlMillis > ttlMillis) put(transaction, groupId, { ...lease, ttlMillis })
+  }
+}
+
+/** Records how much time these leases have left. Throws `RecordCorrupted`. */
+export function recordTimes(
+  transaction: StateTransaction,
+  groupId: GroupId,
+  { leases }: Omit<RecordLeaseTimes, "_tag">
+): void {
+  for (const { leaseId, remainingMillis } of leases) {
+    const lease = find(transaction, groupId, leaseId)
+    if (lease !== undefined) put(transaction, groupId, { ...lease, remainingMillis })
+  }
 }
 
 /** Forgets the lease, and returns the keys that go with it; `undefined` if there is none. */
@@ -128,12 +172,15 @@ function attachmentsOf(reader: StateReader, leaseId: LeaseId): ReadonlyArray<Uin
   }
 }
 
+/** A time that is no shorter than the full one has one spelling: none. */
 const put = (
   transaction: StateTransaction,
   groupId: GroupId,
-  { leaseId, ...lease }: KnownLease
+  { keyCount, leaseId, remainingMillis = 0, ttlMillis }: KnownLease
 ): void => {
   const key = LeaseRecord.leaseKey(leaseId)
+  const isTimed = remainingMillis > 0 && remainingMillis < ttlMillis
+  const lease = { keyCount, ttlMillis, remainingMillis: isTimed ? remainingMillis : undefined }
   transaction.put("leases", key, LeaseRecord.encodeLease(groupId, key, lease))
 }
 

@@ -9,7 +9,9 @@
  * 4: the key by which they know the cluster can be another one, and some may save it and nothing else. 5:
  * what the state has in clear, or under an old key, can be sealed anew. 6: several KEKs open the data keys,
  * and they can be changed. 7: the small results of a session are one record. 8: a large entry lies in the log
- * in pieces. 9: changes can be watched, and keys have leases.
+ * in pieces. 9: changes can be watched, and keys have leases. 10: members seal their own keys, grants record
+ * which key of the cluster their clients use, and a cluster stays closed without a grant. 11, still open: the
+ * state knows how much time leases have left, and when data keys were created.
  *
  * Shape of the command: `0x07 ‖ 0x01 ‖ level(1) ‖ count(2)`, then `memberId(8) ‖ pin(32)` each, ascending: of
  * every member, since all get theirs at once.
@@ -20,13 +22,18 @@ import * as PinTable from "../peer/PinTable.ts"
 
 /** Of a cluster that nobody has raised, and of every directory of the first release. */
 export const first = 1
-/** The newest that operators reach. */
-export const newest = 9
+/** The newest level that is closed. New clusters begin there, and `upgrade finish` reaches it. */
+export const newest = 10
 /**
- * Still open: what it brings may change until it is closed, so only the tests reach it (`LevelLimit`). This
- * release reads it.
+ * The level that this release is still changing. Only tests reach it (`LevelLimit`), because a later commit
+ * may not read it. The same as {@link newest} while there is none.
  */
-export const open = 10
+export const open = 11
+/**
+ * Each release that reads a level above 1 reads the levels up to this one. So a member of such a cluster need
+ * not be asked about them.
+ */
+export const commonToPinned = 9
 /** From this one on members have pins. */
 export const pinned = 2
 /** From this one on the state knows who has access. */
@@ -48,6 +55,18 @@ export const sealedKeys = 10
 
 /** From this one on a grant records by which key its client knows the cluster. */
 export const seenKeys = 10
+
+/**
+ * From this level on a cluster that has had access control stays closed without a grant, and the leases of a
+ * removed client end within a minute.
+ */
+export const closable = 10
+
+/** From this level on the state knows when data keys were created. */
+export const datedKeys = 11
+
+/** From this level on a new leader knows how much time leases have left. */
+export const timedLeases = 11
 
 /** This level and the later ones up to `last`. */
 export const between = (level: number, last: number): ReadonlyArray<number> =>

@@ -12,6 +12,7 @@
  * - `0x09` sealing the state anew: `encryption/ResealCommand`
  * - `0x08` who may use the cluster: `access/AccessCommand`
  * - `0x0a` changes kept for watchers: `watch/HistoryCommand`; `0x0b` leases: `lease/LeaseCommand`
+ * - `0x0c` when data keys were created: `encryption/KeyDates`
  *
  * An opcode or sub-tag this release does not know is `UnknownOpcode`, apart from `Malformed`: it means a
  * newer writer. Both halt apply (SPEC §11). What must never happen here: a sealed body decoded as a
@@ -25,6 +26,7 @@ import { ByteWriter } from "../bytes/ByteWriter.ts"
 import type { Malformed } from "../bytes/Errors.ts"
 import { UnknownOpcode } from "../bytes/Errors.ts"
 import * as Command from "../encryption/Command.ts"
+import * as KeyDates from "../encryption/KeyDates.ts"
 import * as ResealCommand from "../encryption/ResealCommand.ts"
 import type { LogIndex } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
@@ -68,6 +70,7 @@ export type Payload =
   | ResealCommand.ResealCommand
   | HistoryCommand.KeepHistory
   | LeaseCommands.LeaseCommand
+  | KeyDates.DateKeys
 
 const opcodes = {
   ...{ request: 0x00, batch: 0x01, session: 0x06, level: Level.opcode },
@@ -75,8 +78,14 @@ const opcodes = {
   reseal: ResealCommand.opcode,
   history: HistoryCommand.opcode,
   lease: LeaseCommands.opcode,
+  keyDates: KeyDates.opcode,
   ...Command.opcodes
 } as const
+/** Opcodes of commands about keys and levels, which have no names, values or results in them. */
+export const clusterOpcodes: ReadonlyArray<number> = [
+  opcodes.level,
+  ...Object.values(Command.opcodes)
+]
 const subTags = { open: 1, expire: 2 } as const
 const idleSessionBytes = 24
 
@@ -102,6 +111,7 @@ export function encode(payload: Payload): Buffer {
       return Level.encode(payload)
     case "GrantAccess":
     case "RevokeAccess":
+    case "OpenAccess":
     case "RenewClusterKey":
     case "ClusterKeySeen":
       return AccessCommands.encode(payload)
@@ -112,7 +122,10 @@ export function encode(payload: Payload): Buffer {
       return HistoryCommand.encode(payload)
     case "GrantLease":
     case "EndLeases":
+    case "RecordLeaseTimes":
       return LeaseCommands.encode(payload)
+    case "DateKeys":
+      return KeyDates.encodeCommand(payload)
     default:
       return Command.encode(payload)
   }
@@ -161,6 +174,8 @@ export function decode(body: Uint8Array): Result.Result<Payload, Malformed | Unk
       return HistoryCommand.decode(body)
     case opcodes.lease:
       return LeaseCommands.decode(body)
+    case opcodes.keyDates:
+      return KeyDates.decodeCommand(body)
     default:
       return Command.decode(body)
   }

@@ -5,22 +5,31 @@
  * directory twice. Proof: `Founding.test.ts`.
  */
 import type { WriterIdentity } from "../encryption/WriterIdentity.ts"
-import type { MemberId, NodeName, Pin } from "../Ids.ts"
+import type { MemberId, NodeName, Pin, Term } from "../Ids.ts"
 import type { AdmissionAnswer, AdmissionRefusedReason } from "../peer/AdmissionAnswer.ts"
 import * as BootstrapList from "../peer/BootstrapList.ts"
 import type { Introduction } from "../peer/Introduction.ts"
+import * as FounderAbility from "./FounderAbility.ts"
 import type { Member } from "./Member.ts"
+
+/** Of the first entries. No leader has it: the first election is for a later term. */
+export const term = 1 as Term
 
 export interface Founding {
   readonly list: BootstrapList.BootstrapList
   readonly founder: Founder
-  /** Of the others: the newest data directory that came under each name, and its key if it has shown one. */
-  readonly introduced: ReadonlyMap<NodeName, Pick<Member, "incarnation" | "pin">>
+  /** The other nodes, each with the newest data directory that came under its name. */
+  readonly introduced: ReadonlyMap<NodeName, Introduced>
+}
+
+interface Introduced extends Pick<Member, "incarnation" | "pin"> {
+  readonly hasKek: boolean
+  readonly ability: FounderAbility.FounderAbility
 }
 
 export interface Founder extends WriterIdentity {
-  /** Where all show their keys. */
   readonly pin?: Pin | undefined
+  readonly ability?: FounderAbility.FounderAbility | undefined
 }
 
 export const begin = (list: BootstrapList.BootstrapList, founder: Founder): Founding => ({
@@ -32,7 +41,7 @@ export const begin = (list: BootstrapList.BootstrapList, founder: Founder): Foun
 /** Takes an introduction in, or leaves everything as it is if it is refused. */
 export function introduce(
   founding: Founding,
-  { incarnation, listDigest, nodeName, pin }: Introduction
+  { hasKek, incarnation, listDigest, nodeName, pin, softwareVersion }: Introduction
 ): { readonly founding: Founding; readonly answer: AdmissionAnswer } {
   const { founder, introduced, list } = founding
   const refused = (reason: AdmissionRefusedReason) => ({
@@ -50,7 +59,15 @@ export function introduce(
     (known) => known.incarnation === incarnation || (pin !== undefined && known.pin === pin)
   )
   if (isCopy) return refused("directoryCopied")
-  const next = new Map(introduced).set(nodeName, { incarnation, pin })
+  const ability = FounderAbility.parse(softwareVersion)
+  // It has a key, and shows it the next time: a busy machine may have cut it short.
+  if (founder.pin !== undefined && pin === undefined && ability !== undefined) {
+    return { founding, answer: waiting }
+  }
+  const next = new Map(introduced).set(nodeName, {
+    ...{ incarnation, pin, hasKek },
+    ability: ability ?? FounderAbility.unsaid
+  })
   return { founding: { ...founding, introduced: next }, answer: waiting }
 }
 
@@ -60,12 +77,52 @@ export const missing = ({ founder, introduced, list }: Founding): ReadonlyArray<
     .map(({ nodeName }) => nodeName)
     .filter((name) => name !== founder.nodeName && !introduced.has(name))
 
-/** The first voters, with the ids 1, 2, … in the order of the list; `undefined` while one is missing. */
+/** The newest level that all of them read. */
+export const levelOf = ({ founder, introduced }: Founding, own: number): number =>
+  Math.min(
+    founder.ability?.level ?? own,
+    ...[...introduced.values()].map(({ ability }) => ability.level)
+  )
+
+/**
+ * Why the nodes cannot begin sealed: some have no KEK, or another one. A cluster that begins so would stop at
+ * its first entries. `undefined`: they can, or none of them has a KEK.
+ */
+export function kekConflict({ founder, introduced }: Founding): string | undefined {
+  const own = founder.ability?.kekId
+  const others = [...introduced].map(([nodeName, { ability, hasKek }]) => ({
+    nodeName,
+    hasKek,
+    isOther: hasKek && own !== undefined && ability.kekId !== undefined && ability.kekId !== own
+  }))
+  if (own === undefined && others.every(({ hasKek }) => !hasKek)) return undefined
+  const without = [
+    ...(own === undefined ? [founder.nodeName] : []),
+    ...others.filter(({ hasKek }) => !hasKek).map(({ nodeName }) => nodeName)
+  ]
+  const different = others.filter(({ isOther }) => isOther).map(({ nodeName }) => nodeName)
+  const problems = [
+    ...(without.length === 0 ? [] : [`no KEK: ${without.join(", ")}`]),
+    ...(different.length === 0
+      ? []
+      : [`another KEK than ${founder.nodeName}: ${different.join(", ")}`])
+  ]
+  return problems.length === 0
+    ? undefined
+    : `the cluster is not founded, because its nodes must have the same KEK (${problems.join("; ")}); restart these nodes with that KEK, or ${founder.nodeName} with --begin-in-plaintext`
+}
+
+/**
+ * The first voters, with the ids 1, 2, … in the order of the list; `undefined` while one is missing. They
+ * have pins if each of them has shown a key: members with pins do not talk to one without.
+ */
 export function voters(founding: Founding): ReadonlyArray<Member> | undefined {
   const { founder, introduced, list } = founding
   if (missing(founding).length > 0) return undefined
+  const isPinned = [founder, ...introduced.values()].every(({ pin }) => pin !== undefined)
   return list.map(({ address, nodeName }, at) => {
     const { incarnation, pin } = nodeName === founder.nodeName ? founder : introduced.get(nodeName)!
-    return { id: (at + 1) as MemberId, nodeName, incarnation, address, pin }
+    const id = (at + 1) as MemberId
+    return { id, nodeName, incarnation, address, pin: isPinned ? pin : undefined }
   })
 }

@@ -29,6 +29,10 @@ export interface Members {
   /** Of the cluster: what all of them can read. */
   readonly level: number
   readonly access: Access.Access
+  /** Are local users rejected although nobody has access? Always false below `Level.closable`. */
+  readonly isClosed: boolean
+  /** Was the cluster sealed before its first write? Always false below `Level.closable`. */
+  readonly isSealedFromStart: boolean
   /** Of which DEK the key is made by which clients know the cluster (SPEC §21); 0: of the first. */
   readonly clusterKeyId: KeyId
 }
@@ -40,6 +44,8 @@ export const empty: Members = {
   nextMemberId: 1 as MemberId,
   level: Level.first,
   access: Access.none,
+  isClosed: false,
+  isSealedFromStart: false,
   clusterKeyId: 0 as KeyId
 }
 
@@ -135,7 +141,11 @@ export function raised(
   const isKept = [...byId].every(([id, { pin }]) => pin === undefined || pin === pins.get(id))
   if (!isOfAll || !isNext || !isKept) return { outcome: { _tag: "Stale" }, members }
   const rows = [...byId].map(([id, member]) => [id, { ...member, pin: pins.get(id) }] as const)
-  return { outcome: { _tag: "Applied" }, members: { ...members, level, byId: new Map(rows) } }
+  const isClosed = level >= Level.closable && members.access.size > 0
+  return {
+    outcome: { _tag: "Applied" },
+    members: { ...members, level, isClosed, byId: new Map(rows) }
+  }
 }
 
 /** Makes the key by which clients know the cluster of that storage DEK, which the cluster has. */
@@ -167,6 +177,7 @@ export function accessed(
     const { access, outcome } = Access.seen(members.access, command, currentKeyId)
     return { outcome, members: access === members.access ? members : { ...members, access } }
   }
+  if (command._tag === "OpenAccess") return opened(members)
   const seen = isRecorded ? SeenKeys.given(currentKeyId) : undefined
   const { access, outcome } = Access.apply(
     members.access,
@@ -174,7 +185,19 @@ export function accessed(
       ? { ...command, grant: { ...command.grant, seen } }
       : command
   )
-  return { outcome, members: access === members.access ? members : { ...members, access } }
+  const isClosed = members.isClosed || (members.level >= Level.closable && access.size > 0)
+  return {
+    outcome,
+    members: access === members.access ? members : { ...members, access, isClosed }
+  }
+}
+
+function opened(members: Members): ReturnType<typeof accessed> {
+  if (members.level < Level.closable || members.access.size > 0) {
+    return { outcome: { _tag: "Refused" }, members }
+  }
+  if (!members.isClosed) return { outcome: { _tag: "AlreadySo" }, members }
+  return { outcome: { _tag: "Applied" }, members: { ...members, isClosed: false } }
 }
 
 /** May this member be described so? Of a known one only the address may change, and later its pin. */

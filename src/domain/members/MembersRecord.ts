@@ -8,7 +8,8 @@
  *
  * Shapes: key `0x00` → `version 0x01 ‖ nextMemberId(8)` ‖ configuration (`MembershipRecord`); above the
  * first level `version 0x02 ‖ level(1)` stands before the same, from level 3 on with `grantCount(2)` behind
- * it, and from level 4 on with `clusterKeyId(4)` behind that; key `0x01 ‖ memberId(8)` → `version 0x01` ‖
+ * it, from level 4 on with `clusterKeyId(4)` behind that, and from level 10 on with `flags(1)` behind
+ * that; key `0x01 ‖ memberId(8)` → `version 0x01` ‖
  * member (`Member`), or `0x02` with its pin; key `0x02 ‖ name` → `version 0x01` ‖ grant (`AccessCommand`), or
  * `0x02` with the keys by which its client knows the cluster.
  * Each is a {@link Record}, checksummed together with its key.
@@ -135,18 +136,24 @@ export function decodeTable(
   })
 }
 
+const [closed, sealedFromStart] = [1, 2]
+
+const flagsOf = ({ isClosed, isSealedFromStart }: Members.Members): number =>
+  (isClosed ? closed : 0) | (isSealedFromStart ? sealedFromStart : 0)
+
 function configurationRecord(groupId: GroupId, members: Members.Members): Buffer {
   const { access, clusterKeyId, configuration, level, nextMemberId } = members
   const levelBytes = level === Level.first ? 0 : 1
   const countBytes = level < Level.accessible ? 0 : 2
   const keyIdBytes = level < Level.renewable ? 0 : 4
-  const writer = ByteWriter.allocate(
-    9 + levelBytes + countBytes + keyIdBytes + MembershipRecord.bytesOf(configuration)
-  )
+  const flagBytes = level < Level.closable ? 0 : 1
+  const headBytes = 9 + levelBytes + countBytes + keyIdBytes + flagBytes
+  const writer = ByteWriter.allocate(headBytes + MembershipRecord.bytesOf(configuration))
   if (level === Level.first) writer.u8(plain)
   else writer.u8(raised).u8(level)
   if (level >= Level.accessible) writer.u16(access.size)
   if (level >= Level.renewable) writer.u32(clusterKeyId)
+  if (level >= Level.closable) writer.u8(flagsOf(members))
   const body = MembershipRecord.write(writer.u64(nextMemberId), configuration).done()
   return Record.encode(identityOf(groupId, configurationKey), body)
 }
@@ -159,9 +166,14 @@ function decodeConfiguration(
   const level = isPlain ? Level.first : reader.within("u8", Level.first + 1, Level.open)
   const grantCount = level < Level.accessible ? 0 : reader.within("u16", 0, Limits.grantsMax)
   const clusterKeyId = (level < Level.renewable ? 0 : reader.u32()) as KeyId
+  const flags =
+    level < Level.closable ? 0 : reader.choice(0, closed | sealedFromStart, "outOfRange")
+  const isClosed = (flags & closed) !== 0
+  const isSealedFromStart = (flags & sealedFromStart) !== 0
   const nextMemberId = reader.within("u64", 1, Number.MAX_SAFE_INTEGER) as MemberId
   const configuration = MembershipRecord.read(reader)
-  return reader.end({ level, grantCount, clusterKeyId, nextMemberId, configuration })
+  const state = { isClosed, isSealedFromStart }
+  return reader.end({ ...state, level, grantCount, clusterKeyId, nextMemberId, configuration })
 }
 
 function memberRecord(groupId: GroupId, member: Member.Member): Buffer {

@@ -28,6 +28,9 @@ export const refusals = {
     "its invitation has been used, is older than an hour, or was made before that node started last; make another one: sealog member invite"
 } as const
 
+/** What a node logs before it gives up, since a member that was restarted may have yet to learn about it. */
+export const invitationNotKnownYet = "does not know the invitation yet"
+
 export type AdmissionRefusedReason = keyof typeof refusals
 
 /** The byte of a reason is its place. */

@@ -115,10 +115,16 @@ export function refusalOf(greeting: Greeting, local: Local, shown?: Pin): PeerRe
     return refused("otherIncarnation")
   }
   if (!isKeyOf(member, shown)) return refused("otherKey")
-  const seen = local.seenOf(node.incarnation)
-  if (seen === undefined || node.bootCount > seen.bootCount) return undefined
-  const isSame = node.bootCount === seen.bootCount && node.openingId === seen.openingId
-  return isSame ? undefined : refused("diskRolledBack")
+  return isRolledBack(node, local.seenOf(node.incarnation)) ? refused("diskRolledBack") : undefined
+}
+
+/** Is this opening older than the newest one seen of that directory, or another one of the same count? */
+export function isRolledBack(
+  { bootCount, openingId }: SeenOpening,
+  seen: SeenOpening | undefined
+): boolean {
+  if (seen === undefined || bootCount > seen.bootCount) return false
+  return bootCount < seen.bootCount || openingId !== seen.openingId
 }
 
 export function encode({ clusterId, groupId, node, to, vouchers }: Greeting): Buffer {

@@ -11,7 +11,7 @@ import { ScrubHeldUp, ScrubSpaceLow, ScrubTooEarly } from "./Errors.ts"
 
 /** What a member says of itself. */
 export interface Readiness {
-  /** Both files were written anew after the cutover. */
+  /** Both files were written anew after the cutover, or have never held plaintext. */
   readonly isClean: boolean
   /** What the new files take beside the old ones, about. */
   readonly neededBytes: number

@@ -69,14 +69,16 @@ export function expire(
 
 /**
  * Seals results anew that are in clear or under an old storage DEK; they are answered as before. A session
- * may have a little more than it is to have then, until its next write. Throws `RecordCorrupted`.
+ * may have a little more than it is to have then, until its next write. Returns how many it has sealed.
+ * Throws `RecordCorrupted`.
  */
 export function reseal(
   transaction: StateTransaction,
   context: StoredResults.Context,
   rows: ReadonlyArray<Row>
-): void {
+): number {
   const { groupId, sidecar } = context
+  let count = 0
   for (const row of rows) {
     const stored = StoredResults.orThrow(SessionRecord.decodeResult(groupId, row))
     const isUnderActive = Envelope.keyIdOf(stored.bytes) === sidecar.active.storage
@@ -90,6 +92,7 @@ export function reseal(
       ...StoredResults.sealed(context, { ...place, ...write }, result)
     })
     transaction.put("sessions", row.key, bytes)
+    count += 1
     if (write.sequence === 0) continue
     const session = StoredResults.sessionOf(transaction, groupId, write.sessionId)
     invariant(session !== undefined, "a recorded result has its session")
@@ -98,6 +101,7 @@ export function reseal(
     const grown = SessionRecord.encodeSession(groupId, key, { ...session, resultBytes })
     if (resultBytes !== session.resultBytes) transaction.put("sessions", key, grown)
   }
+  return count
 }
 
 /** The session as {@link expire} is told of it, if there is one. Throws `RecordCorrupted`. */

@@ -7,7 +7,8 @@
  * What must never happen here: a file accepted as whole that lacks its end; bytes used before their tag has
  * verified. Proof: `SnapshotFile.test.ts`.
  *
- * Shapes: `"SEALFIL" ‖ version 0x01 ‖ length(4) ‖ head`, then frames `length(4) ‖ isLast(1) ‖ content`.
+ * Shapes: `"SEALFIL" ‖ version(1) ‖ length(4) ‖ head`, then frames `length(4) ‖ isLast(1) ‖ content`. The
+ * version is 0x01, and from level 10 on the level of the cluster.
  * Head: `clusterId(16) ‖ savedAtMillis(8) ‖ index(8) ‖ revision(8) ‖ slotCount(1)`, then `kind(1) ‖
  * length(2) ‖ slot` each, and what a later release puts behind them. Slot of kind 1, the KEKs: `keyId(4)` ‖
  * the key of the file as a wrapped DEK. Slots of kind 2 and 3: the proofs, 32 bytes each, and the signature
@@ -24,6 +25,7 @@ import type { DataKey } from "../encryption/DataKey.ts"
 import * as Envelope from "../encryption/Envelope.ts"
 import type { ClusterId, GroupId, KeyId, LogIndex, Revision } from "../Ids.ts"
 import * as Limits from "../Limits.ts"
+import * as Level from "../level/Level.ts"
 import { SnapshotCorrupted, SnapshotVersionUnknown } from "./Errors.ts"
 import * as SnapshotProof from "./SnapshotProof.ts"
 
@@ -35,6 +37,8 @@ export interface Slot {
 
 /** What the file says of itself, readable without a key. */
 export interface Head {
+  /** Of the cluster then; the first one for every level that has no version of its own. */
+  readonly level: number
   /** Of the cluster that it is a snapshot of. */
   readonly clusterId: ClusterId
   readonly savedAtMillis: number
@@ -46,7 +50,7 @@ export interface Head {
 }
 
 const magic = "SEALFIL"
-const version = 0x01
+const firstVersion = 0x01
 const beginBytes = 12
 const kekKind = 0x01
 const proofKind = 0x02
@@ -87,12 +91,18 @@ const slotsOf = ({ origin: { proofs, signature }, slot }: Head): ReadonlyArray<S
   return slots
 }
 
+/** A release that does not read the level then says so, and not that the file is damaged. */
+const versionOf = (level: number): number => (level < Level.sealedKeys ? firstVersion : level)
+
+const isKnown = (version: number): boolean =>
+  version === firstVersion || (version >= Level.sealedKeys && version <= Level.open)
+
 function encodeHead(head: Head): Buffer {
   const slots = slotsOf(head)
   const length = slots.reduce((sum, { content }) => sum + 3 + content.length, 41)
   const writer = ByteWriter.allocate(beginBytes + length)
     .ascii(magic)
-    .u8(version)
+    .u8(versionOf(head.level))
     .u32(length)
     .hex128(head.clusterId)
     .u64(head.savedAtMillis)
@@ -164,13 +174,13 @@ export class SnapshotFileReader {
     if (!magic.startsWith(begin)) return corrupted("notASnapshot")
     if (known.length < beginBytes) return Result.succeed(undefined)
     const found = known[magic.length]!
-    if (found !== version) return Result.fail(new SnapshotVersionUnknown({ version: found }))
+    if (!isKnown(found)) return Result.fail(new SnapshotVersionUnknown({ version: found }))
     const length = known.readUInt32BE(8)
     if (length > headBytesMax) return corrupted("outOfRange")
     if (waiting.length < beginBytes + length) return Result.succeed(undefined)
     const whole = waiting.take(beginBytes + length)
     this.digest = digestOf(whole)
-    return decodeHead(whole.subarray(beginBytes))
+    return decodeHead(found, whole.subarray(beginBytes))
   }
 
   /**
@@ -211,7 +221,7 @@ const openedBy = (
     () => new SnapshotCorrupted({ reason: "altered" })
   )
 
-function decodeHead(bytes: Buffer): Result.Result<Head, SnapshotCorrupted> {
+function decodeHead(level: number, bytes: Buffer): Result.Result<Head, SnapshotCorrupted> {
   const reader = new ByteReader("head of a snapshot file", bytes)
   const clusterId = reader.hex128() as ClusterId
   const savedAtMillis = reader.within("u64", 0, Number.MAX_SAFE_INTEGER)
@@ -232,7 +242,7 @@ function decodeHead(bytes: Buffer): Result.Result<Head, SnapshotCorrupted> {
   if (reader.isRefused) return corrupted("malformed")
   // A later release may have other ways to the key; such a file is not plaintext.
   if (slotCount > 0 && slot === undefined) return corrupted("slotUnknown")
-  return Result.succeed({ clusterId, savedAtMillis, index, revision, slot, origin })
+  return Result.succeed({ level, clusterId, savedAtMillis, index, revision, slot, origin })
 }
 
 const corrupted = (reason: SnapshotCorrupted["reason"]): Result.Result<never, SnapshotCorrupted> =>

@@ -90,6 +90,8 @@ export function begun(
     byId: new Map([[id, { ...member, id }]]),
     nextMemberId: 2 as MemberId,
     level: Math.max(level, old.members.level),
+    // A restored cluster without the old grants must not be open to local users.
+    isClosed: old.members.isClosed,
     ...(keepsAccess
       ? { access: old.members.access, clusterKeyId: old.members.clusterKeyId }
       : { clusterKeyId: keys?.storage.id ?? (0 as KeyId) })

@@ -50,6 +50,8 @@ export type NodeEvent =
       /** The one that was led. */
       readonly term: Term
       readonly leader: MemberId | undefined
+      /** Somebody has asked this node to hand it over, or it stops. */
+      readonly isRequested?: boolean
     }
   /** This opening may seal under that raft DEK. */
   | { readonly _tag: "Registered"; readonly keyId: KeyId; readonly localEpoch: LocalEpoch }
@@ -62,6 +64,14 @@ export type NodeEvent =
       readonly purpose: KeyPurpose
       readonly keyId: KeyId
       readonly index: LogIndex
+    }
+  /** All that the state holds is under that DEK; applied here. */
+  | {
+      readonly _tag: "RewriteEnded"
+      readonly keyId: KeyId
+      readonly index: LogIndex
+      /** Values, old ones too, and recorded results. */
+      readonly seenCount: number
     }
   /** By this leader itself, for which it was time. */
   | { readonly _tag: "DekNotRotated"; readonly keyId: KeyId; readonly reason: string }
@@ -84,8 +94,10 @@ export type NodeEvent =
   /** First what the log has held since, then with what the state was begun. */
   | { readonly _tag: "Scrubbed"; readonly logIndex: LogIndex; readonly stateIndex: LogIndex }
   | { readonly _tag: "SnapshotNotInstalled"; readonly peer: MemberId; readonly reason: string }
-  /** This node is no member any more. */
-  | { readonly _tag: "Removed"; readonly index: LogIndex }
+  /** This node has founded a cluster that is sealed from its first entry on. */
+  | { readonly _tag: "FoundedSealed" }
+  /** This node is not a member any more. Without an index another member said so. */
+  | { readonly _tag: "Removed"; readonly index?: LogIndex }
   /** The barrier is closed to user requests. */
   | { readonly _tag: "CutoverStarted"; readonly term: Term; readonly inFlightCount: number }
   | { readonly _tag: "CutoverDrained"; readonly afterMillis: number }
@@ -130,6 +142,8 @@ export type NodeEvent =
   | {
       readonly _tag: "Administered"
       readonly request: string
+      /** The member, client, KEK or data key that it is about; absent if it is about the whole cluster. */
+      readonly what?: string | undefined
       readonly caller: string
       readonly outcome: string
     }
@@ -156,6 +170,8 @@ export type NodeEvent =
   | { readonly _tag: "DescriptorsEnough"; readonly openCount: number; readonly countMax: number }
   /** This node led, and refused writes; that member has room, or does not say. */
   | { readonly _tag: "HandedOverForSpace"; readonly to: MemberId; readonly freeBytes: number }
+  /** Of a member that was connected before. */
+  | { readonly _tag: "PeerAway" | "PeerReached"; readonly peer: MemberId; readonly name: NodeName }
   /** By either side; once for each new reason. */
   | {
       readonly _tag: "PeerRefused"
@@ -227,6 +243,10 @@ const lines: Record<NodeEventTag, Line> = {
   CandidacyResumed: { severity: "Info", message: "may lead again: another raft DEK is active" },
   PhaseEntered: { severity: "Info", message: "entered an encryption phase" },
   DekRotated: { severity: "Info", message: "another data key is the active one" },
+  RewriteEnded: {
+    severity: "Info",
+    message: "nothing in the state is in clear or under an old key any more"
+  },
   DekNotRotated: {
     severity: "Error",
     message:
@@ -244,9 +264,15 @@ const lines: Record<NodeEventTag, Line> = {
     severity: "Warn",
     message: "a snapshot that was sent here is not installed; another one will come"
   },
+  FoundedSealed: {
+    severity: "Info",
+    message:
+      "this cluster is encrypted: nothing of it can be read without the KEK; keep a copy of the KEK, or make a recovery key: sealog encryption slot add NAME --recovery"
+  },
   Removed: {
     severity: "Warn",
-    message: "this node was removed from the cluster; it takes part in nothing, stop it"
+    message:
+      "this node was removed from the cluster; stop it. To have it back, empty its data directory, start it with --join, then `sealog member add` it"
   },
   CutoverStarted: { severity: "Info", message: "cutover: barrier closed" },
   CutoverDrained: { severity: "Info", message: "cutover: drained" },
@@ -284,6 +310,8 @@ const lines: Record<NodeEventTag, Line> = {
     severity: "Warn",
     message: "free space is low: another member leads in place of this node"
   },
+  PeerAway: { severity: "Warn", message: "a member cannot be reached any more" },
+  PeerReached: { severity: "Info", message: "a member can be reached again" },
   PeerRefused: { severity: "Warn", message: "this node and a peer do not talk to each other" },
   MessageImplausible: {
     severity: "Error",
@@ -305,8 +333,9 @@ export const eventTags = Object.keys(lines) as ReadonlyArray<NodeEventTag>
 /** What the log says of an event; its fields follow as annotations. */
 export function lineOf(event: NodeEvent): Line {
   const line = lines[event._tag]
-  const isFailedCutover = event._tag === "CutoverEnded" && event.end !== "CutOver"
-  return isFailedCutover ? { ...line, severity: "Warn" } : line
+  if (event._tag === "CutoverEnded" && event.end !== "CutOver") return { ...line, severity: "Warn" }
+  if (event._tag === "LeadershipLost" && event.isRequested) return { ...line, severity: "Info" }
+  return line
 }
 
 /** The fields under the names they have in the log, printable; what is not known is left out. */

@@ -20,8 +20,8 @@ export interface FedChanges {
   opened?: ChangeSet
 }
 
-/** What is held; older changes are read from the state. */
-const bytesMax = 4 * Limits.mebibyte
+/** Of the memory that it takes; older changes are read from the state. */
+export const bytesMax = 8 * Limits.mebibyte
 
 /** Mutable: one for each applier, which fills it. */
 export class ChangeFeed {
@@ -60,10 +60,10 @@ export class ChangeFeed {
     const { noted } = this
     this.noted = []
     for (const changes of noted) {
-      this.held.push(changes)
-      const bytes = bytesOf(changes)
-      this.bytes += bytes
-      this.unmarkedBytes += bytes
+      const held = copied(changes)
+      this.held.push(held)
+      this.bytes += heldBytesOf(held)
+      this.unmarkedBytes += bytesOf(changes)
     }
     this.forget()
     for (const { revision, rows } of noted) {
@@ -96,15 +96,22 @@ export class ChangeFeed {
   }
 
   /**
-   * Calls `wake` once, when one of these keys changes, as {@link Interests} do. Returns how to withdraw.
-   * `place`: how many were woken before it, by the same commit.
+   * Calls `wake` once, when one of these keys changes, as {@link Interests} do. Returns how to withdraw, also
+   * while others of the same commit are called.
+   * `place`: how many were found before it, by the same commit.
    */
   wait(span: Span.Span, wake: (revision: Revision | undefined, place: number) => void): () => void {
-    const withdraw = this.interests.add(span, (revision) => {
-      withdraw()
-      this.found.push((place) => wake(revision, place))
+    let isWaiting = true
+    const leave = this.interests.add(span, (revision) => {
+      leave()
+      this.found.push((place) => {
+        if (isWaiting) wake(revision, place)
+      })
     })
-    return withdraw
+    return () => {
+      isWaiting = false
+      leave()
+    }
   }
 
   private wakeFound(): void {
@@ -117,7 +124,7 @@ export class ChangeFeed {
     let count = 0
     while (this.bytes > bytesMax / 2 && count < this.held.length) {
       const { revision } = this.held[count]!
-      this.bytes -= bytesOf(this.held[count]!)
+      this.bytes -= heldBytesOf(this.held[count]!)
       this.since = (revision + 1) as Revision
       count += 1
     }
@@ -136,5 +143,35 @@ export class ChangeFeed {
   }
 }
 
+/** What the history counts. */
 const bytesOf = ({ rows }: FedChanges): number =>
   rows.reduce((bytes, { key, stored }) => bytes + HistoryRecord.costOf(key, stored), 0)
+
+/** Of the objects of a row, with those of the opened change, about. */
+const rowOverheadBytes = 1_024
+
+/** What the changes take in memory at most: a value twice, once as it is stored and once opened. */
+const heldBytesOf = ({ rows }: FedChanges): number =>
+  rows.reduce(
+    (bytes, { key, stored }) => bytes + rowOverheadBytes + key.length + 2 * stored.length,
+    0
+  )
+
+/**
+ * The same changes in a buffer of their own. Keys and values are views of larger buffers, of a whole request
+ * or of Node's pool, and would keep all of it in memory.
+ */
+function copied({ revision, rows }: FedChanges): FedChanges {
+  const size = rows.reduce((bytes, { key, stored }) => bytes + key.length + stored.length, 0)
+  const memory = Buffer.allocUnsafeSlow(size)
+  let end = 0
+  const copy = (bytes: Uint8Array) => {
+    memory.set(bytes, end)
+    end += bytes.length
+    return memory.subarray(end - bytes.length, end)
+  }
+  return {
+    revision,
+    rows: rows.map(({ key, stored }) => ({ key: copy(key), stored: copy(stored) }))
+  }
+}

@@ -21,8 +21,11 @@ import { AppliedState } from "../../services/AppliedState.ts"
 import type { CapabilityGate } from "../../services/CapabilityGate.ts"
 import { ClusterKey } from "../../services/ClusterKey.ts"
 import { Coordinator } from "../../services/Coordinator.ts"
+import type { Opening } from "../../services/Opening.ts"
 import { RaftEngine } from "../../services/RaftEngine.ts"
 import { Sidecar } from "../../services/Sidecar.ts"
+import type { StateStore } from "../../services/StateStore.ts"
+import * as ClientRemains from "./ClientRemains.ts"
 import * as LeadingTerm from "./LeadingTerm.ts"
 import * as LevelRise from "./LevelRise.ts"
 
@@ -48,9 +51,11 @@ const make = Effect.gen(function* () {
   const leading = yield* LeadingTerm.make
   const raiseLevel = yield* LevelRise.make
   const seenKeys = yield* makeSeenKeys
+  const remains = yield* ClientRemains.make
   return AccessAdmin.of({
     ...seenKeys,
     current: () => applied.members.access,
+    isClosed: () => applied.members.isClosed,
     confirmed: Effect.ignore(engine.readIndex),
     add: Effect.fnUntraced(function* (grant) {
       yield* leading
@@ -82,10 +87,23 @@ const make = Effect.gen(function* () {
     }),
     remove: Effect.fnUntraced(function* (name) {
       const term = yield* leading
+      const pin = applied.members.access.get(name)?.pin
+      const leased = pin && (yield* remains.leasedBy(pin))
       const outcome = yield* coordinator.changeAccess({ _tag: "RevokeAccess", name }, { term })
       // There is none below the level that has them.
       const clientCount = applied.members.access.size
-      return { wasAlready: outcome._tag !== "Applied", clientCount }
+      if (pin !== undefined) yield* remains.endSessions(pin)
+      const { isClosed } = applied.members
+      return { wasAlready: outcome._tag !== "Applied", clientCount, isClosed, ...leased }
+    }),
+    open: Effect.gen(function* () {
+      const term = yield* leading
+      const { access, isClosed } = applied.members
+      if (access.size > 0) return yield* new AccessRefused({ reason: "clientsLeft" })
+      if (!isClosed) return { wasAlready: true }
+      const outcome = yield* coordinator.changeAccess({ _tag: "OpenAccess" }, { term })
+      if (outcome._tag === "Refused") return yield* new AccessRefused({ reason: "clientsLeft" })
+      return { wasAlready: outcome._tag !== "Applied" }
     })
   })
 })
@@ -156,6 +174,8 @@ export const layer: Layer.Layer<
   | CapabilityGate
   | ClusterKey
   | Coordinator
+  | Opening
   | RaftEngine
   | Sidecar
+  | StateStore
 > = Layer.effect(AccessAdmin, make)

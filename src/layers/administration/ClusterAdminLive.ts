@@ -77,13 +77,16 @@ const make = Effect.gen(function* () {
       }
       return step
     })
-    return Effect.andThen(
-      leading,
-      Effect.acquireUseRelease(turns.take("membership"), inTurn, ({ end }) => Effect.sync(end))
+    return besideOthers(
+      Effect.andThen(
+        leading,
+        Effect.acquireUseRelease(turns.take("membership"), inTurn, ({ end }) => Effect.sync(end))
+      )
     )
   }
   const removed = Effect.fnUntraced(function* (nodeName: NodeName) {
     const term = yield* leading
+    yield* latestApplied
     const { change, member } = yield* Effect.fromResult(Administration.remove(facts(), nodeName))
     yield* propose(change, { term })
     introductions.forget(nodeName)
@@ -114,7 +117,7 @@ const make = Effect.gen(function* () {
         decided((known) => Administration.promote(known, nodeName)),
         ({ member }) => answerOf(member, false)
       ),
-    remove: removed,
+    remove: (nodeName) => besideOthers(removed(nodeName)),
     raiseLevel: (yield* LevelRise.make)(yield* LevelLimit),
     transferLeadership: Effect.fnUntraced(function* (nodeName) {
       yield* leading
@@ -125,6 +128,16 @@ const make = Effect.gen(function* () {
     })
   })
 })
+
+/**
+ * Members change their own rows: after a new address or key. One such change that comes between is no failure
+ * of somebody else's: that is decided anew, once the other one is applied.
+ */
+const besideOthers = <A, E>(change: Effect.Effect<A, E>): Effect.Effect<A, E> =>
+  Effect.retry(change, {
+    times: 2,
+    while: (failure) => failure instanceof MembershipChangeInProgress
+  })
 
 /** What this node knows, read afresh each time. */
 const makeFacts = Effect.gen(function* () {

@@ -26,8 +26,9 @@ export const make = Effect.gen(function* () {
     const before = applied.members.level
     const rise = Effect.gen(function* () {
       const term = yield* leading
-      const pins = yield* gate.pins(wanted)
+      // Before the question: a rise that is applied meanwhile must not make this one go past what is wanted.
       const level = applied.members.level + 1
+      const pins = yield* gate.pins(wanted)
       return yield* coordinator.raiseLevel({ level, pins }, { term, keep: turn.keep })
     })
     for (let stale = 0; stale < staleTimesMax && applied.members.level < wanted; ) {

@@ -6,31 +6,33 @@
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
-import * as Endpoint from "../../domain/Endpoint.ts"
+import type * as Endpoint from "../../domain/Endpoint.ts"
 import type { ClusterId, MemberId } from "../../domain/Ids.ts"
 import { Admission } from "../../services/Admission.ts"
 import { Csprng } from "../../services/Csprng.ts"
 import { NodeIdentity } from "../../services/NodeIdentity.ts"
 
-/**
- * `address`: where peers will reach it, if it is to have any. Beyond this machine they know it by its key
- * from the beginning.
- */
-export const layer = (options: { readonly address?: Endpoint.Endpoint | undefined } = {}) =>
+export interface Options {
+  /** Where peers will reach it, if it is to have any. */
+  readonly address?: Endpoint.Endpoint | undefined
+  /** Its row has its key from the beginning, which every level above the first needs. */
+  readonly isPinned?: boolean
+}
+
+export const layer = ({ address, isPinned = false }: Options = {}) =>
   Layer.effect(
     Admission,
     Effect.gen(function* () {
       const csprng = yield* Csprng
       const memberId = 1 as MemberId
-      const isLocal = options.address === undefined || Endpoint.isLoopback(options.address)
-      const identity = isLocal ? Option.none() : yield* Effect.serviceOption(NodeIdentity)
-      const pin = Option.getOrUndefined(identity)?.pin
+      const identity = Option.getOrUndefined(yield* Effect.serviceOption(NodeIdentity))
+      const pin = isPinned ? identity?.pin : undefined
       return Admission.of({
         admit: (node) =>
           Effect.sync(() => ({
             clusterId: csprng.bytes(16).toString("hex") as ClusterId,
             memberId,
-            founding: [{ id: memberId, ...node, address: options.address, pin }],
+            founding: [{ id: memberId, ...node, address, pin }],
             pins: pin && new Map([[memberId, pin]])
           }))
       })

@@ -16,17 +16,22 @@ import * as Endpoint from "../../domain/Endpoint.ts"
 import type { WriterIdentity } from "../../domain/encryption/WriterIdentity.ts"
 import type { ClusterId, NodeName } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
+import * as FounderAbility from "../../domain/members/FounderAbility.ts"
 import * as Founding from "../../domain/members/Founding.ts"
 import type { Member } from "../../domain/members/Member.ts"
 import * as AdmissionAnswer from "../../domain/peer/AdmissionAnswer.ts"
 import * as BootstrapList from "../../domain/peer/BootstrapList.ts"
 import type { Introduction } from "../../domain/peer/Introduction.ts"
 import type { JoinKey } from "../../domain/peer/JoinSecret.ts"
+import * as JoinSecret from "../../domain/peer/JoinSecret.ts"
 import * as NodeKey from "../../domain/peer/NodeKey.ts"
 import * as PinTable from "../../domain/peer/PinTable.ts"
 import { version } from "../../domain/Version.ts"
 import { Admission, type AdmissionFailure, type Admitted } from "../../services/Admission.ts"
+import { BeginsSealed } from "../../services/BeginsSealed.ts"
 import { Csprng } from "../../services/Csprng.ts"
+import { Keystore } from "../../services/Keystore.ts"
+import { LevelLimit } from "../../services/LevelLimit.ts"
 import { NodeConfig } from "../../services/NodeConfig.ts"
 import { NodeIdentity } from "../../services/NodeIdentity.ts"
 import { Telemetry } from "../../services/Telemetry.ts"
@@ -43,13 +48,32 @@ export interface Options {
   /** Where it listens, if that is not what the list says. */
   readonly listen?: Endpoint.Endpoint | undefined
   readonly hasKek: boolean
-  /** Of the secret that all of them were given; without it they believe each other, on one machine. */
+  /** The key of the secret that all of them were given. Without it they trust each other, on one machine. */
   readonly key?: JoinKey | undefined
 }
 
-const make = Effect.fnUntraced(function* (options: Options) {
+/** On one machine every node knows this secret. It makes the nodes show their keys, and proves nothing. */
+const openKey = JoinSecret.make(Buffer.alloc(NodeKey.seedBytes)).key
+
+/** With what its node can do. */
+interface Able extends Options {
+  readonly ability: FounderAbility.FounderAbility
+  /** It can show a key. */
+  readonly hasKey: boolean
+}
+
+const abilityOf = Effect.gen(function* () {
+  const slots = Option.getOrUndefined(yield* Effect.serviceOption(Keystore))?.slots
+  // Of bytes that name no KEK it knows the one that this node has started with.
+  const [own] = slots?.of(new Uint8Array(1)).slots ?? []
+  return { level: yield* LevelLimit, kekId: own && FounderAbility.kekIdOf(own.publicKey) }
+})
+
+const make = Effect.fnUntraced(function* (given: Options) {
   const context = yield* Effect.context<Csprng | NodeConfig | Telemetry>()
-  const { list, own } = options
+  const { list, own } = given
+  const hasKey = Option.isSome(yield* Effect.serviceOption(NodeIdentity))
+  const options = { ...given, hasKey, ability: yield* abilityOf }
   const refusal = BootstrapList.refusalOf(list, own)
   if (refusal !== undefined) return yield* refusal
   const [founder] = list
@@ -65,25 +89,31 @@ const make = Effect.fnUntraced(function* (options: Options) {
   })
 })
 
-const introductionOf = ({ hasKek, list, own }: Options, node: WriterIdentity): Introduction => {
+const introductionOf = (
+  { ability, hasKek, hasKey, list, own }: Able,
+  node: WriterIdentity
+): Introduction => {
   const listed = list.find(({ nodeName }) => nodeName === own)
   invariant(listed !== undefined, "a node that bootstraps is in its list")
   const { incarnation, nodeName } = node
   const { address } = listed
   const listDigest = BootstrapList.digestOf(list)
-  return { nodeName, incarnation, address, listDigest, hasKek, softwareVersion: version }
+  const softwareVersion = hasKey ? FounderAbility.format(version, ability) : version
+  return { nodeName, incarnation, address, listDigest, hasKek, softwareVersion }
 }
 
 /** Introduces itself to the founder until there is a cluster. */
-const follow = Effect.fnUntraced(function* (options: Options, node: WriterIdentity) {
+const follow = Effect.fnUntraced(function* (options: Able, node: WriterIdentity) {
   const tell = yield* AdmissionWait.makeTell
   const { address: founder, nodeName } = options.list[0]!
   const introduction = introductionOf(options, node)
   const asked = Effect.gen(function* () {
-    const answer = yield* IntroductionDial.introduce(founder, introduction, secretOf(options))
+    const answer = yield* introduce(founder, introduction, options)
     if (answer._tag === "Refused") return yield* AdmissionWait.refused(founder, answer.reason)
     if (answer._tag === "Waiting") {
-      tell(`the founder ${nodeName} (${Endpoint.format(founder)}) waits for other nodes`)
+      const why =
+        answer.why ?? `the founder ${nodeName} (${Endpoint.format(founder)}) waits for other nodes`
+      tell(why)
     }
     return answer._tag === "Admitted" ? answer : undefined
   })
@@ -95,24 +125,39 @@ const follow = Effect.fnUntraced(function* (options: Options, node: WriterIdenti
   return { clusterId, memberId, founding: undefined, pins }
 })
 
-const secretOf = ({ key }: Options) => key && { key }
+/** On one machine a founder of an earlier release answers only in plaintext. */
+const introduce = Effect.fnUntraced(function* (
+  address: Endpoint.Endpoint,
+  introduction: Introduction,
+  { hasKey, key }: Able
+) {
+  const plain = IntroductionDial.introduce(address, introduction)
+  if (key === undefined && !hasKey) return yield* plain
+  const proven = IntroductionDial.introduce(address, introduction, { key: key ?? openKey })
+  if (key !== undefined) return yield* proven
+  return yield* Effect.catchTag(proven, "PeerConnectionFailure", () => plain)
+})
 
 /** Waits for everybody, and asks meanwhile whether they have a cluster already. */
-const found = (options: Options, node: WriterIdentity) =>
+const found = (options: Able, node: WriterIdentity) =>
   Effect.raceFirst(collect(options, node), lookAround(options, node))
 
-const collect = Effect.fnUntraced(function* (options: Options, node: WriterIdentity) {
+const collect = Effect.fnUntraced(function* (options: Able, node: WriterIdentity) {
   const csprng = yield* Csprng
   const tell = yield* AdmissionWait.makeTell
   const complete = yield* Deferred.make<ReadonlyArray<Member>>()
   const refused = yield* makeTellRefused
   const own = Option.getOrUndefined(yield* Effect.serviceOption(NodeIdentity))
-  const pin = options.key && own?.pin
-  let founding = Founding.begin(options.list, { ...node, pin })
+  const isSealed = yield* BeginsSealed
+  const { ability } = options
+  let founding = Founding.begin(options.list, { ...node, pin: own?.pin, ability })
+  const conflict = () => (isSealed ? Founding.kekConflict(founding) : undefined)
   const look = () => {
     const voters = Founding.voters(founding)
     const missing = Founding.missing(founding)
-    if (voters !== undefined) Deferred.doneUnsafe(complete, Effect.succeed(voters))
+    const why = conflict()
+    if (why !== undefined) tell(why)
+    else if (voters !== undefined) Deferred.doneUnsafe(complete, Effect.succeed(voters))
     else tell(`the cluster is founded once these are here: ${missing.join(", ")}`)
   }
   const answer = (introduction: Introduction): AdmissionAnswer.AdmissionAnswer => {
@@ -120,7 +165,8 @@ const collect = Effect.fnUntraced(function* (options: Options, node: WriterIdent
     founding = next
     if (answer._tag === "Refused") refused(introduction.nodeName, answer.reason)
     look()
-    return answer
+    const why = conflict()
+    return answer._tag === "Waiting" && why !== undefined ? { ...answer, why } : answer
   }
   const { address } = introductionOf(options, node)
   yield* PeerListener.listen(
@@ -135,6 +181,7 @@ const collect = Effect.fnUntraced(function* (options: Options, node: WriterIdent
     clusterId,
     memberId: voters[0]!.id,
     founding: voters,
+    level: Founding.levelOf(founding, ability.level),
     pins: pins.size === 0 ? undefined : pins
   }
   return admitted
@@ -154,11 +201,10 @@ const makeTellRefused = Effect.gen(function* () {
 
 /** Who has a secret answers nobody who has not. */
 const doorOf = ({ key }: Options, answer: NonNullable<PeerIntroduced.Door["answer"]>) => {
-  if (key === undefined) return { answer }
-  const known = NodeKey.publicOf(key)
+  const known = key ?? openKey
   const answerProven: PeerIntroduced.Door["answerProven"] = (introduction, by) =>
-    by.equals(known) ? { answer: answer(introduction), key } : undefined
-  return { answerProven }
+    by.equals(NodeKey.publicOf(known)) ? { answer: answer(introduction), key: known } : undefined
+  return key === undefined ? { answer, answerProven } : { answerProven }
 }
 
 /** Before there is a cluster only introductions are heard. */
@@ -182,13 +228,13 @@ const makeAccept = Effect.fnUntraced(function* (
  * another founder, whose list is another one, or a member of a cluster that this node may have founded
  * in an earlier life.
  */
-const lookAround = Effect.fnUntraced(function* (options: Options, node: WriterIdentity) {
+const lookAround = Effect.fnUntraced(function* (options: Able, node: WriterIdentity) {
   const refused = yield* makeTellRefused
   const tell = yield* AdmissionWait.makeTell
   const introduction = introductionOf(options, node)
   const others = options.list.filter(({ nodeName }) => nodeName !== options.own)
   const ask = Effect.fnUntraced(function* ({ address, nodeName }: BootstrapList.Listed) {
-    const answer = yield* IntroductionDial.introduce(address, introduction, secretOf(options))
+    const answer = yield* introduce(address, introduction, options)
     if (answer._tag === "Waiting") return undefined
     if (answer._tag === "Admitted") {
       const { clusterId, memberId, pins } = answer

@@ -10,6 +10,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Endpoint from "../../domain/Endpoint.ts"
 import type { WriterIdentity } from "../../domain/encryption/WriterIdentity.ts"
+import * as AdmissionAnswer from "../../domain/peer/AdmissionAnswer.ts"
 import type { Introduction } from "../../domain/peer/Introduction.ts"
 import * as ShellCommand from "../../domain/ShellCommand.ts"
 import { version } from "../../domain/Version.ts"
@@ -55,7 +56,7 @@ const make = Effect.fnUntraced(function* (options: Options) {
       const answer = yield* IntroductionDial.introduce(at, introduction, secret)
       if (answer._tag === "Refused") {
         const isNew = answer.reason === "invitationUnknown" && (yield* isEarly)
-        if (isNew) return tell(`${Endpoint.format(at)} does not know the invitation, or not yet`)
+        if (isNew) return tell(`${Endpoint.format(at)} ${AdmissionAnswer.invitationNotKnownYet}`)
         return yield* AdmissionWait.refused(at, answer.reason)
       }
       if (answer._tag === "Admitted") return answer

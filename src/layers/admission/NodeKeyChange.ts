@@ -26,6 +26,8 @@ const eagerMillis = 30_000
 const askedEagerlyMillis = 1_000
 /** A member that was down may have sealed its key since. */
 const askedMillis = 60_000
+/** A pause ends this soon after a change of the keys, or of who leads. */
+const lookMillis = 1_000
 
 export interface NodeKeyChange {
   /** Of the key that the member has now, if it was asked and its row has another pin. */
@@ -36,6 +38,7 @@ export const make = Effect.gen(function* () {
   const applied = yield* AppliedState
   const sidecar = yield* Sidecar
   const { tickMillis } = yield* NodeConfig
+  const change = yield* makeChange
   const pause = Effect.succeed(tickMillis)
   const isSealing = () =>
     applied.members.level >= Level.sealedKeys && sidecar.state().storageEnvelopeIndex !== 0
@@ -49,18 +52,52 @@ export const make = Effect.gen(function* () {
       )
     )
   )
-  yield* Effect.forkScoped(Effect.forever(Effect.flatMap(sealed, Effect.sleep)))
+  yield* Effect.forkScoped(Effect.forever(change.sleepAfter(sealed)))
 
   const newest = new Map<MemberId, Pin>()
-  const ask = yield* makeAsk(newest)
+  const ask = yield* makeAsk(newest, change)
   const asked = Effect.suspend(() => (isSealing() ? ask : Effect.succeed(askedEagerlyMillis)))
-  yield* Effect.forkScoped(Effect.forever(Effect.flatMap(asked, Effect.sleep)))
+  yield* Effect.forkScoped(Effect.forever(change.sleepAfter(asked)))
   return {
     newestPinOf: ({ id, pin }) => {
       const found = newest.get(id)
       return found === pin ? undefined : found
     }
   } satisfies NodeKeyChange
+})
+
+interface Change {
+  /** Differs after a change of the KEKs, of the level, or of who leads. */
+  readonly current: () => string
+  /** Sleeps for as many milliseconds as `work` returns, or until there is a change. */
+  readonly sleepAfter: <E, R>(work: Effect.Effect<number, E, R>) => Effect.Effect<void, E, R>
+}
+
+const makeChange = Effect.gen(function* () {
+  const applied = yield* AppliedState
+  const engine = yield* RaftEngine
+  const sidecar = yield* Sidecar
+  const current = () => {
+    const { role, term } = engine.status()
+    return `${role} ${term} ${applied.members.level} ${sidecar.state().rewrappedIndex}`
+  }
+  const sleep = (millis: number, before: string): Effect.Effect<void> =>
+    Effect.andThen(
+      Effect.sleep(Math.min(millis, lookMillis)),
+      Effect.suspend(() =>
+        millis <= lookMillis || current() !== before
+          ? Effect.void
+          : sleep(millis - lookMillis, before)
+      )
+    )
+  return {
+    current,
+    sleepAfter: (work) =>
+      Effect.suspend(() => {
+        const before = current()
+        return Effect.flatMap(work, (millis) => sleep(millis, before))
+      })
+  } satisfies Change as Change
 })
 
 /** The key of this node, under the KEKs that there are now. */
@@ -81,21 +118,21 @@ const makeSeal = Effect.gen(function* () {
 })
 
 /** Asks each member for its pin, if this node leads. Returns the pause until the next time. */
-const makeAsk = Effect.fnUntraced(function* (newest: Map<MemberId, Pin>) {
+const makeAsk = Effect.fnUntraced(function* (
+  newest: Map<MemberId, Pin>,
+  { current }: Pick<Change, "current">
+) {
   const applied = yield* AppliedState
-  const sidecar = yield* Sidecar
   const engine = yield* RaftEngine
   const gate = yield* CapabilityGate
   let seen = ""
   let eagerLeftMillis = 0
   return Effect.suspend(() => {
-    const { role, term } = engine.status()
-    if (role !== "Leader") {
+    if (engine.status().role !== "Leader") {
       newest.clear()
       return Effect.succeed(askedEagerlyMillis)
     }
-    const { level } = applied.members
-    const now = `${term} ${level} ${sidecar.state().rewrappedIndex}`
+    const now = current()
     if (now !== seen) eagerLeftMillis = eagerMillis
     seen = now
     const asked = Effect.forEach(

@@ -18,33 +18,28 @@ import type {
   Incarnation,
   KeyId,
   LocalEpoch,
-  LogIndex,
   NodeName,
-  OpeningId,
-  ProposalId,
-  Term
+  OpeningId
 } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import * as Limits from "../../domain/Limits.ts"
 import * as Level from "../../domain/level/Level.ts"
 import type { LogWriteFailure } from "../../domain/log/Errors.ts"
 import type { AdmittedAs, LocalRecord } from "../../domain/log/LocalRecord.ts"
-import * as ProposalEnvelope from "../../domain/log/ProposalEnvelope.ts"
-import type { Member } from "../../domain/members/Member.ts"
-import * as Members from "../../domain/members/Members.ts"
-import * as PinTable from "../../domain/peer/PinTable.ts"
 import { RememberedOpenings } from "../../domain/peer/RememberedOpenings.ts"
-import type { Entry } from "../../domain/raft/Entry.ts"
-import * as MembershipChange from "../../domain/raft/MembershipChange.ts"
 import { DirectoryOfAnotherNode } from "../../domain/state/Errors.ts"
 import { Admission } from "../../services/Admission.ts"
+import { BeginsSealed } from "../../services/BeginsSealed.ts"
 import { Csprng } from "../../services/Csprng.ts"
+import { Keystore } from "../../services/Keystore.ts"
 import { LevelLimit } from "../../services/LevelLimit.ts"
 import { LocalStore } from "../../services/LocalStore.ts"
 import { Opening } from "../../services/Opening.ts"
 import { PeerKeys } from "../../services/PeerKeys.ts"
 import { PeerOpenings } from "../../services/PeerOpenings.ts"
+import { Telemetry } from "../../services/Telemetry.ts"
 import { attempt } from "../SynchronousFailure.ts"
+import * as FoundingEntries from "./FoundingEntries.ts"
 
 const hex128 = (bytes: Buffer): string => bytes.toString("hex")
 
@@ -97,41 +92,34 @@ const admit = Effect.fnUntraced(function* (record: LocalRecord) {
   const admission = yield* Admission
   const local = yield* LocalStore
   const keys = Option.getOrUndefined(yield* Effect.serviceOption(PeerKeys))
-  const { founding, pins, ...admitted } = yield* admission.admit(record)
+  const limit = yield* LevelLimit
+  const { founding, level: common, pins: told, ...admitted } = yield* admission.admit(record)
+  const pins = limit < Level.pinned ? undefined : told
   // Before the first vote, and so before this node knows that it may have one.
   // What an earlier attempt was told, of another cluster perhaps, counts no more.
   const isOther = pins !== undefined || (keys?.told().size ?? 0) > 0
   if (keys !== undefined && isOther) yield* keys.admit(pins ?? new Map())
-  yield* founding === undefined
-    ? local.write({ ...record, admitted })
-    : local.found({ ...record, admitted }, foundingEntries(founding, yield* LevelLimit))
+  if (founding === undefined) yield* local.write({ ...record, admitted })
+  else {
+    const { clusterId } = admitted
+    const keystore = yield* foundingKeystore
+    const entries = yield* FoundingEntries.make({
+      ...{ clusterId, keystore, voters: founding, level: Math.min(common ?? limit, limit) }
+    })
+    yield* local.found({ ...record, admitted }, entries)
+    const telemetry = Option.getOrUndefined(yield* Effect.serviceOption(Telemetry))
+    if (keystore !== undefined) telemetry?.report({ _tag: "FoundedSealed" })
+  }
   return admitted
 })
 
-/**
- * The log of a new cluster begins with one entry for each of its first voters, and where they have shown
- * their keys with one that gives all of them their pins. Nobody can lead without them: a node that does not
- * have them has no configuration, and does not campaign.
- */
-const foundingEntries = (voters: ReadonlyArray<Member>, last: number): ReadonlyArray<Entry> => {
-  const unpinned = voters.map((voter) => ({ ...voter, pin: undefined }))
-  const changes = Members.founding(unpinned).map(MembershipChange.encode)
-  const pins = PinTable.of(voters)
-  const membership = changes.map((data) => ({ kind: "membership" as const, data }))
-  const levels = pins.size === 0 ? [] : Level.between(Level.pinned, last)
-  const rises = levels.map((level) => ({
-    kind: "normal" as const,
-    data: ProposalEnvelope.encode({ proposalId, body: Level.encode({ level, pins }) })
-  }))
-  return [...membership, ...rises].map((entry, at) => ({
-    term: 1 as Term,
-    index: (at + 1) as LogIndex,
-    ...entry
-  }))
-}
-
-/** Nobody waits for its answer. */
-const proposalId = 0n as ProposalId
+/** `undefined` if the cluster is to begin in plaintext. */
+const foundingKeystore = Effect.gen(function* () {
+  if (!(yield* BeginsSealed)) return undefined
+  const keystore = Option.getOrUndefined(yield* Effect.serviceOption(Keystore))
+  invariant(keystore !== undefined, "a cluster that begins sealed has a keystore")
+  return keystore.hasKek ? keystore : undefined
+})
 
 type Admitted = LocalRecord & { readonly admitted: AdmittedAs }
 

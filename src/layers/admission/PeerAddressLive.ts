@@ -39,7 +39,9 @@ export interface Options {
 }
 
 const make = Effect.fnUntraced(function* (options: Options) {
-  const { address, isEmpty, isKnownByKey } = yield* reachedAt(options)
+  const own = yield* reachedAt(options)
+  if (own.isRemoved) return { address: undefined, listen: undefined, isRemoved: true }
+  const { address, isEmpty, isKnownByKey } = own
   const listen = options.listen ?? address
   // Whoever could connect would be taken for a member.
   if (listen !== undefined && !Endpoint.isLoopback(listen) && !isKnownByKey) {
@@ -60,19 +62,17 @@ const reachedAt = Effect.fnUntraced(function* ({ given, listed }: Options) {
   const isKnownByKey = own?.pin !== undefined || (keys?.told().size ?? 0) > 0
   if (own === undefined) {
     const address = given ?? listed
-    // It was removed, and says so itself; nobody will dial it.
-    const isRemoved = memberId < state.members.nextMemberId
-    if (isRemoved) return { address: undefined, isKnownByKey, isEmpty: false }
+    if (memberId < state.members.nextMemberId) return { isRemoved: true } as const
     if (address === undefined) return yield* new PeerAddressUnknown()
-    return { address, isKnownByKey, isEmpty: true }
+    return { address, isKnownByKey, isEmpty: true, isRemoved: false } as const
   }
   const known = own.address && Endpoint.format(own.address)
   const asked = given && Endpoint.format(given)
   if (asked === undefined || asked === known)
-    return { address: own.address, isKnownByKey, isEmpty: false }
+    return { address: own.address, isKnownByKey, isEmpty: false, isRemoved: false } as const
   // A member with a pin is known by its key, wherever it is.
   if (described.size === 1 || own.pin !== undefined)
-    return { address: given, isKnownByKey, isEmpty: false }
+    return { address: given, isKnownByKey, isEmpty: false, isRemoved: false } as const
   return yield* new PeerAddressDiffers({ given: asked, known: known ?? "" })
 })
 

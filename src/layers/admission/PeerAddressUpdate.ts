@@ -10,6 +10,7 @@ import * as Layer from "effect/Layer"
 import * as Endpoint from "../../domain/Endpoint.ts"
 import * as Members from "../../domain/members/Members.ts"
 import { AppliedState } from "../../services/AppliedState.ts"
+import { FreeSpace } from "../../services/FreeSpace.ts"
 import { NodeConfig } from "../../services/NodeConfig.ts"
 import { Opening } from "../../services/Opening.ts"
 import { PeerAddress } from "../../services/PeerAddress.ts"
@@ -22,6 +23,7 @@ const text = (address: Endpoint.Endpoint | undefined) => address && Endpoint.for
 const make = Effect.gen(function* () {
   const state = yield* AppliedState
   const engine = yield* RaftEngine
+  const space = yield* FreeSpace
   const transport = yield* Transport
   const { tickMillis } = yield* NodeConfig
   const { memberId: self } = yield* Opening
@@ -46,12 +48,12 @@ const make = Effect.gen(function* () {
     const steps = [{ action: "update", member: row.id }] as const
     return engine.changeMembership(Members.changeOf({ transition: "auto", steps }, [row]))
   })
-  /** Only who leads can; what is in the way passes by itself, and it is tried again. */
+  /** Nobody waits for it, so it does not take the last room on the disk, without which the node halts. */
+  const mayPropose = () => engine.status().role === "Leader" && space.refusal() === undefined
+  /** What is in the way passes by itself, and it is tried again. */
   const followed = Effect.forever(
     Effect.andThen(
-      Effect.ignore(
-        Effect.suspend(() => (engine.status().role === "Leader" ? update : Effect.void))
-      ),
+      Effect.ignore(Effect.suspend(() => (mayPropose() ? update : Effect.void))),
       Effect.sleep(tickMillis)
     )
   )

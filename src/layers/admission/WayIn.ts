@@ -147,7 +147,7 @@ export const peersOf = Effect.fnUntraced(function* (settings: PeerSettings) {
     return yield* new PeerAdvertiseMissing({ listen: Endpoint.format(listen) })
   }
   if (join !== undefined) return yield* joining(settings, join, place)
-  return { admission: AdmissionAlone.layer({ address: given }), address: place }
+  return { admission: AdmissionAlone.layer({ address: given, isPinned: true }), address: place }
 })
 
 /** For a directory that may belong to a cluster, which has no use for a way into one. */

@@ -27,6 +27,7 @@ import { ClusterAdmin, type MemberStatus } from "../../services/ClusterAdmin.ts"
 import { Cutover } from "../../services/Cutover.ts"
 import { EncryptionAdmin, type EncryptionStatus } from "../../services/EncryptionAdmin.ts"
 import type { ReadRejection } from "../../services/RaftEngine.ts"
+import * as Calls from "../rpc/Calls.ts"
 import * as RpcIdempotent from "../rpc/RpcIdempotent.ts"
 import * as ClientFailure from "./ClientFailure.ts"
 import { ClientWay } from "./ClientWay.ts"
@@ -45,6 +46,7 @@ const heard = <A, E>(first: A, asked: Effect.Effect<A, E>) => {
 }
 
 const makeAsk = Effect.map(ClientWay, ({ deadlineMillis, way }) => ({
+  call: Calls.make(way),
   way,
   /** Changes nothing, or makes come to be what may come to be once. */
   untilKnown: <A, E extends { readonly _tag: string }>(asked: Effect.Effect<A, E>) =>
@@ -54,8 +56,8 @@ const makeAsk = Effect.map(ClientWay, ({ deadlineMillis, way }) => ({
 }))
 
 const makeCutover = Effect.gen(function* () {
-  const { question, untilKnown, way } = yield* makeAsk
-  const progress = question(way.ask("always", (node) => node.CutoverProgress()))
+  const { call, question, untilKnown } = yield* makeAsk
+  const progress = question(call("CutoverProgress"))
   const state = heard(
     CutoverMachine.idle,
     Effect.map(progress, (answer) => answer.state)
@@ -67,21 +69,16 @@ const makeCutover = Effect.gen(function* () {
     )
   )
   return Cutover.of({
-    enableRaftEnvelope: untilKnown(
-      way.ask("ifNotProposed", (node) => node.EnableRaftEnvelope())
-    ).pipe(
+    enableRaftEnvelope: untilKnown(call("EnableRaftEnvelope")).pipe(
       Effect.mapError(ClientFailure.ofWrite),
       Effect.catchTag("LeaderLost", () => Effect.fail(new CutoverOutcomeUnknown({})))
     ),
-    dryRun: Effect.map(
-      question(way.ask("always", (node) => node.CutoverDryRun())),
-      ({ cutoverIndex, nodes }) => ({
-        cutoverIndex,
-        nodes: nodes.map(({ nodeName, reason, softwareVersion }) => ({
-          ...{ nodeName, softwareVersion, reason }
-        }))
-      })
-    ),
+    dryRun: Effect.map(question(call("CutoverDryRun")), ({ cutoverIndex, nodes }) => ({
+      cutoverIndex,
+      nodes: nodes.map(({ nodeName, reason, softwareVersion }) => ({
+        ...{ nodeName, softwareVersion, reason }
+      }))
+    })),
     state: state.last,
     readState: state.now,
     timings: timings.last,
@@ -90,8 +87,8 @@ const makeCutover = Effect.gen(function* () {
 })
 
 const makeEncryption = Effect.gen(function* () {
-  const { question, untilKnown, way } = yield* makeAsk
-  const asked = question(way.ask("always", (node) => node.EncryptionStatus()))
+  const { call, question, untilKnown, way } = yield* makeAsk
+  const asked = question(call("EncryptionStatus"))
   const status = heard<EncryptionStatus, NotLeader | AccessDenied>(yield* asked, asked)
   /** Behind a read index, which a get waits for on the node that is asked. */
   const latest = question(
@@ -109,28 +106,19 @@ const makeEncryption = Effect.gen(function* () {
     readStatus: status.now,
     activeDek,
     enableStorageEnvelope: Effect.mapError(
-      untilKnown(way.ask("ifNotProposed", (node) => node.EnableStorageEnvelope())),
+      untilKnown(call("EnableStorageEnvelope")),
       ClientFailure.ofWrite
     ),
-    rewrite: Effect.mapError(
-      untilKnown(way.ask("ifNotProposed", (node) => node.Rewrite())),
-      ClientFailure.ofWrite
-    ),
+    rewrite: Effect.mapError(untilKnown(call("Rewrite")), ClientFailure.ofWrite),
     addSlot: (slot) =>
-      Effect.mapError(
-        untilKnown(way.ask("ifNotProposed", (node) => node.SlotAdd({ slot }))),
-        ClientFailure.ofWrite
-      ),
+      Effect.mapError(untilKnown(call("SlotAdd", { slot })), ClientFailure.ofWrite),
     removeSlots: (names) =>
-      Effect.mapError(
-        untilKnown(way.ask("ifNotProposed", (node) => node.SlotsRemove({ names }))),
-        ClientFailure.ofWrite
-      ),
+      Effect.mapError(untilKnown(call("SlotsRemove", { names })), ClientFailure.ofWrite),
     rotateDek: Effect.fnUntraced(function* ({ purpose, ...given }) {
       // Fixed before the first attempt: no other one rotates another DEK.
       const replaces = given.replaces ?? (yield* activeDek(purpose))
       const rotation = { purpose, replaces }
-      return yield* untilKnown(way.ask("ifNotProposed", (node) => node.RotateDek(rotation))).pipe(
+      return yield* untilKnown(call("RotateDek", rotation)).pipe(
         Effect.mapError(ClientFailure.ofWrite),
         Effect.catchTag("LeaderLost", ({ cause }) =>
           Effect.fail(new RotationOutcomeUnknown({ ...rotation, cause }))
@@ -157,12 +145,12 @@ const ofReadIndex = (failure: Failed): ReadRejection | AccessDenied => {
 }
 
 const makeCluster = Effect.gen(function* () {
-  const { question, untilKnown, way } = yield* makeAsk
+  const { call, question, untilKnown } = yield* makeAsk
   const changed = <A, E extends { readonly _tag: string }>(change: Effect.Effect<A, E>) =>
     Effect.mapError(change, ClientFailure.ofWrite)
   const members = heard<ReadonlyArray<MemberStatus>, NotLeader | AccessDenied>(
     [],
-    Effect.map(question(way.ask("always", (node) => node.MemberList())), (list) =>
+    Effect.map(question(call("MemberList")), (list) =>
       list.map(({ address, endpoint, lag, match, ...known }) => ({
         ...{ ...known, address, endpoint, match, lag }
       }))
@@ -172,18 +160,11 @@ const makeCluster = Effect.gen(function* () {
     members: members.last,
     readMembers: members.now,
     add: ({ address, learner, nodeName }) =>
-      changed(
-        way.ask("ifNotProposed", (node) =>
-          node.MemberAdd({ nodeName, learner, address: Endpoint.format(address) })
-        )
-      ),
-    promote: (nodeName) =>
-      changed(way.ask("ifNotProposed", (node) => node.MemberPromote({ nodeName }))),
-    remove: (nodeName) =>
-      changed(way.ask("ifNotProposed", (node) => node.MemberRemove({ nodeName }))),
-    raiseLevel: changed(untilKnown(way.ask("ifNotProposed", (node) => node.UpgradeFinish()))),
-    transferLeadership: (nodeName) =>
-      changed(way.ask("ifNotProposed", (node) => node.LeaderTransfer({ nodeName })))
+      changed(call("MemberAdd", { nodeName, learner, address: Endpoint.format(address) })),
+    promote: (nodeName) => changed(call("MemberPromote", { nodeName })),
+    remove: (nodeName) => changed(call("MemberRemove", { nodeName })),
+    raiseLevel: changed(untilKnown(call("UpgradeFinish"))),
+    transferLeadership: (nodeName) => changed(call("LeaderTransfer", { nodeName }))
   })
 })
 

@@ -14,10 +14,12 @@ import * as Txn from "../../domain/kv/Txn.ts"
 import * as Limits from "../../domain/Limits.ts"
 import * as LeaseErrors from "../../domain/lease/Errors.ts"
 import type { PutOptions, TxnOptions, WriteOptions } from "../../services/KvStore.ts"
+import * as Calls from "../rpc/Calls.ts"
 import type { Way } from "./ClientWay.ts"
 import * as Writes from "./Writes.ts"
 
 export const make = Effect.fnUntraced(function* (way: Way, options: Writes.Options) {
+  const call = Calls.make(way)
   const write = yield* Writes.make(way, options)
   return {
     put: (key: Uint8Array, value: Uint8Array, { lease, session }: PutOptions = {}) =>
@@ -37,7 +39,7 @@ export const make = Effect.fnUntraced(function* (way: Way, options: Writes.Optio
     txn: ({ session, ...parts }: TxnOptions & WriteOptions) => {
       const txn: Txn.Txn = { _tag: "Txn", ...parts }
       const answer = done("TxnDone", "TxnReadTooLarge")
-      const read = way.ask("always", (node) => node.KvTxn(parts))
+      const read = call("KvTxn", parts)
       const written = Effect.flatMap(Effect.flatMap(write(txn, session), answer), doneOf)
       return unlessRefused(
         Command.txnRefusalOf(txn),

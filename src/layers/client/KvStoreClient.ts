@@ -13,6 +13,7 @@ import * as Txn from "../../domain/kv/Txn.ts"
 import * as Limits from "../../domain/Limits.ts"
 import type { StoredValue } from "../../domain/machine/ValueStore.ts"
 import { KvStore, type Room } from "../../services/KvStore.ts"
+import * as Calls from "../rpc/Calls.ts"
 import * as RpcIdempotent from "../rpc/RpcIdempotent.ts"
 import * as ClientFailure from "./ClientFailure.ts"
 import { ClientWay } from "./ClientWay.ts"
@@ -21,6 +22,7 @@ import * as KeyWrites from "./KeyWrites.ts"
 
 const make = Effect.gen(function* () {
   const { deadlineMillis, way } = yield* ClientWay
+  const call = Calls.make(way)
   const writes = yield* KeyWrites.make(way, { deadlineMillis, isPatient: true })
   const getLatest = yield* Gets.make(way, { deadlineMillis, stale: false })
   const getStale = yield* Gets.make(way, { deadlineMillis, stale: true })
@@ -45,7 +47,7 @@ const make = Effect.gen(function* () {
     range: ({ continuation, limit, room, span, stale = false }) =>
       KeyWrites.unlessRefused(Command.rangeRefusalOf({ span, limit, continuation }), () => {
         const query = { span, limit, stale, ...(continuation && { continuation }) }
-        const page = question(way.ask("always", (node) => node.KvRange(query)))
+        const page = question(call("KvRange", query))
         return inRoom(room, Limits.answerBytesMax, page, ({ entries }) =>
           entries.reduce((bytes, { key, value }) => bytes + key.length + value.length, 0)
         )
@@ -55,20 +57,14 @@ const make = Effect.gen(function* () {
       const txn = { _tag: "Txn", compares, onSuccess, onFailure } as const
       return Txn.isReadOnly(txn)
         ? KeyWrites.unlessRefused(Command.txnRefusalOf(txn), () =>
-            question(way.ask("always", (node) => node.KvTxn({ compares, onSuccess, onFailure })))
+            question(call("KvTxn", { compares, onSuccess, onFailure }))
           )
         : Effect.mapError(writes.txn(options), ClientFailure.ofWrite)
     },
     openSession: (sessionId) =>
-      Effect.mapError(
-        way.ask("ifNotProposed", (node) => node.KvOpenSession({ sessionId })),
-        ClientFailure.ofWrite
-      ),
+      Effect.mapError(call("KvOpenSession", { sessionId }), ClientFailure.ofWrite),
     closeSession: (sessionId) =>
-      Effect.mapError(
-        way.ask("ifNotProposed", (node) => node.KvCloseSession({ sessionId })),
-        ClientFailure.ofWrite
-      )
+      Effect.mapError(call("KvCloseSession", { sessionId }), ClientFailure.ofWrite)
   })
 })
 

@@ -6,21 +6,22 @@
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { Leases } from "../../services/Leases.ts"
+import * as Calls from "../rpc/Calls.ts"
 import * as RpcIdempotent from "../rpc/RpcIdempotent.ts"
 import * as ClientFailure from "./ClientFailure.ts"
 import { ClientWay } from "./ClientWay.ts"
 
 const make = Effect.gen(function* () {
   const { deadlineMillis, way } = yield* ClientWay
+  const call = Calls.make(way)
   const untilKnown = <A, E extends { readonly _tag: string; readonly message: string }>(
     asked: Effect.Effect<A, E>
   ) => Effect.mapError(RpcIdempotent.ask(asked, { deadlineMillis }), ClientFailure.ofWrite)
   return Leases.of({
-    grant: (lease) => untilKnown(way.ask("always", (node) => node.LeaseGrant(lease))),
-    keepAlive: (leaseId) =>
-      untilKnown(way.ask("always", (node) => node.LeaseKeepAlive({ leaseId }))),
-    revoke: (leaseId) => untilKnown(way.ask("always", (node) => node.LeaseRevoke({ leaseId }))),
-    list: untilKnown(way.ask("always", (node) => node.LeaseList()))
+    grant: (lease) => untilKnown(call("LeaseGrant", lease)),
+    keepAlive: (leaseId) => untilKnown(call("LeaseKeepAlive", { leaseId })),
+    revoke: (leaseId) => untilKnown(call("LeaseRevoke", { leaseId })),
+    list: untilKnown(call("LeaseList"))
   })
 })
 

@@ -24,6 +24,7 @@ import { KvStore, type RangePage } from "../../services/KvStore.ts"
 import { type Held, Locks } from "../../services/Locks.ts"
 import { Watch } from "../../services/Watch.ts"
 import * as LocksLive from "../program/LocksLive.ts"
+import * as Calls from "../rpc/Calls.ts"
 import * as ClientFailure from "./ClientFailure.ts"
 import { ClientWay } from "./ClientWay.ts"
 import * as SealogClient from "./SealogClient.ts"
@@ -127,10 +128,7 @@ export async function connect({ access, ...options }: ConnectOptions): Promise<C
   const { changes } = Context.get(context, Watch)
   const locks = Context.get(context, Locks)
   const { way } = Context.get(context, ClientWay)
-  const status = Effect.mapError(
-    way.ask("always", (node) => node.AdminStatus()),
-    ClientFailure.ofQuestion
-  )
+  const status = Effect.mapError(Calls.make(way)("AdminStatus"), ClientFailure.ofQuestion)
   const run = <A, E>(call: Effect.Effect<A, E>, { signal }: CallOptions = {}): Promise<A> =>
     Effect.runPromise(call, signal === undefined ? {} : { signal })
   let closing: Promise<void> | undefined

@@ -19,6 +19,7 @@ import type { EndpointUnreachable } from "../../domain/api/Errors.ts"
 import * as Target from "../../domain/api/Target.ts"
 import type { NotLeader } from "../../domain/engine/Errors.ts"
 import type { ClusterAdmin } from "../../services/ClusterAdmin.ts"
+import type { ClusterOperations } from "../../services/ClusterOperations.ts"
 import type { Cutover } from "../../services/Cutover.ts"
 import type { EncryptionAdmin } from "../../services/EncryptionAdmin.ts"
 import type { KvStore } from "../../services/KvStore.ts"
@@ -27,6 +28,7 @@ import type { Watch } from "../../services/Watch.ts"
 import * as ServiceSpans from "../ServiceSpans.ts"
 import * as AdministrationClient from "./AdministrationClient.ts"
 import * as ClientWay from "./ClientWay.ts"
+import * as ClusterOperationsClient from "./ClusterOperationsClient.ts"
 import * as KvStoreClient from "./KvStoreClient.ts"
 import * as LeasesClient from "./LeasesClient.ts"
 import * as WatchClient from "./WatchClient.ts"
@@ -59,7 +61,14 @@ export class ClientOptionsInvalid extends Data.TaggedError("ClientOptionsInvalid
   }
 }
 
-export type Services = KvStore | Watch | Leases | Cutover | EncryptionAdmin | ClusterAdmin
+export type Services =
+  | KvStore
+  | Watch
+  | Leases
+  | Cutover
+  | EncryptionAdmin
+  | ClusterAdmin
+  | ClusterOperations
 /** Why there is no client. Nothing was changed. */
 export type StartFailure = ClientOptionsInvalid | EndpointUnreachable | AccessDenied | NotLeader
 
@@ -96,7 +105,11 @@ export const layerWithWay = (
   const client = spans.pipe(
     Layer.provideMerge(
       Layer.mergeAll(
-        ...[KvStoreClient.layer, WatchClient.layer, LeasesClient.layer, AdministrationClient.layer]
+        KvStoreClient.layer,
+        WatchClient.layer,
+        LeasesClient.layer,
+        AdministrationClient.layer,
+        ClusterOperationsClient.layer
       )
     ),
     Layer.provideMerge(Layer.unwrap(Effect.map(decoded(options), ClientWay.layer)))

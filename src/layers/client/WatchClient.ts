@@ -12,6 +12,8 @@ import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import type { Revision } from "../../domain/Ids.ts"
 import type { ChangeSet } from "../../domain/watch/Change.ts"
 import { Watch, type WatchFailure, type WatchOptions } from "../../services/Watch.ts"
+import * as Outage from "../Outage.ts"
+import * as Calls from "../rpc/Calls.ts"
 import * as Pauses from "../rpc/Pauses.ts"
 import * as RpcIdempotent from "../rpc/RpcIdempotent.ts"
 import * as ClientFailure from "./ClientFailure.ts"
@@ -21,13 +23,16 @@ import { Handover } from "./Handover.ts"
 /** Messages that wait to be taken; the node sends no more until then. */
 const messagesMax = 2
 
-const make = Effect.gen(function* () {
+/** `isPatient`: once it was answered it goes on through outages of any length. */
+const make = Effect.fnUntraced(function* ({ isPatient }: { readonly isPatient: boolean }) {
   const { deadlineMillis, way } = yield* ClientWay
+  const call = Calls.make(way)
 
   /** What a node tells, and the next one where that ends; until it fails. */
   const heard = ({ from, span }: WatchOptions, told: Handover<ChangeSet, WatchFailure>) => {
     let next = from
     let isHeard = false
+    let hasBegun = false
     const once = Effect.suspend(() => {
       isHeard = false
       const asked = next === undefined ? { span } : { span, from: next }
@@ -36,6 +41,7 @@ const make = Effect.gen(function* () {
           const last = sets.at(-1)
           if (last !== undefined) next = (last.revision + 1) as Revision
           isHeard = true
+          hasBegun = true
           return told.give(sets)
         })
       )
@@ -56,14 +62,13 @@ const make = Effect.gen(function* () {
         )
       )
     )
-    return Effect.catchCause(onwards, (cause) => told.fail(cause))
+    const asked = isPatient ? Outage.outlasting(onwards, () => hasBegun) : onwards
+    return Effect.catchCause(asked, (cause) => told.fail(cause))
   }
 
   const keep: Watch["Service"]["keep"] = ({ bytes, isRenewed = false }) =>
     RpcIdempotent.ask(
-      way.ask("ifNotProposed", (node) =>
-        bytes === undefined ? node.WatchKeep({ isRenewed }) : node.WatchLimit({ bytes })
-      ),
+      bytes === undefined ? call("WatchKeep", { isRenewed }) : call("WatchLimit", { bytes }),
       { deadlineMillis }
     ).pipe(Effect.mapError(ClientFailure.ofWrite))
 
@@ -80,4 +85,13 @@ const make = Effect.gen(function* () {
   })
 })
 
-export const layer: Layer.Layer<Watch, never, ClientWay> = Layer.effect(Watch, make)
+export const layer: Layer.Layer<Watch, never, ClientWay> = Layer.effect(
+  Watch,
+  make({ isPatient: false })
+)
+
+/** For commands, which go on until somebody stops them. */
+export const patient: Layer.Layer<Watch, never, ClientWay> = Layer.effect(
+  Watch,
+  make({ isPatient: true })
+)

@@ -125,6 +125,10 @@ const list = Command.make(
     const clients = yield* client.accesses
     const fingerprint = clients[0]?.fingerprint
     const isRenewed = clients.some(({ accessFile = "current" }) => accessFile !== "current")
+    const isUnknown = clients.some(({ accessFile }) => accessFile === "unknown")
+    const hint = isUnknown
+      ? '; for a client that is not known, compare it with "fingerprint" in its access file'
+      : ""
     const table = CommandOutput.columns([
       ["client", "role", "for", "access file"],
       ...clients.map((grant) => [
@@ -141,22 +145,37 @@ const list = Command.make(
           ...(accessFile && { accessFile })
         }))
       },
-      text: isRenewed && fingerprint ? `${table}\n\nthe new fingerprint is ${fingerprint}` : table
+      text:
+        isRenewed && fingerprint
+          ? `${table}\n\nthe new fingerprint is ${fingerprint}${hint}`
+          : table
     })
   }, Effect.scoped)
 ).pipe(Command.withDescription("Show who has access"))
 
-const openAgain = "whoever uses the machine of a node may do everything there again"
+const openAgain = "every local user of a node's machine has full access there again"
+const staysClosed =
+  "local users stay rejected; to let them in again, use `sealog access open` at a node's SOCKET"
+
+const leasesOf = ({ leaseCount = 0, leasedKeyCount = 0 }): string =>
+  leaseCount === 0
+    ? ""
+    : `; its leases (${leaseCount}) end within a minute, and their keys (${leasedKeyCount}) with them`
 
 const remove = Command.make(
   "remove",
   { name, ...CommandClient.flags },
   Effect.fnUntraced(function* ({ name, ...given }) {
     const client = yield* CommandClient.connect(given)
-    const { clientCount, wasAlready } = yield* Progress.untilAnswered(client.removeAccess(name))
-    const rest = clientCount === 0 ? `; nobody has: ${openAgain}` : ""
+    const removed = yield* Progress.untilAnswered(client.removeAccess(name))
+    const { clientCount, isClosed, leaseCount, leasedKeyCount, wasAlready } = removed
+    const last = isClosed === true ? staysClosed : openAgain
+    const rest = `${leasesOf(removed)}${clientCount === 0 ? `; no client has access: ${last}` : ""}`
     yield* CommandOutput.answer({
-      json: { removed: !wasAlready, clientCount },
+      json: {
+        ...{ removed: !wasAlready, clientCount },
+        ...(leaseCount !== undefined && { leaseCount, leasedKeyCount })
+      },
       text: wasAlready
         ? `no client is called ${name}; see sealog access list`
         : `${name} has no access any more${rest}`
@@ -165,7 +184,31 @@ const remove = Command.make(
   }, Effect.scoped)
 ).pipe(Command.withDescription("Take access from a client, at once, also where it is connected"))
 
+const open = Command.make(
+  "open",
+  CommandClient.flags,
+  Effect.fnUntraced(function* (given) {
+    const client = yield* CommandClient.connect(given)
+    const { wasAlready } = yield* Progress.untilAnswered(client.openAccess)
+    yield* CommandOutput.answer({
+      json: { wasAlready },
+      text: `${wasAlready ? "nothing to do" : "access control is off"}: every local user of a node's machine has full access there`
+    })
+  }, Effect.scoped)
+).pipe(
+  Command.withDescription(
+    "Let local users in again, once no client has access; only at a node's SOCKET"
+  )
+)
+
 export const command = Command.make("access").pipe(
   Command.withDescription("Say who may use the cluster from other machines, and for what"),
-  Command.withSubcommands([add, list, remove, CommandAccessPem.command, CommandRenewKey.command])
+  Command.withSubcommands([
+    add,
+    list,
+    remove,
+    open,
+    CommandAccessPem.command,
+    CommandRenewKey.command
+  ])
 )

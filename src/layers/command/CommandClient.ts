@@ -7,13 +7,12 @@
 import * as Context from "effect/Context"
 import * as Flag from "effect/cli/Flag"
 import * as Data from "effect/Data"
-import type * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import * as Result from "effect/Result"
 import * as AccessFile from "../../domain/api/AccessFile.ts"
-import type * as Target from "../../domain/api/Target.ts"
+import * as Target from "../../domain/api/Target.ts"
 import * as Endpoint from "../../domain/Endpoint.ts"
 import type { KvStore } from "../../services/KvStore.ts"
 import type { Leases } from "../../services/Leases.ts"
@@ -29,6 +28,7 @@ import * as LocksLive from "../program/LocksLive.ts"
 import * as RpcClientSocket from "../rpc/RpcClientSocket.ts"
 import * as RpcEndpoints from "../rpc/RpcEndpoints.ts"
 import * as CommandFlags from "./CommandFlags.ts"
+import * as CommandOutput from "./CommandOutput.ts"
 
 /** Of the environment; the flag wins. */
 const accessVariable = CommandFlags.variableOf("access")
@@ -99,8 +99,22 @@ const connected = Effect.fnUntraced(function* ({ access, endpoint }: Given) {
   const file = access === undefined ? undefined : yield* read(access)
   const targets = endpoint ?? file?.endpoints
   if (targets === undefined) return yield* new CommandLineInvalid()
+  if (access !== undefined) yield* warnOfSocket(access, targets)
   return { targets, way: yield* RpcEndpoints.make(targets, { credentials: file }) }
 })
+
+/**
+ * A `SOCKET` gives full access whatever the file says. That is not an error, since existing scripts may pass
+ * both.
+ */
+const warnOfSocket = (access: string, targets: ReadonlyArray<Target.Target>) => {
+  const socket = targets.find(Target.isLocalSocket)
+  return socket === undefined
+    ? Effect.void
+    : CommandOutput.complain(
+        `the access file ${access} has no effect at ${socket.path}, where every client has full access; to use the file, pass --endpoint with the HOST:PORT of a node`
+      )
+}
 
 export const connect = (given: Given) =>
   Effect.map(connected(given), ({ way }) => RpcClientSocket.clientOf(way))
@@ -127,7 +141,7 @@ export const connectToWrite = Effect.fnUntraced(function* (given: Given) {
 
 /** What a program calls, at these nodes. */
 const servicesAt = (given: Given) =>
-  Layer.mergeAll(KvStoreClient.layer, WatchClient.layer, LeasesClient.layer).pipe(
+  Layer.mergeAll(KvStoreClient.layer, WatchClient.patient, LeasesClient.layer).pipe(
     Layer.provideMerge(
       Layer.effect(
         ClientWay,
@@ -144,7 +158,7 @@ export const service = <Id extends KvStore | Leases | Watch, Shape>(
   key: Context.Key<Id, Shape>
 ) => Effect.map(services(given), (context) => Context.get(context, key))
 
-export const locks = (given: Given, ttl: Duration.Duration) =>
-  Effect.map(Layer.build(Layer.provide(LocksLive.layer({ ttl }), servicesAt(given))), (context) =>
+export const locks = (given: Given, options: LocksLive.Options) =>
+  Effect.map(Layer.build(Layer.provide(LocksLive.layer(options), servicesAt(given))), (context) =>
     Context.get(context, Locks)
   )

@@ -14,6 +14,7 @@ import * as SavedText from "../../domain/bytes/SavedText.ts"
 import * as CommandArguments from "./CommandArguments.ts"
 import * as CommandFlags from "./CommandFlags.ts"
 import { CommandProcess } from "./CommandProcess.ts"
+import * as UnknownSettings from "./UnknownSettings.ts"
 
 const variable = "SEALOG_CONFIG"
 
@@ -59,9 +60,7 @@ const read = (path: string) =>
       (name) => name.startsWith("SEALOG_") && !CommandFlags.variables.has(name)
     )
     if (unknown === undefined) return values
-    return yield* invalid(
-      `there is no setting ${unknown}; each has the name of its flag, --peer-listen is SEALOG_PEER_LISTEN`
-    )
+    return yield* invalid(UnknownSettings.sentenceOf(unknown))
   })
 
 /** Takes the file into the environment of this process, where flags look for what they were not given. */

@@ -7,6 +7,7 @@
  * `test/e2e/EncryptionEnable.test.ts`.
  */
 import * as Command from "effect/cli/Command"
+import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import type { RewriteStatus } from "../../domain/api/AdminApi.ts"
 import type { MemberId } from "../../domain/Ids.ts"
@@ -18,6 +19,7 @@ import * as CommandEncryptionRewrite from "./CommandEncryptionRewrite.ts"
 import * as CommandEncryptionScrub from "./CommandEncryptionScrub.ts"
 import { AnswerIsNo } from "./CommandFailure.ts"
 import * as CommandOutput from "./CommandOutput.ts"
+import * as CommandSnapshot from "./CommandSnapshot.ts"
 import * as Confirmation from "./Confirmation.ts"
 import * as EncryptionPhases from "./EncryptionPhases.ts"
 
@@ -154,17 +156,42 @@ const announcementOf = (done: ReadonlySet<Step>): string => {
 const isWayLeft = (done: ReadonlySet<Step>) =>
   names.some((name) => name !== "audit" && !done.has(name))
 
+/** Whoever is asked and names no file has a backup already. */
+const askedForBackup = Effect.map(
+  Confirmation.typed("Back up first, into which new file? (nothing: you have a backup)"),
+  (typed) => typed.trim() || undefined
+)
+
 export const command = Command.make(
   "enable",
-  { ...CommandClient.flags, isConfirmed: Confirmation.isGiven },
-  Effect.fnUntraced(function* ({ isConfirmed, ...given }) {
-    yield* Confirmation.possible(isConfirmed)
+  {
+    ...CommandClient.flags,
+    backup: CommandClient.given(
+      Flag.String("backup").pipe(
+        Flag.withMetavar("FILE"),
+        Flag.withDescription("Save the cluster into this new file first, as `snapshot save` does")
+      )
+    ),
+    isConfirmed: Confirmation.isGiven
+  },
+  Effect.fnUntraced(function* ({ backup, isConfirmed, ...given }) {
     const client = yield* CommandClient.connect(given)
     const done = yield* doneOf(client)
+    if (isWayLeft(done)) yield* Confirmation.possible(isConfirmed)
     yield* CommandOutput.log(announcementOf(done))
-    if (isWayLeft(done) && !isConfirmed) yield* Confirmation.ask("Encrypt the cluster?")
+    const isAsked = isWayLeft(done) && !isConfirmed
+    if (isAsked) yield* Confirmation.ask("Encrypt the cluster?")
+    // Only before it begins: whoever gives the command again has the backup of the first time.
+    const path = done.has("storageEnvelope")
+      ? undefined
+      : (backup ?? (isAsked ? yield* askedForBackup : undefined))
+    const saved = path === undefined ? undefined : yield* CommandSnapshot.backup(client, path)
+    if (saved !== undefined) yield* CommandOutput.log(saved.text)
     const answer = yield* enabled(client)
-    yield* CommandOutput.answer(answer)
+    yield* CommandOutput.answer({
+      ...answer,
+      json: { ...answer.json, ...(saved === undefined ? {} : { backup: saved.json }) }
+    })
     if (!answer.isClean) return yield* new AnswerIsNo()
   }, Effect.scoped)
 ).pipe(

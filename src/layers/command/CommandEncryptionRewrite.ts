@@ -32,9 +32,12 @@ const over = (client: RpcClientSocket.Client) =>
   )
 
 const lineOf = (rewrite: RewriteStatus): string => {
-  const { rowCount, rowsPerSecond = 0, seenCount } = rewrite
-  const left = EncryptionTables.timeLeftOf(rewrite)
-  return `${seenCount} of about ${rowCount} values and results, ${rowsPerSecond.toFixed(0)}/s, left: ${left}`
+  const { rowCount, rowsPerSecond, seenCount } = rewrite
+  const pace =
+    rowsPerSecond === undefined
+      ? ""
+      : `, ${EncryptionTables.rateOf(rowsPerSecond)}/s, left: ${EncryptionTables.timeLeftOf(rewrite)}`
+  return `${seenCount} of about ${rowCount} values and results${pace}`
 }
 
 type Begun = Effect.Success<RpcClientSocket.Client["rewrite"]>
@@ -43,7 +46,8 @@ type Begun = Effect.Success<RpcClientSocket.Client["rewrite"]>
 export const ended = (client: RpcClientSocket.Client, begun: Begun) =>
   Effect.map(over(client), (rewrite) => ({
     json: { ...begun, ...rewrite },
-    text: `nothing in the state is in clear or under an old key since index ${rewrite?.endedIndex}; all is under key ${begun.keyId}`
+    // Somebody may have rotated the key meanwhile.
+    text: `nothing in the state is in clear or under an old key since index ${rewrite?.endedIndex}; all is under key ${rewrite?.keyId}`
   }))
 
 export const command = Command.make(

@@ -94,7 +94,7 @@ export const scrub = Effect.fnUntraced(function* (client: Client, { again, only 
     json: { cutoverIndex, members },
     text:
       newCount === 0
-        ? `the files of all ${members.length} members were written anew already; encryption scrub --again does it once more`
+        ? `no file of the ${members.length} members can hold plaintext; encryption scrub --again writes them anew all the same`
         : `${newCount} of ${members.length} members have new files, without entries up to ${cutoverIndex} or anything else that is gone`
   }
 })

@@ -3,19 +3,25 @@
  * (SPEC §18).
  *
  * A KEK never leaves the machine on which the command runs: the cluster gets its public half. What must never
- * happen: somebody told that his old KEK can go while a member may still need it. Proof:
- * `test/e2e/RotateKek.test.ts`.
+ * happen: an operator removes an old KEK that a member may still need; a recovery key opens the cluster and
+ * nobody has its digits. Proof: `test/e2e/RotateKek.test.ts`,
+ * `test/layers/command/CommandEncryptionSlot.test.ts`.
  */
 import { randomFillSync } from "node:crypto"
+import * as Cause from "effect/Cause"
 import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
+import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import { KeyEncryptionKey } from "../../domain/encryption/DataKey.ts"
+import { EncryptionNotBootstrapped } from "../../domain/encryption/Errors.ts"
 import { type KeySlot, SlotName } from "../../domain/encryption/KeySlot.ts"
 import * as RecoveryKey from "../../domain/encryption/RecoveryKey.ts"
+import { SlotRefused } from "../../domain/encryption/SlotErrors.ts"
+import * as MonotonicClock from "../MonotonicClock.ts"
 import type * as RpcClientSocket from "../rpc/RpcClientSocket.ts"
 import * as RpcIdempotent from "../rpc/RpcIdempotent.ts"
 import * as CommandClient from "./CommandClient.ts"
@@ -37,20 +43,57 @@ const name = Argument.String("NAME").pipe(
 )
 
 const lookMillis = 200
-const lookMillisMax = 30_000
+const waitMillisMax = 30_000
+/** Members that run apply the change within this time, so nothing is said before. */
+const quietMillis = 2_000
 
-/** Who may still need what was there before this entry, once every member had some time. */
-const past = (client: Client, index: number) =>
-  Effect.map(client.encryptionSurvey, (nodes) => SlotTables.waitsFor(nodes, index)).pipe(
-    Effect.tap((names) => (names.length === 0 ? Effect.void : Effect.sleep(lookMillis))),
-    Effect.repeat({ until: (names) => names.length === 0, times: lookMillisMax / lookMillis }),
-    Progress.during("the members take it in")
+interface Waiting {
+  /** Members that may still need what was there before the change. */
+  readonly names: ReadonlyArray<string>
+  /** Those of them that do not answer. */
+  readonly silent: ReadonlyArray<string>
+}
+
+/** Members that may still need what was there before this entry, once every member had some time. */
+const past = Effect.fnUntraced(function* (client: Client, index: number) {
+  const nowMillis = yield* MonotonicClock.now
+  const fromMillis = nowMillis()
+  const isOver = (millis: number) => nowMillis() - fromMillis >= millis
+  const look = Effect.map(
+    client.encryptionSurvey,
+    (nodes): Waiting => ({
+      names: SlotTables.waitsFor(nodes, index),
+      silent: nodes.flatMap(({ nodeName, status }) => (status === undefined ? [nodeName] : []))
+    })
   )
+  const lookUntil = (until: (waiting: Waiting) => boolean) =>
+    look.pipe(
+      Effect.tap((waiting) => (until(waiting) ? Effect.void : Effect.sleep(lookMillis))),
+      Effect.repeat({ until })
+    )
+  const first = yield* lookUntil(
+    ({ names, silent }) => names.length === 0 || silent.length > 0 || isOver(quietMillis)
+  )
+  if (first.names.length === 0) return first.names
+  yield* CommandOutput.complain(waitingText(first))
+  const last = yield* lookUntil(({ names }) => names.length === 0 || isOver(waitMillisMax)).pipe(
+    Progress.during("waiting for the members to apply the change")
+  )
+  return last.names
+})
+
+const waitingText = ({ names, silent }: Waiting): string => {
+  const reason =
+    silent.length === 0
+      ? ""
+      : `: ${silent.join(", ")} ${silent.length === 1 ? "does" : "do"} not answer`
+  return `waiting up to ${waitMillisMax / 1_000} s for ${names.join(", ")} to apply the change${reason}`
+}
 
 const waitsText = (names: ReadonlyArray<string>): string =>
   names.length === 0
     ? ""
-    : `\n${names.join(", ")} ${names.length === 1 ? "has" : "have"} not taken it in yet: leave the KEK there as it is until \`encryption slot list\` says so`
+    : `\n${names.join(", ")} ${names.length === 1 ? "has" : "have"} not applied the change yet: leave the KEK there as it is until \`encryption slot list\` no longer names ${names.length === 1 ? "that node" : "those nodes"}`
 
 const list = Command.make(
   "list",
@@ -61,7 +104,9 @@ const list = Command.make(
     yield* CommandOutput.answer({ json: SlotTables.jsonOf(nodes), text: SlotTables.textOf(nodes) })
   }, Effect.scoped)
 ).pipe(
-  Command.withDescription("Show which KEKs open the cluster, and which nodes start with which")
+  Command.withDescription(
+    "Show which KEKs open the cluster, and which of them each node has read last"
+  )
 )
 
 const recovery = Flag.Boolean("recovery").pipe(
@@ -84,30 +129,59 @@ const fingerprintText = (fingerprint: string | undefined): string =>
     ? `\nwrite down the fingerprint of the cluster too: to restore with this key alone, pass --fingerprint ${fingerprint.slice(0, 32)}`
     : ""
 
+const added = Effect.fnUntraced(function* (client: Client, slot: KeySlot) {
+  const done = yield* Progress.untilAnswered(RpcIdempotent.ask(client.addSlot(slot)))
+  return { ...slot, ...done }
+})
+
+/** Of a slot that may be there although the request for it has failed, or was interrupted. */
+const isMaybeThere = (cause: Cause.Cause<{ readonly _tag: string }>): boolean =>
+  Option.match(Cause.findErrorOption(cause), { onNone: () => true, onSome: FailureMeaning.isOpen })
+
+/**
+ * Shows the digits before the slot is there. Programs get one answer, at the end: if the command ends before
+ * it and the slot may be there, they get the key alone.
+ */
+const addRecovery = Effect.fnUntraced(function* (client: Client, name: KeySlot["name"]) {
+  const { publicKey, recoveryKey } = yield* drawnRecovery
+  const { fingerprint, kek, keys } = yield* client.encryptionStatus
+  if (keys.length === 0) return yield* new EncryptionNotBootstrapped({})
+  if (kek?.slots.some((slot) => slot.name === name) === true) {
+    return yield* new SlotRefused({ slotName: name, reason: "nameTaken" })
+  }
+  const slot: KeySlot = { name, kind: "recovery", publicKey }
+  const key = { recoveryKey, ...(fingerprint && { fingerprint }) }
+  const isJson = yield* CommandOutput.Json
+  if (!isJson) {
+    yield* CommandOutput.line(
+      `the recovery key for slot ${name}, which nobody can show again:\n\n  ${recoveryKey}\n\nwrite it down, and try it with \`encryption recovery verify\`${fingerprintText(fingerprint)}`
+    )
+  }
+  const keyAlone = isJson
+    ? Effect.ignore(CommandOutput.line(JSON.stringify({ ...slot, ...key })))
+    : Effect.void
+  const done = yield* Effect.onError(added(client, slot), (cause) =>
+    isMaybeThere(cause) ? keyAlone : Effect.void
+  )
+  const waitsFor = yield* Effect.onError(past(client, done.index), () => keyAlone)
+  yield* CommandOutput.answer({
+    json: { ...done, waitsFor, ...key },
+    text: `slot ${name} is there: its recovery key opens the cluster${waitsText(waitsFor)}`
+  })
+})
+
 const add = Command.make(
   "add",
   { name, recovery, ...KekSource.flags, ...CommandClient.flags },
   Effect.fnUntraced(function* ({ name, recovery, ...given }) {
-    const made = recovery ? yield* drawnRecovery : undefined
-    const publicKey = made?.publicKey ?? (yield* KekSource.load(given)).slotKey
+    if (recovery) return yield* addRecovery(yield* CommandClient.connect(given), name)
+    const { slotKey: publicKey } = yield* KekSource.load(given)
     const client = yield* CommandClient.connect(given)
-    // Before the slot is there: a failure after that would lose the recovery key.
-    const fingerprint = recovery ? (yield* client.encryptionStatus).fingerprint : undefined
-    const slot: KeySlot = { name, kind: recovery ? "recovery" : "node", publicKey }
-    const done = yield* Progress.untilAnswered(RpcIdempotent.ask(client.addSlot(slot)))
+    const done = yield* added(client, { name, kind: "node", publicKey })
     const waitsFor = yield* past(client, done.index)
-    const { recoveryKey } = made ?? {}
-    const shown =
-      recoveryKey === undefined
-        ? `nodes can start with the KEK in slot ${name}`
-        : `the recovery key in slot ${name}, which nobody can show again:\n\n  ${recoveryKey}\n\nwrite it down, and try it with \`encryption recovery verify\`${fingerprintText(fingerprint)}`
     yield* CommandOutput.answer({
-      json: {
-        ...{ ...slot, ...done, waitsFor },
-        ...(recoveryKey && { recoveryKey }),
-        ...(fingerprint && { fingerprint })
-      },
-      text: `${shown}${waitsText(waitsFor)}`
+      json: { ...done, waitsFor },
+      text: `nodes can start with the KEK in slot ${name}${waitsText(waitsFor)}`
     })
   }, Effect.scoped)
 ).pipe(Command.withDescription("Let another KEK open the cluster, beside those that do"))

@@ -5,7 +5,8 @@
  * In brackets at the end of the sentence is the name of the error: operators find its row in
  * docs/REFERENCE.md by it, and a script tells "nothing happened" from "open".
  * Exit codes: 0 done · 1 refused, failed or not found · 70 the node halted at an entry it could not
- * apply, or met a bug (SPEC §11) · 130 interrupted. Proof: `test/e2e/`.
+ * apply, or met a bug (SPEC §11) · 75 try again: names cannot be looked up · 130 interrupted. Proof:
+ * `test/e2e/`.
  */
 import * as Cause from "effect/Cause"
 import * as CliError from "effect/cli/CliError"
@@ -16,8 +17,10 @@ import * as Exit from "effect/Exit"
 import type * as Layer from "effect/Layer"
 import * as Predicate from "effect/Predicate"
 import * as Runtime from "effect/Runtime"
+import { ListenFailure } from "../../domain/api/Errors.ts"
 import * as Halt from "../../domain/engine/Halt.ts"
 import { NodeHalted } from "../node/NodeHalted.ts"
+import * as NameLookup from "../socket/NameLookup.ts"
 import * as CommandArguments from "./CommandArguments.ts"
 import * as CommandFlags from "./CommandFlags.ts"
 import * as CommandOutput from "./CommandOutput.ts"
@@ -25,6 +28,8 @@ import type { CommandProcess } from "./CommandProcess.ts"
 
 const exitCodeInterrupted = 130
 const exitCodeRefused = 1
+/** As `EX_TEMPFAIL` of sysexits: to be started again. */
+const exitCodeForNow = 75
 
 /** A node has one KEK, from one place. */
 export class TwoKekSources extends Data.TaggedError("TwoKekSources") {
@@ -93,8 +98,17 @@ const problemOf = (event: Invalid): string => {
   return (misspelt.length > 0 ? misspelt : event.errors).map(sentenceOf).join("; ")
 }
 
+/** What is looked for without the word `kv`. */
+const ofKeys: ReadonlySet<string> = new Set([
+  ...["put", "get", "delete", "range", "watch"],
+  ...["txn", "export", "import"]
+])
+
 /** Some of effect/cli's messages span lines, and all of them lack a full stop. */
 const sentenceOf = (error: CliError.CliError) => {
+  if (error._tag === "UnknownSubcommand" && ofKeys.has(error.subcommand)) {
+    return `Unknown subcommand "${error.subcommand}"; did you mean \`sealog kv ${error.subcommand}\`?`
+  }
   const sentence = error.message.replace(/\s+/g, " ").trim()
   const isEndpoint = error._tag === "MissingOption" && error.option === "endpoint"
   return isEndpoint ? `${sentence}; give it, or set ${CommandFlags.endpointVariable}` : sentence
@@ -147,6 +161,7 @@ const isBug = <E>(cause: Cause.Cause<E>) => Cause.hasDies(cause) && !Cause.hasFa
 
 const codeOf = <E>(cause: Cause.Cause<E>, error: unknown) => {
   if (isBug(cause)) return Halt.exitCode
+  if (error instanceof ListenFailure && NameLookup.isForNow(error)) return exitCodeForNow
   return isOfTheLine(error) ? exitCodeRefused : Runtime.getErrorExitCode(error)
 }
 

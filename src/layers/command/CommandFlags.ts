@@ -80,6 +80,12 @@ export const metricsListen = endpointFlag("metrics-listen", 0).pipe(
   Flag.optional
 )
 
+export const metricsNeedAccess = Flag.Boolean("metrics-need-access").pipe(
+  Flag.withFallbackConfig(Config.Boolean(variableOf("metrics-need-access"))),
+  Flag.withDefault(false),
+  Flag.withDescription("Serve metrics by HTTPS and with access only, on a loopback address too")
+)
+
 /** Of what serves this machine alone. */
 export const localListen = (port: number) =>
   endpointFlag("listen", 0).pipe(
@@ -197,6 +203,14 @@ export const ballastBytes = Flag.Int("ballast-bytes").pipe(
   Flag.withDefault(64 * Limits.mebibyte)
 )
 
+export const beginInPlaintext = Flag.Boolean("begin-in-plaintext").pipe(
+  Flag.withFallbackConfig(Config.Boolean(variableOf("begin-in-plaintext"))),
+  Flag.withDescription(
+    "Found a new cluster without encryption, although this node has a KEK; see `encryption enable`"
+  ),
+  Flag.withDefault(false)
+)
+
 const count = (name: string, min: number, withDefault: number) =>
   Flag.Int(name).pipe(
     Flag.withFallbackConfig(Config.Int(variableOf(name))),
@@ -219,6 +233,17 @@ export const compactionTailEntries = count(
   0,
   NodeConfigLive.defaults.compactionTailEntries
 ).pipe(Flag.withDescription("Entries kept for members that lag, so that they need no snapshot"))
+
+export const keyDays: Flag.Flag<number> = Flag.Int("rotate-keys-after").pipe(
+  Flag.withFallbackConfig(Config.Int(variableOf("rotate-keys-after"))),
+  Flag.withMetavar("DAYS"),
+  Flag.filter(
+    (days) => days >= 0,
+    () => "Expected a number of days, or 0 for never"
+  ),
+  Flag.withDefault(0),
+  Flag.withDescription("Make another data key the active one when it is so old; 0: never")
+)
 
 export const dataDirectory = textFlag("data-dir").pipe(
   Flag.withMetavar("DIRECTORY"),

@@ -23,9 +23,16 @@ export const command = Command.make(
         )
       )
     ),
+    hostNames: Flag.String("host-name").pipe(
+      Flag.withMetavar("NAME"),
+      Flag.withDescription(
+        "By which name a proxy passes requests on, if it keeps that of the client; may be given several times"
+      ),
+      Flag.atLeast(0)
+    ),
     ...CommandClient.flags
   },
-  Effect.fnUntraced(function* ({ listen, tokens: path, ...given }) {
+  Effect.fnUntraced(function* ({ hostNames, listen, tokens: path, ...given }) {
     const [HttpTokens, KvHttpServer] = yield* Effect.promise(() =>
       Promise.all([import("../http/HttpTokens.ts"), import("../http/KvHttpServer.ts")])
     )
@@ -33,7 +40,10 @@ export const command = Command.make(
     const tokens =
       path === undefined ? [HttpTokens.make("printed", drawn)] : yield* HttpTokens.read(path)
     const client = yield* CommandClient.services(given)
-    const bound = yield* Effect.provideContext(KvHttpServer.serve(listen, tokens), client)
+    const bound = yield* Effect.provideContext(
+      KvHttpServer.serve({ hostNames, listen, tokens }),
+      client
+    )
     const url = `http://${Endpoint.format(bound)}`
     const isPrinted = path === undefined
     yield* CommandOutput.answer({

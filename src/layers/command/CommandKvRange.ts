@@ -25,6 +25,12 @@ class TwoSpans extends Data.TaggedError("TwoSpans") {
   }
 }
 
+class KeyAndSpan extends Data.TaggedError("KeyAndSpan") {
+  override get message() {
+    return "a key was given together with --prefix, --from or --until; give the one or the others"
+  }
+}
+
 const decodeBase64 = Schema.decodeUnknownOption(Schema.Uint8ArrayFromBase64)
 
 /** Which keys a command is about. */
@@ -65,12 +71,26 @@ const flags = {
   stale: CommandFlags.stale
 }
 
-export const spanOf = Effect.fnUntraced(function* (given: {
+interface GivenSpan {
   readonly prefix: Option.Option<string>
   readonly from: Option.Option<string>
   readonly until: Option.Option<string>
-  readonly isBase64: boolean
-}) {
+}
+
+/** Is any of these flags there? */
+export const isGiven = ({ from, prefix, until }: GivenSpan): boolean =>
+  [prefix, from, until].some(Option.isSome)
+
+/** Of commands that take a key or a range. */
+export const eitherOr = (
+  key: Option.Option<string>,
+  given: GivenSpan
+): Effect.Effect<void, KeyAndSpan> =>
+  Option.isSome(key) && isGiven(given) ? Effect.fail(new KeyAndSpan()) : Effect.void
+
+export const spanOf = Effect.fnUntraced(function* (
+  given: GivenSpan & { readonly isBase64: boolean }
+) {
   const [prefix, from, until] = yield* Effect.forEach(
     [given.prefix, given.from, given.until],
     Option.match({
@@ -97,12 +117,14 @@ const print = Effect.fnUntraced(function* ({ continuation, entries, revision }: 
       isComplete: next === undefined,
       ...(next === undefined ? {} : { continuation: next })
     }
-    return yield* CommandOutput.line(JSON.stringify(page))
+    yield* CommandOutput.line(JSON.stringify(page))
+  } else {
+    for (const { key, value } of entries) {
+      const columns = [key, value].map(CommandOutput.printable)
+      yield* CommandOutput.line(columns.join("\t"))
+    }
   }
-  for (const { key, value } of entries) {
-    const columns = [key, value].map(CommandOutput.printable)
-    yield* CommandOutput.line(columns.join("\t"))
-  }
+  // Also of a page for a program: one that takes it for all would lose the rest without a word.
   if (next !== undefined) {
     yield* CommandOutput.complain(`there is more: go on with --continuation ${next}`)
   }

@@ -4,8 +4,10 @@
  *
  * An export is plaintext: a file of one is for its owner only. Proof: `test/e2e/KvTransfer.test.ts`.
  */
+import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
+import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import type { ExportSummary } from "../../domain/kv/ExportFormat.ts"
@@ -54,10 +56,20 @@ export const exportation = Command.make(
   }, Effect.scoped)
 ).pipe(Command.withDescription("Write all keys and values, in plaintext, as JSON lines"))
 
+class TwoInputs extends Data.TaggedError("TwoInputs") {
+  override get message() {
+    return "--in was given, and another file beside it; import one after the other"
+  }
+}
+
 export const importation = Command.make(
   "import",
   {
     ...CommandClient.flags,
+    file: Argument.String("FILE").pipe(
+      Argument.withDescription("The same as --in FILE"),
+      Argument.optional
+    ),
     from: Flag.String("in").pipe(
       Flag.withMetavar("FILE"),
       Flag.withDescription(
@@ -72,10 +84,12 @@ export const importation = Command.make(
       Flag.withDefault("export" as const)
     )
   },
-  Effect.fnUntraced(function* (given) {
+  Effect.fnUntraced(function* ({ file, ...given }) {
     const client = yield* CommandClient.connectToWrite(given)
+    if (Option.isSome(given.from) && Option.isSome(file)) return yield* new TwoInputs()
+    const from = Option.orElse(given.from, () => file)
     const format = given.format === "jsonl" ? KvImport.ownLines : KvImport.exported
-    const imported = yield* KvImport.from(client, Option.getOrUndefined(given.from), format)
+    const imported = yield* KvImport.from(client, Option.getOrUndefined(from), format)
     yield* CommandOutput.answer({
       json: imported,
       text: `imported ${imported.count} keys, revision ${imported.revision}`

@@ -7,7 +7,6 @@ import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import type * as GlobalFlag from "effect/cli/GlobalFlag"
-import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import type * as Scope from "effect/Scope"
@@ -20,12 +19,6 @@ import * as CommandClient from "./CommandClient.ts"
 import * as CommandKey from "./CommandKey.ts"
 import * as CommandKvRange from "./CommandKvRange.ts"
 import * as CommandOutput from "./CommandOutput.ts"
-
-class KeyAndSpan extends Data.TaggedError("KeyAndSpan") {
-  override get message() {
-    return "a key was given together with --prefix, --from or --until; give the one or the others"
-  }
-}
 
 const ofJson = (change: Change) => ({
   change: change._tag === "Put" ? "put" : "delete",
@@ -70,8 +63,7 @@ export const command = Command.make(
     revision,
     ...given
   }): Effect.fn.Return<void, Error, GlobalFlag.Setting.Identifier<"json"> | Scope.Scope> {
-    const isSpan = [given.prefix, given.from, given.until].some(Option.isSome)
-    if (Option.isSome(key) && isSpan) return yield* new KeyAndSpan()
+    yield* CommandKvRange.eitherOr(key, given)
     const span = Option.isNone(key)
       ? yield* CommandKvRange.spanOf(given)
       : Span.only(yield* CommandKey.bytesOf(key.value, given.isBase64))

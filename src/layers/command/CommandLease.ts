@@ -9,13 +9,17 @@ import * as Schema from "effect/Schema"
 import { LeaseId } from "../../domain/Ids.ts"
 import * as Limits from "../../domain/Limits.ts"
 import { Leases } from "../../services/Leases.ts"
+import * as Outage from "../Outage.ts"
 import * as HeldLease from "../program/HeldLease.ts"
 import * as CommandClient from "./CommandClient.ts"
 import * as CommandOutput from "./CommandOutput.ts"
 
+const decode = Schema.decodeUnknownOption(LeaseId)
+const expected = () => "Expected what `lease grant` has printed: 32 hexadecimal digits"
+
 export const leaseId = Argument.String("LEASE").pipe(
   Argument.withDescription("As `lease grant` has printed it"),
-  Argument.withSchema(LeaseId)
+  Argument.filterMap(decode, expected)
 )
 
 /** Of `kv put`. */
@@ -23,7 +27,7 @@ export const flag = CommandClient.given(
   Flag.String("lease").pipe(
     Flag.withMetavar("LEASE"),
     Flag.withDescription("The key is removed when this lease ends"),
-    Flag.withSchema(LeaseId)
+    Flag.filterMap(decode, expected)
   )
 )
 
@@ -57,8 +61,12 @@ const keep = Command.make(
   },
   Effect.fnUntraced(function* ({ isOnce, leaseId, ...given }) {
     const leases = yield* CommandClient.service(given, Leases)
+    let hasBegun = false
     const kept = Effect.gen(function* () {
-      const { ttlMillis } = yield* leases.keepAlive(leaseId)
+      // The cluster keeps the lease through an outage: time in which nobody leads does not count.
+      const asked = Outage.outlasting(leases.keepAlive(leaseId), () => hasBegun)
+      const { ttlMillis } = yield* asked
+      hasBegun = !isOnce
       const text = `${leaseId} lives for ${ttlMillis / 1_000} s`
       yield* CommandOutput.answer({ json: { leaseId, ttlMillis }, text })
       if (!isOnce) yield* Effect.sleep(ttlMillis / HeldLease.timesPerLife)

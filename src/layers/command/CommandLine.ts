@@ -12,6 +12,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import { version } from "../../domain/Version.ts"
+import { OutageReport } from "../Outage.ts"
 import * as CommandAccess from "./CommandAccess.ts"
 import * as CommandArguments from "./CommandArguments.ts"
 import * as CommandConfig from "./CommandConfig.ts"
@@ -68,7 +69,8 @@ const environment = Layer.mergeAll(
   CliConfig.layer({
     builtIns: [GlobalFlag.Help, GlobalFlag.Version, GlobalFlag.Completions, GlobalFlag.LogLevel]
   }),
-  Layer.succeed(Logger.LogToStderr, true)
+  Layer.succeed(Logger.LogToStderr, true),
+  Layer.succeed(OutageReport, CommandOutput.complain)
 )
 
 const parsed = Effect.gen(function* () {

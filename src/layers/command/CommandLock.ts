@@ -2,7 +2,8 @@
  * `sealog lock NAME -- COMMAND`: runs a command as the only one of its name in the cluster (SPEC §23).
  *
  * The command finds its fencing number in `SEALOG_FENCING`, is stopped when the lock is lost, and its exit
- * code is that of this one. Proof: `test/e2e/Leases.test.ts`.
+ * code is that of this one. What must never happen: a command, or a process that it has started, that works
+ * on while somebody else has the lock. Proof: `test/e2e/Leases.test.ts`, `test/e2e/LockedCommand.test.ts`.
  */
 import { spawn } from "node:child_process"
 import { constants } from "node:os"
@@ -10,6 +11,7 @@ import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Data from "effect/Data"
+import * as Deferred from "effect/Deferred"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -17,6 +19,7 @@ import * as Scope from "effect/Scope"
 import * as CommandClient from "./CommandClient.ts"
 import * as CommandFailure from "./CommandFailure.ts"
 import { CommandProcess } from "./CommandProcess.ts"
+import * as ProcessTree from "./ProcessTree.ts"
 import * as Progress from "./Progress.ts"
 import * as SystemReason from "./SystemReason.ts"
 
@@ -29,32 +32,62 @@ class CommandNotRun extends Data.TaggedError("CommandNotRun")<{
   }
 }
 
-/** It has this long to end by itself when it is stopped. */
-const patienceMillis = 5_000
+/** Of a command that is told to stop while the lock is held: others wait, but nobody works beside it. */
+const patienceMillis = 60_000
+/** Of the time of the lock, the part that the command has to stop when the cluster is out of reach. */
+const graceShare = 0.4
+/** By then a SIGKILL has been carried out. */
+const killMillis = 500
 
 interface Run {
   readonly line: ReadonlyArray<string>
   readonly env: NodeJS.ProcessEnv
+  readonly graceMillis: number
+  readonly lost: Effect.Effect<void>
 }
 
-const run = ({ env, line: [name = "", ...given] }: Run) =>
-  Effect.callback<void, CommandFailure.ChildEnded | CommandNotRun>((resume) => {
+/** Interrupted, it returns when nothing of the command runs any more. */
+const run = ({ env, graceMillis, line: [name = "", ...given], lost }: Run) =>
+  Effect.gen(function* () {
     const child = spawn(name, given, { stdio: "inherit", env })
-    const hasEnded = new Promise<void>((ended) => child.once("exit", () => ended()))
-    child.once("error", (cause) => resume(Effect.fail(new CommandNotRun({ name, cause }))))
+    const ended = Deferred.makeUnsafe<void, CommandFailure.ChildEnded | CommandNotRun>()
+    const fails = (failure: CommandFailure.ChildEnded | CommandNotRun) =>
+      Deferred.doneUnsafe(ended, Effect.fail(failure))
+    child.once("error", (cause) => fails(new CommandNotRun({ name, cause })))
     child.once("exit", (exitCode, signal) => {
       const code = exitCode ?? 128 + constants.signals[signal!]
-      resume(code === 0 ? Effect.void : Effect.fail(new CommandFailure.ChildEnded({ code })))
+      if (code === 0) Deferred.doneUnsafe(ended, Effect.void)
+      else fails(new CommandFailure.ChildEnded({ code }))
     })
-    return Effect.gen(function* () {
-      child.kill("SIGTERM")
-      const ended = yield* Effect.timeoutOption(
-        Effect.promise(() => hasEnded),
-        patienceMillis
-      )
-      if (ended._tag === "None") child.kill("SIGKILL")
+    if (child.pid === undefined) return yield* Deferred.await(ended)
+    const processes = yield* ProcessTree.guarded(child.pid, Math.floor(graceMillis / 1_000))
+    const outOfTime = Effect.raceFirst(
+      Effect.sleep(patienceMillis),
+      Effect.andThen(lost, Effect.sleep(Math.max(0, graceMillis - killMillis)))
+    )
+    const stopped = Effect.raceFirst(
+      Effect.as(processes.stop("SIGTERM"), true),
+      Effect.as(outOfTime, false)
+    ).pipe(
+      Effect.flatMap((isStopped) => (isStopped ? Effect.void : processes.stop("SIGKILL"))),
+      Effect.timeoutOption(patienceMillis + killMillis)
+    )
+    yield* Effect.onInterrupt(Deferred.await(ended), () => stopped)
+  }).pipe(Effect.scoped)
+
+/** A closed terminal and Ctrl-\ stop the command as SIGTERM does. */
+const asTerminated = Effect.acquireRelease(
+  Effect.sync(() => {
+    const onSignal = () => void process.kill(process.pid, "SIGTERM")
+    for (const signal of alsoStopping) process.on(signal, onSignal)
+    return onSignal
+  }),
+  (onSignal) =>
+    Effect.sync(() => {
+      for (const signal of alsoStopping) process.off(signal, onSignal)
     })
-  })
+)
+const alsoStopping = ["SIGHUP", "SIGQUIT"] as const
 
 export const command = Command.make(
   "lock",
@@ -75,14 +108,19 @@ export const command = Command.make(
   },
   Effect.fnUntraced(function* ({ line, name, ttl, ...given }) {
     const { env } = yield* CommandProcess
-    const locks = yield* CommandClient.locks(given, Duration.seconds(ttl))
+    const graceMillis = graceShare * 1_000 * ttl
+    yield* asTerminated
+    const locks = yield* CommandClient.locks(given, {
+      ttl: Duration.seconds(ttl),
+      grace: graceMillis
+    })
     const waiting = yield* Scope.make()
     yield* Scope.provide(Progress.wait(`others have the lock ${name}`), waiting)
     yield* locks
-      .withLock(name, ({ fencing }) =>
+      .withLock(name, ({ fencing, lost = Effect.never }) =>
         Effect.andThen(
           Scope.close(waiting, Exit.void),
-          run({ line, env: { ...env, SEALOG_FENCING: String(fencing) } })
+          run({ line, lost, graceMillis, env: { ...env, SEALOG_FENCING: String(fencing) } })
         )
       )
       .pipe(Effect.ensuring(Scope.close(waiting, Exit.void)))

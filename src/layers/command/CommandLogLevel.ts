@@ -11,6 +11,7 @@ import * as CommandConfig from "./CommandConfig.ts"
 import * as CommandFlags from "./CommandFlags.ts"
 import * as CommandOutput from "./CommandOutput.ts"
 import { CommandProcess } from "./CommandProcess.ts"
+import * as Hangup from "./Hangup.ts"
 
 /** Nothing was opened; a node that runs logs on at the level that it had. */
 export class LogLevelUnknown extends Data.TaggedError("LogLevelUnknown")<{
@@ -41,11 +42,9 @@ export const watched = Effect.gen(function* () {
   const readAgain = Effect.gen(function* () {
     least = (yield* levelOf(yield* CommandConfig.logLevel)) ?? given
   }).pipe(Effect.catch(({ message }) => CommandOutput.complain(message)))
-  if (yield* CommandConfig.hasFile) {
-    const run = Effect.runForkWith(yield* Effect.context())
-    const onSignal = () => void run(readAgain)
-    process.on("SIGHUP", onSignal)
-    yield* Effect.addFinalizer(() => Effect.sync(() => process.off("SIGHUP", onSignal)))
-  }
+  const nothingToRead = CommandOutput.complain(
+    "there is nothing to read again: settings are read from a file if --config names one, and only the log level changes without a restart"
+  )
+  yield* Hangup.handled((yield* CommandConfig.hasFile) ? readAgain : nothingToRead)
   return (level: LogLevel.LogLevel) => LogLevel.isGreaterThanOrEqualTo(level, least)
 })

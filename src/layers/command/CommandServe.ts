@@ -7,6 +7,7 @@
  */
 import * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
+import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as References from "effect/References"
@@ -34,17 +35,17 @@ import * as KekSource from "./KekSource.ts"
 import * as LogOutput from "./LogOutput.ts"
 import * as NodeGarbage from "./NodeGarbage.ts"
 import * as StopDeadline from "./StopDeadline.ts"
+import * as UnknownSettings from "./UnknownSettings.ts"
 
 /** Hand-over, requests and stores together; nothing else holds up the end of the process after that. */
 const stopMillisMax = 30_000
 
 /** What the flags say (`CommandServeFlags`). */
-export interface ServeOptions extends KekSource.Given {
+export interface ServeOptions extends KekSource.Given, CommandServeMetrics.Options {
   readonly directory: string
   readonly nodeName: NodeName
   readonly listen: Endpoint.Endpoint
   readonly advertise: Endpoint.Endpoint | undefined
-  readonly metricsListen: Endpoint.Endpoint | undefined
   readonly tlsCertificateFile: string | undefined
   readonly tlsKeyFile: string | undefined
   readonly bootstrap: BootstrapList.BootstrapList | undefined
@@ -52,15 +53,20 @@ export interface ServeOptions extends KekSource.Given {
   readonly join: Join | undefined
   readonly peerListen: Endpoint.Endpoint | undefined
   readonly peerAdvertise: Endpoint.Endpoint | undefined
+  /** Only for a new cluster. */
+  readonly beginInPlaintext: boolean
   readonly ballastBytes: number
   readonly compactionEntries: number
   readonly compactionTailEntries: number
+  /** After which a data key is replaced; 0: never. */
+  readonly keyDays: number
   readonly logFormat: LogOutput.LogFormat
   readonly otlpEndpoint: string | undefined
 }
 
 /** A log line before the node serves would be a second line of a refused start. */
 export const serve = Effect.fnUntraced(function* (options: ServeOptions) {
+  const unknown = yield* UnknownSettings.checked(options)
   const isLogged = yield* CommandLogLevel.watched
   const { layer, release } = LogOutput.make({
     format: options.logFormat,
@@ -69,7 +75,10 @@ export const serve = Effect.fnUntraced(function* (options: ServeOptions) {
   })
   const certificate = yield* certificateOf(options)
   const { nodeName, otlpEndpoint } = options
-  return yield* run(options, release).pipe(
+  const warned = Effect.forEach(unknown, (name) =>
+    Effect.logWarning(`${UnknownSettings.sentenceOf(name)}. This node ignores it`)
+  )
+  return yield* Effect.andThen(warned, run(options, release)).pipe(
     Effect.provide(
       otlpEndpoint === undefined ? Layer.empty : TraceExport.layer(otlpEndpoint, nodeName)
     ),
@@ -101,20 +110,22 @@ const run = Effect.fnUntraced(function* (options: ServeOptions, serves: Effect.E
   const listen = yield* Serving.listenOf({ ...options, hasKek })
   const kek = yield* KekSource.layerOf(options)
   const peers = yield* WayIn.peersOf({ ...options, hasKek })
-  const { compactionEntries, compactionTailEntries } = options
-  const settings = { compactionEntries, compactionTailEntries }
+  const { compactionEntries, compactionTailEntries, keyDays } = options
+  const keyAgeMaxMillis = Duration.toMillis(Duration.days(keyDays))
+  const settings = { compactionEntries, compactionTailEntries, keyAgeMaxMillis }
   const served = yield* Deferred.make<string | undefined>()
   const clientEndpoint = Deferred.await(served)
-  const { health, metrics, opened } = yield* CommandServeMetrics.make(options.metricsListen)
+  const { health, metrics, opened } = yield* CommandServeMetrics.make(options)
   const admission = AdmissionWatched.layer(peers.admission, {
     begin: Effect.asVoid(metrics),
     waitsFor: (detail) => health.waiting(detail)
   })
   // In two steps, so that everything of the socket is released before anything of the node.
   const node = yield* Layer.build(
-    Node.layerPeer({ directory, nodeName, clientEndpoint, settings, ...peers, admission }).pipe(
-      Layer.provide(kek)
-    )
+    Node.layerPeer({
+      ...{ directory, nodeName, clientEndpoint, settings, ...peers, admission },
+      beginSealed: !options.beginInPlaintext
+    }).pipe(Layer.provide(kek))
   )
   yield* Effect.provideContext(opened, node)
   const watched = yield* metrics

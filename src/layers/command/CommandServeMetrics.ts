@@ -10,6 +10,7 @@ import * as Option from "effect/Option"
 import * as Scope from "effect/Scope"
 import { AccessDenied } from "../../domain/access/Errors.ts"
 import * as Judgement from "../../domain/api/Judgement.ts"
+import * as Operations from "../../domain/api/Operations.ts"
 import type * as Endpoint from "../../domain/Endpoint.ts"
 import type { Pin } from "../../domain/Ids.ts"
 import { AccessAdmin } from "../../services/AccessAdmin.ts"
@@ -23,7 +24,7 @@ import * as MetricsServer from "../telemetry/MetricsServer.ts"
 import { NodeHealth } from "../telemetry/NodeHealth.ts"
 import * as ProcessMetrics from "../telemetry/ProcessMetrics.ts"
 
-const request = "GET /metrics"
+const request = Operations.metrics
 
 const notProven = new AccessDenied({ reason: "notProven" })
 
@@ -44,7 +45,14 @@ const judgeOf = Effect.gen(function* () {
   }
 })
 
-export const make = Effect.fnUntraced(function* (listen: Endpoint.Endpoint | undefined) {
+export interface Options {
+  readonly metricsListen: Endpoint.Endpoint | undefined
+  /** On a loopback address too. */
+  readonly metricsNeedAccess: boolean
+}
+
+export const make = Effect.fnUntraced(function* (options: Options) {
+  const { metricsListen: listen, metricsNeedAccess } = options
   const scope = yield* Effect.scope
   const certificate = Option.getOrUndefined(yield* Effect.serviceOption(ServerCertificate))
   const health = new NodeHealth()
@@ -52,6 +60,7 @@ export const make = Effect.fnUntraced(function* (listen: Endpoint.Endpoint | und
     | { readonly key: ClusterKey["Service"]; readonly judge: MetricsServer.Guard["refusalOf"] }
     | undefined
   const guard: MetricsServer.Guard = {
+    isNeededLocally: metricsNeedAccess,
     keys: new ServerKeys({
       certificate,
       cluster: { current: () => node?.key.current(), all: () => node?.key.all() ?? [] }

@@ -28,7 +28,11 @@ export class SnapshotNotWritten extends Data.TaggedError("SnapshotNotWritten")<{
   readonly cause: Error
 }> {
   override get message() {
-    return `the snapshot could not be written to ${this.to}, which must not exist: ${SystemReason.of(this.cause)}`
+    if (SystemReason.isReaderGone(this.cause)) {
+      return "the snapshot is not whole: the program that reads it has stopped before the end"
+    }
+    const condition = this.to === "stdout" ? "" : ", which must not exist"
+    return `the snapshot could not be written to ${this.to}${condition}: ${SystemReason.of(this.cause)}`
   }
 }
 
@@ -86,6 +90,22 @@ const toFile = (client: RpcClientSocket.Client, path: string) =>
     saved(client, (bytes) => Effect.mapError(write(bytes), notWritten(path)))
   ).pipe(Effect.catchTag("PlatformError", (cause) => Effect.fail(notWritten(path)(cause))))
 
+/** The answer of `snapshot save`. */
+const answerOf = (out: string, { bytes, head }: Effect.Success<ReturnType<typeof toFile>>) => {
+  const clear = head.slot === undefined ? "; it is in clear, since the nodes have no KEK" : ""
+  return {
+    json: { out, bytes, ...jsonOf(head) },
+    text: `saved ${textOf(head)}, ${bytes} bytes${clear}`
+  }
+}
+
+/** Saves it into a new file. */
+export const backup = (client: RpcClientSocket.Client, path: string) =>
+  Effect.map(toFile(client, path), (copy) => {
+    const { json, text } = answerOf(path, copy)
+    return { json, text: `${text}, to ${path}` }
+  })
+
 const save = Command.make(
   "save",
   {
@@ -97,15 +117,8 @@ const save = Command.make(
   },
   Effect.fnUntraced(function* ({ out, ...given }) {
     const client = yield* CommandClient.connect(given)
-    const isPiped = out === "-"
-    const { bytes, head } = yield* isPiped ? toStdout(client) : toFile(client, out)
-    const clear = head.slot === undefined ? "; it is in clear, since the nodes have no KEK" : ""
-    const text = `saved ${textOf(head)}, ${bytes} bytes${clear}`
-    if (isPiped) return yield* CommandOutput.complain(text)
-    yield* CommandOutput.answer({
-      json: { out, bytes, ...jsonOf(head) },
-      text: `${text}, to ${out}`
-    })
+    if (out !== "-") return yield* CommandOutput.answer(yield* backup(client, out))
+    yield* CommandOutput.complain(answerOf(out, yield* toStdout(client)).text)
   }, Effect.scoped)
 ).pipe(
   Command.withDescription("Save the whole cluster as it is now, from any member, while it runs")

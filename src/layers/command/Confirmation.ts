@@ -41,7 +41,7 @@ export const possible = Effect.fnUntraced(function* (isConfirmed: boolean) {
 })
 
 /** The line that is typed; an empty one if the terminal is closed. */
-const typed = (question: string) =>
+export const typed = (question: string): Effect.Effect<string> =>
   Effect.flatMap(CommandProcess, ({ stderr, stdin }) =>
     Effect.callback<string>((resume) => {
       // Without its own editing Ctrl-C stays a signal.
@@ -56,7 +56,7 @@ const typed = (question: string) =>
         lines.close()
         resume(Effect.succeed(line))
       })
-      stderr.write(`${question} [y/N] `)
+      stderr.write(`${question} `)
       return Effect.sync(() => {
         lines.off("close", closed)
         lines.close()
@@ -66,5 +66,6 @@ const typed = (question: string) =>
 
 /** Fails unless the answer is yes. */
 export const ask = Effect.fnUntraced(function* (question: string) {
-  if (!/^\s*y(es)?\s*$/i.test(yield* typed(question))) return yield* new ConfirmationRefused()
+  if (!/^\s*y(es)?\s*$/i.test(yield* typed(`${question} [y/N]`)))
+    return yield* new ConfirmationRefused()
 })

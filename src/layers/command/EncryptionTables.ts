@@ -62,16 +62,18 @@ const epochOf = ({ localEpoch, registeredEpoch }: EncryptionStatus): string => {
   return `${localEpoch ?? "-"}, registered ${registeredEpoch}`
 }
 
+const dayOf = (millis: number): string => new Date(millis).toISOString().slice(0, 10)
+
 /** One row for each key, one column for each node: what differs is seen. */
 const keysTable = (answered: ReadonlyArray<Answered>): ReadonlyArray<Row> => {
   const keys = new Map(answered.flatMap(({ status }) => status.keys.map((key) => [key.id, key])))
   const ascending = [...keys.values()].toSorted((a, b) => a.createdIndex - b.createdIndex)
   return [
     ["key", "purpose", "created at", ...answered.map(({ node }) => `at ${node.nodeName}`)],
-    ...ascending.map(({ createdIndex, id, purpose }) => [
+    ...ascending.map(({ createdIndex, createdMillis, id, purpose }) => [
       id,
       purpose,
-      createdIndex,
+      createdMillis === undefined ? createdIndex : `${createdIndex}, ${dayOf(createdMillis)}`,
       ...answered.map(({ status }) => {
         const key = status.keys.find((other) => other.id === id)
         if (key === undefined) return "none"
@@ -86,10 +88,13 @@ const rewritesTable = (answered: ReadonlyArray<Answered>): ReadonlyArray<Row> =>
   ...answered.flatMap(({ node, status: { rewrite } }) => {
     if (rewrite === undefined) return []
     const { keyId, rowCount, rowsPerSecond, seenCount } = rewrite
-    const rate = rowsPerSecond?.toFixed(0) ?? "-"
+    const rate = rowsPerSecond === undefined ? "-" : rateOf(rowsPerSecond)
     return [[node.nodeName, keyId, seenCount, rowCount, rate, timeLeftOf(rewrite)]]
   })
 ]
+
+/** A few large values a second are not none. */
+export const rateOf = (perSecond: number): string => perSecond.toFixed(perSecond < 10 ? 1 : 0)
 
 /** Until a rewrite is over. */
 export const timeLeftOf = ({ endedIndex, secondsLeft }: RewriteStatus): string => {

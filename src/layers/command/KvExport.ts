@@ -31,6 +31,9 @@ export class ExportWriteFailure extends Data.TaggedError("ExportWriteFailure")<{
   readonly cause: Error
 }> {
   override get message() {
+    if (SystemReason.isReaderGone(this.cause)) {
+      return "the export is not whole: the program that reads it has stopped before the end"
+    }
     return `the export could not be written to ${this.to} (${SystemReason.of(this.cause)}); make room or choose another place, then export again`
   }
 }
@@ -65,8 +68,9 @@ const exportAll = Effect.fnUntraced(function* <E>(
 ) {
   const writer = new ExportWriter()
   const progress = yield* Progress.make({ unit: "keys", totalIs: "about" }, source.keyCount)
-  yield* write(writer.header())
   let page = yield* source.range({ span: Span.all, limit: pageEntries })
+  // Not before: a refused export writes nothing.
+  yield* write(writer.header())
   let [firstRevision, lastRevision] = [page.revision, page.revision]
   let count = page.entries.length
   progress.add(count)

@@ -16,6 +16,7 @@ import * as SnapshotVerify from "./SnapshotVerify.ts"
 
 /** All of them, or it fails with those that do not open. */
 const opened = Effect.fnUntraced(function* (
+  path: string,
   keys: ReadonlyArray<WrappedKey>,
   kek: KeyEncryptionKey
 ) {
@@ -23,7 +24,10 @@ const opened = Effect.fnUntraced(function* (
   const closed = keys.filter((identity) =>
     Result.isFailure(SlottedDek.unwrap({ kek, identity }, identity.wrapped))
   )
-  if (closed.length > 0) return yield* new KekMismatch({ keyIds: closed.map(({ id }) => id) })
+  if (closed.length > 0) {
+    const keyIds = closed.map(({ id }) => id)
+    return yield* new KekMismatch({ keyIds, opening: { kind: "directory", path } })
+  }
   return keys.length
 })
 
@@ -33,7 +37,7 @@ export const ofDirectory = (directory: string, kek: KeyEncryptionKey) =>
     const state = yield* Effect.fromResult(ReplicatedState.load(reader, groupId))
     if (state === undefined) return yield* new EncryptionStateMissing({ directory })
     const { clusterId, keys } = state.sidecar
-    return { clusterId, dataKeys: yield* opened(keys, kek) }
+    return { clusterId, dataKeys: yield* opened(directory, keys, kek) }
   }).pipe(Effect.provide(StoppedNode.stores({ directory })), Effect.scoped)
 
 /** The values in it too. Who made the file is reported, and no reason to refuse it: nothing is made of it. */

@@ -25,7 +25,7 @@ export const textOf = (nodes: ReadonlyArray<SurveyedNode>): string => {
   const { slots, waitsFor } = jsonOf(nodes)
   if (slots.length === 0) return "the cluster has no data keys yet, and so nothing that a KEK opens"
   const table = CommandOutput.columns([
-    ["slot", "for", "nodes that start with it"],
+    ["slot", "for", "last read by"],
     ...slots.map(({ kind, name, nodes }) => [
       name,
       kind === "node" ? "nodes" : "recovery",

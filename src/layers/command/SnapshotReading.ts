@@ -73,7 +73,9 @@ export interface Authentication {
 }
 
 /** What is done with the content, in this order. */
-export interface Reading<E, R> {
+export interface Reading<E, R, Refusal> {
+  /** Refuses a file by what it says of itself, before a KEK or a proof is looked for. */
+  readonly accept?: (head: Head) => Effect.Effect<void, Refusal>
   /** What does not pass is refused before anything is read. */
   readonly authentication: Authentication
   readonly begin: (head: Head, isAuthenticated: boolean) => Effect.Effect<void, E, R>
@@ -100,9 +102,9 @@ const unreadable = (path: string) => (cause: Error) => new SnapshotFileUnreadabl
 export const opened = (path: string) => Effect.mapError(InputFile.open(path), unreadable(path))
 
 /** Returns what the snapshot stands for, once every row has been taken. */
-export const read = Effect.fnUntraced(function* <E, R>(
+export const read = Effect.fnUntraced(function* <E, R, Refusal = never>(
   { bytes, name }: InputFile.Input,
-  { authentication, begin, rows }: Reading<E, R>
+  { accept, authentication, begin, rows }: Reading<E, R, Refusal>
 ) {
   const file = new SnapshotFile.SnapshotFileReader()
   const decoder = new SnapshotDecoder()
@@ -110,8 +112,9 @@ export const read = Effect.fnUntraced(function* <E, R>(
   const beginning = Effect.gen(function* () {
     const head = yield* Effect.fromResult(file.head())
     if (head === undefined) return
+    if (accept !== undefined) yield* accept(head)
     const kek = yield* Effect.flatMap(KekProvider, ({ load }) => load)
-    const key = yield* keyOf(head, kek)
+    const key = yield* keyOf(name, head, kek)
     const problem = problemOf(head, kek, authentication.fingerprint)
     if (problem !== undefined && !authentication.allowsUnauthenticated) {
       return yield* new SnapshotNotAuthenticated({ path: name, reason: problem })
@@ -139,6 +142,7 @@ export const read = Effect.fnUntraced(function* <E, R>(
 })
 
 const keyOf = Effect.fnUntraced(function* (
+  path: string,
   { clusterId, slot }: Head,
   kek: KeyEncryptionKey | undefined
 ) {
@@ -146,7 +150,8 @@ const keyOf = Effect.fnUntraced(function* (
   if (kek === undefined) return yield* new SnapshotKeyMissing()
   const identity = { id: slot.keyId, purpose: "storage", clusterId } as const
   const key = SlottedDek.unwrap({ kek, identity }, slot.wrapped)
-  return Result.isSuccess(key) ? key.success : yield* new KekMismatch({ keyIds: [slot.keyId] })
+  if (Result.isSuccess(key)) return key.success
+  return yield* new KekMismatch({ keyIds: [slot.keyId], opening: { kind: "snapshot", path } })
 })
 
 /** Why nothing shows who made the file. Without a KEK and a fingerprint there is nothing to compare. */

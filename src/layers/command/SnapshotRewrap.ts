@@ -33,7 +33,7 @@ export class SnapshotInClear extends Data.TaggedError("SnapshotInClear")<{
   readonly path: string
 }> {
   override get message() {
-    return `the snapshot ${this.path} is not encrypted, and no KEK opens it; save a new one`
+    return `the snapshot ${this.path} is not encrypted, so it has no KEK to replace. Restore it as it is, or save an encrypted one with \`sealog snapshot save\``
   }
 }
 
@@ -57,8 +57,7 @@ export const rewrap = Effect.fnUntraced(function* (options: Options) {
       /** Once all rows in front of those of sessions and the store have come. */
       const begin = Effect.fnUntraced(function* (of: SnapshotOf) {
         invariant(head !== undefined, "a file has a head in front of its rows")
-        if (head.slot === undefined) return yield* new SnapshotInClear({ path })
-        const keys = yield* SnapshotVerify.keysOf(state)
+        const keys = yield* SnapshotVerify.keysOf(path, state)
         const small = yield* rewrapped(state, keys, slots)
         writing = new Writing({ of, small, ...(yield* begun(head, options)) })
         for (const piece of writing.begin()) yield* write(piece)
@@ -66,6 +65,8 @@ export const rewrap = Effect.fnUntraced(function* (options: Options) {
       })
       const of = yield* SnapshotReading.read(yield* SnapshotReading.opened(path), {
         authentication,
+        accept: ({ slot }) =>
+          slot === undefined ? Effect.fail(new SnapshotInClear({ path })) : Effect.void,
         begin: (found, isAuthenticated) =>
           Effect.sync(() => {
             head = found

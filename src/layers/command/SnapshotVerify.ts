@@ -35,7 +35,7 @@ export const verify = Effect.fnUntraced(function* (
 ) {
   const state = new SnapshotState()
   const counts = { keyCount: 0, sealedCount: 0, unreadable: 0 }
-  const keys = yield* Effect.cached(keysOf(state))
+  const keys = yield* Effect.cached(keysOf(path, state))
   const look = (row: TableRow, known: ReadonlyMap<KeyId, DataKey>) => {
     counts.keyCount += 1
     const value = Value.decode(row.value)
@@ -80,7 +80,7 @@ const isReadable = (
 }
 
 /** Every data key of the cluster, unwrapped. */
-export const keysOf = Effect.fnUntraced(function* (snapshot: SnapshotState) {
+export const keysOf = Effect.fnUntraced(function* (path: string, snapshot: SnapshotState) {
   const state = yield* Effect.fromResult(snapshot.load(groupId))
   invariant(state !== undefined, "a snapshot has a state")
   const wrapped = state.sidecar.keys
@@ -90,7 +90,9 @@ export const keysOf = Effect.fnUntraced(function* (snapshot: SnapshotState) {
   if (kek === undefined) return yield* new SnapshotReading.SnapshotKeyMissing()
   for (const identity of wrapped) {
     const key = SlottedDek.unwrap({ kek, identity }, identity.wrapped)
-    if (Result.isFailure(key)) return yield* new KekMismatch({ keyIds: [identity.id] })
+    if (Result.isFailure(key)) {
+      return yield* new KekMismatch({ keyIds: [identity.id], opening: { kind: "snapshot", path } })
+    }
     known.set(identity.id, key.success)
   }
   return known

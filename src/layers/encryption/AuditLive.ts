@@ -17,6 +17,7 @@ import { LogAudit } from "../../domain/audit/LogAudit.ts"
 import type { MemberAudit } from "../../domain/audit/MemberAudit.ts"
 import type { SealCount } from "../../domain/audit/SealCount.ts"
 import * as StateAudit from "../../domain/audit/StateAudit.ts"
+import type { LogIndex } from "../../domain/Ids.ts"
 import { version } from "../../domain/Version.ts"
 import { Audit } from "../../services/Audit.ts"
 import { NodeConfig } from "../../services/NodeConfig.ts"
@@ -86,17 +87,6 @@ const make = Effect.gen(function* () {
     const stateAudit = new StateAudit.StateAudit(reader, state)
     const { results, values } = yield* lookedAt(stateAudit, entryCount)
     const counts = { entries: entries.count, values: values.count, results: results.count }
-    const logMayKeep = FileHistory.whyLogMayKeep({
-      clearCount: notSealed(counts.entries),
-      cutoverIndex,
-      writtenAnew: log.writtenAnew()
-    })
-    const stateMayKeep = FileHistory.whyStateMayKeep({
-      clearCount: notSealed(counts.values) + notSealed(counts.results),
-      storageEnvelopeIndex,
-      writtenAnew: store.writtenAnew(),
-      cleanSince: state.resealing?.clearUntil || undefined
-    })
     return {
       clusterId,
       memberId,
@@ -110,14 +100,39 @@ const make = Effect.gen(function* () {
       firstIndex: first,
       lastIndex: last,
       ...counts,
-      ...(logMayKeep === undefined ? {} : { logMayKeep }),
-      ...(stateMayKeep === undefined ? {} : { stateMayKeep }),
+      ...filesMayKeep(state, counts, { log: log.writtenAnew(), state: store.writtenAnew() }),
       remains: yield* remains.read
     } satisfies MemberAudit
   })
 
   return Audit.of({ read: turn.withPermit(Effect.scoped(read)), confirmed: yield* makeConfirmed })
 })
+
+/** Why the files of the log and of the state may have plaintext left that no count sees. */
+function filesMayKeep(
+  { members, resealing, sidecar }: ReplicatedState.ReplicatedState,
+  { entries, results, values }: Record<"entries" | "results" | "values", SealCount>,
+  writtenAnew: Record<"log" | "state", LogIndex | undefined>
+): Pick<MemberAudit, "logMayKeep" | "stateMayKeep"> {
+  const { isSealedFromStart } = members
+  const logMayKeep = FileHistory.whyLogMayKeep({
+    isSealedFromStart,
+    clearCount: notSealed(entries),
+    cutoverIndex: sidecar.raftEnvelopeCutoverIndex,
+    writtenAnew: writtenAnew.log
+  })
+  const stateMayKeep = FileHistory.whyStateMayKeep({
+    isSealedFromStart,
+    clearCount: notSealed(values) + notSealed(results),
+    storageEnvelopeIndex: sidecar.storageEnvelopeIndex,
+    writtenAnew: writtenAnew.state,
+    cleanSince: resealing?.clearUntil || undefined
+  })
+  return {
+    ...(logMayKeep === undefined ? {} : { logMayKeep }),
+    ...(stateMayKeep === undefined ? {} : { stateMayKeep })
+  }
+}
 
 const notSealed = ({ clearCount, unreadableCount }: SealCount): number =>
   clearCount + unreadableCount

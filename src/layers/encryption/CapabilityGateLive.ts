@@ -14,8 +14,10 @@ import * as Challenges from "../../domain/capability/Challenge.ts"
 import type { UnreachableDetail } from "../../domain/capability/Reason.ts"
 import * as Verdict from "../../domain/capability/Verdict.ts"
 import * as WriterRegistry from "../../domain/encryption/WriterRegistry.ts"
-import type { ClusterId } from "../../domain/Ids.ts"
+import type { ClusterId, Pin } from "../../domain/Ids.ts"
+import * as Level from "../../domain/level/Level.ts"
 import { PeerNotEncryptionCapable } from "../../domain/members/Errors.ts"
+import type { Member } from "../../domain/members/Member.ts"
 import { AppliedState } from "../../services/AppliedState.ts"
 import { Capability } from "../../services/Capability.ts"
 import { type Candidate, CapabilityGate, type Surveyed } from "../../services/CapabilityGate.ts"
@@ -109,16 +111,26 @@ const makePins = Effect.gen(function* () {
     const first = yield* asked(false)
     return first.reason === undefined ? yield* asked(true) : first
   })
+  /** Of a member that may be down: a stolen KEK is replaced just then, which needs a level. */
+  const knownPinOf = ({ pin }: Member, level: number): Pin | undefined =>
+    applied.members.level >= Level.pinned && level <= Level.commonToPinned ? pin : undefined
   const pins = Effect.fnUntraced(function* (level: number) {
     yield* latestApplied
-    const members = [...applied.members.byId.values()]
     const reports = yield* Effect.forEach(
-      members,
-      (member) => pinReport({ ...member, memberId: member.id }, level),
+      applied.members.byId.values(),
+      Effect.fnUntraced(function* (member) {
+        const report = yield* pinReport({ ...member, memberId: member.id }, level)
+        const isAway = report.reason?._tag === "Unreachable"
+        const known = isAway ? knownPinOf(member, level) : undefined
+        const { id } = member
+        return known === undefined
+          ? { ...report, id, pin: report.answer?.pin }
+          : { ...report, id, pin: known, reason: undefined }
+      }),
       { concurrency: askedMax }
     )
     yield* CapabilityRefusal.unlessAble(reports.map(surveyedOf))
-    return new Map(reports.map(({ answer }, at) => [members[at]!.id, answer!.pin!]))
+    return new Map(reports.map(({ id, pin }) => [id, pin!]))
   })
   const pinOf = Effect.fnUntraced(function* (node: Candidate) {
     const { answer, reason } = yield* pinReport(node, applied.members.level)

@@ -139,7 +139,10 @@ const makeStatus = Effect.gen(function* () {
         const ageEntries = position.index - createdIndex
         const isExposed = slots.isExposed(wrapped)
         const row = { id, purpose, isActive, createdIndex, ageEntries }
-        return { ...row, ...known({ sealCount, isExposed }) }
+        return {
+          ...row,
+          ...known({ sealCount, isExposed, createdMillis: applied.keyDates?.get(id) })
+        }
       }),
       storageEnvelopeIndex: state.storageEnvelopeIndex,
       cutoverIndex: state.raftEnvelopeCutoverIndex,

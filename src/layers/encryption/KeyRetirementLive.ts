@@ -40,17 +40,28 @@ const make = Effect.gen(function* () {
     const { storage } = sidecar.state().active
     yield* coordinator.changeAccess({ _tag: "RenewClusterKey", keyId: storage }, { term })
   })
-  const placesOf = Effect.fnUntraced(function* (keyId: KeyId, { locksOutClients }: RetireOptions) {
-    const { active } = sidecar.state()
-    const places: Array<DekPlace> = []
-    if (active.storage === keyId || active.raft === keyId) places.push({ reason: "active" })
-    if (isClusterKey(keyId)) {
-      return applied.members.access.size > 0 ? [...places, { reason: "clients" } as const] : places
-    }
-    if (locksOutClients) return places
+  /** Returns the term in which this node leads. */
+  const requireReplaced = Effect.fnUntraced(function* (keyId: KeyId) {
+    const term = yield* leading
+    const state = sidecar.state()
+    const key = SidecarState.keyOf(state, keyId)
+    if (key === undefined) return yield* new DekUnknown({ keyId })
+    if (state.active[key.purpose] !== keyId) return term
+    const isClientKey = isClusterKey(keyId) && applied.members.access.size > 0
+    const clients = isClientKey ? [{ reason: "clients" } as const] : []
+    const places = [{ reason: "active", detail: key.purpose } as const, ...clients]
+    return yield* new DekNeeded({ keyId, places })
+  })
+  const placesOf = Effect.fnUntraced(function* (
+    keyId: KeyId,
+    { locksOutClients }: RetireOptions
+  ): Effect.fn.Return<ReadonlyArray<DekPlace>> {
+    if (isClusterKey(keyId)) return applied.members.access.size > 0 ? [{ reason: "clients" }] : []
+    if (locksOutClients) return []
     const today = SeenKeys.dayOf(yield* Clock.currentTimeMillis)
     const locked = ClusterKeyId.lockedWithout(applied.members, sidecar.state(), { keyId, today })
     const { recorded, unrecorded } = locked
+    const places: Array<DekPlace> = []
     if (recorded.length > 0) places.push({ reason: "clients", clients: recorded })
     if (unrecorded.length > 0) {
       places.push({ reason: "clients", clients: unrecorded, isUnrecorded: true })
@@ -58,14 +69,18 @@ const make = Effect.gen(function* () {
     return places
   })
   return KeyRetirement.of({
+    requireReplaced: (keyId) => Effect.asVoid(requireReplaced(keyId)),
     retire: Effect.fnUntraced(function* (keyId, options = {}) {
-      const term = yield* leading
-      const state = sidecar.state()
-      if (SidecarState.keyOf(state, keyId) === undefined) return yield* new DekUnknown({ keyId })
-      const isActive = state.active.storage === keyId || state.active.raft === keyId
-      if (!isActive) yield* renewUnused(keyId, term)
-      const places = yield* placesOf(keyId, options)
-      if (places.length > 0) return yield* new DekNeeded({ keyId, places })
+      const term = yield* requireReplaced(keyId)
+      yield* renewUnused(keyId, term)
+      const isRefused = (places: ReadonlyArray<DekPlace>) =>
+        places.length > 0 ? Effect.fail(new DekNeeded({ keyId, places })) : Effect.void
+      yield* Effect.flatMap(placesOf(keyId, options), isRefused)
+      // One program of a client may have the new file, and another one be connected with the old.
+      if (applied.members.access.size > 0 && options.locksOutClients !== true) {
+        yield* Effect.sleep(SeenKeys.notedWithinMillis)
+        yield* Effect.flatMap(placesOf(keyId, options), isRefused)
+      }
       const outcome = yield* coordinator.administer(Command.encode({ _tag: "Retire", keyId }), {
         term
       })

@@ -35,8 +35,11 @@ export const make = ({ draw, held, keks }: Parts): KeystoreSlots => {
     of,
     own: (wrapped) => {
       const { slots } = of(wrapped)
-      const mine = keks().map(({ slotKey }) => slotKey)
-      return slots.find(({ publicKey }) => mine.includes(publicKey))
+      for (const { slotKey } of keks()) {
+        const slot = slots.find(({ publicKey }) => publicKey === slotKey)
+        if (slot !== undefined) return slot
+      }
+      return undefined
     },
     wrap: (keys, slots) =>
       keys.map(({ id: keyId, wrapped }) => {

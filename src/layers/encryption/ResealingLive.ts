@@ -13,9 +13,11 @@ import type { Resealing as Progress } from "../../domain/apply/ResealingRecord.t
 import { StorageEnvelopeNotEnabled } from "../../domain/encryption/Errors.ts"
 import type { ResealCommand } from "../../domain/encryption/ResealCommand.ts"
 import { RewritePace } from "../../domain/encryption/RewritePace.ts"
+import type { SidecarState } from "../../domain/encryption/SidecarState.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import * as Limits from "../../domain/Limits.ts"
 import * as Level from "../../domain/level/Level.ts"
+import type { Members } from "../../domain/members/Members.ts"
 import { AppliedState } from "../../services/AppliedState.ts"
 import { Coordinator } from "../../services/Coordinator.ts"
 import { FreeSpace } from "../../services/FreeSpace.ts"
@@ -31,8 +33,11 @@ import * as MonotonicClock from "../MonotonicClock.ts"
 /** What one entry has every replica go through: some milliseconds of its thread. */
 const rowsMax = 1_024
 const bytesMax = 256 * Limits.kibibyte
-/** Of the time, the part that a step may take: the others are the users'. */
-const share = 0.1
+/**
+ * Of the time, the part that steps may take: the rest is the users'. Rows that are sealed already cost
+ * little.
+ */
+const share = { sealing: 0.1, passing: 0.5 }
 const pauseMillis = { min: 10, max: 1_000 }
 const lookMillis = 1_000
 
@@ -47,14 +52,14 @@ const make = Effect.gen(function* () {
   const pace = new RewritePace()
   const nowMillis = yield* MonotonicClock.now
 
-  const look = Effect.gen(function* () {
+  const measure = Effect.sync(() => {
     const { resealing } = applied
     if (resealing?.endedIndex !== 0) return
     pace.look({ atMillis: nowMillis(), count: resealing.seenCount })
-    yield* goOn
   })
+  yield* Effect.forkScoped(Effect.forever(Effect.andThen(measure, Effect.sleep(lookMillis))))
   // Refused for now, or no leader: the next look goes on.
-  const patient = Effect.catch(look, (cause) => Effect.logDebug("the rewrite waits", cause))
+  const patient = Effect.catch(goOn, (cause) => Effect.logDebug("the rewrite waits", cause))
   const begun = Latch.makeUnsafe(false)
   const due = Effect.raceFirst(begun.await, Effect.sleep(lookMillis))
   const loop = Effect.andThen(
@@ -87,8 +92,10 @@ const make = Effect.gen(function* () {
       return { keyId, index, wasAlreadyBegun: outcome._tag === "AlreadySo" }
     }),
     status: () => {
-      const { resealing } = applied
-      return resealing && statusOf(resealing, sizeOf("kv", "sessions").rowCount, pace.rate())
+      const progress = applied.resealing ?? sealedFromStart(applied.members, sidecar.state())
+      return (
+        progress && statusOf(progress, sizeOf("kv", "sessions", "history").rowCount, pace.rate())
+      )
     }
   })
 })
@@ -96,7 +103,13 @@ const make = Effect.gen(function* () {
 /** Rotations that may overtake one call. */
 const staleTimesMax = 8
 
-/** Step after step, while this node leads and nothing holds it up. */
+/**
+ * Step after step, while this node leads and nothing holds it up.
+ *
+ * A rewrite ends at a step that finds no row, and others write all the time. What they write is sealed
+ * already. So once a step had nothing to seal, the next two are proposed at once: no write comes between
+ * them.
+ */
 const makeGoOn = Effect.gen(function* () {
   const applied = yield* AppliedState
   const sidecar = yield* Sidecar
@@ -115,18 +128,29 @@ const makeGoOn = Effect.gen(function* () {
     if (resealing.keyId !== keyId) return { _tag: "BeginReseal", keyId }
     return { _tag: "Reseal", keyId, rowsMax, bytesMax }
   }
+  let isSealing = true
   const step = Effect.suspend(() => {
     const intake = engine.intake()
     const command = next()
     if (intake._tag === "Shut" || command === undefined) return Effect.succeed(false)
-    const refusal = space.reserve(bytesMax)
+    const stepCount = isSealing ? 1 : 2
+    const reservedBytes = stepCount * bytesMax
+    const refusal = space.reserve(reservedBytes)
     if (refusal !== undefined) return Effect.fail(refusal)
     const startedAt = nowMillis()
-    return coordinator.reseal(command, { term: intake.term }).pipe(
-      Effect.ensuring(Effect.sync(() => space.release(bytesMax))),
-      Effect.andThen(
+    const proposed = coordinator.reseal(command, { term: intake.term })
+    return Effect.all(
+      Array.from({ length: stepCount }, () => proposed),
+      { concurrency: 2 }
+    ).pipe(
+      Effect.ensuring(Effect.sync(() => space.release(reservedBytes))),
+      Effect.andThen((outcomes) =>
         Effect.suspend(() => {
-          const due = (nowMillis() - startedAt) * (1 / share - 1)
+          isSealing = outcomes.some(
+            (outcome) => outcome._tag === "Applied" && outcome.sealedCount > 0
+          )
+          const due =
+            (nowMillis() - startedAt) * (1 / (isSealing ? share.sealing : share.passing) - 1)
           return Effect.sleep(Math.min(pauseMillis.max, Math.max(pauseMillis.min, due)))
         })
       ),
@@ -136,15 +160,34 @@ const makeGoOn = Effect.gen(function* () {
   return Effect.repeat(step, { while: (isGoing) => isGoing })
 })
 
+type Seen = Pick<Progress, "begunIndex" | "endedIndex" | "keyId" | "seenCount">
+
+/** What a rewrite would have brought, of a cluster in which nothing was ever in plaintext. */
+const sealedFromStart = (
+  { isSealedFromStart }: Members,
+  { keys, storageEnvelopeIndex: index }: SidecarState
+): Seen | undefined => {
+  const key = keys.find(
+    ({ createdIndex, purpose }) => purpose === "storage" && createdIndex < index
+  )
+  return isSealedFromStart && key !== undefined
+    ? { keyId: key.id, begunIndex: index, endedIndex: index, seenCount: 0 }
+    : undefined
+}
+
+/** Rows that it has seen may be gone by now, and new ones there. */
 const statusOf = (
-  { begunIndex, endedIndex, keyId, seenCount }: Progress,
-  rowCount: number,
+  { begunIndex, endedIndex, keyId, seenCount }: Seen,
+  storedCount: number,
   rate: number | undefined
-) => ({
-  ...{ keyId, begunIndex, endedIndex, seenCount, rowCount },
-  ...(endedIndex === 0 && rate !== undefined && rate > 0
-    ? { rowsPerSecond: rate, secondsLeft: Math.max(0, rowCount - seenCount) / rate }
-    : {})
-})
+) => {
+  const rowCount = Math.max(storedCount, seenCount)
+  return {
+    ...{ keyId, begunIndex, endedIndex, seenCount, rowCount },
+    ...(endedIndex === 0 && rate !== undefined && rate > 0
+      ? { rowsPerSecond: rate, secondsLeft: (rowCount - seenCount) / rate }
+      : {})
+  }
+}
 
 export const layer = Layer.effect(Resealing, make)

@@ -1,23 +1,31 @@
 /**
- * What is told of the replicated encryption state as it changes, on every node: phases and active DEKs.
+ * What is told of the replicated encryption state as it changes, on every node: phases, active DEKs, and the
+ * end of a rewrite.
  *
  * What must never happen: a report per round; one of a state that is not applied. Proof:
  * `test/layers/telemetry/NodeEvents.test.ts`.
  */
+import type { Resealing } from "../../domain/apply/ResealingRecord.ts"
 import * as SidecarState from "../../domain/encryption/SidecarState.ts"
+import type { Applier } from "../../services/Applier.ts"
 import type { Telemetry } from "../../services/Telemetry.ts"
+
+type Reported = Pick<Applier["Service"], "resealing" | "sidecar">
 
 export class EncryptionReport {
   private readonly telemetry: Telemetry["Service"]
   private before: SidecarState.SidecarState
+  private rewrite: Resealing | undefined
 
-  constructor(telemetry: Telemetry["Service"], opened: SidecarState.SidecarState) {
+  constructor(telemetry: Telemetry["Service"], opened: Reported) {
     this.telemetry = telemetry
-    this.before = opened
+    this.before = opened.sidecar
+    this.rewrite = opened.resealing
   }
 
   /** A round is over. */
-  applied(sidecar: SidecarState.SidecarState): void {
+  applied({ resealing, sidecar }: Reported): void {
+    if (resealing !== this.rewrite) this.rewritten(resealing)
     const { before } = this
     if (sidecar === before) return
     this.before = sidecar
@@ -34,5 +42,13 @@ export class EncryptionReport {
         this.telemetry.report({ _tag: "DekRotated", purpose, keyId, index })
       }
     }
+  }
+
+  private rewritten(rewrite: Resealing | undefined): void {
+    const endedBefore = this.rewrite?.endedIndex ?? 0
+    this.rewrite = rewrite
+    if (rewrite === undefined || rewrite.endedIndex <= endedBefore) return
+    const { endedIndex: index, keyId, seenCount } = rewrite
+    this.telemetry.report({ _tag: "RewriteEnded", keyId, index, seenCount })
   }
 }

@@ -80,7 +80,7 @@ export class RaftEngineDriver {
     this.writer = new RaftEngineWriter({ ...parts, leadership: this.leadership })
     this.members = new RaftEngineMembers(parts)
     this.nextProposalId = parts.firstProposalId
-    this.encryption = new EncryptionReport(parts.telemetry, applier.sidecar)
+    this.encryption = new EncryptionReport(parts.telemetry, applier)
     this.guard = new AppendGuard({ isCutOver: applier.sidecar.raftEnvelopeCutoverIndex !== 0 })
     this.received = new RaftEngineReceived(parts)
     this.transfer = new RaftEngineTransfer(parts)
@@ -185,7 +185,7 @@ export class RaftEngineDriver {
   finished(): void {
     this.members.settle()
     this.observe()
-    this.encryption.applied(this.parts.applier.sidecar)
+    this.encryption.applied(this.parts.applier)
     if (this.awaitingSealing.length > 0) this.releaseSealing()
     this.reads.applied(this.parts.applier.position.index)
     const arrived = this.arrived
@@ -347,11 +347,13 @@ export class RaftEngineDriver {
   private observe(): void {
     const { leader, role, term } = this.parts.raft.standing()
     const { isLeader: wasLeader, leader: leaderBefore, term: termBefore } = this.leadership
+    const isRequested = this.transfer.pending.isPending
     const left = this.leadership.observe({ term, isLeader: role === "Leader", leader })
     if (leader !== leaderBefore || term !== termBefore) this.reads.leaderChanged()
     if (role !== "Leader") this.transfer.pending.leaderIs(leader)
     if (left !== undefined) {
-      this.parts.telemetry.report({ _tag: "LeadershipLost", term: left, leader })
+      const event = { _tag: "LeadershipLost", term: left, leader } as const
+      this.parts.telemetry.report(isRequested ? { ...event, isRequested } : event)
     }
     if (this.leadership.isLeader && (!wasLeader || left !== undefined)) {
       this.parts.telemetry.counters.leadershipsGained += 1

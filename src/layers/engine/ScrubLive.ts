@@ -56,11 +56,13 @@ const make = Effect.gen(function* () {
   const cutoverIndex = () => sidecar.state().raftEnvelopeCutoverIndex
   const written = () => ({ log: log.writtenAnew(), state: store.writtenAnew() })
   const readiness = (): ScrubPlan.Readiness => ({
-    isClean: ScrubPlan.isClean(written(), {
-      cutoverIndex: cutoverIndex(),
-      // Before a rewrite nobody knows; then it is as of the cutover that a new file is better than the old.
-      sealedSince: applied.resealing?.clearUntil || cutoverIndex()
-    }),
+    isClean:
+      applied.members.isSealedFromStart ||
+      ScrubPlan.isClean(written(), {
+        cutoverIndex: cutoverIndex(),
+        // Before a rewrite nobody knows; then it is as of the cutover that a new file is better than the old.
+        sealedSince: applied.resealing?.clearUntil || cutoverIndex()
+      }),
     neededBytes: neededBytesFor(store.sizeOf().usedBytes),
     freeBytes: Math.max(0, space.freeBytes() - freeBytesMin),
     ...(counters.snapshotSavedAtMillis === 0

@@ -7,6 +7,7 @@
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
 import * as Result from "effect/Result"
 import * as Scope from "effect/Scope"
@@ -37,13 +38,13 @@ const ofDurable = Effect.gen(function* () {
   yield* Effect.orDie(Effect.flatMap(StateStore, ({ flush }) => flush))
   const source = yield* Effect.orDie(SnapshotSource.open(groupId, { isForFile: true }))
   invariant(source !== undefined, "a member has applied something")
-  const { revision, snapshot } = source
+  const { level, revision, snapshot } = source
   const beside = sidecar.state().keys[0]?.wrapped
   const drawn = keystore.hasKek ? yield* keystore.drawFileKey(clusterId, beside) : undefined
   const savedAtMillis = yield* Clock.currentTimeMillis
   const slot = drawn && { keyId: drawn.key.id, wrapped: drawn.wrapped }
   const { index } = snapshot
-  const place = { clusterId, savedAtMillis, index, revision }
+  const place = { level, clusterId, savedAtMillis, index, revision }
   const head: SnapshotFile.Head = { ...place, slot, origin: SnapshotProof.unknown }
   const origin = yield* proven(head)
   const writer = new SnapshotFile.SnapshotFileWriter({ ...head, origin }, drawn?.key)
@@ -94,13 +95,22 @@ const make = Effect.gen(function* () {
   })
 })
 
-/** All but the scope, which is the caller's. */
+/**
+ * All but the scope, which is the caller's. What a failed attempt has taken is given back at once: the caller
+ * tries again in the same scope, and would wait for itself.
+ */
 const provided = <A, E, R>(
   effect: Effect.Effect<A, E, R | Scope.Scope>,
   context: Context.Context<R>
 ): Effect.Effect<A, E, Scope.Scope> =>
-  Effect.flatMap(Effect.scope, (scope) =>
-    Effect.provideContext(effect, Context.add(context, Scope.Scope, scope))
+  Effect.uninterruptibleMask((restore) =>
+    Effect.gen(function* () {
+      const attempt = yield* Scope.fork(yield* Effect.scope)
+      const within = Effect.provideContext(effect, Context.add(context, Scope.Scope, attempt))
+      return yield* Effect.onExit(restore(within), (exit) =>
+        Exit.isFailure(exit) ? Scope.close(attempt, exit) : Effect.void
+      )
+    })
   )
 
 export const layer: Layer.Layer<SnapshotSaver, never, Parts | RaftEngine> = Layer.effect(

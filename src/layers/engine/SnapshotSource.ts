@@ -21,6 +21,8 @@ export interface SnapshotSource {
   readonly snapshot: Snapshot
   /** Of the state machine then. */
   readonly revision: Revision
+  /** Of the cluster then: what a reader must know. */
+  readonly level: number
   /** The header, then chunks; each is made when it is asked for. From its beginning at every run. */
   readonly bytes: Stream.Stream<Uint8Array>
 }
@@ -42,7 +44,8 @@ export const open = (
     const { index, revision, term } = applied
     const of = { ceiling: index, cutover: sidecar.raftEnvelopeCutoverIndex, term }
     const bytes = Stream.suspend(() => pulled(new SnapshotChunks(reader, of, options)))
-    return { of, snapshot: { index, term, membership: members.configuration }, revision, bytes }
+    const snapshot = { index, term, membership: members.configuration }
+    return { of, snapshot, revision, level: members.level, bytes }
   })
 
 /** Once per chunk. */

@@ -9,7 +9,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { AuditedMember } from "../../domain/api/AuditApi.ts"
 import type { MemberAudit } from "../../domain/audit/MemberAudit.ts"
-import type { NodeStopped } from "../../domain/engine/Errors.ts"
+import type { NodeStopped, TooManyProposals } from "../../domain/engine/Errors.ts"
 import { Audit } from "../../services/Audit.ts"
 import { AuditSurvey } from "../../services/AuditSurvey.ts"
 import { ClusterAdmin, type MemberStatus } from "../../services/ClusterAdmin.ts"
@@ -33,13 +33,16 @@ const answerOf = (member: MemberStatus, audit: MemberAudit): Answer =>
         `at its address answers ${audit.nodeName}, opened from another data directory`
       )
 
-const whyNot = (failure: AskFailure | NodeStopped): Answer =>
-  failure._tag === "RequestDied" && RpcConnection.isUnknownRequest(failure)
+const whyNot = (failure: AskFailure | NodeStopped | TooManyProposals): Answer => {
+  // Earlier releases know no other name for it.
+  if (failure._tag === "TooManyProposals") return unanswered("RequestDied", failure.message)
+  return failure._tag === "RequestDied" && RpcConnection.isUnknownRequest(failure)
     ? unanswered(
         "EarlierRelease",
         "it runs an earlier release, which has no audit; upgrade it and ask again"
       )
     : unanswered(failure._tag, failure.message)
+}
 
 const make = Effect.gen(function* () {
   const own = yield* Audit

@@ -5,54 +5,40 @@
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import type { PayloadOf } from "../../domain/api/Operations.ts"
 import * as Endpoint from "../../domain/Endpoint.ts"
-import { ClusterAdmin } from "../../services/ClusterAdmin.ts"
+import { type AddRequest, ClusterAdmin } from "../../services/ClusterAdmin.ts"
 import type { LeaderConnection } from "../../services/LeaderConnection.ts"
-import { NodeConfig } from "../../services/NodeConfig.ts"
+import type { NodeConfig } from "../../services/NodeConfig.ts"
 import type { NodeStatus } from "../../services/NodeStatus.ts"
 import type { QuiescenceBarrier } from "../../services/QuiescenceBarrier.ts"
-import * as Forwarding from "./Forwarding.ts"
-import * as Patience from "./Patience.ts"
+import * as Routes from "./Routes.ts"
 
 const make = Effect.gen(function* () {
   const admin = yield* ClusterAdmin
-  const { capabilityTimeoutMillis, learnerCatchUpTimeoutMillis, proposalTimeoutMillis } =
-    yield* NodeConfig
-  // Patience, its turn, the latest configuration, the gate, a registration, then the change.
-  const changeMillis = 5 * proposalTimeoutMillis + capabilityTimeoutMillis
-  const orAtLeader = yield* Forwarding.make(changeMillis)
-  // A change, the wait for the newcomer, and another change.
-  const orAddAtLeader = yield* Forwarding.make(2 * changeMillis + learnerCatchUpTimeoutMillis)
-  const { acrossLeaders, duringElection: patiently } = yield* Patience.make
+  const { leader } = yield* Routes.make
   return ClusterAdmin.of({
     members: admin.members,
     readMembers: admin.readMembers,
-    add: (request) =>
-      patiently(
-        orAddAtLeader(admin.add(request), (leader) => {
-          const { address, introduction, learner, nodeName } = request
-          const asked = { nodeName, learner, address: Endpoint.format(address) }
-          const pin = introduction?.pin
-          return introduction === undefined || pin === undefined
-            ? leader.MemberAdd(asked)
-            : leader.MemberAdd({ ...asked, introduced: { ...introduction, pin } })
-        })
-      ),
-    promote: (nodeName) =>
-      patiently(
-        orAtLeader(admin.promote(nodeName), (leader) => leader.MemberPromote({ nodeName }))
-      ),
-    remove: (nodeName) =>
-      patiently(orAtLeader(admin.remove(nodeName), (leader) => leader.MemberRemove({ nodeName }))),
-    raiseLevel: acrossLeaders(orAtLeader(admin.raiseLevel, (leader) => leader.UpgradeFinish())),
+    add: (request) => leader("MemberAdd", forwarded(request), admin.add(request)),
+    promote: (nodeName) => leader("MemberPromote", { nodeName }, admin.promote(nodeName)),
+    remove: (nodeName) => leader("MemberRemove", { nodeName }, admin.remove(nodeName)),
+    raiseLevel: leader("UpgradeFinish", undefined, admin.raiseLevel),
     transferLeadership: (nodeName) =>
-      patiently(
-        orAtLeader(admin.transferLeadership(nodeName), (leader) =>
-          leader.LeaderTransfer({ nodeName })
-        )
-      )
+      leader("LeaderTransfer", { nodeName }, admin.transferLeadership(nodeName))
   })
 })
+
+const forwarded = ({
+  address,
+  introduction,
+  learner,
+  nodeName
+}: AddRequest): PayloadOf<"MemberAdd"> => {
+  const asked = { nodeName, learner, address: Endpoint.format(address) }
+  const pin = introduction?.pin
+  return pin === undefined ? asked : { ...asked, introduced: { ...introduction!, pin } }
+}
 
 /** Stands in front of the administration that it requires. */
 export const layer: Layer.Layer<

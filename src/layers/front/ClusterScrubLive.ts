@@ -18,9 +18,10 @@ import type { LeaderConnection } from "../../services/LeaderConnection.ts"
 import { type AskFailure, MemberConnection } from "../../services/MemberConnection.ts"
 import { NodeConfig } from "../../services/NodeConfig.ts"
 import { NodeStatus } from "../../services/NodeStatus.ts"
+import type { QuiescenceBarrier } from "../../services/QuiescenceBarrier.ts"
 import { Scrub } from "../../services/Scrub.ts"
 import * as RpcConnection from "../rpc/RpcConnection.ts"
-import * as Forwarding from "./Forwarding.ts"
+import * as Routes from "./Routes.ts"
 
 /** Why a member gives no answer, in the words of the refusal that names it. */
 const unansweredOf = (failure: { readonly message: string }) =>
@@ -38,7 +39,7 @@ const make = Effect.gen(function* () {
   const node = yield* NodeStatus
   const scrub = yield* Scrub
   const { surveyTimeoutMillis } = yield* NodeConfig
-  const orAtLeader = yield* Forwarding.make(4 * surveyTimeoutMillis)
+  const { leader: atLeader } = yield* Routes.make
   const { memberId: self } = node.read()
   const cutoverIndex = () => admin.status().cutoverIndex
 
@@ -93,7 +94,7 @@ const make = Effect.gen(function* () {
 
   return ClusterScrub.of({
     readiness: scrub.readiness,
-    plan: ({ again }) => orAtLeader(planned(again), (leader) => leader.ScrubPlan({ again })),
+    plan: ({ again }) => atLeader("ScrubPlan", { again }, planned(again)),
     member: (id, options) =>
       id === self
         ? scrub.run(options)
@@ -120,5 +121,6 @@ export const layer: Layer.Layer<
   | MemberConnection
   | NodeConfig
   | NodeStatus
+  | QuiescenceBarrier
   | Scrub
 > = Layer.effect(ClusterScrub, make)

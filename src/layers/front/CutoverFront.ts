@@ -11,27 +11,22 @@ import * as Layer from "effect/Layer"
 import { CutoverOutcomeUnknown } from "../../domain/encryption/Errors.ts"
 import { Cutover } from "../../services/Cutover.ts"
 import type { LeaderConnection } from "../../services/LeaderConnection.ts"
-import { NodeConfig } from "../../services/NodeConfig.ts"
+import type { NodeConfig } from "../../services/NodeConfig.ts"
 import type { NodeStatus } from "../../services/NodeStatus.ts"
 import type { QuiescenceBarrier } from "../../services/QuiescenceBarrier.ts"
-import * as Forwarding from "./Forwarding.ts"
-import * as Patience from "./Patience.ts"
+import * as Routes from "./Routes.ts"
 
 const make = Effect.gen(function* () {
   const cutover = yield* Cutover
-  const config = yield* NodeConfig
-  // Its turn, the latest configuration, its members, then each wait of the program.
-  const orAtLeader = yield* Forwarding.make(
-    2 * config.proposalTimeoutMillis +
-      config.capabilityTimeoutMillis +
-      config.registrationTimeoutMillis +
-      config.drainTimeoutMillis +
-      config.cutoverTimeoutMillis
-  )
-  const { duringElection: patiently } = yield* Patience.make
-  const enabled = orAtLeader(cutover.enableRaftEnvelope, (leader) => leader.EnableRaftEnvelope())
-  const rehearsed = orAtLeader(cutover.dryRun, (leader) =>
-    Effect.map(leader.CutoverDryRun(), ({ cutoverIndex, nodes }) => ({
+  const { leader } = yield* Routes.make
+  return Cutover.of({
+    ...cutover,
+    enableRaftEnvelope: Effect.catchTag(
+      leader("EnableRaftEnvelope", undefined, cutover.enableRaftEnvelope),
+      "LeaderLost",
+      () => Effect.fail(new CutoverOutcomeUnknown({}))
+    ),
+    dryRun: leader("CutoverDryRun", undefined, cutover.dryRun, ({ cutoverIndex, nodes }) => ({
       cutoverIndex,
       nodes: nodes.map(({ nodeName, reason, softwareVersion }) => ({
         nodeName,
@@ -39,13 +34,6 @@ const make = Effect.gen(function* () {
         reason
       }))
     }))
-  )
-  return Cutover.of({
-    ...cutover,
-    enableRaftEnvelope: patiently(
-      Effect.catchTag(enabled, "LeaderLost", () => Effect.fail(new CutoverOutcomeUnknown({})))
-    ),
-    dryRun: patiently(rehearsed)
   })
 })
 

@@ -12,44 +12,32 @@ import type { KeyPurpose } from "../../domain/encryption/DataKey.ts"
 import { RotationOutcomeUnknown } from "../../domain/encryption/Errors.ts"
 import { EncryptionAdmin } from "../../services/EncryptionAdmin.ts"
 import type { LeaderConnection } from "../../services/LeaderConnection.ts"
-import { NodeConfig } from "../../services/NodeConfig.ts"
+import type { NodeConfig } from "../../services/NodeConfig.ts"
 import type { NodeStatus } from "../../services/NodeStatus.ts"
 import type { QuiescenceBarrier } from "../../services/QuiescenceBarrier.ts"
-import * as Forwarding from "./Forwarding.ts"
 import * as Patience from "./Patience.ts"
+import * as Routes from "./Routes.ts"
 
 const make = Effect.gen(function* () {
   const admin = yield* EncryptionAdmin
-  const { capabilityTimeoutMillis, proposalTimeoutMillis } = yield* NodeConfig
-  // Its turn, the latest configuration, its members, then a bootstrap, then the enabling itself.
-  const orAtLeader = yield* Forwarding.make(4 * proposalTimeoutMillis + capabilityTimeoutMillis)
-  // The leader's patience, then the last attempt of it.
-  const rotatedAtLeader = yield* Forwarding.make(2 * proposalTimeoutMillis)
-  const { acrossLeaders, duringElection, untilKnown } = yield* Patience.make
+  const { leader } = yield* Routes.make
+  const { duringElection } = yield* Patience.make
   const activeDek = (purpose: KeyPurpose) => duringElection(admin.activeDek(purpose))
   return EncryptionAdmin.of({
     status: admin.status,
     readStatus: admin.readStatus,
     activeDek,
-    enableStorageEnvelope: acrossLeaders(
-      orAtLeader(admin.enableStorageEnvelope, (leader) => leader.EnableStorageEnvelope())
-    ),
-    rewrite: acrossLeaders(orAtLeader(admin.rewrite, (leader) => leader.Rewrite())),
-    addSlot: (slot) =>
-      acrossLeaders(orAtLeader(admin.addSlot(slot), (leader) => leader.SlotAdd({ slot }))),
-    removeSlots: (names) =>
-      acrossLeaders(
-        orAtLeader(admin.removeSlots(names), (leader) => leader.SlotsRemove({ names }))
-      ),
+    enableStorageEnvelope: leader("EnableStorageEnvelope", undefined, admin.enableStorageEnvelope),
+    rewrite: leader("Rewrite", undefined, admin.rewrite),
+    addSlot: (slot) => leader("SlotAdd", { slot }, admin.addSlot(slot)),
+    removeSlots: (names) => leader("SlotsRemove", { names }, admin.removeSlots(names)),
     rotateDek: Effect.fnUntraced(function* ({ purpose, ...given }) {
-      // Fixed before the first attempt: whatever becomes of that, no other one rotates another DEK.
+      // The first attempt fixes the key, so that a repetition cannot rotate another one.
       const replaces = given.replaces ?? (yield* activeDek(purpose))
-      const asked = { purpose, replaces }
-      return yield* untilKnown(
-        rotatedAtLeader(admin.rotateDek(asked), (leader) => leader.RotateDek(asked))
-      ).pipe(
+      const request = { purpose, replaces }
+      return yield* leader("RotateDek", request, admin.rotateDek(request)).pipe(
         Effect.catchTag("LeaderLost", ({ cause }) =>
-          Effect.fail(new RotationOutcomeUnknown({ ...asked, cause }))
+          Effect.fail(new RotationOutcomeUnknown({ ...request, cause }))
         )
       )
     })

@@ -26,7 +26,7 @@ export const isElsewhere = (error: unknown): error is NotLeader & { readonly lea
 export const makeUnlessRemoved = Effect.map(
   NodeStatus,
   ({ read }) =>
-    <A, E>(request: Effect.Effect<A, E>): Effect.Effect<A, E | NotLeader> =>
+    <A, E, R>(request: Effect.Effect<A, E, R>): Effect.Effect<A, E | NotLeader, R> =>
       Effect.mapError(request, (refusal) => {
         const unready = refusal instanceof NotLeader ? read().unready : undefined
         return unready?.reason === "Removed"

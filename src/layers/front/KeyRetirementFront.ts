@@ -15,11 +15,10 @@ import type { KeyId } from "../../domain/Ids.ts"
 import { AuditSurvey } from "../../services/AuditSurvey.ts"
 import { KeyRetirement, type RetireOptions } from "../../services/KeyRetirement.ts"
 import type { LeaderConnection } from "../../services/LeaderConnection.ts"
+import type { NodeConfig } from "../../services/NodeConfig.ts"
 import { NodeStatus } from "../../services/NodeStatus.ts"
-import * as Forwarding from "./Forwarding.ts"
-
-/** An audit looks at everything; nobody waits longer for it. */
-const auditMillisMax = 3_600_000
+import type { QuiescenceBarrier } from "../../services/QuiescenceBarrier.ts"
+import * as Routes from "./Routes.ts"
 
 const countOf = ({ sealed }: SealCount, keyId: KeyId): number =>
   sealed.find((key) => key.keyId === keyId)?.count ?? 0
@@ -45,17 +44,20 @@ const make = Effect.gen(function* () {
   const own = yield* KeyRetirement
   const survey = yield* AuditSurvey
   const node = yield* NodeStatus
-  const orAtLeader = yield* Forwarding.make(auditMillisMax)
+  const { leader: atLeader } = yield* Routes.make
   const here = Effect.fnUntraced(function* (keyId: KeyId, options: RetireOptions) {
     const { leader, role } = node.read()
     if (role !== "Leader") return yield* new NotLeader({ leader })
+    // A survey takes long, and what it finds under an active key cannot be removed.
+    yield* own.requireReplaced(keyId)
     const places = placesOf(yield* survey.read, keyId)
     if (places.length > 0) return yield* new DekNeeded({ keyId, places })
     yield* own.retire(keyId, options)
   })
   return KeyRetirement.of({
+    requireReplaced: own.requireReplaced,
     retire: (keyId, options = {}) =>
-      orAtLeader(here(keyId, options), (leader) => leader.RetireDek({ keyId, ...options }))
+      atLeader("RetireDek", { keyId, ...options }, Effect.asVoid(here(keyId, options)))
   })
 })
 
@@ -63,5 +65,5 @@ const make = Effect.gen(function* () {
 export const layer: Layer.Layer<
   KeyRetirement,
   never,
-  AuditSurvey | KeyRetirement | LeaderConnection | NodeStatus
+  AuditSurvey | KeyRetirement | LeaderConnection | NodeConfig | NodeStatus | QuiescenceBarrier
 > = Layer.effect(KeyRetirement, make)

@@ -13,54 +13,44 @@ import { NotLeader } from "../../domain/engine/Errors.ts"
 import type { MemberId } from "../../domain/Ids.ts"
 import { KvStore, type Together, type WriteOptions } from "../../services/KvStore.ts"
 import type { LeaderConnection } from "../../services/LeaderConnection.ts"
-import { NodeConfig } from "../../services/NodeConfig.ts"
+import type { NodeConfig } from "../../services/NodeConfig.ts"
 import type { NodeStatus } from "../../services/NodeStatus.ts"
 import type { QuiescenceBarrier } from "../../services/QuiescenceBarrier.ts"
 import * as FramedCalls from "../rpc/FramedCalls.ts"
 import * as Forwarding from "./Forwarding.ts"
 import * as LeaderAnswer from "./LeaderAnswer.ts"
 import * as Patience from "./Patience.ts"
+import * as Routes from "./Routes.ts"
 
 const make = Effect.gen(function* () {
   const store = yield* KvStore
-  const { proposalTimeoutMillis } = yield* NodeConfig
-  // The leader waits for its turn, and then for its proposal.
-  const orAtLeader = yield* Forwarding.make(2 * proposalTimeoutMillis)
-  const unlessRemoved = yield* Forwarding.makeUnlessRemoved
-  const { duringCutover: patiently, eachDuringCutover } = yield* Patience.make
+  const { here, leader, orAtLeader } = yield* Routes.make
+  const { eachDuringCutover } = yield* Patience.make
   const { together } = store
-  const writtenAll = together && makeWriteAll(together.writeAll, orAtLeader)
+  const writtenAll = together && makeWriteAll(together.writeAll, orAtLeader.proposal)
   return KvStore.of({
-    get: (key, options) => patiently(unlessRemoved(store.get(key, options))),
-    range: (options) => patiently(unlessRemoved(store.range(options))),
+    get: (key, options) => here("KvGet", store.get(key, options)),
+    range: (options) => here("KvRange", store.range(options)),
     put: (key, value, options) =>
-      patiently(
-        orAtLeader(store.put(key, value, options), (leader) =>
-          leader.KvPut({ key, value, lease: options?.lease, ...sessionOf(options) })
-        )
+      leader(
+        "KvPut",
+        { key, value, lease: options?.lease, ...sessionOf(options) },
+        store.put(key, value, options)
       ),
     delete: (key, options) =>
-      patiently(
-        orAtLeader(store.delete(key, options), (leader) =>
-          leader.KvDelete({ key, ...sessionOf(options) })
-        )
-      ),
+      leader("KvDelete", { key, ...sessionOf(options) }, store.delete(key, options)),
     txn: ({ atLeast, session, ...txn }) =>
-      patiently(
-        orAtLeader(store.txn({ ...txn, atLeast, session }), (leader) =>
-          leader.KvTxn({ ...txn, ...sessionOf({ session }) })
-        )
+      leader(
+        "KvTxn",
+        { ...txn, ...sessionOf({ session }) },
+        store.txn({ ...txn, atLeast, session })
       ),
     openSession: (sessionId) =>
-      patiently(
-        orAtLeader(store.openSession(sessionId), (leader) => leader.KvOpenSession({ sessionId }))
-      ),
+      leader("KvOpenSession", { sessionId }, store.openSession(sessionId)),
     closeSession: (sessionId) =>
-      patiently(
-        orAtLeader(store.closeSession(sessionId), (leader) => leader.KvCloseSession({ sessionId }))
-      ),
+      leader("KvCloseSession", { sessionId }, store.closeSession(sessionId)),
     together: together && {
-      getAll: (keys, options) => patiently(unlessRemoved(together.getAll(keys, options))),
+      getAll: (keys, options) => here("KvGetAll", together.getAll(keys, options)),
       writeAll: (writes, judge) => eachDuringCutover(writes, (left) => writtenAll!(left, judge))
     }
   })

@@ -7,27 +7,19 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { LeaderConnection } from "../../services/LeaderConnection.ts"
 import { Leases } from "../../services/Leases.ts"
-import { NodeConfig } from "../../services/NodeConfig.ts"
+import type { NodeConfig } from "../../services/NodeConfig.ts"
 import type { NodeStatus } from "../../services/NodeStatus.ts"
 import type { QuiescenceBarrier } from "../../services/QuiescenceBarrier.ts"
-import * as Forwarding from "./Forwarding.ts"
-import * as Patience from "./Patience.ts"
+import * as Routes from "./Routes.ts"
 
 const make = Effect.gen(function* () {
   const leases = yield* Leases
-  const { proposalTimeoutMillis } = yield* NodeConfig
-  const orAtLeader = yield* Forwarding.make(2 * proposalTimeoutMillis)
-  const { untilKnown } = yield* Patience.make
+  const { leader } = yield* Routes.make
   return Leases.of({
-    grant: (lease) =>
-      untilKnown(orAtLeader(leases.grant(lease), (leader) => leader.LeaseGrant(lease))),
-    keepAlive: (leaseId) =>
-      untilKnown(
-        orAtLeader(leases.keepAlive(leaseId), (leader) => leader.LeaseKeepAlive({ leaseId }))
-      ),
-    revoke: (leaseId) =>
-      untilKnown(orAtLeader(leases.revoke(leaseId), (leader) => leader.LeaseRevoke({ leaseId }))),
-    list: untilKnown(orAtLeader(leases.list, (leader) => leader.LeaseList()))
+    grant: (lease) => leader("LeaseGrant", lease, leases.grant(lease)),
+    keepAlive: (leaseId) => leader("LeaseKeepAlive", { leaseId }, leases.keepAlive(leaseId)),
+    revoke: (leaseId) => leader("LeaseRevoke", { leaseId }, leases.revoke(leaseId)),
+    list: leader("LeaseList", undefined, leases.list)
   })
 })
 

@@ -37,6 +37,7 @@ import type { Watch } from "../../services/Watch.ts"
 import * as AccessHandlers from "../rpc/AccessHandlers.ts"
 import * as AdminHandlers from "../rpc/AdminHandlers.ts"
 import * as AuditHandlers from "../rpc/AuditHandlers.ts"
+import * as ClientShares from "../rpc/ClientShares.ts"
 import { ConnectionKind } from "../rpc/ConnectionKind.ts"
 import * as KvHandlers from "../rpc/KvHandlers.ts"
 import * as LeaseHandlers from "../rpc/LeaseHandlers.ts"
@@ -122,5 +123,5 @@ export const served = ({
       RpcJudged.layer
     ]),
     // Below the handlers, which take it with them.
-    Layer.provide([RpcDrain.layer, Layer.succeed(ConnectionKind, "member")])
+    Layer.provide([RpcDrain.layer, ClientShares.layer, Layer.succeed(ConnectionKind, "member")])
   )

@@ -74,6 +74,17 @@ const inClear = (
   return at && { at, connect: SocketDial.inClear(at) }
 }
 
+interface Reached {
+  readonly connection: RpcConnection.RpcConnection
+  readonly way: PeerRequests.Way
+}
+
+const openedOnce = (way: PeerRequests.Way) =>
+  Effect.map(
+    RpcConnection.open(Endpoint.format(way.at), way.connect, { pingMillis }),
+    (connection): Reached => ({ connection, way })
+  )
+
 /** One connection for each member, made when it is needed, and forgotten as soon as it has ended. */
 const makeConnected = Effect.fnUntraced(function* (
   wayOf: (member: MemberId) => PeerRequests.Way | undefined
@@ -81,15 +92,21 @@ const makeConnected = Effect.fnUntraced(function* (
   const scope = yield* Effect.scope
   let forget = (_member: MemberId): Effect.Effect<void> => Effect.void
 
+  /** Once more if the way has changed meanwhile: a member is refused whose key has just been replaced. */
+  const opened = (member: MemberId, way: PeerRequests.Way): ReturnType<typeof openedOnce> =>
+    Effect.catch(openedOnce(way), (failure) => {
+      const now = wayOf(member)
+      return now === undefined || PeerRequests.isSame(way, now)
+        ? Effect.fail(failure)
+        : openedOnce(now)
+    })
   const connections = yield* RcMap.make({
     lookup: Effect.fnUntraced(function* (member: MemberId) {
       const way = wayOf(member)
       if (way === undefined) return yield* new EndpointUnknown({})
-      const connection = yield* RpcConnection.open(Endpoint.format(way.at), way.connect, {
-        pingMillis
-      })
-      yield* Effect.forkIn(Effect.andThen(connection.ended, forget(member)), scope)
-      return connection
+      const reached = yield* opened(member, way)
+      yield* Effect.forkIn(Effect.andThen(reached.connection.ended, forget(member)), scope)
+      return reached
     }),
     capacity: connectionsMax,
     idleTimeToLive: idleMillis
@@ -107,16 +124,19 @@ const makeConnected = Effect.fnUntraced(function* (
         )
       })
     )
-  /** Where it is now: also a member that has moved is asked there. */
-  const isThere = (member: MemberId, { endpoint, isOpen }: RpcConnection.RpcConnection) => {
-    const at = wayOf(member)?.at
-    return isOpen() && at !== undefined && Endpoint.format(at) === endpoint
+  /**
+   * As it is reached now: also a member that has moved is asked there. Once a key of the two has changed, the
+   * next request has a new connection, and those under way end on the old one.
+   */
+  const isThere = (member: MemberId, { connection, way }: Reached) => {
+    const now = wayOf(member)
+    return connection.isOpen() && now !== undefined && PeerRequests.isSame(way, now)
   }
   return (member: MemberId) =>
-    Effect.flatMap(get(member), (connection) =>
-      isThere(member, connection)
-        ? Effect.succeed(connection)
-        : Effect.andThen(forget(member), get(member))
+    Effect.flatMap(get(member), (reached) =>
+      isThere(member, reached)
+        ? Effect.succeed(reached.connection)
+        : Effect.map(Effect.andThen(forget(member), get(member)), ({ connection }) => connection)
     )
 })
 

@@ -8,7 +8,7 @@
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { LeaderConnection } from "../../services/LeaderConnection.ts"
-import { NodeConfig } from "../../services/NodeConfig.ts"
+import type { NodeConfig } from "../../services/NodeConfig.ts"
 import type { NodeStatus } from "../../services/NodeStatus.ts"
 import type { QuiescenceBarrier } from "../../services/QuiescenceBarrier.ts"
 import { Replica } from "../../services/Replica.ts"
@@ -17,39 +17,23 @@ import * as Forwarding from "./Forwarding.ts"
 import * as LeaderConnectionLive from "./LeaderConnectionLive.ts"
 import * as MemberConnectionSocket from "./MemberConnectionSocket.ts"
 import * as Patience from "./Patience.ts"
+import * as Routes from "./Routes.ts"
 
 const make = Effect.gen(function* () {
   const replica = yield* Replica
-  const { proposalTimeoutMillis } = yield* NodeConfig
-  // The leader waits for its turn, and then for its proposal.
-  const orAtLeader = yield* Forwarding.make(2 * proposalTimeoutMillis)
+  const { leader } = yield* Routes.make
   const unlessRemoved = yield* Forwarding.makeUnlessRemoved
-  const { duringCutover: patiently } = yield* Patience.make
+  const { duringCutover } = yield* Patience.make
   return Replica.of({
-    propose: (request) =>
-      patiently(
-        orAtLeader(replica.propose(request), (leader) => leader.ReplicaPropose({ request }))
-      ),
+    propose: (request) => leader("ReplicaPropose", { request }, replica.propose(request)),
     proposeOnce: (request, write) =>
-      patiently(
-        orAtLeader(replica.proposeOnce(request, write), (leader) =>
-          leader.ReplicaProposeOnce({ request, ...write })
-        )
-      ),
+      leader("ReplicaProposeOnce", { request, ...write }, replica.proposeOnce(request, write)),
     openSession: (sessionId) =>
-      patiently(
-        orAtLeader(replica.openSession(sessionId), (leader) =>
-          leader.ReplicaOpenSession({ sessionId })
-        )
-      ),
+      leader("ReplicaOpenSession", { sessionId }, replica.openSession(sessionId)),
     closeSession: (sessionId) =>
-      patiently(
-        orAtLeader(replica.closeSession(sessionId), (leader) =>
-          leader.ReplicaCloseSession({ sessionId })
-        )
-      ),
-    read: (query, options) => patiently(unlessRemoved(replica.read(query, options))),
-    caughtUp: patiently(unlessRemoved(replica.caughtUp)),
+      leader("ReplicaCloseSession", { sessionId }, replica.closeSession(sessionId)),
+    read: (query, options) => duringCutover(unlessRemoved(replica.read(query, options))),
+    caughtUp: duringCutover(unlessRemoved(replica.caughtUp)),
     stopped: replica.stopped
   })
 })

@@ -1,20 +1,22 @@
 /** Rides out an election before a snapshot file is begun (SPEC §9). Proof: `test/e2e/Snapshot.test.ts`. */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import type { LeaderConnection } from "../../services/LeaderConnection.ts"
 import type { NodeConfig } from "../../services/NodeConfig.ts"
+import type { NodeStatus } from "../../services/NodeStatus.ts"
 import type { QuiescenceBarrier } from "../../services/QuiescenceBarrier.ts"
 import { SnapshotSaver } from "../../services/SnapshotSaver.ts"
-import * as Patience from "./Patience.ts"
+import * as Routes from "./Routes.ts"
 
 const make = Effect.gen(function* () {
   const { prove, save, saveOwn } = yield* SnapshotSaver
-  const { duringElection } = yield* Patience.make
-  return SnapshotSaver.of({ save: duringElection(save), saveOwn, prove })
+  const { here } = yield* Routes.make
+  return SnapshotSaver.of({ save: here("SnapshotSave", save), saveOwn, prove })
 })
 
 /** Stands in front of the one that it requires. */
 export const layer: Layer.Layer<
   SnapshotSaver,
   never,
-  NodeConfig | QuiescenceBarrier | SnapshotSaver
+  LeaderConnection | NodeConfig | NodeStatus | QuiescenceBarrier | SnapshotSaver
 > = Layer.effect(SnapshotSaver, make)

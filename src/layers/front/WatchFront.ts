@@ -13,8 +13,7 @@ import type { NodeStatus } from "../../services/NodeStatus.ts"
 import type { QuiescenceBarrier } from "../../services/QuiescenceBarrier.ts"
 import { Replica } from "../../services/Replica.ts"
 import { Watch } from "../../services/Watch.ts"
-import * as Forwarding from "./Forwarding.ts"
-import * as Patience from "./Patience.ts"
+import * as Routes from "./Routes.ts"
 
 /** In the time after which changes are not kept any more. */
 const renewals = 4
@@ -22,19 +21,15 @@ const renewals = 4
 const make = Effect.gen(function* () {
   const replica = yield* Replica
   const watch = yield* Watch
-  const { historyIdleMillis, proposalTimeoutMillis } = yield* NodeConfig
-  const orAtLeader = yield* Forwarding.make(2 * proposalTimeoutMillis)
-  const unlessRemoved = yield* Forwarding.makeUnlessRemoved
-  const { acrossLeaders, duringCutover } = yield* Patience.make
-  const caughtUp = duringCutover(unlessRemoved(replica.caughtUp))
-  const keep: Watch["Service"]["keep"] = (options) =>
-    acrossLeaders(
-      orAtLeader(watch.keep(options), (leader) =>
-        options.bytes === undefined
-          ? leader.WatchKeep({ isRenewed: options.isRenewed === true })
-          : leader.WatchLimit({ bytes: options.bytes })
-      )
-    )
+  const { historyIdleMillis } = yield* NodeConfig
+  const { here, leader } = yield* Routes.make
+  const caughtUp = here("Watch", replica.caughtUp)
+  const keep: Watch["Service"]["keep"] = (options) => {
+    const { bytes, isRenewed = false } = options
+    return bytes === undefined
+      ? leader("WatchKeep", { isRenewed }, watch.keep(options))
+      : leader("WatchLimit", { bytes }, watch.keep(options))
+  }
 
   /** At this node. */
   let watcherCount = 0

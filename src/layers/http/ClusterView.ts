@@ -17,6 +17,8 @@ export interface Answers {
   readonly encryption: ReadonlyArray<SurveyedNode>
   /** Free bytes by the name of the node, and below which it takes no writes any more. */
   readonly space: ReadonlyMap<string, { readonly freeBytes: number; readonly refuseBytes: number }>
+  /** Members whose files may hold what is gone from the store, as far as somebody knows. */
+  readonly unscrubbed: ReadonlyArray<string>
 }
 
 export interface NodeView {
@@ -47,6 +49,8 @@ export interface ClusterView {
   readonly clusterId: string | undefined
   /** The lowest of all members: only what all have done is done. */
   readonly phase: number | undefined
+  /** Values are sealed from now on, and some from before are in clear. */
+  readonly hasOldInClear: boolean
   readonly nodes: ReadonlyArray<NodeView>
   readonly cutover: (EncryptionStatus["lastCutover"] & { readonly by: string }) | undefined
   readonly attention: ReadonlyArray<Attention>
@@ -115,6 +119,31 @@ const ofPhases = (statuses: ReadonlyArray<NodeStatus>): ReadonlyArray<Attention>
   if (phase === 0) return [{ isUrgent, what: "Values are stored in clear", do: sealing }]
   if (phase === 1) return [{ isUrgent, what: "The log is written in clear", do: sealing }]
   return []
+}
+
+/** Of a member that has not answered nobody knows; the others say the same. */
+const hasOldInClear = ({ encryption }: Answers): boolean =>
+  encryption.some(
+    ({ status }) =>
+      status !== undefined && status.storageEnvelopeIndex !== 0 && status.rewrite === undefined
+  )
+
+/** What `encryption audit` would find, as far as the members have said it already. */
+const ofRemains = (answers: Answers): ReadonlyArray<Attention> => {
+  const isUrgent = false
+  if (hasOldInClear(answers)) {
+    const what = "Values from before they were sealed are still in clear"
+    return [{ isUrgent, what, do: "sealog encryption rewrite" }]
+  }
+  const rewrites = answers.encryption.flatMap(({ status }) => status?.rewrite ?? [])
+  const rewrite = rewrites.find(({ endedIndex }) => endedIndex === 0)
+  if (rewrite !== undefined) {
+    const what = `Values are being sealed anew: ${rewrite.seenCount} of about ${rewrite.rowCount}`
+    return [{ isUrgent, what, do: "wait; it goes on by itself" }]
+  }
+  if (answers.unscrubbed.length === 0) return []
+  const what = `Files of ${answers.unscrubbed.join(", ")} may still hold old values in clear`
+  return [{ isUrgent, what, do: "sealog encryption scrub" }]
 }
 
 /** Of those who are away, and what that does to the others. */
@@ -186,7 +215,7 @@ const attentionTo = (
       do: "rotate the data keys, then seal anew: sealog encryption rewrite"
     })
   }
-  return [...found, ...ofPhases(statuses)]
+  return [...found, ...ofPhases(statuses), ...ofRemains(answers)]
     .map((each) => ({ ...each, what: PrintableText.inLine(each.what) }))
     .toSorted((one, other) => Number(other.isUrgent) - Number(one.isUrgent))
 }
@@ -201,6 +230,7 @@ export const of = (answers: Answers): ClusterView => {
   return {
     clusterId: statuses[0]?.clusterId,
     phase: phases.length === 0 ? undefined : Math.min(...phases),
+    hasOldInClear: hasOldInClear(answers),
     nodes,
     cutover: cutovers.toSorted((one, other) => other.term - one.term)[0],
     attention: attentionTo(answers, nodes)

@@ -63,7 +63,7 @@ const inTime = <A, E, R>(effect: Effect.Effect<A, E, R>) =>
     orElse: () => Effect.fail({ message: `no node did within ${answerMillisMax / 1_000} seconds` })
   })
 
-/** What only administrators are told, of each node that answers. */
+/** Of each node that answers. */
 const spaceOf = ({ connectTo }: Options, endpoints: ReadonlyMap<string, string>) =>
   Effect.map(
     Effect.forEach(
@@ -84,6 +84,27 @@ const spaceOf = ({ connectTo }: Options, endpoints: ReadonlyMap<string, string>)
     (found) => new Map(found.flat())
   )
 
+/** Nobody, before the cutover and while somebody is in the way of a scrub. */
+const unscrubbedOf = ({ scrubPlan }: Options["client"]) =>
+  inTime(scrubPlan(false)).pipe(
+    Effect.map(({ members }) =>
+      members.flatMap(({ isClean, nodeName }) => (isClean ? [] : [nodeName]))
+    ),
+    Effect.orElseSucceed(() => [])
+  )
+
+type Reported = Pick<ClusterView.Answers, "space" | "unscrubbed">
+
+/** What only administrators are told. */
+const reportedOf = (
+  options: Options,
+  endpoints: ReadonlyMap<string, string>
+): Effect.Effect<Reported> =>
+  Effect.all(
+    { space: spaceOf(options, endpoints), unscrubbed: unscrubbedOf(options.client) },
+    { concurrency: 2 }
+  )
+
 /** None if it was not answered in time. */
 const readMillisOf = ({ get }: Options["client"], nowMillis: () => number) =>
   Effect.gen(function* () {
@@ -93,7 +114,10 @@ const readMillisOf = ({ get }: Options["client"], nowMillis: () => number) =>
   }).pipe(Effect.timeout(readMillisMax), Effect.option)
 
 const nothing: State = {
-  ...ClusterView.of({ members: [], statuses: [], encryption: [], space: new Map() }),
+  ...ClusterView.of({
+    ...{ members: [], statuses: [], encryption: [], unscrubbed: [] },
+    space: new Map()
+  }),
   mayAdminister: false,
   unanswered: "nobody was asked yet",
   samples: []
@@ -108,7 +132,7 @@ export const make = Effect.fnUntraced(function* (options: Options) {
   const reading = readMillisOf(client, nowMillis)
   const samples: Array<Sample> = []
   let state = nothing
-  let space: ClusterView.Answers["space"] = new Map()
+  let reported: Reported = { space: new Map(), unscrubbed: [] }
   let [revision, revisionAt] = [0, 0]
   let mayAdminister = false
   let hurriesUntil = 0
@@ -131,7 +155,7 @@ export const make = Effect.fnUntraced(function* (options: Options) {
       })
       // Who could not answer now may do so at the next look.
       if (!mayAdminister) looks = 0
-      space = mayAdminister ? yield* spaceOf(options, new Map(endpoints)) : new Map()
+      if (mayAdminister) reported = yield* reportedOf(options, new Map(endpoints))
     }
     const statuses = [status, ...others]
     const newest = Math.max(...statuses.map((each) => each.revision))
@@ -140,7 +164,7 @@ export const make = Effect.fnUntraced(function* (options: Options) {
     revision = newest
     revisionAt = at
     return {
-      view: ClusterView.of({ members, statuses, encryption, space }),
+      view: ClusterView.of({ members, statuses, encryption, ...reported }),
       sample: {
         ...(writes === undefined ? {} : { writes: Math.max(0, writes) }),
         ...(Option.isNone(read) ? {} : { readMillis: read.value })

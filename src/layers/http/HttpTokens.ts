@@ -32,7 +32,7 @@ export class TokensUnusable extends Data.TaggedError("TokensUnusable")<{
   }
 }
 
-const hashOf = (token: string): Buffer => createHash("sha256").update(token).digest()
+export const hashOf = (token: string): Buffer => createHash("sha256").update(token).digest()
 
 /** A new one, for whoever has none yet. */
 export const draw = (): string => randomBytes(32).toString("base64url")

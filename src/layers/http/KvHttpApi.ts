@@ -6,6 +6,7 @@
  * `test/e2e/HttpGateway.test.ts`.
  */
 
+import * as Context from "effect/Context"
 import * as Sse from "effect/encoding/Sse"
 import * as HttpApi from "effect/http-api/HttpApi"
 import * as HttpApiEndpoint from "effect/http-api/HttpApiEndpoint"
@@ -15,10 +16,13 @@ import * as HttpApiSchema from "effect/http-api/HttpApiSchema"
 import * as HttpApiSecurity from "effect/http-api/HttpApiSecurity"
 import * as OpenApi from "effect/http-api/OpenApi"
 import * as Schema from "effect/Schema"
+import type { Tag } from "../../domain/api/Operations.ts"
 import { LeaseId, Revision } from "../../domain/Ids.ts"
 import * as DescribedBytes from "../../domain/kv/DescribedBytes.ts"
 import * as TxnDescription from "../../domain/kv/TxnDescription.ts"
 import { version } from "../../domain/Version.ts"
+import type * as HttpMethods from "../socket/HttpMethods.ts"
+import type { Token } from "./HttpTokens.ts"
 
 /** `error` is a name that docs/REFERENCE.md has a row for. */
 const told = { error: Schema.String, message: Schema.String }
@@ -33,6 +37,8 @@ export class NotAllowed extends Schema.Error<NotAllowed>("NotAllowed")(told, {
 export class NotFound extends Schema.Error<NotFound>("NotFound")(told, { httpApiStatus: 404 }) {}
 /** Somebody else has it; whoever asks again keeps his place. */
 export class Taken extends Schema.Error<Taken>("Taken")(told, { httpApiStatus: 409 }) {}
+/** What is asked for was forgotten since. Whoever comes back as before would be refused again. */
+export class Gone extends Schema.Error<Gone>("Gone")(told, { httpApiStatus: 410 }) {}
 /** Not at this moment; nothing was done, and nothing will be. */
 export class NotNow extends Schema.Error<NotNow>("NotNow")(told, { httpApiStatus: 503 }) {}
 /** A write that may be done, or come to be. */
@@ -43,11 +49,23 @@ export class OutcomeUnknown extends Schema.Error<OutcomeUnknown>("OutcomeUnknown
 export const failures = [Refused, NotAllowed, NotNow, OutcomeUnknown] as const
 export type Failure = InstanceType<(typeof failures)[number]>
 
-/** Whoever asks shows a token, by which it may write or only read. */
-export class Caller extends HttpApiMiddleware.Service<Caller>()("sealog/http/Caller", {
-  security: { token: HttpApiSecurity.bearer },
-  error: [NoToken, NotAllowed]
-}) {}
+/** The token of the caller. */
+export class CallerToken extends Context.Service<CallerToken, Token>()("sealog/http/CallerToken") {}
+
+/**
+ * A caller shows a token, by which it may write or only read, and has a share of the requests. A browser
+ * cannot send one with `EventSource`, so a watch also takes a ticket.
+ */
+export class Caller extends HttpApiMiddleware.Service<Caller, { provides: CallerToken }>()(
+  "sealog/http/Caller",
+  {
+    security: {
+      ticket: HttpApiSecurity.apiKey({ in: "query", key: "ticket" }),
+      token: HttpApiSecurity.bearer
+    },
+    error: [NoToken, NotAllowed, NotNow]
+  }
+) {}
 
 /** Says what is wrong with a request, without repeating what was given. */
 export class Checked extends HttpApiMiddleware.Service<Checked>()("sealog/http/Checked", {
@@ -74,7 +92,10 @@ const Page = Schema.Struct({
   revision: Revision,
   continuation: Schema.optionalKey(Schema.String)
 })
-/** Whoever comes back says the `id` of the last one that he has had, as browsers do by themselves. */
+/**
+ * Of an event `message`; an event `mark` has no changes, and says that everything up to its revision was
+ * told. Whoever comes back says the `id` of the last event that he has had, as browsers do by themselves.
+ */
 const Changed = Schema.Struct({
   revision: Revision,
   changes: Schema.Array(
@@ -138,7 +159,8 @@ const keys = HttpApiGroup.make("keys").add(
     query: {
       ...span,
       key: Schema.optionalKey(Schema.String),
-      revision: Schema.optionalKey(Revision)
+      revision: Schema.optionalKey(Revision),
+      ticket: Schema.optionalKey(Schema.String)
     },
     success: HttpApiSchema.StreamSse({
       events: Schema.Struct({
@@ -148,8 +170,17 @@ const keys = HttpApiGroup.make("keys").add(
       error: Schema.Struct(told),
       keepAlive: "15 seconds"
     }),
-    error: failures
+    error: [...failures, Gone]
   }).annotate(OpenApi.Summary, "What is changed, as it is: server-sent events"),
+  HttpApiEndpoint.post("ticket", "/v1/tickets", {
+    success: Schema.Struct({ ticket: Schema.String, seconds: Schema.Finite }),
+    error: failures
+  })
+    .annotate(OpenApi.Summary, "What a browser watches with")
+    .annotate(
+      OpenApi.Description,
+      "For `/v1/watch?ticket=…`, and nothing else: `EventSource` cannot send a token, and a token must not stand in a URL."
+    ),
   HttpApiEndpoint.post("txn", "/v1/txn", {
     payload: TxnDescription.Description,
     success: TxnAnswer,
@@ -218,3 +249,30 @@ export const api = HttpApi.make("Sealog")
     OpenApi.Description,
     "A replicated, encrypted key-value store. Keys and values are text, or any bytes in base64 beside it."
   )
+
+/** What each endpoint asks of the cluster: the table of operations says whom that is for. */
+export const operations: Readonly<Record<string, Tag>> = {
+  get: "KvGet",
+  put: "KvPut",
+  delete: "KvDelete",
+  range: "KvRange",
+  watch: "Watch",
+  ticket: "Watch",
+  txn: "KvTxn",
+  grant: "LeaseGrant",
+  keep: "LeaseKeepAlive",
+  revoke: "LeaseRevoke",
+  take: "LeaseGrant",
+  holder: "KvRange",
+  leave: "LeaseRevoke"
+}
+
+const routesOf = () => {
+  const routes: Array<HttpMethods.Route> = []
+  HttpApi.reflect(api, {
+    onGroup: () => {},
+    onEndpoint: ({ endpoint: { method, path } }) => routes.push({ method, path })
+  })
+  return routes
+}
+export const routes: ReadonlyArray<HttpMethods.Route> = routesOf()

@@ -10,6 +10,7 @@ import * as HttpApiBuilder from "effect/http-api/HttpApiBuilder"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
+import * as Sink from "effect/Sink"
 import * as Stream from "effect/Stream"
 import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import type { Revision } from "../../domain/Ids.ts"
@@ -24,6 +25,7 @@ import { Leases } from "../../services/Leases.ts"
 import { Watch } from "../../services/Watch.ts"
 import * as HeldLease from "../program/HeldLease.ts"
 import * as LeasedPlace from "../program/LeasedPlace.ts"
+import { HttpTickets } from "./HttpTickets.ts"
 import * as KvHttpApi from "./KvHttpApi.ts"
 
 interface Failed {
@@ -104,7 +106,7 @@ const givenValue = ({ value, valueBase64 }: { value?: string; valueBase64?: Uint
 
 const eventOf = ({ changes, revision }: ChangeSet) => ({
   id: String(revision),
-  event: "message",
+  event: changes.length === 0 ? "mark" : "message",
   data: { revision, changes: changes.map(changeOf) }
 })
 
@@ -122,6 +124,7 @@ const keys = HttpApiBuilder.group(KvHttpApi.api, "keys", (handlers) =>
   Effect.gen(function* () {
     const store = yield* KvStore
     const { changes } = yield* Watch
+    const tickets = yield* HttpTickets
     return handlers
       .handle("get", ({ params, query }) =>
         Effect.gen(function* () {
@@ -169,9 +172,22 @@ const keys = HttpApiBuilder.group(KvHttpApi.api, "keys", (handlers) =>
           const from = last === undefined ? revision : ((last + 1) as Revision)
           const span =
             key === undefined ? yield* spanOf(query) : Span.only(yield* bytesOf(key, query))
-          return changes({ span, from }).pipe(Stream.map(eventOf), Stream.mapError(told))
+          // The first answer comes at once: a refusal is told by the status, and not in the stream.
+          const [first, others] = yield* changes({ span, from, marks: true }).pipe(
+            Stream.peel(Sink.take<ChangeSet>(1)),
+            Effect.mapError((failure) =>
+              failure._tag === "Compacted"
+                ? new KvHttpApi.Gone(told(failure))
+                : failureOf(failure, false)
+            )
+          )
+          return Stream.concat(Stream.fromIterable(first), others).pipe(
+            Stream.map(eventOf),
+            Stream.mapError(told)
+          )
         })
       )
+      .handle("ticket", () => Effect.map(KvHttpApi.CallerToken, tickets.issue))
       .handle("txn", ({ payload }) =>
         Effect.map(
           written(store.txn(TxnDescription.txnOf(payload))),

@@ -11,6 +11,7 @@ import * as Context from "effect/Context"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as HttpIncomingMessage from "effect/http/HttpIncomingMessage"
+import type * as HttpMiddleware from "effect/http/HttpMiddleware"
 import * as HttpRouter from "effect/http/HttpRouter"
 import * as HttpServer from "effect/http/HttpServer"
 import * as HttpServerRequest from "effect/http/HttpServerRequest"
@@ -19,8 +20,10 @@ import * as Layer from "effect/Layer"
 import { ListenFailure } from "../../domain/api/Errors.ts"
 import * as Endpoint from "../../domain/Endpoint.ts"
 import { invariant } from "../../domain/Invariant.ts"
+import * as HttpConnections from "../socket/HttpConnections.ts"
+import * as HttpHost from "../socket/HttpHost.ts"
 
-const connectionsMax = 1_024
+export const connectionsMax = 1_024
 
 export class ListenBeyondMachine extends Data.TaggedError("ListenBeyondMachine")<{
   readonly listen: string
@@ -30,36 +33,40 @@ export class ListenBeyondMachine extends Data.TaggedError("ListenBeyondMachine")
   }
 }
 
-/** A browser says by which name it has come here. */
-const isLocalName = (host: string | undefined): boolean => {
-  const name = /^(\[[^\]]+\]|[^:]*)(:\d+)?$/.exec(host ?? "")?.[1]?.replace(/^\[|\]$/g, "")
-  return name !== undefined && Endpoint.isLoopback({ host: name.toLowerCase(), port: 0 })
-}
-
 /** Before every route. */
-const localNames = HttpRouter.middleware(
-  (answered) =>
-    Effect.flatMap(HttpServerRequest.HttpServerRequest, ({ headers }) =>
-      isLocalName(headers.host)
-        ? answered
-        : Effect.succeed(HttpServerResponse.text("no such host here\n", { status: 421 }))
-    ),
-  { global: true }
-)
+const known = (hostNames: ReadonlyArray<string>) =>
+  HttpRouter.middleware(
+    (answered) =>
+      Effect.flatMap(HttpServerRequest.HttpServerRequest, ({ headers }) =>
+        HttpHost.isForeignName(headers.host, hostNames)
+          ? Effect.succeed(HttpServerResponse.text("no such host here\n", { status: 421 }))
+          : answered
+      ),
+    { global: true }
+  )
+
+export interface Options {
+  readonly bodyBytesMax: number
+  /** By which a proxy asks, beside the names of this machine; none if not given. */
+  readonly hostNames?: ReadonlyArray<string>
+  /** Sees each request before it finds its route. */
+  readonly middleware?: HttpMiddleware.HttpMiddleware
+}
 
 /** Serves until the scope closes; returns what is bound. */
 export const serve = Effect.fnUntraced(function* <E, R>(
   listen: Endpoint.Endpoint,
   routes: Layer.Layer<never, E, R>,
-  bodyBytesMax: number
+  { bodyBytesMax, hostNames = [], middleware }: Options
 ) {
   if (!Endpoint.isLoopback(listen)) {
     return yield* new ListenBeyondMachine({ listen: Endpoint.format(listen) })
   }
   const { host, port } = Endpoint.toBind(listen)
-  const server = createServer()
-  server.maxConnections = connectionsMax
-  const serving = HttpRouter.serve(Layer.mergeAll(routes, localNames), {
+  const server = createServer(HttpConnections.timeouts)
+  HttpConnections.limit(server, { countMax: connectionsMax, answersAtOnce: false })
+  const serving = HttpRouter.serve(Layer.mergeAll(routes, known(hostNames)), {
+    ...(middleware === undefined ? {} : { middleware }),
     disableLogger: true,
     disableListenLog: true
   })

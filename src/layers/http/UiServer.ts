@@ -1,9 +1,10 @@
 /**
  * `sealog ui`: a page for whoever runs a cluster, on this machine alone.
  *
- * It is opened with a token that counts once, and from then on known by a cookie that no other page can use.
+ * The page exchanges the token in its address, which counts once, for a secret, and sends that in a header.
+ * It is not a cookie: browsers send those to every port of this machine. The files of the page are public.
  * The cluster sees an ordinary client. What must never happen: an action that another page has asked for, or
- * one of a browser that never had a token. Proof: `test/e2e/Ui.test.ts`.
+ * one of a browser that never had a token. Proof: `test/layers/http/UiServer.test.ts`, `test/e2e/Ui.test.ts`.
  */
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
@@ -16,6 +17,7 @@ import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import * as Endpoint from "../../domain/Endpoint.ts"
 import type * as RpcClientSocket from "../rpc/RpcClientSocket.ts"
+import * as HttpMethods from "../socket/HttpMethods.ts"
 import type * as ClusterWatch from "./ClusterWatch.ts"
 import * as LoopbackServer from "./LoopbackServer.ts"
 import * as UiActions from "./UiActions.ts"
@@ -27,6 +29,7 @@ const bodyBytesMax = 64 * 1024
 const headers = {
   "content-security-policy":
     "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src data:; frame-ancestors 'none'; base-uri 'none'; form-action 'none'",
+  "cross-origin-resource-policy": "same-origin",
   "referrer-policy": "no-referrer",
   "x-content-type-options": "nosniff",
   "cache-control": "no-store"
@@ -34,12 +37,23 @@ const headers = {
 
 const files = {
   "/": ["index.html", "text/html; charset=utf-8"],
+  "/open/:token": ["index.html", "text/html; charset=utf-8"],
   "/page.css": ["page.css", "text/css; charset=utf-8"],
   "/page.js": ["page.js", "text/javascript; charset=utf-8"],
   "/charts.js": ["charts.js", "text/javascript; charset=utf-8"],
   "/dialog.js": ["dialog.js", "text/javascript; charset=utf-8"],
-  "/elements.js": ["elements.js", "text/javascript; charset=utf-8"]
+  "/elements.js": ["elements.js", "text/javascript; charset=utf-8"],
+  "/session.js": ["session.js", "text/javascript; charset=utf-8"]
 } as const
+
+const Opening = Schema.Struct({ token: Schema.String })
+
+const routes: ReadonlyArray<HttpMethods.Route> = [
+  ...Object.keys(files).map((path) => ({ method: "GET", path })),
+  { method: "GET", path: "/state" },
+  { method: "POST", path: "/open" },
+  { method: "POST", path: "/do" }
+]
 
 const whereToGo = "Open the address that `sealog ui` has printed last.\n"
 const forgotten = "Other browsers have taken the place of this one. "
@@ -59,13 +73,14 @@ export interface Options<E> {
 const json = (body: unknown, status = 200): Answer =>
   HttpServerResponse.jsonUnsafe(body, { status, headers })
 
-const eventsOf = ({ states }: Watch, browser: UiSessions.Browser): Answer =>
+/** A line for each. */
+const statesOf = ({ states }: Watch, browser: UiSessions.Browser): Answer =>
   HttpServerResponse.stream(
     UiSessions.shownTo(browser, states).pipe(
-      Stream.map((state) => `data: ${JSON.stringify(state)}\n\n`),
+      Stream.map((state) => `${JSON.stringify(state)}\n`),
       Stream.encodeText
     ),
-    { contentType: "text/event-stream", headers }
+    { contentType: "application/x-ndjson", headers }
   )
 
 const acted = ({ client, watch }: Pick<Options<never>, "client" | "watch">) =>
@@ -79,18 +94,29 @@ const acted = ({ client, watch }: Pick<Options<never>, "client" | "watch">) =>
     )
   )
 
+const refused = (text: string): Answer =>
+  HttpServerResponse.text(`${text}${whereToGo}`, { status: 403, headers })
+
+/** A browser says from which page a request comes. */
+const ofThisPage = <E, R>(answer: Effect.Effect<Answer, E, R>) =>
+  Effect.flatMap(HttpServerRequest.HttpServerRequest, (request) =>
+    request.headers.origin === `http://${request.headers.host}`
+      ? answer
+      : Effect.succeed(json({ error: "OtherPage", message: "it was another page that asked" }, 403))
+  )
+
+const bearer = /^Bearer (\S+)$/
+
 /** Serves until the scope closes. */
 export const serve = Effect.fnUntraced(function* <E>(options: Options<E>) {
   const sessions = new UiSessions.UiSessions()
-  const cookie = `sealog-${UiSessions.draw().slice(0, 8)}`
   const knownAs = <E, R>(answerTo: (browser: UiSessions.Browser) => Effect.Effect<Answer, E, R>) =>
-    Effect.flatMap(HttpServerRequest.HttpServerRequest, ({ cookies: { [cookie]: secret } }) => {
+    Effect.flatMap(HttpServerRequest.HttpServerRequest, ({ headers: { authorization = "" } }) => {
+      const secret = bearer.exec(authorization)?.[1]
       const browser = secret === undefined ? undefined : sessions.find(secret)
       if (browser !== undefined) return answerTo(browser)
-      const text = `${secret === undefined ? "" : forgotten}${whereToGo}`
-      return Effect.succeed(HttpServerResponse.text(text, { status: 403, headers }))
+      return Effect.succeed(refused(secret === undefined ? "" : forgotten))
     })
-  const known = <E, R>(answer: Effect.Effect<Answer, E, R>) => knownAs(() => answer)
   let bound: Endpoint.Endpoint | undefined
   const invite = Effect.suspend(() =>
     bound === undefined
@@ -98,44 +124,31 @@ export const serve = Effect.fnUntraced(function* <E>(options: Options<E>) {
       : options.tell(`http://${Endpoint.format(bound)}/open/${sessions.next}`)
   )
   const opened = Effect.gen(function* () {
-    const { token } = yield* HttpRouter.schemaPathParams(Schema.Struct({ token: Schema.String }))
-    const session = sessions.begin(token)
-    const away = HttpServerResponse.redirect("/", { headers })
-    if (session === undefined) return away
+    const { token } = yield* HttpServerRequest.schemaBodyJson(Opening)
+    const secret = sessions.begin(token)
+    if (secret === undefined) return refused("")
     yield* Effect.ignore(invite)
-    return HttpServerResponse.setCookieUnsafe(away, cookie, session, {
-      httpOnly: true,
-      sameSite: "strict",
-      path: "/"
-    })
-  })
-  /** A browser says from which page a request comes. */
-  const ofThisPage = <E, R>(answer: Effect.Effect<Answer, E, R>) =>
-    Effect.flatMap(HttpServerRequest.HttpServerRequest, (request) =>
-      request.headers.origin === `http://${request.headers.host}`
-        ? answer
-        : Effect.succeed(
-            json({ error: "OtherPage", message: "it was another page that asked" }, 403)
-          )
-    )
+    return json({ secret })
+  }).pipe(Effect.orElseSucceed(() => refused("")))
   const pages = Object.entries(files).map(([path, [name, contentType]]) => {
     const text = readFileSync(join(import.meta.dirname, "page", name), "utf8")
     const page = Effect.succeed(HttpServerResponse.text(text, { contentType, headers }))
-    return HttpRouter.add("GET", path as "/", known(page))
+    return HttpRouter.add("GET", path as "/", page)
   })
   bound = yield* LoopbackServer.serve(
     options.listen,
     Layer.mergeAll(
-      HttpRouter.add("GET", "/open/:token", opened),
+      HttpMethods.others(routes),
+      HttpRouter.add("POST", "/open", ofThisPage(opened)),
       HttpRouter.add(
         "GET",
         "/state",
-        knownAs((browser) => Effect.sync(() => eventsOf(options.watch, browser)))
+        knownAs((browser) => Effect.sync(() => statesOf(options.watch, browser)))
       ),
-      HttpRouter.add("POST", "/do", known(ofThisPage(acted(options)))),
+      HttpRouter.add("POST", "/do", ofThisPage(knownAs(() => acted(options)))),
       ...pages
     ),
-    bodyBytesMax
+    { bodyBytesMax }
   )
   yield* invite
 })

@@ -26,6 +26,7 @@ interface Options {
   readonly cluster: MemoryCluster
   readonly nodeName: NodeName
   readonly settings?: NodeSettingsInput | undefined
+  readonly beginSealed?: boolean | undefined
   readonly csprng?: Layer.Layer<Csprng> | undefined
 }
 

@@ -7,6 +7,7 @@ import type { GroupId, NodeName } from "../../domain/Ids.ts"
 import * as Limits from "../../domain/Limits.ts"
 import type { JoinKey } from "../../domain/peer/JoinSecret.ts"
 import type { Admission } from "../../services/Admission.ts"
+import { BeginsSealed } from "../../services/BeginsSealed.ts"
 import { ClientEndpoint } from "../../services/ClientEndpoint.ts"
 import type { Csprng } from "../../services/Csprng.ts"
 import { FreeSpace } from "../../services/FreeSpace.ts"
@@ -86,14 +87,20 @@ export const mapSizeBytes = 64 * 1024 * Limits.mebibyte
 export const isolated = <A, E, R>(node: Layer.Layer<A, E, R>): Layer.Layer<A, E, R> =>
   Layer.suspend(() => Layer.fresh(node))
 
-/** The same for a whole node, whose parts learn its name. */
+/** The same for a whole node, whose parts learn its name, and how a cluster that it founds begins. */
 export const isolatedAs =
-  ({ nodeName }: Named) =>
+  ({ beginSealed = false, nodeName }: Named) =>
   <A, E, R>(node: Layer.Layer<A, E, R>): Layer.Layer<A, E, R> =>
-    isolated(Layer.provide(node, Layer.succeed(OwnName, nodeName)))
+    isolated(
+      Layer.provide(node, [
+        Layer.succeed(OwnName, nodeName),
+        Layer.succeed(BeginsSealed, beginSealed)
+      ])
+    )
 
 interface Named {
   readonly nodeName: NodeName
+  readonly beginSealed?: boolean | undefined
 }
 
 /** How it finds out who it is and who has introduced himself to it; requires an admission. */
@@ -244,11 +251,12 @@ export interface Peering<E> {
 /** TCP, if the node has an address for its peers. */
 const peers = ({ address, clientEndpoint, joinKey }: Omit<Peering<never>, "admission">) =>
   Layer.unwrap(
-    Effect.map(PeerAddress, ({ address: reachedAt, listen }) =>
-      listen === undefined
+    Effect.map(PeerAddress, ({ address: reachedAt, isRemoved, listen }) => {
+      if (isRemoved) return TransportNone.removed
+      return listen === undefined
         ? TransportNone.layer
         : TransportSocket.layer({ listen, reachedAt, clientEndpoint })
-    )
+    })
   ).pipe(
     Layer.provideMerge(InvitationsLive.layer(joinKey)),
     Layer.provideMerge(MemberChallengeSocket.layer),

@@ -37,6 +37,7 @@ export const defaults: NodeSettings = {
   sessionScanMillis: 60_000,
   historyIdleMillis: 24 * 3_600_000,
   keySealsMax: 2 ** 32,
+  keyAgeMaxMillis: 0,
   learnerLagMax: 1_000,
   learnerCatchUpTimeoutMillis: 30_000,
   peerConnectTimeoutMillis: 1_000,

@@ -86,6 +86,11 @@ export interface Options {
   readonly nodeName: NodeName
   /** Bounds and time-outs, `{ proposalTimeout: "2 seconds" }`; those not given have their default. */
   readonly settings?: NodeSettingsInput | undefined
+  /**
+   * A new cluster is encrypted before its first write, if the program provides a KEK; every later start needs
+   * that KEK. Otherwise it begins in plaintext, until `EncryptionAdmin` and `Cutover` encrypt it.
+   */
+  readonly beginSealed?: boolean | undefined
 }
 
 /** A node on LMDB. */

@@ -12,7 +12,6 @@ import type { KekProvider } from "../../services/KekProvider.ts"
 import { LocalStore } from "../../services/LocalStore.ts"
 import type { NodeSettingsInput } from "../../services/NodeConfig.ts"
 import type { NodeIdentity } from "../../services/NodeIdentity.ts"
-import { OwnName } from "../../services/OwnName.ts"
 import type { SharedLog } from "../../services/SharedLog.ts"
 import type { StateMachine } from "../../services/StateMachine.ts"
 import type { Transport } from "../../services/Transport.ts"
@@ -40,6 +39,8 @@ export interface Options {
   readonly directory?: string | undefined
   /** Bounds and time-outs; those not given have their default. */
   readonly settings?: NodeSettingsInput | undefined
+  /** A new log is encrypted from its first entry on, as a new cluster of `Sealog` with this setting is. */
+  readonly beginSealed?: boolean | undefined
 }
 
 /** Why a log in a database is not opened. */
@@ -77,11 +78,10 @@ const opened = <A, E, R>(
   const known = Effect.flatMap(LocalStore, ({ read }) => attempt(read))
   const layer = Effect.map(known, (record) => {
     const nodeName = record?.nodeName ?? newName
-    const known = Layer.merge(
-      NodeIdentityMemory.layer({ nodeName }),
-      Layer.succeed(OwnName, nodeName)
+    const known = NodeIdentityMemory.layer({ nodeName })
+    return Layer.provide(node(nodeName), [NodeWithParts.alone, known]).pipe(
+      Node.isolatedAs({ nodeName, beginSealed: options.beginSealed })
     )
-    return Layer.provide(node(nodeName), [NodeWithParts.alone, known])
   })
   return Node.isolated(Layer.provide(Layer.unwrap(layer), grounded(options)))
 }

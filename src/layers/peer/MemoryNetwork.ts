@@ -12,26 +12,35 @@ import type * as Stream from "effect/Stream"
 import type { CapabilityAnswer } from "../../domain/capability/CapabilityAnswer.ts"
 import type { Challenge } from "../../domain/capability/Challenge.ts"
 import type { UnreachableDetail } from "../../domain/capability/Reason.ts"
-import type { MemberId, NodeName, Pin } from "../../domain/Ids.ts"
+import type { ClusterId, GroupId, Incarnation, MemberId, NodeName, Pin } from "../../domain/Ids.ts"
 import * as Standing from "../../domain/members/Standing.ts"
 import type { SnapshotTransferFailure } from "../../domain/peer/Errors.ts"
+import * as Handshake from "../../domain/peer/Handshake.ts"
 import type { InstallSnapshot, Message } from "../../domain/raft/Message.ts"
 import type { Capability } from "../../services/Capability.ts"
 import type { Receiver } from "../../services/Transport.ts"
 
+/** How a node greets others, and the key that it shows. */
+export interface Caller {
+  readonly clusterId: ClusterId
+  readonly groupId: GroupId
+  readonly node: Handshake.Node
+  readonly pin: Pin | undefined
+}
+
+/** What speaks for a caller that the receiver does not know as a peer. */
+export interface Proof {
+  readonly signers: ReadonlySet<Pin>
+  /** Do members that the receiver knows confirm the caller? */
+  readonly isMember: (known: ReadonlyArray<MemberId>) => boolean
+}
+
 /** A node on the network. */
 export interface Station {
+  readonly caller: Caller
   readonly receiver: Receiver
-  /**
-   * Does it accept messages of the sender? It knows the sender as a peer, by this key; or it knows a member
-   * that has signed for the sender, and `isMember` confirms the sender among the members that it knows.
-   */
-  readonly hears: (
-    from: MemberId,
-    shown: Pin | undefined,
-    signers: ReadonlySet<Pin>,
-    isMember: (known: ReadonlyArray<MemberId>) => boolean
-  ) => boolean
+  /** Does it accept messages of the caller? `seenOf`: the openings that it remembers. */
+  readonly hears: (caller: Caller, proof: Proof, seenOf: Handshake.Local["seenOf"]) => boolean
   /** What it answers when it is asked about a newcomer. */
   readonly standingOf: (id: MemberId, shown: Pin) => Standing.Standing
   /** Does it sign for the sender, because it knows its key? */
@@ -61,32 +70,61 @@ export class MemoryNetwork {
   /** Does the operator of a node accept a newcomer that no member confirms? */
   accepts = (_newcomer: MemberId): boolean => true
   private readonly stations = new Map<MemberId, Station>()
-  /** Of the keys of who has ever joined. */
-  private readonly pins = new Map<MemberId, Pin>()
+  /** The newest opening of each node that has ever joined. */
+  private readonly callers = new Map<MemberId, Caller>()
+  /** By member: the newest opening that it has seen of each directory, as it keeps it itself. */
+  private readonly openings = new Map<MemberId, Map<Incarnation, Handshake.SeenOpening>>()
   /** Who has signed for their keys, as they keep it themselves. */
   private readonly signers = new Map<MemberId, Set<Pin>>()
   /** By name, as a node has it also before it is a member. */
   private readonly answering = new Map<NodeName, Capability["Service"]>()
 
-  join(id: MemberId, station: Station, pin?: Pin): void {
-    this.stations.set(id, station)
-    if (pin !== undefined) this.pins.set(id, pin)
+  join(station: Station): void {
+    const { memberId } = station.caller.node
+    this.stations.set(memberId, station)
+    this.callers.set(memberId, station.caller)
   }
 
-  leave(id: MemberId, station: Station): void {
-    if (this.stations.get(id) === station) this.stations.delete(id)
+  leave(station: Station): void {
+    const { memberId } = station.caller.node
+    if (this.stations.get(memberId) === station) this.stations.delete(memberId)
   }
 
-  /** Who hears this member there, if anybody; or who has another key and says to be it. */
+  /** The node that the sender reaches where the receiver is to be. */
+  stationAt({ to }: Pick<Message, "from" | "to">): Station | undefined {
+    return this.stations.get(to)
+  }
+
+  /** How this member has greeted others last. */
+  callerOf(id: MemberId): Caller | undefined {
+    return this.callers.get(id)
+  }
+
+  /** The receiver, if it and the sender accept each other. `caller`: a node that says to be the sender. */
   stationOf(
     { from, to }: Pick<Message, "from" | "to">,
-    shown: Pin | undefined = this.pins.get(from)
+    caller: Caller | undefined = this.callerOf(from)
   ): Station | undefined {
-    const station = this.stations.get(to)
+    const station = this.stationAt({ from, to })
+    if (station === undefined || caller === undefined) return undefined
+    const { node } = station.caller
+    if (Handshake.isRolledBack(node, this.seenOf(from, node.incarnation))) return undefined
+    const { pin } = caller
     const isMember = (known: ReadonlyArray<MemberId>) =>
-      shown !== undefined && this.isConfirmed({ from, to }, shown, known)
-    const hears = station?.hears(from, shown, this.signersOf(from, shown), isMember) === true
+      pin !== undefined && this.isConfirmed({ from, to }, pin, known)
+    const proof = { signers: this.signersOf(from, pin), isMember }
+    const hears = station.hears(caller, proof, (incarnation) => this.seenOf(to, incarnation))
     return hears ? station : undefined
+  }
+
+  /** The newest opening of this directory that the member remembers. */
+  seenOf(member: MemberId, incarnation: Incarnation): Handshake.SeenOpening | undefined {
+    return this.openings.get(member)?.get(incarnation)
+  }
+
+  private remember(member: MemberId, { bootCount, incarnation, openingId }: Handshake.Node): void {
+    const seen = this.openings.get(member) ?? new Map<Incarnation, Handshake.SeenOpening>()
+    this.openings.set(member, seen.set(incarnation, { bootCount, openingId }))
   }
 
   /** As members answer the receiver that asks them about the sender; without an answer its operator does. */
@@ -104,21 +142,23 @@ export class MemoryNetwork {
 
   /** What is signed for a key is of no use to who has another one. */
   signersOf(from: MemberId, shown: Pin | undefined): ReadonlySet<Pin> {
-    const isIts = shown !== undefined && shown === this.pins.get(from)
+    const isIts = shown !== undefined && shown === this.callerOf(from)?.pin
     return (isIts ? this.signers.get(from) : undefined) ?? new Set()
   }
 
-  private vouched(station: Station, { from, to }: Message, shown = this.pins.get(from)): void {
-    const signer = this.pins.get(to)
+  private vouched(station: Station, from: MemberId, shown: Pin | undefined): void {
+    const signer = station.caller.pin
     if (signer === undefined || !station.vouchesFor(from, shown)) return
     this.signers.set(from, (this.signers.get(from) ?? new Set()).add(signer))
   }
 
-  /** False if nobody is there to take it. */
-  deliver(message: Message, shown?: Pin): boolean {
-    const station = this.stationOf(message, shown)
-    if (station === undefined) return false
-    this.vouched(station, message, shown)
+  /** False if the receiver is not there, or one of the two refuses the other. */
+  deliver(message: Message, caller: Caller | undefined = this.callerOf(message.from)): boolean {
+    const station = this.stationOf(message, caller)
+    if (station === undefined || caller === undefined) return false
+    this.remember(message.to, caller.node)
+    this.remember(message.from, station.caller.node)
+    this.vouched(station, message.from, caller.pin)
     station.receiver.message(message)
     return true
   }

@@ -95,20 +95,30 @@ export const inTime =
       orElse: () => Effect.fail(failure(address, "connect", "it does not answer in time"))
     })
 
-/** A connection with this very peer, for messages (`hello`), a snapshot (`transfer`) or `requests`. */
-export const greeted = Effect.fnUntraced(function* (
+/**
+ * A connection with this very peer, for messages (`hello`), a snapshot (`transfer`) or `requests`.
+ *
+ * A node with two keys shows the other one if the first is refused, and then the first again: the peer may
+ * have learned of it in between.
+ */
+export const greeted = (
   type: "hello" | "requests" | "transfer",
   peer: Peer,
   manners: Manners
-) {
+): ReturnType<ReturnType<typeof greetedBy>> => {
   const greet = greetedBy(type, peer, manners)
-  const first = manners.keysFor(peer)
-  return yield* Effect.catchTag(greet(first), "PeerRefused", (refusal) => {
-    const isOfKey = refusal.reason === "otherKey" || refusal.reason === "notVouched"
-    const other = isOfKey && first !== undefined ? manners.otherKeysFor(peer, first) : undefined
-    return other === undefined ? Effect.fail(refusal) : greet(other)
-  })
-})
+  const greetWith = (
+    keys: PeerTls.Keys | undefined,
+    changesLeft: number
+  ): ReturnType<typeof greet> =>
+    Effect.catchTag(greet(keys), "PeerRefused", (refusal) => {
+      const isOfKey = refusal.reason === "otherKey" || refusal.reason === "notVouched"
+      const mayChange = isOfKey && changesLeft > 0 && keys !== undefined
+      const other = mayChange ? manners.otherKeysFor(peer, keys) : undefined
+      return other === undefined ? Effect.fail(refusal) : greetWith(other, changesLeft - 1)
+    })
+  return Effect.suspend(() => greetWith(manners.keysFor(peer), 2))
+}
 
 const greetedBy = (
   type: "hello" | "requests" | "transfer",

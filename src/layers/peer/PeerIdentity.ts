@@ -9,9 +9,11 @@ import * as Endpoint from "../../domain/Endpoint.ts"
 import type { MemberId, Pin } from "../../domain/Ids.ts"
 import { PeerRefused } from "../../domain/peer/Errors.ts"
 import * as Handshake from "../../domain/peer/Handshake.ts"
+import { NodeConfig } from "../../services/NodeConfig.ts"
 import { Opening } from "../../services/Opening.ts"
 import { PeerOpenings } from "../../services/PeerOpenings.ts"
 import { Telemetry } from "../../services/Telemetry.ts"
+import * as MonotonicClock from "../MonotonicClock.ts"
 import type { Manners } from "./PeerDial.ts"
 import type { PeerSocket } from "./PeerSocket.ts"
 import type { PeerTable } from "./PeerTable.ts"
@@ -78,6 +80,7 @@ export const make = Effect.fnUntraced(function* ({ clientEndpoint, table }: Opti
     // Two openings of one boot count may come at once; only one of them has been kept.
     yield* judged(greeting, shown)
   })
+  const isPassing = yield* makeIsPassing
   const identity: PeerIdentity = {
     memberId,
     look: judged,
@@ -110,10 +113,41 @@ export const make = Effect.fnUntraced(function* ({ clientEndpoint, table }: Opti
         return { clusterId, groupId, node, to }
       }),
     refused: (refusal) => {
-      if (!table().isNews(refusal)) return
+      if (isPassing(refusal) || !table().isNews(refusal)) return
       const { memberId: peer, message: detail, peer: name, reason } = refusal
       report({ _tag: "PeerRefused", peer, name, reason, detail })
+      if (reason === "notAMember" && peer === memberId) report({ _tag: "Removed" })
     }
   }
   return identity
 })
+
+/**
+ * Members that replace their keys refuse each other for a moment, since one of them learns of it first. An
+ * operator who heard of that would take out a good node. So it is told only if it goes on.
+ */
+const makeIsPassing = Effect.gen(function* () {
+  const { peerBackoffMillis } = yield* NodeConfig
+  const nowMillis = yield* MonotonicClock.now
+  const passingMillis = 2 * peerBackoffMillis.max
+  const refusals = new Map<number, Refusals>()
+  return ({ memberId, reason }: PeerRefused): boolean => {
+    if (reason !== "otherKey") return false
+    const lastMillis = nowMillis()
+    const before = refusals.get(memberId)
+    const goesOn = before !== undefined && lastMillis - before.lastMillis < 2 * passingMillis
+    const fromMillis = goesOn ? before.fromMillis : lastMillis
+    refusals.delete(memberId)
+    refusals.set(memberId, { fromMillis, lastMillis })
+    if (refusals.size > refusalsMax) refusals.delete(refusals.keys().next().value!)
+    return lastMillis - fromMillis < passingMillis
+  }
+})
+/** Strangers may greet under any number. */
+const refusalsMax = 64
+
+/** Of one member, without a pause. */
+interface Refusals {
+  readonly fromMillis: number
+  readonly lastMillis: number
+}

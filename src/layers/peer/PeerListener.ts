@@ -14,6 +14,7 @@ import { ListenFailure } from "../../domain/api/Errors.ts"
 import * as Endpoint from "../../domain/Endpoint.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import { NodeConfig } from "../../services/NodeConfig.ts"
+import * as NameLookup from "../socket/NameLookup.ts"
 import { PeerSocket } from "./PeerSocket.ts"
 import * as PeerTls from "./PeerTls.ts"
 
@@ -47,7 +48,7 @@ export const listen = Effect.fnUntraced(function* (
     const fibre: Fiber.Fiber<unknown> = Effect.runForkWith(context)(served)
     places.take(fibre)
   })
-  yield* Effect.acquireRelease(bound(server, endpoint), () =>
+  yield* Effect.acquireRelease(NameLookup.awaited(bound(server, endpoint)), () =>
     Effect.andThen(
       Effect.suspend(() => Fiber.interruptAll(places.taken)),
       Effect.callback<void>((resume) => {

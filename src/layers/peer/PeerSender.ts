@@ -13,6 +13,7 @@ import type { OpeningId } from "../../domain/Ids.ts"
 import * as Limits from "../../domain/Limits.ts"
 import type { PeerRefused } from "../../domain/peer/Errors.ts"
 import * as PeerMessages from "../../domain/peer/PeerMessages.ts"
+import { Redial } from "../../domain/peer/Redial.ts"
 import { SendQueue } from "../../domain/peer/SendQueue.ts"
 import type { Message } from "../../domain/raft/Message.ts"
 import type { NodeSettings } from "../../services/NodeConfig.ts"
@@ -34,6 +35,8 @@ export interface Parts extends PeerDial.Manners {
   readonly fellSilent: () => void
   /** Told once for each new reason. */
   readonly refused: (refusal: PeerRefused) => void
+  /** Told when a peer that was connected cannot be reached, and when it can be again. */
+  readonly isReached: (isReached: boolean) => void
 }
 
 /** Mutable: one per peer. */
@@ -45,8 +48,11 @@ export class PeerSender {
   private socket: PeerSocket | undefined = undefined
   private endpoint: string | undefined = undefined
   private refusal: PeerRefused | undefined = undefined
-  /** The last attempt to reach it has found nobody. */
-  isAway = false
+  /** It has left that address: for longer than it takes to start again, nobody was there. */
+  hasLeft = false
+  private awaySinceMillis: number | undefined = undefined
+  /** As was told; `undefined` before it was connected. */
+  private wasReached: boolean | undefined = undefined
   /** The peer has not taken what was sent last. */
   private isBlocked = false
   private drainedCount = 0
@@ -79,20 +85,22 @@ export class PeerSender {
 
   /** Dials again and again; never ends by itself. */
   get run(): Effect.Effect<never> {
-    const { max, min } = this.parts.settings.peerBackoffMillis
-    let pauseMillis = min
+    const redial = new Redial(this.parts.settings.peerBackoffMillis)
     return Effect.forever(
       Effect.gen({ self: this }, function* () {
         const startedAt = yield* MonotonicClock.nowMillis
         const ended = yield* Effect.result(Effect.scoped(this.session))
-        this.isAway = Result.isFailure(ended) && ended.failure._tag === "PeerConnectionFailure"
+        if (Result.isFailure(ended) && ended.failure._tag === "PeerConnectionFailure") {
+          this.notThere(yield* MonotonicClock.nowMillis)
+        } else this.awaySinceMillis = undefined
         if (Result.isFailure(ended) && ended.failure._tag === "PeerRefused") {
           this.refusal = ended.failure
           this.parts.refused(ended.failure)
         }
         this.parts.unreachable()
-        const lasted = (yield* MonotonicClock.nowMillis) - startedAt
-        pauseMillis = lasted > max ? min : Math.min(max, 2 * pauseMillis)
+        const lastedMillis = (yield* MonotonicClock.nowMillis) - startedAt
+        const isWelcomed = Result.isSuccess(ended)
+        const pauseMillis = redial.pauseAfter({ isWelcomed, lastedMillis })
         yield* Effect.sleep(pauseMillis * (0.5 + (yield* Random.next) / 2))
       })
     )
@@ -115,10 +123,23 @@ export class PeerSender {
     })
   }
 
+  private notThere(atMillis: number): void {
+    this.awaySinceMillis ??= atMillis
+    this.hasLeft = atMillis - this.awaySinceMillis >= 2 * this.parts.settings.peerStallMillis
+    if (this.wasReached === true) this.reached(false)
+  }
+
+  private reached(isReached: boolean): void {
+    if (this.wasReached !== undefined) this.parts.isReached(isReached)
+    this.wasReached = isReached
+  }
+
   private connected(socket: PeerSocket): void {
+    if (this.wasReached !== true) this.reached(true)
     this.socket = socket
     this.refusal = undefined
-    this.isAway = false
+    this.hasLeft = false
+    this.awaySinceMillis = undefined
     this.isBlocked = false
     socket.onDrained = () => {
       this.isBlocked = false

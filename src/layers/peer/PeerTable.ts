@@ -38,6 +38,8 @@ const newcomersMax = 8
 
 /** Peers of which refusals are remembered, beside those with rows. */
 const toldMax = 64
+/** For requests that a member has made behind a key that is replaced. Whoever has stolen it has as long. */
+const answersMillisMax = 2_000
 
 /** However the loopback address is spelled. */
 const textOf = (address: Endpoint.Endpoint): string => Endpoint.format(Endpoint.toBind(address))
@@ -149,7 +151,9 @@ export class PeerTable {
       const peer = byId.get(id)
       const isStillNewer = peer === undefined && entry.newcomer !== undefined && id >= nextMemberId
       if (isStillNewer) continue
-      if (peer === undefined || !isSame(peer, entry.sender.peer)) this.remove(id)
+      const before = entry.sender.peer
+      if (peer === undefined) this.remove(id)
+      else if (!isSame(peer, before)) this.remove(id, isSame({ ...peer, pin: before.pin }, before))
       else if (entry.newcomer !== undefined) {
         this.entries.set(id, { ...entry, newcomer: undefined })
         // It greets again, and is given what speaks for it elsewhere.
@@ -224,7 +228,7 @@ export class PeerTable {
   connections(): ReadonlyArray<Connection> {
     return [...this.entries].map(([peer, { sender }]) => ({
       ...sender.connection(),
-      movedTo: sender.isAway ? this.moving.get(peer) : undefined,
+      movedTo: sender.hasLeft ? this.moving.get(peer) : undefined,
       bytesReceived: this.receivedOf(peer, this.inbound.get(peer))
     }))
   }
@@ -233,12 +237,18 @@ export class PeerTable {
     return (this.receivedBefore.get(peer) ?? 0) + (socket?.bytesReceived ?? 0)
   }
 
-  /** Of a peer that is no longer one, or that is another one now. */
-  remove(peer: MemberId): void {
+  /**
+   * Of a peer that is no longer one, or that is another one now. If it only has a new key, what it has asked
+   * for may still be answered: a write that is cut off may or may not have happened.
+   */
+  remove(peer: MemberId, hasNewKey = false): void {
     this.entries.get(peer)?.stop()
     this.entries.delete(peer)
     this.inbound.get(peer)?.destroy()
-    for (const socket of this.requesting.get(peer) ?? []) socket.destroy()
+    for (const socket of this.requesting.get(peer) ?? []) {
+      if (hasNewKey) setTimeout(() => socket.destroy(), answersMillisMax).unref()
+      else socket.destroy()
+    }
     this.requesting.delete(peer)
     this.told.delete(peer)
     this.receivedBefore.delete(peer)

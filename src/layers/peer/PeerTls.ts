@@ -84,7 +84,7 @@ export const accepted = (
 ): Effect.Effect<NodeTls.Accepted, void> =>
   keys === undefined
     ? Effect.succeed({ socket, pin: undefined })
-    : NodeTls.accepted(socket, { isLocal, keys, protocols })
+    : NodeTls.accepted(socket, { isLocal, keys: Effect.succeed(keys), protocols })
 
 /** What only the two ends of this connection know; `undefined` of one in clear. */
 export const bindingOf = (socket: Socket): Buffer | undefined =>

@@ -17,21 +17,22 @@ import { NodeConfig } from "../../services/NodeConfig.ts"
 import { NodeIdentity } from "../../services/NodeIdentity.ts"
 import { Opening } from "../../services/Opening.ts"
 import { type Known, type Peer, type Receiver, Transport } from "../../services/Transport.ts"
-import type { MemoryNetwork, Station } from "./MemoryNetwork.ts"
+import type { Caller, MemoryNetwork, Proof, Station } from "./MemoryNetwork.ts"
 import { TransferSlots } from "./PeerTransfer.ts"
 
 const make = Effect.fnUntraced(function* ({ network }: { readonly network: MemoryNetwork }) {
-  const { memberId } = yield* Opening
+  const opening = yield* Opening
   const { snapshotTransfersMax } = yield* NodeConfig
   const pin = Option.getOrUndefined(yield* Effect.serviceOption(NodeIdentity))?.pin
   const underWay = yield* FiberSet.make<void, unknown>()
   const fork = yield* FiberSet.runtime(underWay)<never>()
   const slots = new TransferSlots(snapshotTransfersMax)
-  const known = new KnownPeers()
+  const caller = callerOf(opening, pin)
+  const known = new KnownPeers(caller)
   let station: Station | undefined
   let dropped = 0
   yield* Effect.addFinalizer(() =>
-    Effect.sync(() => station !== undefined && network.leave(memberId, station))
+    Effect.sync(() => station !== undefined && network.leave(station))
   )
 
   const deliver = (message: Message) => {
@@ -68,13 +69,14 @@ const make = Effect.fnUntraced(function* ({ network }: { readonly network: Memor
       invariant(station === undefined, "one receiver takes what arrives")
       const takeIn = takesIn(receiver, (installing) => fork(installing))
       station = {
+        caller,
         receiver,
         takeIn,
         hears: (...heard) => known.hears(...heard),
         standingOf: (...asked) => known.standingOf(...asked),
         vouchesFor: (...heard) => known.vouchesFor(...heard)
       }
-      network.join(memberId, station, pin)
+      network.join(station)
     },
     setPeers: (wanted, beside) => known.set(wanted, beside),
     sendSnapshot,
@@ -91,13 +93,27 @@ const make = Effect.fnUntraced(function* ({ network }: { readonly network: Memor
   })
 })
 
+/** It has no addresses: members reach each other by their ids. */
+const callerOf = (
+  { bootCount, clusterId, groupId, incarnation, memberId, nodeName, openingId }: Opening["Service"],
+  pin: Pin | undefined
+): Caller => {
+  const node = { memberId, nodeName, incarnation, bootCount, openingId, endpoint: "", address: "" }
+  return { clusterId, groupId, node, pin }
+}
+
 /** Whom this node hears. Mutable: one per transport. */
 class KnownPeers {
+  private readonly own: Caller
   private peers: ReadonlyMap<MemberId, Peer> = new Map()
   private nextMemberId = Number.POSITIVE_INFINITY
   private isPinned = false
   /** Heard since the peers were set; they speak for others, as peers do. */
   private readonly newcomers = new Set<Pin>()
+
+  constructor(own: Caller) {
+    this.own = own
+  }
 
   set(wanted: ReadonlyArray<Peer>, { isPinned = false, nextMemberId }: Known): void {
     this.peers = new Map(wanted.map((peer) => [peer.id, peer]))
@@ -114,17 +130,27 @@ class KnownPeers {
     return this.peers.has(id) || id >= this.nextMemberId
   }
 
-  hears(...[from, shown, signers, isMember]: Parameters<Station["hears"]>): boolean {
-    const peer = this.peers.get(from)
-    if (peer !== undefined || !this.isPinned) {
-      return this.has(from) && Handshake.isKeyOf(peer, shown)
+  hears(...[caller, proof, seenOf]: Parameters<Station["hears"]>): boolean {
+    const { clusterId, groupId, node, pin } = caller
+    const { memberId } = this.own.node
+    const local: Handshake.Local = {
+      ...{ clusterId: this.own.clusterId, groupId: this.own.groupId, memberId, seenOf },
+      memberOf: (id) => this.peers.get(id),
+      isNewer: (id) => id >= this.nextMemberId,
+      newcomerRefusal: () => this.newcomerRefusal(pin, proof)
     }
-    const known = [...this.newcomers, ...[...this.peers.values()].flatMap(({ pin }) => pin ?? [])]
-    const isVouched = known.some((pin) => signers.has(pin))
-    if (shown === undefined || !this.has(from) || !isVouched) return false
-    if (!this.newcomers.has(shown) && !isMember([...this.peers.keys()])) return false
-    this.newcomers.add(shown)
+    const greeting = { clusterId, groupId, node, to: memberId }
+    if (Handshake.refusalOf(greeting, local, pin) !== undefined) return false
+    if (pin !== undefined && !this.peers.has(node.memberId)) this.newcomers.add(pin)
     return true
+  }
+
+  private newcomerRefusal(shown: Pin | undefined, { isMember, signers }: Proof) {
+    if (!this.isPinned) return undefined
+    const known = [...this.newcomers, ...[...this.peers.values()].flatMap(({ pin }) => pin ?? [])]
+    if (shown === undefined || !known.some((pin) => signers.has(pin))) return "notVouched"
+    const isConfirmed = this.newcomers.has(shown) || isMember([...this.peers.keys()])
+    return isConfirmed ? undefined : "notConfirmed"
   }
 
   standingOf(id: MemberId, shown: Pin): Standing {

@@ -2,6 +2,7 @@
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { invariant } from "../../domain/Invariant.ts"
+import { Telemetry } from "../../services/Telemetry.ts"
 import { Transport } from "../../services/Transport.ts"
 
 /** Of a group with one voter. */
@@ -13,11 +14,22 @@ export const layer: Layer.Layer<Transport> = Layer.succeed(Transport, {
   connections: () => []
 })
 
-/** Of a member whose peers are gone: it hears and reaches none of them. */
-export const cutOff: Layer.Layer<Transport> = Layer.succeed(Transport, {
+const toNobody: Transport["Service"] = {
   send: () => {},
   attach: () => {},
   setPeers: () => {},
   sendSnapshot: () => Effect.die(new Error("nobody is there who could ask for a snapshot")),
   connections: () => []
-})
+}
+
+/** Of a node that was removed from its cluster, which it says at each start. */
+export const removed: Layer.Layer<Transport, never, Telemetry> = Layer.effect(
+  Transport,
+  Effect.map(Telemetry, ({ report }) => {
+    report({ _tag: "Removed" })
+    return toNobody
+  })
+)
+
+/** Of a member whose peers are gone: it hears and reaches none of them. */
+export const cutOff: Layer.Layer<Transport> = Layer.succeed(Transport, toNobody)

@@ -20,7 +20,7 @@ import type { Introductions } from "../../services/Introductions.ts"
 import { NodeConfig } from "../../services/NodeConfig.ts"
 import { Opening } from "../../services/Opening.ts"
 import { PeerOpenings } from "../../services/PeerOpenings.ts"
-import type { Telemetry } from "../../services/Telemetry.ts"
+import { Telemetry } from "../../services/Telemetry.ts"
 import { type Peer, type Receiver, Transport } from "../../services/Transport.ts"
 import { PeerRequests } from "../socket/PeerRequests.ts"
 import * as PeerMetrics from "../telemetry/PeerMetrics.ts"
@@ -85,6 +85,7 @@ const makeStartSender = Effect.fnUntraced(function* (
   table: () => PeerTable
 ) {
   const settings = yield* NodeConfig
+  const { report } = yield* Telemetry
   const { groupId, nodeName: node } = yield* Opening
   const context = yield* Effect.context<never>()
   const running = new Set<Fiber.Fiber<never>>()
@@ -95,7 +96,12 @@ const makeStartSender = Effect.fnUntraced(function* (
       settings,
       unreachable: () => table().receiver?.unreachable(peer.id),
       heard: (openingId) => table().heard(peer.id, openingId),
-      fellSilent: () => table().hangUp(peer.id)
+      fellSilent: () => table().hangUp(peer.id),
+      isReached: (isReached) =>
+        report({
+          _tag: isReached ? "PeerReached" : "PeerAway",
+          ...{ peer: peer.id, name: peer.nodeName }
+        })
     })
     const labels = { node, group: String(groupId) }
     const connection = () =>
@@ -153,7 +159,11 @@ const reachesForRequests = Effect.fnUntraced(function* (
     const greeted = PeerDial.greeted("requests", peer, identity).pipe(
       PeerDial.inTime(peer.address, peerConnectTimeoutMillis)
     )
-    return { at: peer.address, connect: Effect.map(greeted, ({ socket }) => socket.release()) }
+    return {
+      at: peer.address,
+      connect: Effect.map(greeted, ({ socket }) => socket.release()),
+      keys: { own: identity.keysFor(peer)?.secureContext, expected: peer.pin }
+    }
   })
 })
 

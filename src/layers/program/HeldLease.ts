@@ -28,15 +28,28 @@ export interface HeldLease {
 /** It is kept alive this often in its time. */
 export const timesPerLife = 3
 const pauseMillis = 100
+/** An election takes less. A lease that is not revoked ends by itself. */
+const revokeMillisMax = 2_000
+
+export interface Times {
+  /** How long the cluster keeps it for a process that is not heard of. */
+  readonly ttlMillis: number
+  /** It counts as lost so long before it may end: what depends on it is stopped by then. */
+  readonly graceMillis?: number
+}
 
 /** An id that nobody else has: of a lease that is to be granted, or of a place in a line. */
 export const drawId = (): LeaseId => LeaseId.make(randomBytes(16).toString("hex"))
 
 /** Granted, kept alive, and revoked when the scope closes. */
-export const make = Effect.fnUntraced(function* (ttlMillis: number, drawn = drawId()) {
+export const make = Effect.fnUntraced(function* (
+  { graceMillis = 0, ttlMillis }: Times,
+  drawn = drawId()
+) {
   const leases = yield* Leases
   const nowMillis = yield* MonotonicClock.now
-  let untilMillis = nowMillis() + ttlMillis
+  const lifeMillis = ttlMillis - graceMillis
+  let untilMillis = nowMillis() + lifeMillis
   const { leaseId } = yield* leases.grant({ leaseId: drawn, ttlMillis })
   const lost = Deferred.makeUnsafe<void>()
 
@@ -49,8 +62,8 @@ export const make = Effect.fnUntraced(function* (ttlMillis: number, drawn = draw
     if (Option.isNone(answer)) return false
     if (Deferred.isDoneUnsafe(lost)) return false
     if (answer.value._tag === "Success") {
-      untilMillis = askedAt + ttlMillis
-      yield* Effect.sleep(ttlMillis / timesPerLife)
+      untilMillis = askedAt + lifeMillis
+      yield* Effect.sleep(lifeMillis / timesPerLife)
       return true
     }
     if (answer.value.failure instanceof LeaseUnknown) return false
@@ -63,7 +76,9 @@ export const make = Effect.fnUntraced(function* (ttlMillis: number, drawn = draw
   )
   // It ends by itself where the cluster is out of reach.
   const revoked = Effect.ignore(leases.revoke(leaseId))
-  yield* Effect.addFinalizer(() => Effect.timeoutOption(revoked, ttlMillis))
+  yield* Effect.addFinalizer(() =>
+    Effect.timeoutOption(revoked, Math.min(ttlMillis, revokeMillisMax))
+  )
   const held: HeldLease = {
     leaseId,
     isLost: () => nowMillis() >= untilMillis || Deferred.isDoneUnsafe(lost),
@@ -77,7 +92,7 @@ export const make = Effect.fnUntraced(function* (ttlMillis: number, drawn = draw
 })
 
 /** One for all that a program holds; another one when it is lost. */
-export const makeRenewed = Effect.fnUntraced(function* (ttlMillis: number, draw = drawId) {
+export const makeRenewed = Effect.fnUntraced(function* (times: Times, draw = drawId) {
   const own = yield* Effect.scope
   const leases = yield* Leases
   const oneAtATime = yield* Semaphore.make(1)
@@ -85,7 +100,7 @@ export const makeRenewed = Effect.fnUntraced(function* (ttlMillis: number, draw 
   const another = Effect.gen(function* () {
     if (current !== undefined) yield* Effect.forkIn(Scope.close(current.scope, Exit.void), own)
     const scope = yield* Scope.fork(own)
-    const lease = yield* make(ttlMillis, draw()).pipe(
+    const lease = yield* make(times, draw()).pipe(
       Effect.provideService(Leases, leases),
       Scope.provide(scope),
       Effect.onError((cause) => Scope.close(scope, Exit.failCause(cause)))

@@ -13,6 +13,7 @@ import type { KvStore } from "../../services/KvStore.ts"
 import type { Leases } from "../../services/Leases.ts"
 import { Locks } from "../../services/Locks.ts"
 import { Watch } from "../../services/Watch.ts"
+import type { Times } from "./HeldLease.ts"
 import * as WaitingLine from "./WaitingLine.ts"
 
 export interface Options {
@@ -21,15 +22,23 @@ export interface Options {
    * where one has died, and so long the cluster may be out of reach.
    */
   readonly ttl?: Duration.Input | undefined
+  /**
+   * Part of `ttl`, half of it at most, and none if not given: a lock counts as lost so long before somebody
+   * else may have it. What is done under it has this time to stop.
+   */
+  readonly grace?: Duration.Input | undefined
 }
 
-const millisOf = ({ ttl = "10 seconds" }: Options) =>
-  Duration.toMillis(Duration.fromInputUnsafe(ttl))
+const timesOf = ({ grace = 0, ttl = "10 seconds" }: Options): Times => {
+  const ttlMillis = Duration.toMillis(Duration.fromInputUnsafe(ttl))
+  const graceMillis = Duration.toMillis(Duration.fromInputUnsafe(grace))
+  return { ttlMillis, graceMillis: Math.min(graceMillis, ttlMillis / 2) }
+}
 
 export const layer = (options: Options = {}): Layer.Layer<Locks, never, KvStore | Leases | Watch> =>
   Layer.effect(
     Locks,
-    Effect.map(WaitingLine.make(millisOf(options)), ({ atFront, front }) =>
+    Effect.map(WaitingLine.make(timesOf(options)), ({ atFront, front }) =>
       Locks.of({
         withLock: (name, use) => atFront(name, "", use),
         take: (name) =>
@@ -38,7 +47,7 @@ export const layer = (options: Options = {}): Layer.Layer<Locks, never, KvStore 
               const { fencing, lease } = yield* front(name, new Uint8Array(0))
               const interrupted = Effect.sync(() => taker.interruptUnsafe())
               yield* Effect.forkScoped(Effect.andThen(lease.lost, interrupted))
-              return { fencing }
+              return { fencing, lost: lease.lost }
             })
           )
       })
@@ -52,7 +61,7 @@ export const elections = (
     Elections,
     Effect.gen(function* () {
       const watch = yield* Watch
-      const { atFront, inLine } = yield* WaitingLine.make(millisOf(options))
+      const { atFront, inLine } = yield* WaitingLine.make(timesOf(options))
       const leader = (name: string) =>
         Effect.map(inLine(name), ({ entries }) => entries[0] && leadingOf(entries[0]))
       return Elections.of({

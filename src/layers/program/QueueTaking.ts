@@ -102,7 +102,7 @@ const makeFindFree = Effect.fnUntraced(function* (keys: Keys) {
 /** Takes up to so many, and hands them to `onTaken` before anybody can be interrupted. */
 export const make = Effect.fnUntraced(function* (keys: Keys, lockMillis: number) {
   const store = yield* KvStore
-  const leaseNow = yield* HeldLease.makeRenewed(lockMillis)
+  const leaseNow = yield* HeldLease.makeRenewed({ ttlMillis: lockMillis })
   const findFree = yield* makeFindFree(keys)
 
   /** All of them, or none if somebody else has one meanwhile. */

@@ -22,10 +22,11 @@ import type { KeyedValue } from "../../domain/machine/ValueStore.ts"
 import { KvStore } from "../../services/KvStore.ts"
 import type { Held, LockFailure } from "../../services/Locks.ts"
 import { Watch, type WatchFailure } from "../../services/Watch.ts"
+import * as Outage from "../Outage.ts"
 import * as HeldLease from "./HeldLease.ts"
 
 /** A place in a line. */
-interface Place extends Held {
+interface Place extends Pick<Held, "fencing"> {
   readonly key: Uint8Array
   /** What its key has behind the name. */
   readonly id: string
@@ -49,16 +50,25 @@ const isPlace = (name: string) => {
     /^[0-9a-f]{32}$/.test(Buffer.from(key.subarray(idFrom)).toString("latin1"))
 }
 
-/** `ttlMillis`: how long a place is kept for a process that is not heard of. */
-export const make = Effect.fnUntraced(function* (ttlMillis: number, drawId = HeldLease.drawId) {
+/** `times`: how long a place is kept for a process that is not heard of. */
+export const make = Effect.fnUntraced(function* (
+  times: HeldLease.Times,
+  drawId = HeldLease.drawId
+) {
   const store = yield* KvStore
-  const places = yield* makePlaces(ttlMillis, drawId)
+  const places = yield* makePlaces(times, drawId)
 
-  /** At the front, until the scope closes. */
-  const front = (name: string, value: Uint8Array): Effect.Effect<Place, LockFailure, Scope.Scope> =>
+  /** At the front, until the scope closes. Once it has stood in line, it waits through outages too. */
+  const front = (
+    name: string,
+    value: Uint8Array,
+    isAgain = false
+  ): Effect.Effect<Place, LockFailure, Scope.Scope> =>
     Effect.gen(function* () {
-      const place = yield* Effect.acquireRelease(places.enter(name, value), places.leave)
-      const first = Effect.repeat(places.moveUp(name, place), { until: (isFirst) => isFirst })
+      const entered = Effect.acquireRelease(places.enter(name, value), places.leave)
+      const place = yield* Outage.outlasting(entered, () => isAgain)
+      const next = Outage.outlasting(places.moveUp(name, place))
+      const first = Effect.repeat(next, { until: (isFirst) => isFirst })
       place.isFirst = yield* Effect.raceFirst(first, Effect.as(place.lease.lost, false))
       if (place.isFirst && !place.lease.isLost()) return place
       yield* places.leave(place)
@@ -69,7 +79,7 @@ export const make = Effect.fnUntraced(function* (ttlMillis: number, drawId = Hel
       ),
       // Its lease has ended while it waited: it goes to the end of the line.
       Effect.flatMap((place) =>
-        place === undefined ? Effect.suspend(() => front(name, value)) : Effect.succeed(place)
+        place === undefined ? Effect.suspend(() => front(name, value, true)) : Effect.succeed(place)
       )
     )
 
@@ -86,7 +96,10 @@ export const make = Effect.fnUntraced(function* (ttlMillis: number, drawId = Hel
         Effect.flatMap(front(name, text.encode(value)), ({ fencing, lease }) => {
           const lost = Effect.fail(new LockLost({ name }))
           if (lease.isLost()) return lost
-          return Effect.raceFirst(use({ fencing }), Effect.andThen(lease.lost, lost))
+          return Effect.raceFirst(
+            use({ fencing, lost: lease.lost }),
+            Effect.andThen(lease.lost, lost)
+          )
         })
       ) as Effect.Effect<A, E | LockFailure | LockLost, R>,
     front
@@ -96,11 +109,11 @@ export const make = Effect.fnUntraced(function* (ttlMillis: number, drawId = Hel
 const pauseMillis = 100
 
 /** How a program comes into a line, moves up in it, and leaves it. */
-const makePlaces = Effect.fnUntraced(function* (ttlMillis: number, drawId: () => LeaseId) {
+const makePlaces = Effect.fnUntraced(function* (times: HeldLease.Times, drawId: () => LeaseId) {
   const store = yield* KvStore
   const watch = yield* Watch
   const own = yield* Effect.scope
-  const leaseNow = yield* HeldLease.makeRenewed(ttlMillis, drawId)
+  const leaseNow = yield* HeldLease.makeRenewed(times, drawId)
   /** The places of this program, until they are removed. */
   const here = new Map<Revision, Place>()
   const ahead = yield* makeAhead(here)

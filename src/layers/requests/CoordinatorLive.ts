@@ -11,10 +11,12 @@ import * as Fiber from "effect/Fiber"
 import * as Latch from "effect/Latch"
 import * as Layer from "effect/Layer"
 import * as Result from "effect/Result"
+import * as KeyDates from "../../domain/encryption/KeyDates.ts"
 import { NodeStopped, ProposalSuperseded, ProposalTimedOut } from "../../domain/engine/Errors.ts"
 import { GroupCommit } from "../../domain/engine/GroupCommit.ts"
 import type { AppliedOutcome, RequestOutcome, SessionRefusal } from "../../domain/engine/Outcome.ts"
 import type { ProposalEvent } from "../../domain/engine/PendingProposals.ts"
+import type { Term } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import * as Limits from "../../domain/Limits.ts"
 import * as Level from "../../domain/level/Level.ts"
@@ -58,8 +60,12 @@ const make = Effect.gen(function* () {
   ) => within(propose({ request, session, answerBytesMax, isAlone: false }))
   const alone = { session: undefined, answerBytesMax: 0, isAlone: true } as const
   /** Of a request that is an entry of its own. */
-  const ofOne = <Tag extends OutcomeOfOne["_tag"]>(payload: Payload.Payload, tag: Tag) =>
-    Effect.map(within(propose({ request: Payload.encode(payload), ...alone })), (answer) =>
+  const ofOne = <Tag extends OutcomeOfOne["_tag"]>(
+    payload: Payload.Payload,
+    tag: Tag,
+    inTerm?: Term
+  ) =>
+    Effect.map(within(propose({ request: Payload.encode(payload), ...alone, inTerm })), (answer) =>
       expected(answer, tag)
     )
   const administered = <Tag extends AppliedOutcome["_tag"]>(
@@ -102,17 +108,34 @@ const make = Effect.gen(function* () {
       Effect.flatMap(ofOne({ _tag: "GrantLease", ...lease }, "LeaseGranted"), ({ outcome }) =>
         outcome._tag === "Refused" ? Effect.fail(outcome.refusal) : Effect.void
       ),
-    endLeases: (leaseIds) =>
-      Effect.map(ofOne({ _tag: "EndLeases", leaseIds }, "LeasesEnded"), countOf),
+    endLeases: (leaseIds, inTerm) =>
+      Effect.map(ofOne({ _tag: "EndLeases", leaseIds }, "LeasesEnded", inTerm), countOf),
+    ...administrationBy(administered)
+  })
+})
+
+type Administered = <Tag extends AppliedOutcome["_tag"]>(
+  given: readonly [Uint8Array, Administering],
+  tag: Tag
+) => Effect.Effect<Extract<AppliedOutcome, { readonly _tag: Tag }>, ProposeFailure>
+
+/** Each in an entry of its own. */
+const administrationBy = (administered: Administered) =>
+  ({
     administer: (...given) => Effect.map(administered(given, "Encryption"), outcomeIn),
     raiseLevel: (command, administering) =>
       Effect.map(administered([Level.encode(command), administering], "Level"), outcomeIn),
     reseal: (command, administering) =>
       Effect.map(administered([Payload.encode(command), administering], "Resealing"), outcomeIn),
+    recordLeaseTimes: (leases, administering) => {
+      const body = Payload.encode({ _tag: "RecordLeaseTimes", leases })
+      return Effect.asVoid(administered([body, administering], "LeaseTimesRecorded"))
+    },
+    dateKeys: (command, administering) =>
+      Effect.asVoid(administered([KeyDates.encodeCommand(command), administering], "KeysDated")),
     changeAccess: (command, administering) =>
       Effect.map(administered([Payload.encode(command), administering], "Access"), outcomeIn)
-  })
-})
+  }) satisfies Partial<Coordinator["Service"]>
 
 const countOf = ({ count }: { readonly count: number }) => count
 const outcomeIn = <A>({ outcome }: { readonly outcome: A }) => outcome

@@ -7,9 +7,9 @@
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Result from "effect/Result"
+import * as Owner from "../../domain/access/Owner.ts"
 import { RequestDied } from "../../domain/api/Errors.ts"
 import * as KvFrame from "../../domain/api/KvFrame.ts"
-import * as OwnedSession from "../../domain/api/OwnedSession.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import * as Command from "../../domain/kv/Command.ts"
 import { TxnReadTooLarge } from "../../domain/kv/Errors.ts"
@@ -36,7 +36,7 @@ const make = Effect.gen(function* () {
   const coordinator = yield* Coordinator
   const replica = yield* ReplicaLive.make
   const reads = yield* KvReads.make(replica)
-  const roomForSession = yield* makeRoomForSession
+  const inRoomForSession = yield* makeInRoomForSession
   const { request, writeAll } = yield* makeWrites
   const read = (query: Command.Command, options?: { readonly stale?: boolean | undefined }) =>
     replica.read(Command.encode(query), options).pipe(
@@ -91,8 +91,7 @@ const make = Effect.gen(function* () {
         return Effect.flatMap(result, doneOf)
       })
     },
-    openSession: (sessionId) =>
-      Effect.andThen(roomForSession(sessionId), coordinator.openSession(sessionId)),
+    openSession: (sessionId) => inRoomForSession(sessionId, coordinator.openSession(sessionId)),
     closeSession: replica.closeSession,
     together: {
       getAll: reads.getAll,
@@ -156,21 +155,34 @@ const answerTo = ({ command }: KvFrame.Write, outcome: Outcome): KvFrame.Answer 
 type Outcome = Effect.Success<ReturnType<Coordinator["Service"]["proposeAll"]>>[number]
 
 /** One client does not keep the others from opening any. */
-const makeRoomForSession = Effect.gen(function* () {
+const makeInRoomForSession = Effect.gen(function* () {
   const { reader } = yield* StateStore
   const { groupId } = yield* Opening
   const { ownedSessionsMax: sessionsMax } = Limits
-  return Effect.fnUntraced(function* (sessionId: SessionId) {
-    if ((yield* RequestCaller)._tag !== "Client") return
-    const page = { after: OwnedSession.before(sessionId), limit: sessionsMax }
+  /** Proposed, and not applied yet: they count too, or one client could open any number at once. */
+  const opening = new Set<SessionId>()
+  const requireRoom = Effect.fnUntraced(function* (sessionId: SessionId) {
+    const page = { after: Owner.before(Owner.ownerIn(sessionId)) as SessionId, limit: sessionsMax }
     // A record that is damaged is told to whoever uses that session.
     const ids = yield* attempt(() => SessionTable.list(reader, groupId, page)).pipe(
       Effect.map((sessions) => sessions.map((session) => session.sessionId)),
       Effect.orDie
     )
-    const owned = ids.filter((id) => OwnedSession.isOfSameOwner(id, sessionId))
-    const isFull = owned.length === sessionsMax && !owned.includes(sessionId)
-    if (isFull) return yield* new TooManySessions({ sessionsMax })
+    const owned = new Set(
+      [...ids, ...opening].filter((id) => Owner.ownerIn(id) === Owner.ownerIn(sessionId))
+    )
+    if (owned.size >= sessionsMax && !owned.has(sessionId)) {
+      return yield* new TooManySessions({ sessionsMax })
+    }
+  })
+  return Effect.fnUntraced(function* <A, E>(sessionId: SessionId, open: Effect.Effect<A, E>) {
+    if ((yield* RequestCaller)._tag !== "Client") return yield* open
+    yield* requireRoom(sessionId)
+    opening.add(sessionId)
+    return yield* Effect.ensuring(
+      open,
+      Effect.sync(() => opening.delete(sessionId))
+    )
   })
 })
 

@@ -1,25 +1,28 @@
 /**
  * Leases at the leader: it measures their time, and ends them by an entry of the log (SPEC §23).
  *
- * A lease is kept alive only once a quorum has said, after the call came, that this node leads: whoever leads
- * later gives it its full time again. What must never happen: a lease that ends before its holder was told.
- * Proof: `test/layers/requests/Leases.test.ts`.
+ * A lease is kept alive only once a quorum has said, after the call came, that this node leads, and no record
+ * gives it less (`LeaseTimesRecorded`): whoever leads later gives it its full time again. What must never
+ * happen: a lease that ends before its holder was told. Proof: `test/layers/requests/Leases.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import { shareOf } from "../../domain/api/Shares.ts"
 import { NotLeader } from "../../domain/engine/Errors.ts"
 import type { LeaseId, Term } from "../../domain/Ids.ts"
 import * as Limits from "../../domain/Limits.ts"
-import { LeaseTimeOutOfRange, LeaseUnknown } from "../../domain/lease/Errors.ts"
+import { LeaseTimeOutOfRange, LeaseUnknown, TooManyLeases } from "../../domain/lease/Errors.ts"
 import * as LeaseTable from "../../domain/lease/LeaseTable.ts"
 import { LeaseTimes } from "../../domain/lease/LeaseTimes.ts"
 import { Coordinator } from "../../services/Coordinator.ts"
 import { Leases } from "../../services/Leases.ts"
 import { Opening } from "../../services/Opening.ts"
 import { RaftEngine } from "../../services/RaftEngine.ts"
+import { RequestCaller } from "../../services/RequestCaller.ts"
 import { StateStore } from "../../services/StateStore.ts"
 import * as MonotonicClock from "../MonotonicClock.ts"
 import { attempt } from "../SynchronousFailure.ts"
+import * as LeaseTimesRecorded from "./LeaseTimesRecorded.ts"
 import * as WatchableLevel from "./WatchableLevel.ts"
 
 /** How often time is looked at; what is more than some of it was a pause. */
@@ -30,24 +33,42 @@ const looksPerReading = 20
 const pageLeases = 256
 /** Keys that one entry removes, about: it is applied in one turn. */
 const entryKeysMax = Limits.leaseKeysMax
+/** One client leaves leases for the others. */
+const ownedLeasesMax = shareOf(Limits.leasesMax)
 
 const make = Effect.gen(function* () {
   const hasLevel = yield* WatchableLevel.make
   const coordinator = yield* Coordinator
   const engine = yield* RaftEngine
   const nowMillis = yield* MonotonicClock.now
-  const { all, find, leading, times } = yield* makeTimes
+  const { all, end, find, keep, leading, times } = yield* makeTimes
 
   return Leases.of({
     grant: Effect.fnUntraced(function* ({ leaseId, ttlMillis }) {
-      yield* leading
+      const term = yield* leading
       const { leaseMillisMax: millisMax, leaseMillisMin: millisMin } = Limits
       const isInRange =
         Number.isInteger(ttlMillis) && ttlMillis >= millisMin && ttlMillis <= millisMax
       if (!isInRange) return yield* new LeaseTimeOutOfRange({ ttlMillis, millisMin, millisMax })
       yield* hasLevel
-      yield* coordinator.grantLease({ leaseId, ttlMillis })
-      times.keep({ leaseId, ttlMillis }, times.look(nowMillis()))
+      const isOfClient = (yield* RequestCaller)._tag === "Client"
+      if (isOfClient && !times.has(leaseId) && times.countLike(leaseId) >= ownedLeasesMax) {
+        return yield* new TooManyLeases({ leasesMax: ownedLeasesMax, isOwn: true })
+      }
+      // Counted before it is granted, so that many requests at once do not pass the limit.
+      const isNew = !times.has(leaseId) && (yield* find(leaseId)) === undefined
+      if (isNew) times.expect({ leaseId, ttlMillis }, times.look(nowMillis()))
+      // It may have been granted before, and run since.
+      const granted = Effect.andThen(
+        coordinator.grantLease({ leaseId, ttlMillis }),
+        Effect.suspend(() => keep(leaseId, times.look(nowMillis())))
+      )
+      yield* granted.pipe(
+        // Its time was over, and nobody had ended it yet.
+        Effect.catchTag("LeaseUnknown", () => Effect.andThen(end([leaseId], term), granted)),
+        Effect.catchTag("LeaseUnknown", () => Effect.fail(new NotLeader({ leader: undefined }))),
+        Effect.tapError(() => Effect.sync(() => times.drop(isNew ? [leaseId] : [])))
+      )
       return { leaseId }
     }),
     keepAlive: Effect.fnUntraced(function* (leaseId) {
@@ -56,11 +77,8 @@ const make = Effect.gen(function* () {
       yield* engine.readIndex
       // One that was deposed meanwhile has the index from its successor, who counts by himself.
       if ((yield* leading) !== term) return yield* new NotLeader({ leader: undefined })
-      const lease = yield* find(leaseId)
-      // Its end may be on the way into the log.
-      if (lease === undefined || times.isOver(leaseId)) return yield* new LeaseUnknown({ leaseId })
-      times.keep(lease, calledAt)
-      return { ttlMillis: lease.ttlMillis }
+      const { ttlMillis } = yield* keep(leaseId, calledAt)
+      return { ttlMillis }
     }),
     revoke: Effect.fnUntraced(function* (leaseId) {
       yield* leading
@@ -74,7 +92,8 @@ const make = Effect.gen(function* () {
       const leases = yield* all
       return leases.map((lease) => ({
         ...lease,
-        remainingMillis: times.remainingMillis(lease.leaseId) ?? lease.ttlMillis
+        remainingMillis:
+          times.remainingMillis(lease.leaseId) ?? lease.remainingMillis ?? lease.ttlMillis
       }))
     })
   })
@@ -105,29 +124,49 @@ const makeTimes = Effect.gen(function* () {
     }
     return intake._tag === "Shut" ? Effect.fail(intake.reason) : Effect.succeed(intake.term)
   })
-  const end = (leaseIds: ReadonlyArray<LeaseId>) =>
-    Effect.map(coordinator.endLeases(leaseIds), () => times.drop(leaseIds))
+  const records = yield* LeaseTimesRecorded.make(times, leading)
+  /** Gives it its full time from that moment on, now and under the next leader. */
+  const keep = Effect.fnUntraced(function* (leaseId: LeaseId, fromMillis: number) {
+    const term = yield* leading
+    for (;;) {
+      const lease = yield* find(leaseId)
+      // Its end may be on the way into the log.
+      if (lease === undefined || times.isOver(leaseId)) return yield* new LeaseUnknown({ leaseId })
+      if (times.keep(lease, fromMillis)) return lease
+      yield* records.full(leaseId)
+      // Somebody else may have led meanwhile, and counts from a later moment.
+      if ((yield* leading) !== term) return yield* new NotLeader({ leader: undefined })
+    }
+  })
+  const end = (leaseIds: ReadonlyArray<LeaseId>, term: Term) =>
+    Effect.map(coordinator.endLeases(leaseIds, term), () => times.drop(leaseIds))
   const look = Effect.gen(function* () {
     times.look(nowMillis())
     if (engine.intake()._tag === "Shut") return yield* Effect.ignore(leading)
-    yield* leading
-    if (looks++ % looksPerReading === 0) times.know(yield* all)
+    const term = yield* leading
+    if (looks++ % looksPerReading === 0) {
+      const readFrom = times.look(nowMillis())
+      const leases = yield* all
+      if ((yield* leading) !== term) return
+      times.know(leases, readFrom)
+    }
     let batch: Array<LeaseId> = []
     let keyCount = 0
     for (const leaseId of times.over()) {
       batch.push(leaseId)
       keyCount += (yield* find(leaseId))?.keyCount ?? 0
       if (keyCount < entryKeysMax) continue
-      yield* end(batch)
+      yield* end(batch, term)
       batch = []
       keyCount = 0
     }
-    if (batch.length > 0) yield* end(batch)
+    if (batch.length > 0) yield* end(batch, term)
+    yield* records.silent
   })
   // Refused for now: the next look goes on.
   const patient = Effect.catch(look, (cause) => Effect.logDebug("leases stay for now", cause))
   yield* Effect.forkScoped(Effect.forever(Effect.andThen(Effect.sleep(lookMillis), patient)))
-  return { all, find, leading, times }
+  return { all, end, find, keep, leading, times }
 })
 
 /** In pages, between which others have their turn. */

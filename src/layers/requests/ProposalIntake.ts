@@ -7,7 +7,12 @@
 import * as Effect from "effect/Effect"
 import type * as Result from "effect/Result"
 import { CutoverInFlight } from "../../domain/encryption/Errors.ts"
-import { NodeStopped, type SpaceLow, TooManyProposals } from "../../domain/engine/Errors.ts"
+import {
+  NodeStopped,
+  NotLeader,
+  type SpaceLow,
+  TooManyProposals
+} from "../../domain/engine/Errors.ts"
 import type { GroupCommit, Waiting } from "../../domain/engine/GroupCommit.ts"
 import type { AppliedOutcome, RequestOutcome } from "../../domain/engine/Outcome.ts"
 import type { Term } from "../../domain/Ids.ts"
@@ -38,6 +43,8 @@ export type Asked = Omit<TakenIn, "term" | "resume">
 /** One that was taken in, with its caller. */
 export interface TakenIn extends Waiting {
   readonly session: SessionSequence | undefined
+  /** The term in which it was decided, if it counts in no other. */
+  readonly inTerm?: Term | undefined
   readonly resume: (answer: Answered) => void
 }
 
@@ -67,6 +74,7 @@ export const make = Effect.fnUntraced(function* (group: GroupCommit<TakenIn>) {
       if (isShut) return new NodeStopped({ reason: shuttingDown })
       const intake = engine.intake()
       if (intake._tag === "Shut") return intake.reason
+      if ((asked.inTerm ?? intake.term) !== intake.term) return new NotLeader({ leader: undefined })
       if (!group.hasRoomFor(request.length)) {
         return new TooManyProposals({ pendingCount: group.count, pendingBytes: group.pendingBytes })
       }

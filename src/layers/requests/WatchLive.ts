@@ -21,8 +21,10 @@ import { Compacted, HistoryBytesOutOfRange } from "../../domain/watch/Errors.ts"
 import * as History from "../../domain/watch/History.ts"
 import { AppliedState } from "../../services/AppliedState.ts"
 import { Coordinator } from "../../services/Coordinator.ts"
+import { NodeConfig } from "../../services/NodeConfig.ts"
 import { RaftEngine } from "../../services/RaftEngine.ts"
 import { Watch, type WatchFailure, type WatchOptions } from "../../services/Watch.ts"
+import * as MonotonicClock from "../MonotonicClock.ts"
 import * as ThreadTurns from "../ThreadTurns.ts"
 import * as WorkTurn from "../WorkTurn.ts"
 import * as ReplicaLive from "./ReplicaLive.ts"
@@ -33,29 +35,31 @@ import * as WatchableLevel from "./WatchableLevel.ts"
  * would hold it up.
  */
 const atOnceMax = 4
+/** A renewal writes an entry. Clients that may only read ask for it, so there are few. */
+const renewalsMax = 8
 
 const make = Effect.gen(function* () {
   const applied = yield* AppliedState
-  const coordinator = yield* Coordinator
   const engine = yield* RaftEngine
-  const hasLevel = yield* WatchableLevel.make
   const { view } = yield* ReplicaLive.make
   const thread = yield* ThreadTurns.make
+  const keep = yield* makeKeep
   const soon = yield* makeSoon
   // Whoever waits is told that nothing will come.
   const ended = Effect.onExit(engine.stopped, () => Effect.sync(() => applied.feed.wakeAll()))
   yield* Effect.forkScoped(Effect.exit(ended))
 
+  /** Are changes from that revision on kept no more? */
+  const compactedAt = (from: Revision) => {
+    const { history } = applied
+    const next = (applied.revision + 1) as Revision
+    const oldest = History.isKept(history) ? history.since : next
+    return from < oldest ? new Compacted({ from, oldest }) : undefined
+  }
   /** What there is from a revision on; of what is new in this turn, of what is old when it is its turn. */
   const page = ({ span }: WatchOptions, from: Revision) => {
     const read = Effect.flatMap(
-      view(() => {
-        const { history } = applied
-        const next = (applied.revision + 1) as Revision
-        const oldest = History.isKept(history) ? history.since : next
-        if (from < oldest) return new Compacted({ from, oldest })
-        return applied.readChanges({ span, from })
-      }),
+      view(() => compactedAt(from) ?? applied.readChanges({ span, from })),
       (found) => (found instanceof Compacted ? Effect.fail(found) : Effect.succeed(found))
     )
     return from >= applied.feed.since ? read : thread.run(() => read)
@@ -75,7 +79,11 @@ const make = Effect.gen(function* () {
   const from = (options: WatchOptions, first: Revision): Stream.Stream<ChangeSet, WatchFailure> => {
     const mark = (next: Revision): ReadonlyArray<ChangeSet> =>
       options.marks === true ? [{ revision: (next - 1) as Revision, changes: [] }] : []
-    const begun = Stream.fromIterable(mark(first))
+    // Whoever comes too late is told that first of all.
+    const begun = Stream.suspend(() => {
+      const refusal = compactedAt(first)
+      return refusal === undefined ? Stream.fromIterable(mark(first)) : Stream.fail(refusal)
+    })
     const all = Stream.paginate({ next: first, isMarkDue: false }, ({ isMarkDue, next }) =>
       Effect.gen(function* () {
         const found = yield* page(options, next)
@@ -100,19 +108,38 @@ const make = Effect.gen(function* () {
           ? from(options, options.from ?? ((applied.revision + 1) as Revision))
           : Stream.fail(refusal)
       }),
-    keep: Effect.fnUntraced(function* ({ bytes, isRenewed = false }) {
-      const { historyBytesMax: most, historyBytesMin: least } = Limits
-      if (bytes !== undefined && !(Number.isInteger(bytes) && bytes >= least && bytes <= most)) {
-        return yield* new HistoryBytesOutOfRange({ bytes, bytesMin: least, bytesMax: most })
-      }
-      yield* hasLevel
-      const history = History.isKept(applied.history) ? applied.history : undefined
-      const bytesMax = bytes ?? history?.bytesMax ?? Limits.historyBytesDefault
-      if (isRenewed || history?.bytesMax !== bytesMax) yield* coordinator.keepHistory(bytesMax)
-      const kept = applied.history
-      invariant(kept !== undefined, "changes are kept from here on")
-      return { since: kept.since, bytes: kept.bytesMax }
-    })
+    keep
+  })
+})
+
+/** Has the leader keep changes, and go on keeping them. */
+const makeKeep = Effect.gen(function* () {
+  const applied = yield* AppliedState
+  const coordinator = yield* Coordinator
+  const hasLevel = yield* WatchableLevel.make
+  const { historyIdleMillis } = yield* NodeConfig
+  const nowMillis = yield* MonotonicClock.now
+  let renewedAt = Number.NEGATIVE_INFINITY
+  return Effect.fnUntraced(function* ({
+    bytes,
+    isRenewed = false
+  }: Parameters<Watch["Service"]["keep"]>[0]) {
+    const { historyBytesMax: most, historyBytesMin: least } = Limits
+    if (bytes !== undefined && !(Number.isInteger(bytes) && bytes >= least && bytes <= most)) {
+      return yield* new HistoryBytesOutOfRange({ bytes, bytesMin: least, bytesMax: most })
+    }
+    yield* hasLevel
+    const history = History.isKept(applied.history) ? applied.history : undefined
+    const bytesMax = bytes ?? history?.bytesMax ?? Limits.historyBytesDefault
+    const isDue = isRenewed && nowMillis() - renewedAt >= historyIdleMillis / renewalsMax
+    if (isDue || history?.bytesMax !== bytesMax) {
+      yield* coordinator.keepHistory(bytesMax)
+      // Only the leader comes so far. The others must go on sending renewals to it.
+      renewedAt = nowMillis()
+    }
+    const kept = applied.history
+    invariant(kept !== undefined, "changes are kept from here on")
+    return { since: kept.since, bytes: kept.bytesMax }
   })
 })
 

@@ -21,7 +21,8 @@ export const layer = AccessApi.toLayer(
       AccessRenewKey: ({ keyId }, request) =>
         Effect.map(serve(request, admin.renewKey(keyId)), (fingerprint) => ({ fingerprint })),
       AccessSeen: (use, request) => serve(request, admin.record(use)),
-      AccessRemove: ({ name }, request) => serve(request, admin.remove(name))
+      AccessRemove: ({ name }, request) => serve(request, admin.remove(name)),
+      AccessOpen: (_, request) => serve(request, admin.open)
     })
   })
 )

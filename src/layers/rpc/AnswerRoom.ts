@@ -7,7 +7,7 @@
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
-import { AnswerBudget, ConnectionBudget } from "../../domain/api/AnswerBudget.ts"
+import { ByteBudget, ConnectionBudget } from "../../domain/api/ByteBudget.ts"
 import type { Room } from "../../services/KvStore.ts"
 import { NodeConfig } from "../../services/NodeConfig.ts"
 import { RequestCaller } from "../../services/RequestCaller.ts"
@@ -15,11 +15,11 @@ import { Telemetry } from "../../services/Telemetry.ts"
 
 /** Mutable: what one request has taken of a budget. */
 class RequestRoom implements Room {
-  private readonly budget: AnswerBudget
+  private readonly budget: ByteBudget
   private readonly connection: ConnectionBudget
   private bytes = 0
 
-  constructor(budget: AnswerBudget, connection: ConnectionBudget) {
+  constructor(budget: ByteBudget, connection: ConnectionBudget) {
     this.budget = budget
     this.connection = connection
   }
@@ -75,8 +75,8 @@ export const answering: Answering = (answered) =>
 export const make = Effect.gen(function* () {
   const { answerBytesMax, writtenAnswerBytesMax } = yield* NodeConfig
   const { depths } = yield* Telemetry
-  const reads = new AnswerBudget(answerBytesMax)
-  const writes = new AnswerBudget(writtenAnswerBytesMax)
+  const reads = new ByteBudget(answerBytesMax)
+  const writes = new ByteBudget(writtenAnswerBytesMax)
   depths.answerBytes = () => reads.bytesTaken + writes.bytesTaken
   return <A, E, R>(served: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
     Effect.flatMap(RequestCaller, (caller) => {

@@ -1,23 +1,25 @@
 /**
- * The connections of clients: how many there may be, and how long one may be of no use (SPEC §9).
+ * Bounds the number of client connections, and closes those that are idle or do not read their answers (SPEC
+ * §9).
  *
- * What must never happen here: clients that leave no descriptor for the log or for peers; one that takes
- * nothing of its answers, or says nothing, and stays. Proof: `test/layers/rpc/ClientConnections.test.ts`.
+ * What must never happen: clients that leave no file descriptor for the log or for peers. Proof:
+ * `test/layers/rpc/ClientConnections.test.ts`.
  */
 import type { Socket as NetSocket } from "node:net"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { shareOf } from "../../domain/api/ClientShare.ts"
-import type { Pin } from "../../domain/Ids.ts"
+import type { Caller } from "../../domain/api/Judgement.ts"
 import type { HangUpReason } from "../../domain/telemetry/Counters.ts"
 import { Pace } from "../../domain/telemetry/Pace.ts"
 import { NodeConfig } from "../../services/NodeConfig.ts"
 import { Telemetry } from "../../services/Telemetry.ts"
 import * as MonotonicClock from "../MonotonicClock.ts"
 import { SocketWriter } from "../socket/SocketWriter.ts"
+import { ClientPlaces } from "./ClientPlaces.ts"
+import { ClientShares } from "./ClientShares.ts"
 
-/** By which a connection has come; each has as many places, so that none is kept shut by another. */
+/** Where a connection came in. Each door has as many places, so that no door blocks another one. */
 export type Door = "client" | "member" | "operator"
 
 /** Mutable: a connection, and when it was last of any use. */
@@ -67,20 +69,21 @@ export class ClientConnections extends Context.Service<
   ClientConnections,
   {
     /**
-     * Runs `serve`, which says what it writes to, then closes the connection; one too many is hung up on.
+     * Runs `serve`, then closes the connection. `serve` says which socket it writes to, and calls
+     * {@link identified} once it knows the client.
      */
     readonly accept: <A, E, R>(
       socket: NetSocket,
       door: Door,
       serve: (writes: (to: NetSocket) => SocketWriter) => Effect.Effect<A, E, R>
     ) => Effect.Effect<void, E, R>
-    /** Runs `serve` for a client that has shown this key; one connection too many of it is hung up on. */
-    readonly ofClient: <A, E, R>(
+    /** Runs `serve` if this client may have another connection. */
+    readonly identified: <A, E, R>(
       socket: NetSocket,
-      pin: Pin,
+      caller: Caller,
       serve: Effect.Effect<A, E, R>
     ) => Effect.Effect<void, E, R>
-    /** Hangs up on the clients that have not taken all of their answers. */
+    /** Closes the connections whose clients have not read all answers. */
     readonly leaveStalled: Effect.Effect<void>
   }
 >()("sealog/ClientConnections") {}
@@ -90,9 +93,9 @@ const make = Effect.gen(function* () {
   const { clientConnectionsMax, clientSilenceMillis, clientStallMillis } = settings
   const { counters, depths, report } = yield* Telemetry
   const nowMillis = yield* MonotonicClock.now
+  const clientShares = yield* ClientShares
   const open = new Set<ClientConnection>()
-  const counts: Record<Door, number> = { client: 0, member: 0, operator: 0 }
-  const byPin = new Map<Pin, number>()
+  const counts = { member: 0, operator: 0 }
   const pace = new Pace()
   depths.clientConnectionCount = () => open.size
 
@@ -120,6 +123,9 @@ const make = Effect.gen(function* () {
     Effect.forever(Effect.andThen(Effect.sleep(watchMillis), Effect.sync(watch)))
   )
 
+  const connectionsMax = clientConnectionsMax
+  const places = new ClientPlaces({ ...clientShares, connectionsMax, refuse })
+
   return ClientConnections.of({
     leaveStalled: Effect.sync(() => {
       for (const { socket, waitsSince } of open) {
@@ -128,35 +134,24 @@ const make = Effect.gen(function* () {
     }),
     accept: (socket, door, serve) =>
       Effect.suspend(() => {
-        if (counts[door] >= clientConnectionsMax)
+        if (door === "client") places.enter(socket)
+        else if (counts[door] >= clientConnectionsMax) {
           return Effect.sync(() => refuse(socket, clientConnectionsMax))
+        } else counts[door] += 1
         const connection = new ClientConnection(socket, nowMillis)
         open.add(connection)
-        counts[door] += 1
         const left = Effect.sync(() => {
           open.delete(connection)
-          counts[door] -= 1
+          if (door === "client") places.leave(socket)
+          else counts[door] -= 1
           connection.endSoon()
         })
         return Effect.asVoid(Effect.ensuring(serve(connection.writes), left))
       }),
-    ofClient: (socket, pin, serve) =>
-      Effect.suspend(() => {
-        const count = byPin.get(pin) ?? 0
-        const countMax = shareOf(clientConnectionsMax)
-        if (count >= countMax) return Effect.sync(() => refuse(socket, countMax))
-        byPin.set(pin, count + 1)
-        const left = Effect.sync(() => {
-          const rest = (byPin.get(pin) ?? 1) - 1
-          if (rest === 0) byPin.delete(pin)
-          else byPin.set(pin, rest)
-        })
-        return Effect.asVoid(Effect.ensuring(serve, left))
-      })
+    identified: (socket, caller, serve) =>
+      Effect.suspend(() => (places.identify(socket, caller) ? Effect.asVoid(serve) : Effect.void))
   })
 })
 
-export const layer: Layer.Layer<ClientConnections, never, NodeConfig | Telemetry> = Layer.effect(
-  ClientConnections,
-  make
-)
+export const layer: Layer.Layer<ClientConnections, never, ClientShares | NodeConfig | Telemetry> =
+  Layer.effect(ClientConnections, make)

@@ -9,6 +9,7 @@ import type { Socket } from "node:net"
 import * as tls from "node:tls"
 import * as Effect from "effect/Effect"
 import type { Credentials } from "../../domain/api/AccessFile.ts"
+import { otherFingerprint } from "../../domain/api/Errors.ts"
 import type * as Endpoint from "../../domain/Endpoint.ts"
 import * as NodeKey from "../../domain/peer/NodeKey.ts"
 import * as NodeTls from "../socket/NodeTls.ts"
@@ -16,11 +17,6 @@ import type { ServerKeys } from "../socket/ServerKeys.ts"
 import * as SocketDial from "../socket/SocketDial.ts"
 
 const protocols = ["sealog/1"]
-
-/** The cluster shows another key than the access file names, or no longer has that key. */
-const otherCluster = new Error(
-  `it is not the cluster that this access file is for, or its operator has renewed its key with \`sealog access renew-key\`: then ask the operator for the new fingerprint, which \`sealog access list\` shows, and put it as "fingerprint" into the access file`
-)
 
 interface Met {
   readonly socket: Socket
@@ -44,15 +40,21 @@ export const met = (
         return Effect.succeed({ socket, certificate })
       }
       socket.destroy()
-      return Effect.fail(otherCluster)
+      return Effect.fail(new Error(otherFingerprint))
     })
   )
 
 export const dialled = (credentials: Credentials, at: Endpoint.Endpoint): SocketDial.Connect =>
   Effect.map(met(credentials, at), ({ socket }) => socket)
 
-/** How a node answers handshakes, by what it has to show then. */
-export const makeAccepted = (serverKeys: ServerKeys, isLocal: boolean) => {
+/**
+ * How a node answers handshakes, by what it has to show then. `caughtUp`: a node that has nothing to show may
+ * have yet to apply what the cluster has, and the client has its access file already.
+ */
+export const makeAccepted = (
+  serverKeys: ServerKeys,
+  { caughtUp, isLocal }: { readonly caughtUp: Effect.Effect<void>; readonly isLocal: boolean }
+) => {
   const keysNow = (): NodeTls.Keys | undefined => {
     const { shown } = serverKeys
     return (
@@ -64,6 +66,10 @@ export const makeAccepted = (serverKeys: ServerKeys, isLocal: boolean) => {
       }
     )
   }
+  const keys = Effect.suspend(() => {
+    const now = keysNow()
+    return now === undefined ? Effect.map(caughtUp, keysNow) : Effect.succeed(now)
+  })
   return (socket: Socket): Effect.Effect<NodeTls.Accepted, void> =>
-    Effect.suspend(() => NodeTls.accepted(socket, { isLocal, protocols, keys: keysNow() }))
+    NodeTls.accepted(socket, { isLocal, protocols, keys })
 }

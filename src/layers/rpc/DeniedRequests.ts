@@ -9,12 +9,20 @@ import { Pace } from "../../domain/telemetry/Pace.ts"
 import { Telemetry } from "../../services/Telemetry.ts"
 import * as MonotonicClock from "../MonotonicClock.ts"
 
-/** Of one way in, with a pace of its own. */
+/** There are fewer operations. */
+const pacesMax = 100
+
+/**
+ * Of one way in. Each operation has a pace of its own, or one that is asked for all the time would hide
+ * others.
+ */
 export const make = Effect.gen(function* () {
   const { report } = yield* Telemetry
   const nowMillis = yield* MonotonicClock.now
-  const pace = new Pace()
+  const paces = new Map<string, Pace>()
   return (request: string, caller: string, { reason }: AccessDenied): void => {
+    const pace = paces.get(request) ?? new Pace()
+    if (paces.size < pacesMax) paces.set(request, pace)
     const unreportedCount = pace.toReport(nowMillis())
     if (unreportedCount === undefined) return
     report({ _tag: "RequestDenied", request, caller, reason, unreportedCount })

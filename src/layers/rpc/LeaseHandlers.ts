@@ -1,11 +1,15 @@
 /**
- * Leases behind RPC: a client has those that it was granted, and sees no others (SPEC §21, §23).
+ * Leases behind RPC: a client has those that it was granted, and sees no others unless it is an administrator
+ * (SPEC §21, §23).
  *
- * Proof: `test/e2e/Leases.test.ts`, `test/domain/api/Judgement.test.ts`.
+ * Proof: `test/e2e/Leases.test.ts`, `test/security/OneClient.test.ts`, `test/domain/api/Judgement.test.ts`.
  */
 import * as Effect from "effect/Effect"
+import * as Access from "../../domain/access/Access.ts"
+import type { Caller } from "../../domain/api/Judgement.ts"
 import { LeaseApi } from "../../domain/api/LeaseApi.ts"
 import * as OwnedLease from "../../domain/api/OwnedLease.ts"
+import { AccessAdmin } from "../../services/AccessAdmin.ts"
 import { Leases } from "../../services/Leases.ts"
 import { RequestCaller } from "../../services/RequestCaller.ts"
 import { ConnectionKind } from "./ConnectionKind.ts"
@@ -15,6 +19,9 @@ export const layer = LeaseApi.toLayer(
   Effect.gen(function* () {
     const { grant, keepAlive, list, revoke } = yield* Leases
     const { serve } = yield* RpcRequests.make
+    const access = yield* AccessAdmin
+    const isAdministrator = (caller: Caller) =>
+      caller._tag === "Client" && Access.grantOf(access.current(), caller.pin)?.role === "admin"
     return LeaseApi.of({
       LeaseGrant: ({ leaseId: drawn, ttlMillis }, request) =>
         Effect.gen(function* () {
@@ -28,7 +35,9 @@ export const layer = LeaseApi.toLayer(
       LeaseList: (_, request) =>
         Effect.flatMap(RequestCaller, (caller) =>
           Effect.map(serve(request, list), (leases) =>
-            leases.filter(({ leaseId }) => OwnedLease.isOf(caller, leaseId))
+            isAdministrator(caller)
+              ? leases
+              : leases.filter(({ leaseId }) => OwnedLease.isOf(caller, leaseId))
           )
         )
     })

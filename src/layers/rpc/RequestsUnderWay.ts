@@ -1,32 +1,34 @@
 /**
- * Refuses what clients ask for beyond what may be under way (SPEC §9): while there is no leader, while a
- * cutover holds writes off, while another node makes them.
+ * Rejects requests beyond the limits of `Shares` (SPEC §9). Unanswered requests pile up without a leader,
+ * during a cutover, and while another node handles them.
  *
  * Proof: `test/layers/rpc/WaitingRequests.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
-import * as UnderWay from "../../domain/api/UnderWay.ts"
+import * as Operations from "../../domain/api/Operations.ts"
+import type { Full } from "../../domain/api/Shares.ts"
 import { TooManyProposals } from "../../domain/engine/Errors.ts"
-import { NodeConfig } from "../../services/NodeConfig.ts"
+import { ClientShares } from "./ClientShares.ts"
 import type { Asked } from "./OnBehalf.ts"
 
 export const make = Effect.gen(function* () {
-  const { clientRequestsMax: requests, clientWriteBytesMax: bytes } = yield* NodeConfig
-  const underWay = new UnderWay.UnderWay({ requests, bytes })
-  /** Counts it until the fibre that serves it has ended, or returns why it is not to be served. */
+  const { holderOf, shares } = yield* ClientShares
+  /** Counts the request until its fiber ends, or returns why the node rejects it. */
   return (
     fiber: Fiber.Fiber<unknown, unknown>,
     { caller, payload, request }: Asked
   ): TooManyProposals | undefined => {
-    const load = UnderWay.loadOf(request, payload)
-    if (load === undefined) return undefined
-    const client = caller._tag === "Client" ? caller.pin : undefined
-    const full = underWay.begin(load, client)
-    if (full !== undefined) {
-      return new TooManyProposals({ pendingCount: full.requests, pendingBytes: full.bytes })
-    }
-    fiber.addObserver(() => underWay.end(load, client))
+    const load = Operations.loadOf(request, payload)
+    const holder = holderOf(caller)
+    const full = shares.take(load, holder)
+    if (full !== undefined) return refusalOf(full)
+    fiber.addObserver(() => shares.give(load, holder))
     return undefined
   }
 })
+
+const refusalOf = ({ held, max, taken }: Full): TooManyProposals =>
+  held === "watches" || held === "audits" || held === "snapshots"
+    ? new TooManyProposals({ pendingCount: max, pendingBytes: 0, held })
+    : new TooManyProposals({ pendingCount: taken.requests ?? 0, pendingBytes: taken.bytes ?? 0 })

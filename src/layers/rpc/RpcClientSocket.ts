@@ -8,7 +8,6 @@
  * `test/layers/rpc/RpcSocket.test.ts`, `test/layers/rpc/RpcEndpoints.test.ts`.
  */
 import * as Effect from "effect/Effect"
-import type { RpcClientError } from "effect/rpc/RpcClientError"
 import * as Stream from "effect/Stream"
 import type { Grant } from "../../domain/access/Access.ts"
 import type * as Target from "../../domain/api/Target.ts"
@@ -22,7 +21,7 @@ import type { AddRequest } from "../../services/ClusterAdmin.ts"
 import type { RotateRequest } from "../../services/EncryptionAdmin.ts"
 import type { RetireOptions } from "../../services/KeyRetirement.ts"
 import type { RangeOptions, TxnOptions, WriteOptions } from "../../services/KvStore.ts"
-import type { Rpc } from "./RpcConnection.ts"
+import * as Calls from "./Calls.ts"
 import * as RpcEndpoints from "./RpcEndpoints.ts"
 
 export type { CallFailure } from "./RpcEndpoints.ts"
@@ -43,124 +42,115 @@ export type Client = ReturnType<typeof clientOf>
 
 type Way = Effect.Success<ReturnType<typeof RpcEndpoints.make>>
 
-/** What asks by that way. */
+/** The calls of the command line, by that way. */
 export const clientOf = ({ ask, endpoint }: Way) => {
-  /** Sends nothing if there is a refusal: a request that is too large would spoil the connection. */
-  const sent = <Refusal, A, E, R>(
-    refusal: Refusal | undefined,
-    repeat: RpcEndpoints.Repeat,
-    call: (rpc: Rpc) => Effect.Effect<A, E | RpcClientError, R>
-  ) => (refusal === undefined ? ask(repeat, call) : Effect.fail(refusal))
-  const bytesOf = (text: string | Uint8Array) =>
-    typeof text === "string" ? new TextEncoder().encode(text) : text
+  const call = Calls.make({ ask })
   return {
-    /** `HOST:PORT` of the node that it talks to; `undefined` while there is none, or by a socket. */
+    call,
+    /** `HOST:PORT` of the node that answers; `undefined` while there is none, and at a socket file. */
     endpoint,
-    put: (keyText: string | Uint8Array, valueText: string | Uint8Array, write?: WriteOptions) => {
-      const pair = { key: bytesOf(keyText), value: bytesOf(valueText) }
-      return sent(Command.putRefusalOf(pair), repeatOf(write), (rpc) =>
-        rpc.KvPut({ ...pair, ...sessionOf(write) })
-      )
-    },
-    delete: (keyText: string | Uint8Array, write?: WriteOptions) => {
-      const key = bytesOf(keyText)
-      return sent(Txn.keyRefusalOf(key), repeatOf(write), (rpc) =>
-        rpc.KvDelete({ key, ...sessionOf(write) })
-      )
-    },
-    /** `undefined` if there is no such key. Linearizable unless `stale`. */
-    get: (
-      keyText: string | Uint8Array,
-      { stale }: { readonly stale: boolean } = { stale: false }
-    ) => {
-      const key = bytesOf(keyText)
-      const answer = sent(Txn.keyRefusalOf(key), "always", (rpc) => rpc.KvGet({ key, stale }))
-      return Effect.map(answer, ({ found }) => found)
-    },
-    /** One page; go on with its continuation, if it has one. Linearizable unless `stale`. */
-    range: ({ continuation, limit, span, stale = false }: RangeOptions) => {
-      const query = { span, limit, stale }
-      return sent(Command.rangeRefusalOf({ span, limit, continuation }), "always", (rpc) =>
-        rpc.KvRange(continuation === undefined ? query : { ...query, continuation })
-      )
-    },
-    txn: ({ session, ...txn }: TxnOptions & WriteOptions) =>
-      sent(Command.txnRefusalOf({ _tag: "Txn", ...txn }), repeatOf({ session }), (rpc) =>
-        rpc.KvTxn({ ...txn, ...sessionOf({ session }) })
-      ),
-    openSession: (sessionId: SessionId) => ask("never", (rpc) => rpc.KvOpenSession({ sessionId })),
-    closeSession: (sessionId: SessionId) =>
-      ask("never", (rpc) => rpc.KvCloseSession({ sessionId })),
-    /** Of the node that it talks to. */
-    status: ask("always", (rpc) => rpc.AdminStatus()),
-    /** Of the other members that this node reaches; the first releases know no such question. */
-    statusSurvey: ask("always", (rpc) => rpc.StatusSurvey()),
-    nodeReport: ask("always", (rpc) => rpc.NodeReport()),
-    encryptionStatus: ask("always", (rpc) => rpc.EncryptionStatus()),
-    /** Of every member. */
-    encryptionSurvey: ask("always", (rpc) => rpc.EncryptionSurvey()),
-    // Idempotent, but a repeat would say that it was active before.
-    enableStorageEnvelope: ask("ifNotProposed", (rpc) => rpc.EnableStorageEnvelope()),
-    cutoverDryRun: ask("always", (rpc) => rpc.CutoverDryRun()),
-    enableRaftEnvelope: ask("ifNotProposed", (rpc) => rpc.EnableRaftEnvelope()),
-    // Idempotent, but a repeat would say that it had begun before.
-    rewrite: ask("ifNotProposed", (rpc) => rpc.Rewrite()),
-    addSlot: (slot: KeySlot) => ask("ifNotProposed", (rpc) => rpc.SlotAdd({ slot })),
-    removeSlots: (names: ReadonlyArray<string>) =>
-      ask("ifNotProposed", (rpc) => rpc.SlotsRemove({ names })),
-    retireDek: (keyId: KeyId, options?: RetireOptions) =>
-      ask("ifNotProposed", (rpc) => rpc.RetireDek({ keyId, ...options })),
-    rotateDek: (request: RotateRequest) => ask("ifNotProposed", (rpc) => rpc.RotateDek(request)),
-    ...membersOf(ask)
+    /** The cluster at one moment, as the pieces of a file. Each follows once the one before it is taken. */
+    saveSnapshot: <E>(take: (piece: Uint8Array) => Effect.Effect<void, E>) =>
+      ask("never", (rpc) => Stream.runForEach(rpc.SnapshotSave(), take)),
+    ...keysBy(call),
+    ...stateBy(call),
+    ...membersBy(call)
   }
 }
 
-const membersOf = (ask: Way["ask"]) => ({
-  finishUpgrade: ask("ifNotProposed", (rpc) => rpc.UpgradeFinish()),
-  accesses: ask("always", (rpc) => rpc.AccessList()),
-  addAccess: (grant: Grant) => ask("ifNotProposed", (rpc) => rpc.AccessAdd(grant)),
-  /** Of every member; takes as long as it takes to look at everything. */
-  clusterAudit: ask("always", (rpc) => rpc.ClusterAudit()),
-  /** One moment of the cluster, as a file; piece by piece, and the next one once this one is taken. */
-  saveSnapshot: <E>(take: (piece: Uint8Array) => Effect.Effect<void, E>) =>
-    ask("never", (rpc) => Stream.runForEach(rpc.SnapshotSave(), take)),
-  /** By the node that it talks to, for a snapshot file that begins so. */
-  proveSnapshot: (begin: Uint8Array) => ask("always", (rpc) => rpc.SnapshotProve({ begin })),
-  /** Returns the fingerprint by which clients know the cluster from now on. */
+/** Sends nothing if there is a refusal: a request that is too large would spoil the connection. */
+const unlessRefused = <Refusal, A, E, R>(
+  refusal: Refusal | undefined,
+  answer: Effect.Effect<A, E, R>
+) => (refusal === undefined ? answer : Effect.fail(refusal))
+
+const bytesOf = (text: string | Uint8Array) =>
+  typeof text === "string" ? new TextEncoder().encode(text) : text
+
+const keysBy = (call: Calls.Call) => ({
+  put: (keyText: string | Uint8Array, valueText: string | Uint8Array, write?: WriteOptions) => {
+    const pair = { key: bytesOf(keyText), value: bytesOf(valueText) }
+    return unlessRefused(
+      Command.putRefusalOf(pair),
+      call("KvPut", { ...pair, ...sessionOf(write) })
+    )
+  },
+  delete: (keyText: string | Uint8Array, write?: WriteOptions) => {
+    const key = bytesOf(keyText)
+    return unlessRefused(Txn.keyRefusalOf(key), call("KvDelete", { key, ...sessionOf(write) }))
+  },
+  /** `undefined` if there is no such key. Linearizable unless `stale`. */
+  get: (
+    keyText: string | Uint8Array,
+    { stale }: { readonly stale: boolean } = { stale: false }
+  ) => {
+    const key = bytesOf(keyText)
+    const answer = unlessRefused(Txn.keyRefusalOf(key), call("KvGet", { key, stale }))
+    return Effect.map(answer, ({ found }) => found)
+  },
+  /** One page. Its continuation leads to the next one. Linearizable unless `stale`. */
+  range: ({ continuation, limit, span, stale = false }: RangeOptions) => {
+    const query = { span, limit, stale }
+    return unlessRefused(
+      Command.rangeRefusalOf({ span, limit, continuation }),
+      call("KvRange", continuation === undefined ? query : { ...query, continuation })
+    )
+  },
+  txn: ({ session, ...txn }: TxnOptions & WriteOptions) =>
+    unlessRefused(
+      Command.txnRefusalOf({ _tag: "Txn", ...txn }),
+      call("KvTxn", { ...txn, ...sessionOf({ session }) })
+    ),
+  openSession: (sessionId: SessionId) => call("KvOpenSession", { sessionId }),
+  closeSession: (sessionId: SessionId) => call("KvCloseSession", { sessionId })
+})
+
+const stateBy = (call: Calls.Call) => ({
+  /** The status of the node that answers. */
+  status: call("AdminStatus"),
+  /** The status of the other members that this node reaches. The first releases do not know it. */
+  statusSurvey: call("StatusSurvey"),
+  nodeReport: call("NodeReport"),
+  encryptionStatus: call("EncryptionStatus"),
+  encryptionSurvey: call("EncryptionSurvey"),
+  enableStorageEnvelope: call("EnableStorageEnvelope"),
+  cutoverDryRun: call("CutoverDryRun"),
+  enableRaftEnvelope: call("EnableRaftEnvelope"),
+  rewrite: call("Rewrite"),
+  addSlot: (slot: KeySlot) => call("SlotAdd", { slot }),
+  removeSlots: (names: ReadonlyArray<string>) => call("SlotsRemove", { names }),
+  retireDek: (keyId: KeyId, options?: RetireOptions) => call("RetireDek", { keyId, ...options }),
+  rotateDek: (request: RotateRequest) => call("RotateDek", request)
+})
+
+const membersBy = (call: Calls.Call) => ({
+  finishUpgrade: call("UpgradeFinish"),
+  accesses: call("AccessList"),
+  addAccess: (grant: Grant) => call("AccessAdd", grant),
+  removeAccess: (name: string) => call("AccessRemove", { name }),
+  openAccess: call("AccessOpen"),
+  /** Returns the new fingerprint of the cluster. */
   renewClusterKey: (keyId: KeyId) =>
-    Effect.map(
-      ask("ifNotProposed", (rpc) => rpc.AccessRenewKey({ keyId })),
-      ({ fingerprint }) => fingerprint
-    ),
-  scrubPlan: (again: boolean) => ask("always", (rpc) => rpc.ScrubPlan({ again })),
-  /** Returns when that member has written its files anew. */
-  scrubMember: (memberId: MemberId, again: boolean) =>
-    ask("ifNotProposed", (rpc) => rpc.ScrubMember({ memberId, again })),
-  removeAccess: (name: string) => ask("ifNotProposed", (rpc) => rpc.AccessRemove({ name })),
-  /** As the node sees them that it talks to. */
-  members: ask("always", (rpc) => rpc.MemberList()),
+    Effect.map(call("AccessRenewKey", { keyId }), ({ fingerprint }) => fingerprint),
+  /** Reads all data of every member, which takes its time. */
+  clusterAudit: call("ClusterAudit"),
+  /** `begin`: the first bytes of a snapshot file. */
+  proveSnapshot: (begin: Uint8Array) => call("SnapshotProve", { begin }),
+  scrubPlan: (again: boolean) => call("ScrubPlan", { again }),
+  /** Returns when that member has rewritten its files. */
+  scrubMember: (memberId: MemberId, again: boolean) => call("ScrubMember", { memberId, again }),
+  members: call("MemberList"),
   addMember: ({ address, learner, nodeName }: AddRequest) =>
-    ask("ifNotProposed", (rpc) =>
-      rpc.MemberAdd({ nodeName, learner, address: Endpoint.format(address) })
-    ),
-  /** By the node that it talks to, which is the one that the invitation counts at. */
-  inviteMember: ask("ifNotProposed", (rpc) => rpc.MemberInvite()),
-  /** Only at the socket of the node's data directory. */
+    call("MemberAdd", { nodeName, learner, address: Endpoint.format(address) }),
+  /** The invitation is valid at the node that answers. */
+  inviteMember: call("MemberInvite"),
+  /** Works only at the socket in the node's data directory. */
   acceptMember: (nodeName: NodeName, id?: MemberId) =>
-    ask("ifNotProposed", (rpc) =>
-      rpc.MemberAccept(id === undefined ? { nodeName } : { nodeName, id })
-    ),
-  promoteMember: (nodeName: NodeName) =>
-    ask("ifNotProposed", (rpc) => rpc.MemberPromote({ nodeName })),
-  removeMember: (nodeName: NodeName) =>
-    ask("ifNotProposed", (rpc) => rpc.MemberRemove({ nodeName })),
-  transferLeadership: (nodeName: NodeName) =>
-    ask("ifNotProposed", (rpc) => rpc.LeaderTransfer({ nodeName }))
+    call("MemberAccept", id === undefined ? { nodeName } : { nodeName, id }),
+  promoteMember: (nodeName: NodeName) => call("MemberPromote", { nodeName }),
+  removeMember: (nodeName: NodeName) => call("MemberRemove", { nodeName }),
+  transferLeadership: (nodeName: NodeName) => call("LeaderTransfer", { nodeName })
 })
 
 /** A field that is absent, not undefined, without a session. */
 const sessionOf = ({ session }: WriteOptions = {}) => (session === undefined ? {} : { session })
-
-/** Who writes with a session repeats the write under its sequence. */
-const repeatOf = ({ session }: WriteOptions = {}): RpcEndpoints.Repeat =>
-  session === undefined ? "ifNotProposed" : "never"

@@ -22,16 +22,19 @@ import { invariant } from "../../domain/Invariant.ts"
 import { Pace } from "../../domain/telemetry/Pace.ts"
 import { AccessAdmin } from "../../services/AccessAdmin.ts"
 import { ClusterKey } from "../../services/ClusterKey.ts"
+import { Replica } from "../../services/Replica.ts"
 import { RequestCaller } from "../../services/RequestCaller.ts"
 import { ServerCertificate } from "../../services/ServerCertificate.ts"
 import { Telemetry } from "../../services/Telemetry.ts"
 import * as MonotonicClock from "../MonotonicClock.ts"
 import * as LocalSocket from "../socket/LocalSocket.ts"
+import * as NameLookup from "../socket/NameLookup.ts"
 import { PeerRequests } from "../socket/PeerRequests.ts"
 import { ServerKeys } from "../socket/ServerKeys.ts"
 import { ClientConnections, type Door } from "./ClientConnections.ts"
 import * as ClientTls from "./ClientTls.ts"
 import { ConnectionKind } from "./ConnectionKind.ts"
+import * as FrameRoom from "./FrameRoom.ts"
 import * as SeenClients from "./SeenClients.ts"
 
 export interface Options {
@@ -64,6 +67,7 @@ const operator: Caller = { _tag: "Operator" }
 
 export const make = Effect.fnUntraced(function* ({ listen, socketPath }: Options) {
   const connections = yield* ClientConnections
+  const read = yield* FrameRoom.make
   const cluster = Option.getOrUndefined(yield* Effect.serviceOption(ClusterKey))
   const certificate = Option.getOrUndefined(yield* Effect.serviceOption(ServerCertificate))
   const requests = Option.getOrUndefined(yield* Effect.serviceOption(PeerRequests))
@@ -75,7 +79,7 @@ export const make = Effect.fnUntraced(function* ({ listen, socketPath }: Options
   const server = listen && (yield* openedAt(listen))
   const local = socketPath === undefined ? undefined : yield* openedLocally(socketPath)
   const serverKeys = new ServerKeys({ cluster, certificate })
-  const accepted = ClientTls.makeAccepted(serverKeys, isLocal)
+  const accepted = ClientTls.makeAccepted(serverKeys, { isLocal, caughtUp: yield* makeCaughtUp })
   const knowsOldKey = yield* makeKnowsOldKey
   const seen = yield* SeenClients.make
   /** Somebody on this machine may take his time. */
@@ -105,13 +109,11 @@ export const make = Effect.fnUntraced(function* ({ listen, socketPath }: Options
           const visitor = Option.getOrUndefined(yield* Effect.option(entering))
           if (visitor === undefined) return
           const { caller, reading, socket } = visitor
-          const { reader } = reading ?? (yield* duplexOf(socket))
+          const reader = read(reading ?? (yield* duplexOf(socket)), { caller, socket })
           const served = serve(
             Socket.make({ reader, writer: Effect.succeed(writes(socket)) })
           ).pipe(Effect.provideService(RequestCaller, caller))
-          yield* caller._tag === "Client"
-            ? connections.ofClient(netSocket, caller.pin, served)
-            : served
+          yield* door === "client" ? connections.identified(netSocket, caller, served) : served
         })
       )
   return {
@@ -134,6 +136,11 @@ export const make = Effect.fnUntraced(function* ({ listen, socketPath }: Options
     }
   }
 })
+
+/** For no longer than a handshake may take. */
+const makeCaughtUp = Effect.map(Replica, ({ caughtUp }) =>
+  Effect.ignore(Effect.timeout(caughtUp, handshakeMillisMax / 2))
+)
 
 /** The one that a client has asked for. */
 const serverNameOf = (socket: NetSocket): string =>
@@ -170,7 +177,7 @@ const openedLocally = Effect.fnUntraced(function* (path: string) {
 
 const openedAt = (listen: Endpoint.Endpoint) => {
   const { host, port } = Endpoint.toBind(listen)
-  return opened({ host, port, noDelay: true }, Endpoint.format(listen))
+  return NameLookup.awaited(opened({ host, port, noDelay: true }, Endpoint.format(listen)))
 }
 
 const opened = (options: Parameters<typeof NodeSocketServer.make>[0], name: string) =>

@@ -16,6 +16,7 @@ import * as Semaphore from "effect/Semaphore"
 import type { Credentials } from "../../domain/api/AccessFile.ts"
 import { EndpointUnreachable } from "../../domain/api/Errors.ts"
 import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
+import type * as Operations from "../../domain/api/Operations.ts"
 import * as Target from "../../domain/api/Target.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import * as LocalSocket from "../socket/LocalSocket.ts"
@@ -31,11 +32,8 @@ export interface Options {
   readonly deadlineMillis?: number | undefined
 }
 
-/**
- * May a request be sent again that was not answered? `always`: it changes nothing. `ifNotProposed`:
- * only when it is certain that it was not proposed. `never`: somebody above does, under its sequence.
- */
-export type Repeat = "always" | "ifNotProposed" | "never"
+/** As in `Operations`. `untilKnown` needs `RpcIdempotent`. */
+export type Repeat = Exclude<Operations.Repeat, "untilKnown">
 
 /** What every call can fail with, beside the answers of the node. */
 export type CallFailure = RpcConnection.CallFailure | EndpointUnreachable
@@ -177,7 +175,8 @@ function allOf(failures: ReadonlyArray<EndpointUnreachable>): EndpointUnreachabl
   if (others.length === 0) return first
   return new EndpointUnreachable({
     endpoint: failures.map(({ endpoint }) => endpoint).join(", "),
-    cause: failures.map(({ cause }) => cause).join(", ")
+    // Several nodes often fail alike.
+    cause: [...new Set(failures.map(({ cause }) => cause))].join(", ")
   })
 }
 

@@ -17,21 +17,39 @@ import { AccessDenied } from "../../domain/access/Errors.ts"
 import { Judged } from "../../domain/api/AccessApi.ts"
 import * as CallerHeader from "../../domain/api/CallerHeader.ts"
 import * as Judgement from "../../domain/api/Judgement.ts"
+import * as Operations from "../../domain/api/Operations.ts"
 import { AccessAdmin } from "../../services/AccessAdmin.ts"
-import type { NodeConfig } from "../../services/NodeConfig.ts"
 import { RequestCaller } from "../../services/RequestCaller.ts"
 import { Telemetry } from "../../services/Telemetry.ts"
+import * as AdministeredReport from "./AdministeredReport.ts"
 import { CallJudge } from "./CallJudge.ts"
+import type { ClientShares } from "./ClientShares.ts"
 import { ConnectionKind } from "./ConnectionKind.ts"
 import * as DeniedRequests from "./DeniedRequests.ts"
 import { type Asked, judge, refusalFails, whileAllowed } from "./OnBehalf.ts"
 import * as RequestsUnderWay from "./RequestsUnderWay.ts"
 
+const stranger = { _tag: "Stranger" } as const
+
 type Handled<E> = Effect.Effect<SuccessValue, E>
+
+/** Says in the log what was asked for, and what became of it. */
+const reportedTo =
+  (report: Telemetry["Service"]["report"]) =>
+  <E>(answered: Handled<E>, { payload, request }: Asked, caller: string): Handled<E> =>
+    Effect.onExit(answered, (exit) =>
+      Effect.sync(() => {
+        const failure = Result.getOrUndefined(Exit.findError(exit))
+        if (failure instanceof AccessDenied) return
+        const what = AdministeredReport.subjectOf(payload)
+        const outcome = AdministeredReport.outcomeOf(exit)
+        report({ _tag: "Administered", request, caller, outcome, what })
+      })
+    )
 
 /** What waits keeps each effect that it is wrapped in: so there are few. */
 const make = Effect.gen(function* () {
-  const { confirmed, current } = yield* AccessAdmin
+  const { confirmed, current, isClosed } = yield* AccessAdmin
   const { report } = yield* Telemetry
   const begun = yield* RequestsUnderWay.make
   const denied = yield* DeniedRequests.make
@@ -60,23 +78,16 @@ const make = Effect.gen(function* () {
         ? Effect.andThen(confirmed, allowed(handled, asked, Effect.die))
         : Effect.die(refusal)
     )
-  const reported = <E>(answered: Handled<E>, request: string, caller: string): Handled<E> =>
-    Effect.onExit(answered, (exit) =>
-      Effect.sync(() => {
-        const failure = Result.getOrUndefined(Exit.findError(exit))
-        if (failure instanceof AccessDenied) return
-        const outcome = Exit.isSuccess(exit) ? "done" : outcomeOf(failure)
-        report({ _tag: "Administered", request, caller, outcome })
-      })
-    )
+  const reported = reportedTo(report)
 
   return Judged.of((handled, { headers, payload, rpc }) =>
     Effect.withFiber((fiber) => {
       const request = rpc._tag
       const isOfMember = fiber.getRef(ConnectionKind) === "member"
-      const caller = isOfMember
+      const known = isOfMember
         ? CallerHeader.decode(headers[CallerHeader.name])
         : fiber.getRef(RequestCaller)
+      const caller = known._tag === "Anybody" && isClosed() ? stranger : known
       const asked = { caller, request, payload }
       const tooMany = begun(fiber, asked)
       if (tooMany !== undefined) {
@@ -93,8 +104,8 @@ const make = Effect.gen(function* () {
       // a member can speak for every client.
       if (isOfMember) {
         const answered = refusalFails(served(handled, asked))
-        const granted = Judgement.isAdministration(request)
-          ? reported(answered, request, `${Judgement.nameOf(access, caller)}, by way of a member`)
+        const granted = Operations.isReported(request)
+          ? reported(answered, asked, `${Judgement.nameOf(access, caller)}, by way of a member`)
           : answered
         return Effect.provideService(granted, RequestCaller, caller)
       }
@@ -102,8 +113,8 @@ const make = Effect.gen(function* () {
         // Every client asks so whether anybody is there, before it asks for anything.
         if (request !== "AdminStatus") denied(request, Judgement.nameOf(access, caller), refusal)
       })
-      return Judgement.isAdministration(request)
-        ? reported(answered, request, Judgement.nameOf(access, caller))
+      return Operations.isReported(request)
+        ? reported(answered, asked, Judgement.nameOf(access, caller))
         : answered
     })
   )
@@ -132,12 +143,5 @@ const makeFrameServed = Effect.fnUntraced(function* (denied: Denied) {
     })
 })
 
-const outcomeOf = (failure: unknown): string =>
-  typeof failure === "object" && failure !== null && "_tag" in failure
-    ? String(failure._tag)
-    : "not answered"
-
-export const layer: Layer.Layer<Judged, never, AccessAdmin | NodeConfig | Telemetry> = Layer.effect(
-  Judged,
-  make
-)
+export const layer: Layer.Layer<Judged, never, AccessAdmin | ClientShares | Telemetry> =
+  Layer.effect(Judged, make)

@@ -13,12 +13,43 @@ import * as ForwardedHeader from "../../domain/api/ForwardedHeader.ts"
 import { NodeStopped, NotLeader } from "../../domain/engine/Errors.ts"
 import { ForwardedRequest } from "../../services/ForwardedRequest.ts"
 import { NodeStatus } from "../../services/NodeStatus.ts"
+import { RequestCaller } from "../../services/RequestCaller.ts"
+import * as MonotonicClock from "../MonotonicClock.ts"
 import { ConnectionKind } from "./ConnectionKind.ts"
 import { RpcDrain } from "./RpcDrain.ts"
 
 interface Received {
   readonly headers: Headers.Headers
 }
+
+/** How long a node relies on what it last knew of its removal. */
+const lookMillis = 250
+
+/**
+ * Rejects clients at a node that was removed: it does not hear any more whose access is removed. Its operator
+ * can still read what it has.
+ */
+const makeUnlessOutdated = Effect.gen(function* () {
+  const { read } = yield* NodeStatus
+  const nowMillis = yield* MonotonicClock.now
+  let lookedAt = Number.NEGATIVE_INFINITY
+  let removal: NotLeader | undefined
+  const look = () => {
+    if (nowMillis() - lookedAt < lookMillis) return
+    lookedAt = nowMillis()
+    const { unready } = read()
+    removal =
+      unready?.reason === "Removed"
+        ? new NotLeader({ leader: undefined, detail: unready.detail })
+        : undefined
+  }
+  return <A, E, R>(request: Effect.Effect<A, E, R>): Effect.Effect<A, E | NotLeader, R> =>
+    Effect.flatMap(RequestCaller, (caller): Effect.Effect<A, E | NotLeader, R> => {
+      if (caller._tag !== "Client") return request
+      look()
+      return removal === undefined ? request : Effect.fail(removal)
+    })
+})
 
 /**
  * A member asks the leader itself. What it asks here is not forwarded: it may have been removed, which this
@@ -31,6 +62,7 @@ const unlessOfMember = <A, E, R>(request: Effect.Effect<A, E, R>): Effect.Effect
 
 export const make = Effect.gen(function* () {
   const drain = yield* RpcDrain
+  const unlessOutdated = yield* makeUnlessOutdated
   // Admitted before it serves anybody, and the same for as long as it runs.
   const self = (yield* NodeStatus).read()
   const ownMark = ForwardedHeader.valueFor(self)
@@ -53,7 +85,7 @@ export const make = Effect.gen(function* () {
       request: Effect.Effect<A, E, R>
     ): Effect.Effect<A, Exclude<E, AccessDenied> | NodeStopped | NotLeader, R> => {
       const mark = headers[ForwardedHeader.name]
-      if (mark === undefined) return named(drain.serve(unlessOfMember(request)))
+      if (mark === undefined) return named(drain.serve(unlessOutdated(unlessOfMember(request))))
       if (mark !== ownMark) return nobody
       // A leader that is stopping begins nothing.
       return Effect.suspend(

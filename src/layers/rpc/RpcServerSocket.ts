@@ -42,6 +42,7 @@ import * as AdminHandlers from "./AdminHandlers.ts"
 import * as AnswerRoom from "./AnswerRoom.ts"
 import * as AuditHandlers from "./AuditHandlers.ts"
 import * as ClientConnections from "./ClientConnections.ts"
+import * as ClientShares from "./ClientShares.ts"
 import * as KvHandlers from "./KvHandlers.ts"
 import * as LeaseHandlers from "./LeaseHandlers.ts"
 import * as MemberHandlers from "./MemberHandlers.ts"
@@ -161,5 +162,6 @@ export const layer = (
   drainFirst.pipe(
     Layer.provide(server),
     Layer.provideMerge(listening({ listen, ...options })),
-    Layer.provide([RpcDrain.layer, ClientConnections.layer])
+    Layer.provide([RpcDrain.layer, ClientConnections.layer]),
+    Layer.provide(ClientShares.layer)
   )

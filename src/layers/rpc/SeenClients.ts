@@ -8,6 +8,7 @@
  */
 import type { Socket } from "node:net"
 import * as Effect from "effect/Effect"
+import * as SeenKeys from "../../domain/access/SeenKeys.ts"
 import type { Pin } from "../../domain/Ids.ts"
 import { AccessAdmin } from "../../services/AccessAdmin.ts"
 
@@ -16,7 +17,7 @@ const recordMillis = 1_000
  * Open connections are noted again after this many looks. Soon, since one program of several with the same
  * file may have the new one already, and the others count from then on only by this.
  */
-const looksBetween = 10
+const looksBetween = SeenKeys.notedEachMillis / recordMillis
 /** Entries that one look writes at most, so that a renewal with many clients does not hold up users. */
 const entriesMax = 32
 

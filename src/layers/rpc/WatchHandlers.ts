@@ -10,6 +10,7 @@ import * as Stream from "effect/Stream"
 import { AccessDenied } from "../../domain/access/Errors.ts"
 import { WatchApi } from "../../domain/api/WatchApi.ts"
 import { type NodeStopped, NotLeader } from "../../domain/engine/Errors.ts"
+import { AccessAdmin } from "../../services/AccessAdmin.ts"
 import { NodeStatus } from "../../services/NodeStatus.ts"
 import { stillAllowed } from "../../services/RequestCaller.ts"
 import { Watch } from "../../services/Watch.ts"
@@ -47,12 +48,16 @@ export const layer = WatchApi.toLayer(
   })
 )
 
-const lookMillis = 1_000
+const lookMillis = 250
 
 type Over = Effect.Effect<never, NodeStopped | NotLeader>
 
-/** Fails once this node is stopping, or hears of nothing new as far as it knows: another one may. */
+/**
+ * Fails once this node stops, or is cut off: another node may have news. When access changes, every watch is
+ * judged again.
+ */
 const makeOver = Effect.gen(function* () {
+  const { current } = yield* AccessAdmin
   const status = yield* NodeStatus
   const { draining } = yield* RpcDrain
   /** A set, as thousands come and go with each change. */
@@ -70,17 +75,33 @@ const makeOver = Effect.gen(function* () {
       end(stopped)
     })
   )
+  let access = current()
+  const judgeAgain = () => {
+    if (access === current()) return
+    access = current()
+    const judged = Effect.andThen(
+      Effect.flatten(stillAllowed),
+      Effect.suspend(() => over)
+    )
+    for (const resume of [...waiting]) resume(judged as Over)
+  }
   const look = Effect.sync(() => {
     const { unready } = status.read()
+    judgeAgain()
     if (isStopping) return
     if (unready === undefined) failure = undefined
     else end(new NotLeader({ leader: undefined, detail: unready.detail }))
   })
   yield* Effect.forkScoped(stopping)
   yield* Effect.forkScoped(Effect.forever(Effect.andThen(look, Effect.sleep(lookMillis))))
-  return Effect.callback<never, NodeStopped | NotLeader>((resume) => {
+  const over: Over = Effect.callback<never, NodeStopped | NotLeader>((resume) => {
     if (failure !== undefined) return resume(failure)
-    waiting.add(resume)
-    return Effect.sync(() => waiting.delete(resume))
+    const told = (end: Over) => {
+      waiting.delete(told)
+      resume(end)
+    }
+    waiting.add(told)
+    return Effect.sync(() => waiting.delete(told))
   })
+  return over
 })

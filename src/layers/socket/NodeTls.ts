@@ -64,8 +64,8 @@ export interface Accepted {
 }
 
 export interface Accepting {
-  /** `undefined`: nobody can be answered behind a handshake. */
-  readonly keys: Keys | undefined
+  /** Asked for when somebody begins a handshake. `undefined`: nobody can be answered behind one. */
+  readonly keys: Effect.Effect<Keys | undefined>
   readonly protocols: ReadonlyArray<string>
   /** Nobody beyond this machine can have dialled, and what is in clear is heard. */
   readonly isLocal: boolean
@@ -76,28 +76,46 @@ export const accepted = (
   socket: Socket,
   { isLocal, keys, protocols }: Accepting
 ): Effect.Effect<Accepted, void> =>
+  Effect.flatMap(beginsHandshake(socket), (isHandshake): Effect.Effect<Accepted, void> => {
+    if (!isHandshake) return isLocal ? Effect.succeed({ socket, pin: undefined }) : hungUp
+    return Effect.flatMap(keys, (shown) =>
+      shown === undefined ? hungUp : shaken(socket, shown, protocols)
+    )
+  })
+
+const hungUp: Effect.Effect<never, void> = Effect.fail(undefined)
+
+/** By its first byte, which stays there to be read. */
+const beginsHandshake = (socket: Socket): Effect.Effect<boolean, void> =>
   Effect.callback((resume) => {
-    const fail = () => resume(Effect.fail(undefined))
+    const fail = () => resume(hungUp)
     socket.once("close", fail).on("error", fail)
     const look = () => {
       const first: Buffer | null = socket.read(1)
       if (first === null) return
       socket.off("readable", look)
       socket.unshift(first)
-      if (first[0] !== handshakeByte) {
-        return isLocal ? resume(Effect.succeed({ socket, pin: undefined })) : fail()
-      }
-      if (keys === undefined) return fail()
-      const secret = new tls.TLSSocket(socket, { ...keys, isServer: true, requestCert: true })
-      secret.once("close", fail).on("error", fail)
-      const entered = () => {
-        const pin = pinOf(secret, protocols)
-        if (pin === undefined) secret.destroy()
-        resume(pin === undefined ? Effect.fail(undefined) : Effect.succeed({ socket: secret, pin }))
-      }
-      // Later: within this event Node is in the middle of the handshake, and who hangs up then ends the
-      // process.
-      secret.once("secure", () => setImmediate(entered))
+      resume(Effect.succeed(first[0] === handshakeByte))
     }
     socket.on("readable", look)
+  })
+
+const shaken = (
+  socket: Socket,
+  keys: Keys,
+  protocols: ReadonlyArray<string>
+): Effect.Effect<Accepted, void> =>
+  Effect.callback((resume) => {
+    const fail = () => resume(hungUp)
+    if (socket.destroyed) return fail()
+    const secret = new tls.TLSSocket(socket, { ...keys, isServer: true, requestCert: true })
+    secret.once("close", fail).on("error", fail)
+    const entered = () => {
+      const pin = pinOf(secret, protocols)
+      if (pin === undefined) secret.destroy()
+      resume(pin === undefined ? hungUp : Effect.succeed({ socket: secret, pin }))
+    }
+    // Later: within this event Node is in the middle of the handshake, and who hangs up then ends the
+    // process.
+    secret.once("secure", () => setImmediate(entered))
   })

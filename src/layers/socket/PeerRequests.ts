@@ -11,15 +11,23 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type * as Scope from "effect/Scope"
-import type * as Endpoint from "../../domain/Endpoint.ts"
-import type { MemberId } from "../../domain/Ids.ts"
+import * as Endpoint from "../../domain/Endpoint.ts"
+import type { MemberId, Pin } from "../../domain/Ids.ts"
 import type * as SocketDial from "./SocketDial.ts"
 
 /** A way to the services of another member; the connection closes with the scope. */
 export interface Way {
   readonly at: Endpoint.Endpoint
   readonly connect: SocketDial.Connect
+  /** What this node shows there, the same object as long as it is the same, and whom it expects. */
+  readonly keys?: { readonly own: object | undefined; readonly expected: Pin }
 }
+
+/** May a connection of the one way go on where the other one leads? */
+export const isSame = (one: Way, other: Way): boolean =>
+  Endpoint.format(one.at) === Endpoint.format(other.at) &&
+  one.keys?.own === other.keys?.own &&
+  one.keys?.expected === other.keys?.expected
 
 type Handle = (socket: Socket) => Effect.Effect<void>
 type WayTo = (member: MemberId) => Way | undefined

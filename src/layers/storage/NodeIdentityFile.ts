@@ -12,7 +12,7 @@ import { join } from "node:path"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Result from "effect/Result"
-import type { KekMismatch, KekUnavailable } from "../../domain/encryption/Errors.ts"
+import { KekMismatch, type KekUnavailable } from "../../domain/encryption/Errors.ts"
 import type { KeySlot } from "../../domain/encryption/KeySlot.ts"
 import type { ClusterId, LogIndex, Pin } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
@@ -82,7 +82,12 @@ const make = Effect.fnUntraced(function* ({ directory }: Options) {
     ? yield* attempt("read its key,", () => new Keys([pairOf(createPrivateKey(content))]))
     : yield* Effect.flatMap(
         attempt("read its key,", () => Result.getOrThrow(SealedNodeKey.decode(content))),
-        (sealed) => opened(sealed, keystore, attempt)
+        (sealed) =>
+          Effect.catchTag(opened(sealed, keystore, attempt), "KekMismatch", (failure) => {
+            const { keyIds, nodeName } = failure
+            const opening = { kind: "nodeKey", path } as const
+            return Effect.fail(new KekMismatch({ keyIds, ...(nodeName && { nodeName }), opening }))
+          })
       )
 
   const write = (sealed: SealedNodeKey.SealedNodeKey, pairs: Keys["pairs"]) =>

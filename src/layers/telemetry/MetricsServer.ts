@@ -3,7 +3,8 @@
  * machine by HTTPS (SPEC §21).
  *
  * Opened before requests are served, so it is closed after them: a node that drains can still be watched,
- * and says 503. What must never happen: metrics told to a stranger, a scrape that holds up a stop.
+ * and says 503. What must never happen: metrics told to a stranger, or to a web page; a scrape that holds up
+ * a stop; a probe without an answer because others hold connections.
  * Proof: `test/layers/telemetry/MetricsServer.test.ts`, `test/e2e/Metrics.test.ts`,
  * `test/e2e/Certificate.test.ts`.
  */
@@ -25,19 +26,24 @@ import * as Endpoint from "../../domain/Endpoint.ts"
 import type { Pin } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import * as NodeKey from "../../domain/peer/NodeKey.ts"
+import * as HttpConnections from "../socket/HttpConnections.ts"
+import * as HttpHost from "../socket/HttpHost.ts"
+import * as HttpMethods from "../socket/HttpMethods.ts"
 import type { NodeHealth, Verdict } from "./NodeHealth.ts"
 import * as SecureServer from "./SecureServer.ts"
 
-/** A scraper needs one; more are refused. */
-const connectionsMax = 64
+/** A scraper needs one. */
+export const connectionsMax = 64
 
 export interface MetricsServer {
   /** What is bound, with the port that was free. */
   readonly address: Endpoint.Endpoint
 }
 
-/** Whoever asks from another machine. */
+/** Whoever has to show a key. */
 export interface Guard extends SecureServer.Options {
+  /** Callers on this machine have to as well. */
+  readonly isNeededLocally: boolean
   /**
    * Why it may not read the metrics, by the key that it has shown; `undefined` if it may. `hostName`: by
    * which it has asked for the node.
@@ -47,19 +53,22 @@ export interface Guard extends SecureServer.Options {
 
 type Health = Pick<NodeHealth, "health" | "readiness">
 
-/** Serves until the scope closes. Fails with `ListenFailure`. Everybody on this machine is answered. */
+/**
+ * Serves until the scope closes. Fails with `ListenFailure`. A loopback address serves metrics to every local
+ * user, unless the guard is needed there too.
+ */
 export const serve = Effect.fnUntraced(function* (
   listen: Endpoint.Endpoint,
   health: Health,
   guard: Guard
 ) {
   const { host, port } = Endpoint.toBind(listen)
-  const isLocal = Endpoint.isLoopback(listen)
-  const server = isLocal ? createServer() : SecureServer.make(guard)
-  server.maxConnections = connectionsMax
+  const isOpen = Endpoint.isLoopback(listen) && !guard.isNeededLocally
+  const server = isOpen ? createServer(HttpConnections.timeouts) : SecureServer.make(guard)
+  HttpConnections.limit(server, { countMax: connectionsMax, answersAtOnce: true })
   const http = NodeHttpServer.layer(() => server, { host, port })
-  const routes = isLocal
-    ? routesOf(health, scraped)
+  const routes = isOpen
+    ? routesOf(health, unlessForeign(scraped))
     : routesOf(withoutDetails(health), guarded(guard))
   const serving = HttpRouter.serve(routes, { disableLogger: true, disableListenLog: true })
   const built = yield* Layer.build(Layer.provideMerge(serving, http)).pipe(
@@ -75,6 +84,16 @@ const scraped = Effect.map(PrometheusMetrics.format(), (body) =>
   HttpServerResponse.text(body, { contentType: "text/plain; version=0.0.4; charset=utf-8" })
 )
 
+/** A web page could read what is answered to a name of its own. */
+const unlessForeign = <E, R>(answer: Effect.Effect<HttpServerResponse.HttpServerResponse, E, R>) =>
+  Effect.flatMap(HttpServerRequest.HttpServerRequest, ({ headers }) =>
+    HttpHost.isForeignName(headers.host)
+      ? Effect.succeed(
+          HttpServerResponse.text("ask by address, or by localhost\n", { status: 421 })
+        )
+      : answer
+  )
+
 const guarded = ({ refusalOf }: Guard) =>
   Effect.flatMap(HttpServerRequest.HttpServerRequest, (request) => {
     const { socket } = NodeHttpServerRequest.toIncomingMessage(request)
@@ -88,10 +107,11 @@ const guarded = ({ refusalOf }: Guard) =>
   })
 
 /** For those of whom nobody knows who they are. */
-const withoutDetails = (health: Health): Health => {
-  const only = ({ isGood }: Verdict): Verdict => ({ isGood, text: isGood ? "ok" : "unavailable" })
-  return { health: () => only(health.health()), readiness: () => only(health.readiness()) }
-}
+const withoutDetails = (health: Health): Health => ({
+  health: () => briefOf(health.health()),
+  readiness: () => briefOf(health.readiness())
+})
+const briefOf = ({ isGood }: Verdict): Verdict => ({ isGood, text: isGood ? "ok" : "unavailable" })
 
 const routesOf = (
   health: Health,
@@ -102,6 +122,9 @@ const routesOf = (
   >
 ) =>
   Layer.mergeAll(
+    HttpMethods.others(
+      ["/metrics", "/healthz", "/readyz"].map((path) => ({ method: "GET", path }))
+    ),
     HttpRouter.add("GET", "/metrics", metrics),
     HttpRouter.add(
       "GET",
@@ -116,8 +139,8 @@ const routesOf = (
   )
 
 const answered = (judge: () => Verdict) =>
-  Effect.sync(() => {
-    const { isGood, text } = judge()
+  Effect.map(HttpServerRequest.HttpServerRequest, ({ headers }) => {
+    const { isGood, text } = HttpHost.isForeignName(headers.host) ? briefOf(judge()) : judge()
     return HttpServerResponse.text(`${text}\n`, { status: isGood ? 200 : 503 })
   })
 

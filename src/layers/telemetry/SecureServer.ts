@@ -8,6 +8,7 @@
 import { randomBytes } from "node:crypto"
 import { createServer, type Server } from "node:https"
 import * as NodeKey from "../../domain/peer/NodeKey.ts"
+import * as HttpConnections from "../socket/HttpConnections.ts"
 import * as NodeTls from "../socket/NodeTls.ts"
 import type { ServerKeys } from "../socket/ServerKeys.ts"
 
@@ -15,8 +16,7 @@ export interface Options {
   readonly keys: Pick<ServerKeys, "asked" | "shown">
 }
 
-/** Strangers have this long for a handshake, and for the head of a request. */
-const patienceMillis = 10_000
+const handshakeMillisMax = 10_000
 
 export const make = ({ keys }: Options): Server => {
   /** Of nobody: a cluster has no key before it has data keys. */
@@ -27,9 +27,8 @@ export const make = ({ keys }: Options): Server => {
     SNICallback: keys.asked,
     requestCert: true,
     rejectUnauthorized: false,
-    handshakeTimeout: patienceMillis,
-    headersTimeout: patienceMillis,
-    requestTimeout: patienceMillis
+    handshakeTimeout: handshakeMillisMax,
+    ...HttpConnections.timeouts
   })
   // In front of the listener that begins the handshake.
   return server.prependListener("connection", () => {

@@ -82,7 +82,7 @@ describe("access", () => {
       "080300000000",
       "0804",
       `0804${"ab".repeat(32)}0102030400000000`,
-      "0805",
+      "0806",
       `080101610500${"00".repeat(33)}`
     ]) {
       const decoded = AccessCommand.decode(Buffer.from(hex, "hex"))

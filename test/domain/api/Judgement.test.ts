@@ -188,6 +188,8 @@ describe("a caller", () => {
       expect(judge(tag, payload(foreign))?.reason, tag).toBe("lease")
       expect(judge(tag, payload(drawn))?.reason, tag).toBe("lease")
     }
+    const administrator = Judgement.judgeOf(accessOf("admin"), client)
+    expect(administrator("LeaseRevoke", { leaseId: foreign })).toBeUndefined()
     // It is to be granted, under a name of its own.
     expect(judge("LeaseGrant", { leaseId: drawn, ttlMillis: 1_000 })).toBeUndefined()
   })

@@ -7,6 +7,7 @@ const at = (index: number) => index as LogIndex
 
 describe("the file of the state", () => {
   const clean = {
+    isSealedFromStart: false,
     clearCount: 0,
     storageEnvelopeIndex: at(10),
     cleanSince: at(50),
@@ -16,6 +17,12 @@ describe("the file of the state", () => {
   it("is clean if it was begun when the last value in clear was gone, or later", () => {
     expect(FileHistory.whyStateMayKeep(clean)).toBeUndefined()
     expect(FileHistory.whyStateMayKeep({ ...clean, writtenAnew: at(51) })).toBeUndefined()
+  })
+
+  it("is clean as it is in a cluster that began sealed, unless a value is in clear", () => {
+    const neverAnew = { ...clean, isSealedFromStart: true, writtenAnew: undefined }
+    expect(FileHistory.whyStateMayKeep(neverAnew)).toBeUndefined()
+    expect(FileHistory.whyStateMayKeep({ ...neverAnew, clearCount: 1 })).toBe("holdsClear")
   })
 
   it.each([
@@ -30,10 +37,21 @@ describe("the file of the state", () => {
 })
 
 describe("the file of the log", () => {
-  const clean = { clearCount: 0, cutoverIndex: at(12), writtenAnew: at(13) }
+  const clean = {
+    isSealedFromStart: false,
+    clearCount: 0,
+    cutoverIndex: at(12),
+    writtenAnew: at(13)
+  }
 
   it("is clean if it has never held an entry up to the marker", () => {
     expect(FileHistory.whyLogMayKeep(clean)).toBeUndefined()
+  })
+
+  it("is clean as it is in a cluster that began sealed, unless an entry is in clear", () => {
+    const neverAnew = { ...clean, isSealedFromStart: true, writtenAnew: undefined }
+    expect(FileHistory.whyLogMayKeep(neverAnew)).toBeUndefined()
+    expect(FileHistory.whyLogMayKeep({ ...neverAnew, clearCount: 1 })).toBe("holdsClear")
   })
 
   it.each([

@@ -112,8 +112,9 @@ describe("an audit of the log", () => {
       entry(3, marker),
       entry(4, sealed(9))
     ])
+    // The marker itself has nothing of a user in it.
     expect(found(new LogAudit(log, stateOf({ cutover: 3, applied: 1 })))).toEqual({
-      clearCount: 3,
+      clearCount: 2,
       unreadableCount: 0,
       sealed: [{ keyId: 9, count: 1 }]
     })

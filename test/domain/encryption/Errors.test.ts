@@ -51,6 +51,8 @@ const samples = [
   new Encryption.RotationOutcomeUnknown({ purpose: "raft", replaces: 7, cause: "no answer" }),
   new Encryption.EncryptionDisableUnsupported({}),
   new Encryption.KekMismatch({ keyIds: [1, 2] }),
+  new Encryption.KekMismatch({ keyIds: [1], opening: { kind: "snapshot", path: "old" } }),
+  new Encryption.KekMismatch({ keyIds: [1], opening: { kind: "directory", path: "n1" } }),
   new Encryption.KekUnavailable({ source: "file /etc/kek", reason: "tooOpen" }),
   new Encryption.LocalEpochExhausted({ keyId: 1 }),
   new CapabilityCheckFailed({

@@ -2,9 +2,10 @@
 
 import * as Result from "effect/Result"
 import { describe, expect, it } from "vitest"
+import * as Owner from "../../../src/domain/access/Owner.ts"
 import * as ReplicatedState from "../../../src/domain/apply/ReplicatedState.ts"
 import * as StoreChanges from "../../../src/domain/apply/StoreChanges.ts"
-import type { LeaseId, LogIndex, Revision } from "../../../src/domain/Ids.ts"
+import type { LeaseId, LogIndex, Pin, Revision } from "../../../src/domain/Ids.ts"
 import * as Command from "../../../src/domain/kv/Command.ts"
 import * as KvMachine from "../../../src/domain/kv/KvMachine.ts"
 import * as KvResult from "../../../src/domain/kv/Result.ts"
@@ -37,6 +38,11 @@ function leasedStore() {
           KvMachine.apply(Command.encode(command), values)
         )
         return Result.getOrThrow(KvResult.decode(result))
+      }),
+    ownedBy: (pin: Pin) => LeaseTable.ownedBy(store.reader, groupId, pin),
+    shorten: (pin: Pin, ttlMillis: number) =>
+      store.transact((transaction) => {
+        LeaseTable.shorten(transaction, groupId, { pin, ttlMillis })
       }),
     list: () => LeaseTable.list(store.reader, groupId, { after: undefined, limit: 100 })
   }
@@ -93,6 +99,47 @@ describe("leases (SPEC §23)", () => {
     expect(Math.min(seen.ended, seen.unknown, seen.removed)).toBeGreaterThan(100)
     store.apply({ _tag: "EndLeases", leaseIds: [...leases] })
     expect(store.leaseRows(), "the count alone").toBe(1)
+  })
+
+  it("of one client live for a bounded time once its access is removed, and no others", () => {
+    const store = leasedStore()
+    const pins = [1, 2].map((value) => value.toString(16).padStart(64, "0") as Pin)
+    const idsOf = (pin: Pin) =>
+      Array.from({ length: 300 }, (_, at) => Owner.idOf(pin, "sealog/lease", `${at}`) as LeaseId)
+    for (const [at, leaseId] of pins.flatMap(idsOf).entries()) {
+      store.apply({ _tag: "GrantLease", leaseId, ttlMillis: at % 2 === 0 ? 5_000 : 90_000 })
+    }
+    const timesOf = (pin: Pin) => [...new Set(store.ownedBy(pin).map(({ ttlMillis }) => ttlMillis))]
+    expect(store.ownedBy(pins[0]!).map(({ leaseId }) => leaseId)).toEqual(
+      idsOf(pins[0]!).toSorted()
+    )
+    store.shorten(pins[0]!, 50_000)
+    expect(timesOf(pins[0]!).toSorted()).toEqual([5_000, 50_000].toSorted())
+    expect(timesOf(pins[1]!).toSorted()).toEqual([5_000, 90_000].toSorted())
+  })
+
+  it("have the time that was recorded last, if it is less than their full one", () => {
+    const store = leasedStore()
+    const [leaseId, gone] = [idOf(1), idOf(2)]
+    store.apply({ _tag: "GrantLease", leaseId, ttlMillis: 5_000 })
+    store.request(put("a", leaseId))
+    const plain = store.list()
+    for (const [recorded, remainingMillis] of [
+      [3_000, 3_000],
+      [5_000, undefined],
+      [1_000, 1_000],
+      [0, undefined]
+    ] as const) {
+      const leases = [leaseId, gone].map((each) => ({ leaseId: each, remainingMillis: recorded }))
+      store.apply({ _tag: "RecordLeaseTimes", leases })
+      expect(store.list()).toEqual(
+        remainingMillis === undefined ? plain : [{ ...plain[0]!, remainingMillis }]
+      )
+      // What else is done to the lease leaves it alone.
+      store.request(put("b", leaseId))
+      store.request({ _tag: "Delete", key: text("b") })
+      expect(store.list()[0]?.remainingMillis).toBe(remainingMillis)
+    }
   })
 
   it("refuse a transaction as a whole, and keys beyond their bound", () => {

@@ -9,7 +9,7 @@ const lease = { leaseId, ttlMillis: 3_000, keyCount: 0 }
 const running = () => {
   const times = new LeaseTimes({ stepMillisMax: 1_000 })
   times.look(50_000)
-  times.know([lease])
+  times.know([lease], Number.POSITIVE_INFINITY)
   return times
 }
 
@@ -45,8 +45,53 @@ it("gives each its full time anew to one who leads again", () => {
   times.look(52_000)
   times.forget()
   expect(times.remainingMillis(leaseId)).toBeUndefined()
-  times.know([lease])
+  times.know([lease], Number.POSITIVE_INFINITY)
   expect(times.remainingMillis(leaseId)).toBe(3_000)
+})
+
+it("ends it sooner once its time in the state is shorter, and counts leases by owner", () => {
+  const times = running()
+  times.look(51_000)
+  times.know([{ ...lease, ttlMillis: 500 }], Number.POSITIVE_INFINITY)
+  expect(times.remainingMillis(leaseId)).toBe(500)
+  const own = `${"1".repeat(16)}${"2".repeat(16)}` as LeaseId
+  const other = "2".repeat(32) as LeaseId
+  for (const one of [own, other, own]) times.keep({ ...lease, leaseId: one }, 0)
+  expect([times.countLike(leaseId), times.countLike(other)]).toEqual([2, 1])
+  times.drop([own, own])
+  expect(times.countLike(leaseId)).toBe(1)
+  times.know([], Number.POSITIVE_INFINITY)
+  expect(times.countLike(leaseId)).toBe(0)
+})
+
+it("is recorded while its holder is silent, and is not kept before that is taken back", () => {
+  const times = running()
+  const next = new LeaseTimes({ stepMillisMax: 1_000 })
+  /** Of leaders that follow each other, each for as long as it takes to record a time once. */
+  const recorded = (leader: LeaseTimes, from: number) => {
+    for (let at = from; ; at += 250) {
+      leader.look(at)
+      const [record] = leader.record(10)
+      if (record !== undefined) return { ...record, passedMillis: at - from }
+      expect(at - from).toBeLessThan(lease.ttlMillis)
+    }
+  }
+  const first = recorded(times, 50_000)
+  expect(first).toEqual({ leaseId, remainingMillis: 2_250, passedMillis: 750 })
+  expect(times.record(10), "once for this silence").toEqual([])
+  expect(times.keep(lease, times.look(50_750))).toBe(false)
+  times.recordedFull([leaseId])
+  expect(times.keep(lease, times.look(51_000))).toBe(true)
+  expect(times.remainingMillis(leaseId)).toBe(3_000)
+  // Heard in half of its time: nothing is written.
+  times.look(52_000)
+  expect(times.record(10)).toEqual([])
+
+  next.look(0)
+  next.know([{ ...lease, remainingMillis: 2_250 }], Number.POSITIVE_INFINITY)
+  expect(recorded(next, 0)).toMatchObject({ remainingMillis: 1_500 })
+  const unheard = new LeaseTimes({ stepMillisMax: 1_000 })
+  expect(unheard.keep({ ...lease, remainingMillis: 1_500 }, 0), "before it was read").toBe(false)
 })
 
 it("is not made shorter by a call that was made before the last", () => {

@@ -1,6 +1,8 @@
 /** SPEC §15: a cluster rises to the next level at one entry, and all of its members get their pins there. */
+
 import * as Result from "effect/Result"
 import { describe, expect, it } from "vitest"
+import type { AccessCommand } from "../../../src/domain/access/Access.ts"
 import type { Incarnation, KeyId, MemberId, NodeName, Pin } from "../../../src/domain/Ids.ts"
 import * as Level from "../../../src/domain/level/Level.ts"
 import * as Payload from "../../../src/domain/log/Payload.ts"
@@ -109,6 +111,37 @@ describe("the level of a cluster", () => {
     }
     const renewed = Members.renewed({ ...pinned, level: Level.renewable }, keyId).members
     expect(Members.renewed(renewed, keyId).outcome._tag).toBe("AlreadySo")
+  })
+
+  it("says from when on a cluster stays closed without a grant, until an operator opens it", () => {
+    const grant = { name: "app", role: "write", prefix: Buffer.alloc(0), pin: pin(7) } as const
+    const closedAfter = (members: Members.Members, ...commands: ReadonlyArray<AccessCommand>) => {
+      const last = commands.reduce(
+        (state, command) => Members.accessed(state, command as never).members,
+        members
+      )
+      const rows = MembersRecord.changed(groupId, Members.empty, last)
+      const loaded = rows.map(({ key, value }) => ({ key, value: value! }))
+      expect(Result.getOrThrow(MembersRecord.decodeTable(groupId, loaded))).toEqual(last)
+      return last.isClosed
+    }
+    const give: AccessCommand = { _tag: "GrantAccess", grant }
+    const take: AccessCommand = { _tag: "RevokeAccess", name: "app" }
+    const open: AccessCommand = { _tag: "OpenAccess" }
+    const before = { ...pinned, level: Level.closable - 1 }
+    const after = { ...pinned, level: Level.closable }
+    expect(closedAfter(before, give, take)).toBe(false)
+    expect(closedAfter(after)).toBe(false)
+    expect(closedAfter(after, give)).toBe(true)
+    expect(closedAfter(after, give, take)).toBe(true)
+    expect(closedAfter(after, give, take, open)).toBe(false)
+    // A client still has access.
+    expect(closedAfter(after, give, open)).toBe(true)
+    const used = Members.accessed(before, give).members
+    const pins = new Map([...used.byId].map(([id, member]) => [id, member.pin!]))
+    const raise = { _tag: "RaiseLevel", level: Level.closable, pins } as const
+    expect(Members.raised(used, raise).members.isClosed).toBe(true)
+    expect(Members.raised(before, raise).members.isClosed).toBe(false)
   })
 
   it("says from when on a grant records by which key its client knows the cluster", () => {

@@ -88,10 +88,10 @@ describe("Payload", () => {
     for (const [opcode, known] of [
       [0x05, [1, 2, 3, 4, 5, 6, 7]],
       [0x06, [1, 2]],
-      [0x08, [1, 2, 3, 4]]
+      [0x08, [1, 2, 3, 4, 5]]
     ] as const) {
       for (let subTag = 0; subTag < 256; subTag++) {
-        const failure = failureOf(Payload.decode(Uint8Array.of(opcode, subTag)))
+        const failure = failureOf(Payload.decode(Uint8Array.of(opcode, subTag, 0)))
         const isKnown = (known as ReadonlyArray<number>).includes(subTag)
         expect(failure).toMatchObject(
           isKnown ? { _tag: "Malformed" } : { _tag: "UnknownOpcode", opcode, subTag }

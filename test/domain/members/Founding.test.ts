@@ -9,6 +9,8 @@ import { incarnationOf } from "../../support/PeerIdentities.ts"
 const list = BootstrapList.parse("n1=h:1,n2=h:2,n3=h:3")!
 const founder = { nodeName: NodeName.make("n1"), incarnation: incarnationOf(1) }
 
+type Id = ReturnType<typeof identityOf>
+
 const introductionOf = (id: number, changed: Partial<Introduction> = {}): Introduction => ({
   nodeName: NodeName.make(`n${id}`),
   incarnation: incarnationOf(id),
@@ -47,6 +49,27 @@ describe("a founding", () => {
     const wiped = introductionOf(2, { incarnation: incarnationOf(9) })
     const voters = Founding.voters(having(introductionOf(2), introductionOf(3), wiped))
     expect(voters?.map(({ incarnation }) => incarnation)).toEqual([1, 9, 3].map(incarnationOf))
+  })
+
+  it("waits for the key of a node that has one, and gives all members pins or none", () => {
+    const [pinned, second, third] = [1, 2, 3].map((id) => identityOf(id)) as [Id, Id, Id]
+    const begun = Founding.begin(list, { ...founder, pin: pinned.pin })
+    const founded = (...introductions: ReadonlyArray<Introduction>) =>
+      introductions.reduce(
+        (founding, introduction) => Founding.introduce(founding, introduction).founding,
+        begun
+      )
+    const able = { softwareVersion: "1+10" }
+    const shown = introductionOf(2, { ...able, pin: second.pin })
+    const cutShort = introductionOf(3, able)
+    expect(Founding.missing(founded(shown, cutShort))).toEqual(["n3"])
+    const complete = founded(shown, cutShort, introductionOf(3, { ...able, pin: third.pin }))
+    const pinsOf = (founding: Founding.Founding) => Founding.voters(founding)?.map(({ pin }) => pin)
+    expect(pinsOf(complete)).toEqual([pinned.pin, second.pin, third.pin])
+    // What it says in plaintext later takes nothing away.
+    expect(pinsOf(Founding.introduce(complete, cutShort).founding)).toEqual(pinsOf(complete))
+    const ofEarlierRelease = introductionOf(3)
+    expect(pinsOf(founded(shown, ofEarlierRelease))).toEqual([undefined, undefined, undefined])
   })
 
   it("refuses what would be another cluster, or one directory twice, and stays as it was", () => {

@@ -30,6 +30,8 @@ const members: Members = {
   nextMemberId: 0x0102030406 as MemberId,
   level: 1,
   access: new Map(),
+  isClosed: false,
+  isSealedFromStart: false,
   clusterKeyId: 0 as KeyId
 }
 

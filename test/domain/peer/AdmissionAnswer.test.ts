@@ -1,3 +1,4 @@
+import { readFileSync } from "node:fs"
 import { describe, expect, it } from "@effect/vitest"
 import * as Result from "effect/Result"
 import { ClusterId, MemberId, Pin } from "../../../src/domain/Ids.ts"
@@ -49,6 +50,15 @@ describe("an admission", () => {
       expect(Result.getOrThrow(AdmissionAnswer.decode(bytes))).toEqual(answer)
     }
     expect(golden).toHaveLength(5 + AdmissionAnswer.reasons.length)
+  })
+
+  it("is refused in words that REFERENCE has", () => {
+    const reference = readFileSync("docs/REFERENCE.md", "utf8").replaceAll("`", "")
+    const texts = [
+      ...Object.values(AdmissionAnswer.refusals).map((text) => text.split(";")[0]!),
+      AdmissionAnswer.invitationNotKnownYet
+    ]
+    expect(texts.filter((text) => !reference.includes(text))).toEqual([])
   })
 
   it("of another version is told from one that is damaged", () => {

@@ -4,6 +4,7 @@ import { describe, expect, it } from "vitest"
 import { DataKey, KeyEncryptionKey } from "../../../src/domain/encryption/DataKey.ts"
 import * as WrappedDek from "../../../src/domain/encryption/WrappedDek.ts"
 import type { ClusterId, KeyId, LogIndex, Revision } from "../../../src/domain/Ids.ts"
+import * as Level from "../../../src/domain/level/Level.ts"
 import {
   type Head,
   SnapshotFileReader,
@@ -18,6 +19,7 @@ const kek = new KeyEncryptionKey(new Uint8Array(32).fill(9))
 
 const headOf = (key: DataKey | undefined, savedAtMillis = 1_797_739_495_904): Head => ({
   clusterId,
+  level: 1,
   savedAtMillis,
   index: 12 as LogIndex,
   revision: 7 as Revision,
@@ -99,9 +101,22 @@ describe("a snapshot file", () => {
   })
 
   it("of a later release is told from one that is damaged", () => {
+    for (const [level, version] of [
+      [Level.sealedKeys - 1, 1],
+      [Level.open, Level.open]
+    ] as const) {
+      const head = { ...headOf(undefined), level }
+      expect(written(undefined, head)[0]![7]).toBe(version)
+      const known = { ...head, level: version }
+      expect(read(Buffer.concat(written(undefined, head)), undefined)).toMatchObject({
+        head: known
+      })
+    }
     const bytes = Buffer.concat(written(undefined))
-    bytes[7] = 2
-    expect(read(bytes, undefined)).toMatchObject({ _tag: "SnapshotVersionUnknown", version: 2 })
+    for (const version of [0, 2, Level.open + 1]) {
+      bytes[7] = version
+      expect(read(bytes, undefined)).toMatchObject({ _tag: "SnapshotVersionUnknown", version })
+    }
     expect(read(Buffer.from("{}"), undefined)).toMatchObject({ reason: "notASnapshot" })
     expect(read(Buffer.alloc(0), undefined)).toBe("truncated")
   })

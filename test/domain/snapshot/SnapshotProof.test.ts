@@ -29,6 +29,7 @@ const slotOf = (key: DataKey) => ({
 const key = keyOf(1)
 const unproven: Head = {
   clusterId,
+  level: 1,
   savedAtMillis: 1_797_739_495_904,
   index: 12 as LogIndex,
   revision: 7 as Revision,

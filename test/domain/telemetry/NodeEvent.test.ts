@@ -37,6 +37,7 @@ const samples: {
     cutoverIndex: 5 as LogIndex,
     hasKek: true
   },
+  FoundedSealed: {},
   LocalSocketMissing: { cause: "in words" },
   Administered: { request: "MemberRemove", caller: "ops", outcome: "done" },
   ClientKnowsOldKey: { client: "app", unreportedCount: 0 },
@@ -50,6 +51,7 @@ const samples: {
   CandidacyRenounced: { reason: "LocalEpochRollback" },
   CandidacyResumed: { keyId: 7 as KeyId },
   PhaseEntered: { phase: 1, index },
+  RewriteEnded: { keyId: 7 as KeyId, index, seenCount: 3 },
   DekRotated: { purpose: "raft", keyId: 7 as KeyId, index },
   DekNotRotated: { keyId: 7 as KeyId, reason: "in words" },
   MembershipChanged: { index, voterCount: 3, learnerCount: 1, isJoint: false },
@@ -72,6 +74,8 @@ const samples: {
   DescriptorsLow: { openCount: 95, countMax: 100 },
   DescriptorsEnough: { openCount: 5, countMax: 100 },
   HandedOverForSpace: { to: 2 as MemberId, freeBytes: 1 },
+  PeerAway: { peer: 2 as MemberId, name: "n2" as NodeName },
+  PeerReached: { peer: 2 as MemberId, name: "n2" as NodeName },
   PeerRefused: {
     peer: 2,
     name: "n2",
@@ -135,11 +139,19 @@ describe("an event in the log", () => {
       "ThreadHeld",
       "ClientConnectionsFull",
       "HandedOverForSpace",
+      "PeerAway",
       "PeerRefused",
       "InvitedNotAdded",
       "IntroductionRefused"
     ])
     const unknown = { _tag: "CutoverEnded", end: "TermLeft", barrierClosedMillis: 1 } as const
     expect(lineOf(unknown).severity).toBe("Warn")
+    const requested = {
+      _tag: "LeadershipLost",
+      term,
+      leader: undefined,
+      isRequested: true
+    } as const
+    expect(lineOf(requested).severity).toBe("Info")
   })
 })

@@ -2,7 +2,7 @@
 import { describe, expect, it } from "vitest"
 import type { Revision } from "../../../src/domain/Ids.ts"
 import * as Span from "../../../src/domain/kv/Span.ts"
-import { ChangeFeed } from "../../../src/domain/watch/ChangeFeed.ts"
+import { bytesMax, ChangeFeed } from "../../../src/domain/watch/ChangeFeed.ts"
 import { seededNumbers } from "../../support/SeededNumbers.ts"
 
 const bytes = (text: string) => new TextEncoder().encode(text)
@@ -64,6 +64,27 @@ describe("the feed of changes", () => {
     expect(waiting.size, "some wait for what never comes").toBeGreaterThan(10)
   })
 
+  it("does not call who was withdrawn by another call of the same commit", () => {
+    const spans = [Span.all, Span.only(bytes("a")), { _tag: "Prefix", prefix: bytes("a") } as const]
+    for (const first of spans) {
+      const feed = new ChangeFeed(revision(1))
+      const called: Array<number> = []
+      const withdrawals = [first, ...spans, ...spans].map((span, id) =>
+        feed.wait(span, () => {
+          called.push(id)
+          for (const withdraw of withdrawals) withdraw()
+          feed.wait(span, () => called.push(-1))
+        })
+      )
+      feed.note(changes(1, "a"))
+      feed.tell(endless)
+      expect(called, "the others were withdrawn").toHaveLength(1)
+      feed.note(changes(2, "a"))
+      feed.tell(endless)
+      expect(called.slice(1), "it has come back").toEqual([-1])
+    }
+  })
+
   it("tells nothing of a commit that has failed", () => {
     const feed = new ChangeFeed(revision(1))
     let wakes = 0
@@ -73,6 +94,27 @@ describe("the feed of changes", () => {
     feed.tell(endless)
     expect([...feed.from(revision(1))]).toEqual([])
     expect(wakes).toBe(0)
+  })
+
+  it("keeps no memory alive beyond its limit, whatever its changes were a part of", () => {
+    const feed = new ChangeFeed(revision(1))
+    const name = (at: number) => String(at).padStart(4, "0")
+    for (let at = 1; at <= 2_000; at++) {
+      const request = Buffer.alloc(65_536, name(at))
+      feed.note({
+        revision: revision(at),
+        rows: [{ key: request.subarray(0, 4), stored: request.subarray(100, 120) }]
+      })
+      feed.tell(endless)
+    }
+    const rows = [...feed.from(feed.since)].flatMap((held) => held.rows)
+    const buffers = new Set(rows.flatMap(({ key, stored }) => [key.buffer, stored.buffer]))
+    const bytes = [...buffers].reduce((sum, { byteLength }) => sum + byteLength, 0)
+    expect(bytes).toBeLessThanOrEqual(bytesMax)
+    expect(rows.length).toBeGreaterThan(1_000)
+    const texts = rows.map(({ key, stored }) => `${Buffer.from(key)} ${Buffer.from(stored)}`)
+    const expected = rows.map((_, at) => name(feed.since + at))
+    expect(texts).toEqual(expected.map((each) => `${each} ${each.repeat(5)}`))
   })
 
   it("wakes everybody where other changes were made, and after a quarter of what is kept", () => {

@@ -25,7 +25,7 @@ function file(isSealed: boolean): Buffer {
   const [index, revision] = [9 as LogIndex, 4 as Revision]
   const savedAtMillis = 1_800_000_000_000
   const origin = SnapshotProof.unknown
-  const head: Head = { clusterId, savedAtMillis, index, revision, slot, origin }
+  const head: Head = { level: 1, clusterId, savedAtMillis, index, revision, slot, origin }
   const signed = provable(head)
   const proofs = [SnapshotProof.prove(SnapshotProof.keyOf(kek), signed)]
   const proven = { proofs, signature: SnapshotProof.sign(clusterKey, signed) }

@@ -103,6 +103,8 @@ const members: Members.Members = {
   nextMemberId: member(3),
   level: 1,
   access: new Map(),
+  isClosed: false,
+  isSealedFromStart: false,
   clusterKeyId: 0 as KeyId
 }
 const rowsOf = (state: Members.Members) =>

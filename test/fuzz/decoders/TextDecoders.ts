@@ -5,6 +5,7 @@ import * as Target from "../../../src/domain/api/Target.ts"
 import * as SavedText from "../../../src/domain/bytes/SavedText.ts"
 import type { Pin } from "../../../src/domain/Ids.ts"
 import { KeyValueReader } from "../../../src/domain/kv/KeyValueLines.ts"
+import * as FounderAbility from "../../../src/domain/members/FounderAbility.ts"
 import * as JoinSecret from "../../../src/domain/peer/JoinSecret.ts"
 import { type Decoder, piecesOf, refused, type Verdict } from "../Decoder.ts"
 
@@ -105,6 +106,12 @@ export const decoders: ReadonlyArray<Decoder> = [
         : { _tag: "Accepted", kind: "file", spelling: undefined }
   },
   textOf("target", "domain/api/Target.ts", ["10.0.0.1:7070", "/data/SOCKET"], Target.parse),
+  textOf(
+    "founder-ability",
+    "domain/members/FounderAbility.ts",
+    ["1.2.3+10", FounderAbility.format("1.2.3", { level: 10, kekId: "0123456789abcdef" })],
+    FounderAbility.parse
+  ),
   {
     name: "key-value-lines",
     modules: ["domain/kv/KeyValueLines.ts"],

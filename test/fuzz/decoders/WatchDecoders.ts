@@ -1,6 +1,7 @@
 /** Changes that are kept, on their way and in the state, and leases (SPEC §8, §22, §23). */
 import * as ChangeFrame from "../../../src/domain/api/ChangeFrame.ts"
-import type { LeaseId, LogIndex, Revision } from "../../../src/domain/Ids.ts"
+import * as KeyDates from "../../../src/domain/encryption/KeyDates.ts"
+import type { KeyId, LeaseId, LogIndex, Revision } from "../../../src/domain/Ids.ts"
 import * as Limits from "../../../src/domain/Limits.ts"
 import type { LeaseCommand } from "../../../src/domain/lease/LeaseCommand.ts"
 import * as LeaseCommands from "../../../src/domain/lease/LeaseCommand.ts"
@@ -21,7 +22,8 @@ const history: HistoryRecord.History = {
 }
 const leaseCommands: ReadonlyArray<LeaseCommand> = [
   { _tag: "GrantLease", leaseId, ttlMillis: 5_000 },
-  { _tag: "EndLeases", leaseIds: [leaseId, leaseId] }
+  { _tag: "EndLeases", leaseIds: [leaseId, leaseId] },
+  { _tag: "RecordLeaseTimes", leases: [{ leaseId, remainingMillis: 700 }] }
 ]
 const leaseKey = LeaseRecord.leaseKey(leaseId)
 const labelOf = (rowKey: Uint8Array) => `leases/${Buffer.from(rowKey).toString("hex")}`
@@ -62,6 +64,23 @@ export const decoders: ReadonlyArray<Decoder> = [
     refusals: ["RecordCorrupted"],
     decode: (bytes) => HistoryRecord.decode(groupId, bytes),
     encode: (record) => HistoryRecord.encode(groupId, record)
+  }),
+  codec({
+    name: "dates-of-keys-command",
+    modules: ["domain/encryption/KeyDates.ts"],
+    seeds: [KeyDates.encodeCommand({ createdMillis: 1_700_000_000_000, keyIds: [4, 9] as never })],
+    refusals,
+    decode: KeyDates.decodeCommand,
+    encode: KeyDates.encodeCommand
+  }),
+  codec({
+    name: "dates-of-keys",
+    modules: ["domain/encryption/KeyDates.ts"],
+    seeds: [bodyOf(KeyDates.encode(groupId, new Map([[4 as KeyId, 1_700_000_000_000]])))],
+    seal: sealedAs("sidecar/keyDates"),
+    refusals: ["RecordCorrupted"],
+    decode: (bytes) => KeyDates.decode(groupId, bytes),
+    encode: (dates) => KeyDates.encode(groupId, dates)
   }),
   codec({
     name: "lease-command",

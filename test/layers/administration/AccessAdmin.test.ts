@@ -4,6 +4,8 @@ import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import type { Grant } from "../../../src/domain/access/Access.ts"
@@ -81,8 +83,12 @@ it.live("clients know the cluster by one fingerprint, through rotations and rest
       const admin = yield* AccessAdmin
       expect([...admin.current().keys()]).toEqual(["app", "second"])
       expect((yield* add(grantOf("third"))).fingerprint).toBe(fingerprint)
-      expect(yield* admin.remove("app")).toEqual({ wasAlready: false, clientCount: 2 })
-      expect(yield* admin.remove("app")).toEqual({ wasAlready: true, clientCount: 2 })
+      const left = { clientCount: 2, isClosed: false }
+      expect(yield* admin.remove("app")).toEqual({
+        ...{ ...left, wasAlready: false },
+        ...{ leaseCount: 0, leasedKeyCount: 0 }
+      })
+      expect(yield* admin.remove("app")).toEqual({ ...left, wasAlready: true })
       expect([...admin.current().keys()]).toEqual(["second", "third"])
     }).pipe(Effect.provide(nodeAt(directory)))
   })
@@ -162,7 +168,12 @@ it.live(
           places: [{ reason: "clients", clients: ["app"] }]
         })
         expect([yield* connecting(renewed), fileOf()]).toEqual([1, "current"])
+        // Another program of the client has the old file, which is noted while the key is to be retired.
+        const retiring = yield* Effect.forkChild(Effect.flip(retirement.retire(replacedKeyId)), {
+          startImmediately: true
+        })
         expect([yield* connecting(old), fileOf()]).toEqual([1, "both"])
+        expect((yield* Fiber.join(retiring))._tag).toBe("DekNeeded")
         expect(yield* connecting(renewed)).toBe(0)
 
         yield* add(grantOf("second"))
@@ -189,8 +200,9 @@ it.live("a client known by its key has a bounded number of sessions, and keeps t
       const store = yield* KvStore
       const open = (who: typeof caller | typeof other, at: number) =>
         Effect.provideService(store.openSession(idOf(who, at)), RequestCaller, who)
-      const all = Array.from({ length: Limits.ownedSessionsMax }, (_, at) => open(caller, at))
-      yield* Effect.all(all, { concurrency: 64 })
+      const all = Array.from({ length: Limits.ownedSessionsMax + 50 }, (_, at) => open(caller, at))
+      const exits = yield* Effect.all(all.map(Effect.exit), { concurrency: "unbounded" })
+      expect(exits.filter(Exit.isSuccess)).toHaveLength(Limits.ownedSessionsMax)
       expect((yield* Effect.flip(open(caller, all.length)))._tag).toBe("TooManySessions")
       yield* open(caller, 0)
       yield* open(other, all.length)

@@ -144,6 +144,26 @@ describe("a leader that changes its cluster", () => {
     )
   )
 
+  it.effect("waits for a change that a member makes of its own, and goes on", () =>
+    withLeader((leader, admin) =>
+      Effect.gen(function* () {
+        // It comes after this one was decided, and before it is appended.
+        leader.refusal = new MembershipChangeRefused({ reason: "pending" })
+        leader.until = Effect.sync(() => {
+          leader.isPending = true
+        })
+        const removing = yield* start(admin.remove(name(2)))
+        yield* TestClock.adjust(1_000)
+        assert.isUndefined(removing.pollUnsafe())
+        leader.refusal = undefined
+        leader.until = Effect.void
+        leader.isPending = false
+        yield* TestClock.adjust(100)
+        assert.deepStrictEqual(yield* Fiber.join(removing), { id: 2 as MemberId })
+      })
+    )
+  )
+
   it.effect("lets nobody in, and promotes nobody, while encryption has the turn", () =>
     withLeader((leader, admin, turns) =>
       Effect.gen(function* () {

@@ -31,6 +31,8 @@ class Leader {
   members = Members.empty
   intake: Intake = { _tag: "Open", term }
   isAble = true
+  /** While its members are asked. */
+  meanwhile = () => {}
   readonly outcomes: Array<LevelOutcome["_tag"]> = []
   readonly proposed: Array<unknown> = []
 
@@ -41,7 +43,11 @@ class Leader {
       Layer.succeed(AppliedState, applied),
       Layer.succeed(RaftEngine, { intake: () => this.intake } as RaftEngine["Service"]),
       Layer.mock(CapabilityGate, {
-        pins: () => (this.isAble ? Effect.succeed(pins) : Effect.fail(refusal))
+        pins: () =>
+          Effect.suspend(() => {
+            this.meanwhile()
+            return this.isAble ? Effect.succeed(pins) : Effect.fail(refusal)
+          })
       }),
       Layer.mock(Coordinator, {
         raiseLevel: (command, administering) =>
@@ -66,6 +72,19 @@ it.effect("is raised level by level, and again if the members have changed meanw
     expect(leader.proposed).toEqual([2, 2, 3].map((level) => ({ level, pins, term })))
     expect(yield* leader.raised).toEqual({ level: 3, wasAlreadyActive: true })
     expect(leader.proposed).toHaveLength(3)
+  })
+)
+
+it.effect("no level above the wanted one is proposed, whatever is applied meanwhile", () =>
+  Effect.gen(function* () {
+    const leader = new Leader()
+    leader.members = { ...leader.members, level: 2 }
+    leader.meanwhile = () => {
+      leader.members = { ...leader.members, level: 3 }
+    }
+    leader.outcomes.push("AlreadyActive")
+    expect(yield* leader.raised).toMatchObject({ level: 3 })
+    expect(leader.proposed).toEqual([{ level: 3, pins, term }])
   })
 )
 

@@ -12,7 +12,8 @@ import type {
   Incarnation,
   MemberId,
   NodeName,
-  OpeningId
+  OpeningId,
+  Pin
 } from "../../../src/domain/Ids.ts"
 import type { Member } from "../../../src/domain/members/Member.ts"
 import * as Members from "../../../src/domain/members/Members.ts"
@@ -46,6 +47,8 @@ const learner = member(2, { host: "127.0.0.1", port: 1 })
 const joined = (action: "addVoter" | "addLearner", described: Member) =>
   Members.changeOf({ transition: "auto", steps: [{ action, member: described.id }] }, [described])
 
+const pinOf = (id: number) => String(id).repeat(64) as Pin
+
 /** This node as it answers itself; its proofs are what `forged` makes of them. */
 const capability = (forged: (proof: Buffer) => Buffer) =>
   Layer.effect(
@@ -61,6 +64,7 @@ const capability = (forged: (proof: Buffer) => Buffer) =>
           epoch: 0,
           epochTakenBy: undefined,
           softwareVersion: "0.1.0",
+          pin: pinOf(self.id),
           formats: Formats.own,
           proofs: proofs.map(({ keyId, proof }) => ({ keyId, proof: forged(Buffer.from(proof)) }))
         }))
@@ -76,6 +80,14 @@ const checked = (
     (before, change) => Members.apply(before, change).members,
     Members.empty
   )
+  return asked(members, (gate) => gate.check, forged)
+}
+
+const asked = <A, E>(
+  members: Members.Members,
+  question: (gate: CapabilityGate["Service"]) => Effect.Effect<A, E>,
+  forged: (proof: Buffer) => Buffer = (proof) => proof
+) => {
   const services = Layer.mergeAll(
     Layer.succeed(AppliedState, { members } as AppliedState["Service"]),
     Layer.succeed(Sidecar, {
@@ -90,7 +102,7 @@ const checked = (
     csprng(1),
     Layer.provideMerge(capability(forged), Layer.provide(KeystoreLive.layer, [csprng(2), kek()]))
   )
-  return Effect.flatMap(CapabilityGate, (gate) => gate.check).pipe(
+  return Effect.flatMap(CapabilityGate, question).pipe(
     Effect.provide(Layer.provide(CapabilityGateLive.layer, services)),
     Effect.exit
   )
@@ -109,6 +121,20 @@ describe("the capability gate of a leader (SPEC §14)", () => {
         _tag: "CapabilityCheckFailed",
         nodes: [{ nodeName: "n2", reason: { _tag: "Unreachable" } }]
       })
+    })
+  )
+
+  it.live("takes the pin of a member that is down from its row, for levels that it can read", () =>
+    Effect.gen(function* () {
+      const away: Member = { ...learner, pin: pinOf(2) }
+      const byId = new Map([self, away].map((row) => [row.id, row]))
+      const pins = (level: number, wanted: number) =>
+        asked({ ...Members.empty, byId, level }, (gate) => gate.pins(wanted))
+      const known = new Map([self, away].map(({ id }) => [id, pinOf(id)]))
+      expect(yield* yield* pins(5, 6)).toEqual(known)
+      const refused = { nodes: [{ nodeName: "n2", reason: { _tag: "Unreachable" } }] }
+      expect(yield* Effect.flip(yield* pins(1, 6))).toMatchObject(refused)
+      expect(yield* Effect.flip(yield* pins(9, 10))).toMatchObject(refused)
     })
   )
 

@@ -1,9 +1,14 @@
 /** SPEC §6: a key that has sealed as much as it may is replaced by the leader itself. */
 import { expect, it } from "@effect/vitest"
+import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
+import * as Level from "../../../src/domain/level/Level.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
+import { ClusterAdmin } from "../../../src/services/ClusterAdmin.ts"
 import { EncryptionAdmin } from "../../../src/services/EncryptionAdmin.ts"
+import { LevelLimit } from "../../../src/services/LevelLimit.ts"
+import { LogLines } from "../../support/LogLines.ts"
 import { memoryNode } from "../../support/MemoryNode.ts"
 import { enableStorage, put, ready, status } from "../../support/NodeCalls.ts"
 
@@ -30,3 +35,35 @@ it.effect("a key is replaced once it has sealed enough, and the next one counts 
     expect(after.sealCount).toBeLessThan(20)
   }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk(), settings: { keySealsMax: 20 } })))
 )
+
+it.effect("keys have dates, and one that is old is replaced", () => {
+  const disk = new MemoryDisk()
+  const lines = new LogLines()
+  const settings = { keyAgeMaxMillis: 9 * 60_000 }
+  return Effect.gen(function* () {
+    yield* ready
+    yield* enableStorage
+    const before = yield* activeStorage
+    expect(before.createdMillis, "below the level that knows it").toBeUndefined()
+    yield* TestClock.adjust("3 minutes")
+    const warnings = lines.all.filter(({ level }) => level === "Warn")
+    expect(warnings, "once, not each time that it looks").toHaveLength(1)
+    yield* (yield* ClusterAdmin).raiseLevel
+    yield* TestClock.adjust("1 minute")
+    const { createdMillis } = yield* activeStorage
+    expect(createdMillis).toBe(yield* Clock.currentTimeMillis)
+    yield* TestClock.adjust("8 minutes")
+    expect(yield* activeStorage).toMatchObject({ id: before.id, createdMillis })
+    yield* TestClock.adjust("2 minutes")
+    const after = yield* activeStorage
+    expect(after.id).not.toBe(before.id)
+    expect(after.createdMillis).toBeGreaterThan(createdMillis!)
+    const { keys } = yield* status
+    expect(keys.find(({ id }) => id === before.id)).toMatchObject({ createdMillis })
+    yield* TestClock.adjust("7 minutes")
+    expect((yield* status).keys, "both purposes, once").toHaveLength(4)
+  }).pipe(
+    Effect.provide(memoryNode({ disk, settings, loggers: [lines.logger] })),
+    Effect.provideService(LevelLimit, Level.datedKeys)
+  )
+})

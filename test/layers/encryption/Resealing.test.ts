@@ -5,6 +5,8 @@ import * as TestClock from "effect/testing/TestClock"
 import * as Value from "../../../src/domain/kv/Value.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
 import { EncryptionAdmin } from "../../../src/services/EncryptionAdmin.ts"
+import { Watch } from "../../../src/services/Watch.ts"
+import { LogLines } from "../../support/LogLines.ts"
 import { memoryNode } from "../../support/MemoryNode.ts"
 import { enableStorage, get, put, ready, status } from "../../support/NodeCalls.ts"
 
@@ -38,6 +40,28 @@ describe("a rewrite", () => {
       expect(yield* rewrite).toEqual({ ...begun, wasAlreadyBegun: true })
     }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
+
+  it.effect("ends while others write all the time, and every node logs that", () => {
+    const lines = new LogLines()
+    return Effect.gen(function* () {
+      yield* ready
+      yield* (yield* Watch).keep({})
+      for (let at = 0; at < 30; at++) yield* put(`k${at}`, "before")
+      yield* enableStorage
+      // Ten writes between two steps: new keys, and changes that are kept for those who watch.
+      let count = 0
+      const write = Effect.suspend(() => put(`new${count++}`, "v"))
+      yield* Effect.forkScoped(Effect.forever(Effect.andThen(write, Effect.sleep("1 milli"))))
+      const { keyId } = yield* rewrite
+      for (let millis = 0; (yield* progress)?.endedIndex === 0; millis++) {
+        expect(millis).toBeLessThan(2_000)
+        yield* TestClock.adjust("1 milli")
+      }
+      const { endedIndex: index, rowCount, seenCount } = (yield* progress)!
+      expect(rowCount).toBeGreaterThanOrEqual(seenCount)
+      expect(lines.of("RewriteEnded")).toMatchObject([{ keyId, index, seenCount }])
+    }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk(), loggers: [lines.logger] })))
+  })
 
   it.effect("goes on after a restart, and begins anew for a key that has become active", () => {
     const disk = new MemoryDisk()

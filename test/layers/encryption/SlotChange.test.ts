@@ -2,7 +2,10 @@
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { KeyEncryptionKey } from "../../../src/domain/encryption/DataKey.ts"
+import { DataKey, KeyEncryptionKey } from "../../../src/domain/encryption/DataKey.ts"
+import * as SlottedDek from "../../../src/domain/encryption/SlottedDek.ts"
+import type { ClusterId, KeyId } from "../../../src/domain/Ids.ts"
+import * as KeystoreSlots from "../../../src/layers/encryption/KeystoreSlots.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
 import { EncryptionAdmin } from "../../../src/services/EncryptionAdmin.ts"
 import { KekProvider } from "../../../src/services/KekProvider.ts"
@@ -152,4 +155,19 @@ describe("slots", () => {
       place.byte = 3
     }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk(), kek: place.layer })))
   })
+})
+
+it("a node that holds the KEKs of two slots counts for the one that it read last", () => {
+  const [old, next] = [kekOf(1), kekOf(2)]
+  const slots = [slotOf("kek", 1), slotOf("2027", 2)]
+  const identity = {
+    id: 7 as KeyId,
+    purpose: "storage",
+    clusterId: "ab".repeat(16) as ClusterId
+  } as const
+  const dek = new DataKey(identity, Buffer.alloc(32, 3))
+  const wrapped = SlottedDek.seal({ slots, isExposed: false }, dek)
+  const ownOf = (keks: ReadonlyArray<KeyEncryptionKey>) =>
+    KeystoreSlots.make({ keks: () => keks, held: () => dek, draw: () => dek }).own(wrapped)?.name
+  expect([ownOf([old]), ownOf([next, old])]).toEqual(["kek", "2027"])
 })

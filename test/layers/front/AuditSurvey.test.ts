@@ -99,7 +99,7 @@ describe("the audits of a cluster", () => {
           founders.map((name) => [name, name])
         )
         for (const { audit } of members) {
-          expect(audit).toMatchObject({ cutoverIndex, logMayKeep: "holdsClear" })
+          expect(audit).toMatchObject({ cutoverIndex, logMayKeep: "notWrittenAnew" })
         }
       }
       yield* stop(leader)

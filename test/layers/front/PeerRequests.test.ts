@@ -1,10 +1,14 @@
 /** SPEC §9: the way to a member with a pin keeps the contract of the other ways, and is for members only. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Context from "effect/Context"
+import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
+import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as Scope from "effect/Scope"
+import type { MemberId, NodeName } from "../../../src/domain/Ids.ts"
+import { PeerRefused } from "../../../src/domain/peer/Errors.ts"
 import * as LeaderConnectionLive from "../../../src/layers/front/LeaderConnectionLive.ts"
 import * as MemberConnectionSocket from "../../../src/layers/front/MemberConnectionSocket.ts"
 import * as PeerRequests from "../../../src/layers/socket/PeerRequests.ts"
@@ -47,7 +51,8 @@ const open = Effect.fnUntraced(function* (script: Stub.Script) {
     )
   ).pipe(Effect.provideContext(ofOne))
   const connection = Context.get(context, LeaderConnection)
-  return { one, two, connection, stop: Scope.close(scope, Exit.void) }
+  const asked = Context.get(ofOne, PeerRequests.PeerRequests)
+  return { one, two, connection, asked, stop: Scope.close(scope, Exit.void) }
 })
 
 describeLeaderConnection("the way to the leader behind the keys of both", open)
@@ -69,6 +74,38 @@ describe("requests on the peer port", () => {
         one.events.some((event) => event._tag === "PeerRefused" && event.reason === "notAMember")
       )
       assert.strictEqual((yield* Effect.flip(put(connection)))._tag, "NotLeader")
+    })
+  )
+
+  it.live("are still answered once their member has another key", () =>
+    Effect.gen(function* () {
+      const begun = yield* Deferred.make<void>()
+      const goesOn = yield* Deferred.make<void>()
+      const beforeWrite = Effect.andThen(Deferred.succeed(begun, undefined), Deferred.await(goesOn))
+      const { connection, one, two } = yield* open({ beforeWrite })
+      const writing = yield* Effect.forkScoped(put(connection))
+      yield* Deferred.await(begun)
+      const { pin } = identityOf(3)
+      two.post.transport.setPeers([{ ...peerOf(1, one.address.port), pin }], allKnown)
+      yield* Deferred.succeed(goesOn, undefined)
+      assert.hasAnyKeys(yield* Fiber.join(writing), ["revision"])
+    })
+  )
+
+  it.live("go to a member whose key is replaced while it is dialled", () =>
+    Effect.gen(function* () {
+      const { asked, connection } = yield* open({ beforeWrite: Effect.void })
+      const way = asked.wayTo(2 as MemberId)!
+      let isReplaced = false
+      const refused = Effect.suspend(() => {
+        isReplaced = true
+        const about = { peer: "n2" as NodeName, memberId: 2 as MemberId }
+        return Effect.fail(new PeerRefused({ reason: "otherKey", ...about }))
+      })
+      const keys = { own: undefined, expected: identityOf(3).pin }
+      asked.dialledBy(() => (isReplaced ? way : { ...way, connect: refused, keys }))
+      assert.hasAnyKeys(yield* put(connection), ["revision"])
+      assert.isTrue(isReplaced)
     })
   )
 

@@ -18,6 +18,7 @@ const seen = (given: Partial<ClusterView.Answers>) =>
     statuses: [leader, status(2), status(3)],
     encryption: [],
     space: new Map(),
+    unscrubbed: [],
     ...given
   })
 const whats = (given: Partial<ClusterView.Answers>) =>
@@ -86,5 +87,28 @@ describe("ClusterView", () => {
       status(id, { phase: 0, ...(id === 1 && { role: "Leader" }) })
     )
     expect(whats({ statuses: clear })).toEqual(["Values are stored in clear"])
+  })
+
+  it("never calls a cluster well that has old values in clear, and says what to run", () => {
+    const told = (rewrite: object | undefined, unscrubbed: ReadonlyArray<string> = []) => {
+      const of = { storageEnvelopeIndex: 4, keys: [], ...(rewrite && { rewrite }) }
+      const encryption = [{ id: 1, nodeName: "n1", status: of }] as never
+      const { attention, hasOldInClear } = seen({ encryption, unscrubbed })
+      return [hasOldInClear, ...attention.map((each) => [each.what, each.do])]
+    }
+    const over = { endedIndex: 9, seenCount: 3, rowCount: 3 }
+    expect(told(undefined)).toEqual([
+      true,
+      ["Values from before they were sealed are still in clear", "sealog encryption rewrite"]
+    ])
+    expect(told({ ...over, endedIndex: 0 })).toEqual([
+      false,
+      ["Values are being sealed anew: 3 of about 3", "wait; it goes on by itself"]
+    ])
+    expect(told(over, ["n1", "n2"])).toEqual([
+      false,
+      ["Files of n1, n2 may still hold old values in clear", "sealog encryption scrub"]
+    ])
+    expect(told(over)).toEqual([false])
   })
 })

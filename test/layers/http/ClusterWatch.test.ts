@@ -16,6 +16,7 @@ const watched = (client: object) =>
       members: Effect.succeed([{ id: 1, nodeName: "n1", incarnation: "1", role: "voter" }]),
       encryptionSurvey: Effect.succeed([]),
       nodeReport: Effect.succeed({ metrics: "" }),
+      scrubPlan: () => Effect.succeed({ members: [{ isClean: false, nodeName: "n1" }] }),
       get: () => Effect.void,
       ...client
     } as unknown as Client,
@@ -30,7 +31,10 @@ it.live("nothing is told before the cluster was asked", () =>
     const looking = yield* Effect.forkChild(first, { startImmediately: true })
     yield* Deferred.succeed(answers, [])
     const [state] = yield* Fiber.join(looking)
-    expect(state).toMatchObject({ nodes: [{ name: "n1" }] })
+    expect(state).toMatchObject({
+      nodes: [{ name: "n1" }],
+      attention: [{}, { do: "sealog encryption scrub" }]
+    })
     expect(state).not.toHaveProperty("unanswered")
   }).pipe(Effect.scoped)
 )

@@ -21,7 +21,14 @@ const member = (name: string, more: object = {}) =>
     ...more
   }) as unknown as NodeView
 const state = (more: Partial<State> = {}): State => ({
-  ...{ clusterId: "c", phase: 2, cutover: undefined, attention: [], mayAdminister: true },
+  ...{
+    clusterId: "c",
+    phase: 2,
+    cutover: undefined,
+    attention: [],
+    mayAdminister: true,
+    hasOldInClear: false
+  },
   nodes: [member("n1", { role: "Leader" }), member("n2"), member("n3")],
   samples: [{ atMillis: 0, writes: 1, readMillis: 1 }],
   ...more

@@ -142,7 +142,8 @@ describe("the parts that a node has otherwise", () => {
 describe("a wrap flag that says another thing than the log", () => {
   const nodeWith = (disk: MemoryDisk, isSet: boolean) => {
     const flag = Layer.sync(WrapFlag, () => ({ isSet: () => isSet, set: () => {} }))
-    const settings = { proposalTimeoutMillis: 200, cutoverTimeoutMillis: 2_000 }
+    // A refused write waits so long; what is to succeed has to be over by then on a busy machine too.
+    const settings = { proposalTimeoutMillis: 2_000, cutoverTimeoutMillis: 10_000 }
     return NodeWithParts.layerKvMemory({ disk, nodeName, settings }).pipe(
       Layer.provide([Layer.provideMerge(flag, parts), quiet])
     )

@@ -21,6 +21,7 @@ import * as MemberChallengeSocket from "../../../src/layers/peer/MemberChallenge
 import * as TransportSocket from "../../../src/layers/peer/TransportSocket.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
 import * as TelemetryLive from "../../../src/layers/telemetry/TelemetryLive.ts"
+import { Admission } from "../../../src/services/Admission.ts"
 import { Applier } from "../../../src/services/Applier.ts"
 import { ClusterAdmin } from "../../../src/services/ClusterAdmin.ts"
 import { KvStore } from "../../../src/services/KvStore.ts"
@@ -53,6 +54,14 @@ const transportAt = (listen: BootstrapList.BootstrapList[number]["address"], hea
     Layer.provide(TransportSocket.layer({ listen, clientEndpoint: Effect.succeed(undefined) }))
   )
 
+/** The cluster begins at the first level, as one did whose founders had no keys to show. */
+const withoutLevels = Layer.effect(
+  Admission,
+  Effect.map(Admission, ({ admit }) => ({
+    admit: (node) => Effect.map(admit(node), (admitted) => ({ ...admitted, level: Level.first }))
+  }))
+)
+
 const nodeLayer = (
   list: BootstrapList.BootstrapList,
   at: number,
@@ -61,7 +70,8 @@ const nodeLayer = (
 ) => {
   const { address, nodeName } = list[at]!
   const telemetry = TelemetryLive.layer({ nodeName, groupId: Node.groupId })
-  const admission = AdmissionBootstrap.layer({ list, own: nodeName, hasKek: false })
+  const bootstrap = AdmissionBootstrap.layer({ list, own: nodeName, hasKek: false })
+  const admission = Layer.provide(withoutLevels, bootstrap)
   const peers = Layer.merge(transportAt(address, hearing), MemberChallengeSocket.layer)
   return Node.replicaKvOver({ nodeName, peers }).pipe(
     Layer.provide(Layer.provide(admission, telemetry)),

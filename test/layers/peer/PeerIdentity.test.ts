@@ -6,6 +6,7 @@ import * as Latch from "effect/Latch"
 import * as Layer from "effect/Layer"
 import type { Incarnation, OpeningId } from "../../../src/domain/Ids.ts"
 import type { Greeting, SeenOpening } from "../../../src/domain/peer/Handshake.ts"
+import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
 import * as PeerIdentity from "../../../src/layers/peer/PeerIdentity.ts"
 import { PeerTable } from "../../../src/layers/peer/PeerTable.ts"
 import * as TelemetryLive from "../../../src/layers/telemetry/TelemetryLive.ts"
@@ -44,6 +45,7 @@ const makeIdentity = Effect.fnUntraced(function* (disk: Effect.Effect<unknown>) 
   const parts = Layer.mergeAll(
     Layer.succeed(Opening, opening),
     Layer.succeed(PeerOpenings, openings),
+    NodeConfigLive.layer({}),
     TelemetryLive.layer(opening)
   )
   return yield* PeerIdentity.make({

@@ -103,14 +103,14 @@ describe("members with pins", () => {
       one.post.transport.setPeers([pinned(2, impostor.address.port)], allKnown)
       // It is dialled only.
       impostor.post.transport.setPeers([peerOf(1, 1)], allKnown)
-      yield* until(() => one.post.unreachable.length > 3)
+      yield* until(() => reasons(one).length > 0)
       expect(reasons(one)).toEqual(["otherKey"])
       expect(reasons(impostor), "nobody has greeted it").toEqual([])
 
       const [two, dialler] = [yield* keyed(2), yield* keyed(1, 3)]
       two.post.transport.setPeers([pinned(1, 1)], allKnown)
       dialler.post.transport.setPeers([pinned(2, two.address.port)], allKnown)
-      yield* until(() => reasons(dialler).length > 0)
+      yield* until(() => reasons(dialler).length > 0 && reasons(two).length > 0)
       expect([reasons(two), reasons(dialler)]).toEqual([["otherKey"], ["otherKey"]])
       expect([one, two, impostor, dialler].flatMap(({ post }) => post.messages)).toEqual([])
     })
@@ -182,7 +182,8 @@ describe("members with pins", () => {
 
   live("hear nobody from another address, and say where it is once the old one is left", () =>
     Effect.gen(function* () {
-      const [one, two] = [yield* keyed(1), yield* keyed(2)]
+      const one = yield* openMember(1, { keyOf: 1, settings: { peerStallMillis: 500 } })
+      const two = yield* keyed(2)
       const copy = yield* openMember(2, { keyOf: 2, opening: { bootCount: 2 } })
       one.post.transport.setPeers([pinned(2, two.address.port)], allKnown)
       two.post.transport.setPeers([pinned(1, one.address.port)], allKnown)

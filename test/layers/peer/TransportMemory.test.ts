@@ -4,8 +4,9 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as TestClock from "effect/testing/TestClock"
+import type { ClusterId, OpeningId } from "../../../src/domain/Ids.ts"
 import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
-import { MemoryNetwork } from "../../../src/layers/peer/MemoryNetwork.ts"
+import { type Caller, MemoryNetwork } from "../../../src/layers/peer/MemoryNetwork.ts"
 import * as TransportMemory from "../../../src/layers/peer/TransportMemory.ts"
 import { Opening } from "../../../src/services/Opening.ts"
 import { Transport } from "../../../src/services/Transport.ts"
@@ -52,6 +53,28 @@ describe("MemoryNetwork", () => {
       yield* TestClock.adjust(100)
       expect(two!.numbersFrom(1)).toEqual([2, 3, 2])
       expect(one!.transport.connections()[0]!.messagesDropped).toBe(1)
+    })
+  )
+
+  it.effect("refuses a node of another cluster, and another opening of a directory", () =>
+    Effect.gen(function* () {
+      const network = new MemoryNetwork()
+      const [, two] = yield* openOn(network, 2)
+      const message = numbered(1, 2, 7)
+      const caller = network.callerOf(message.from)!
+      const of = (node: Partial<Caller["node"]>) => ({
+        ...caller,
+        node: { ...caller.node, ...node }
+      })
+      const openingId = "e".repeat(32) as OpeningId
+      const clusterId = "f".repeat(32) as ClusterId
+      expect(network.deliver(message, { ...caller, clusterId })).toBe(false)
+      expect(network.deliver(message)).toBe(true)
+      expect(network.deliver(message, of({ openingId }))).toBe(false)
+      expect(network.deliver(message, of({ openingId, bootCount: 2 }))).toBe(true)
+      // The one that was there first has become the old copy.
+      expect(network.deliver(message)).toBe(false)
+      expect(two!.numbersFrom(1)).toEqual([7, 7])
     })
   )
 })

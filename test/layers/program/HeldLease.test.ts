@@ -35,7 +35,7 @@ it.effect("keeps it alive, and revokes it in the end", () => {
   return Effect.gen(function* () {
     yield* Effect.scoped(
       Effect.gen(function* () {
-        const held = yield* HeldLease.make(ttlMillis)
+        const held = yield* HeldLease.make({ ttlMillis })
         yield* TestClock.adjust(10 * ttlMillis)
         expect(held.isLost()).toBe(false)
       })
@@ -49,7 +49,7 @@ it.effect("keeps it alive, and revokes it in the end", () => {
 
 it.effect("is lost when nobody has answered for its time, counted from the last question", () =>
   Effect.gen(function* () {
-    const held = yield* HeldLease.make(ttlMillis)
+    const held = yield* HeldLease.make({ ttlMillis })
     const told = yield* Effect.forkScoped(held.lost)
     yield* TestClock.adjust(ttlMillis - 1)
     expect([held.isLost(), told.pollUnsafe()]).toEqual([false, undefined])
@@ -69,10 +69,10 @@ it.effect("gets over refusals that pass, and no other", () => {
   )
   const gone = leasesOf((leaseId) => Effect.fail(new LeaseUnknown({ leaseId })))
   return Effect.gen(function* () {
-    const held = yield* Effect.provide(HeldLease.make(ttlMillis), elections)
+    const held = yield* Effect.provide(HeldLease.make({ ttlMillis }), elections)
     yield* TestClock.adjust(5 * ttlMillis)
     expect(held.isLost()).toBe(false)
-    const revoked = yield* Effect.provide(HeldLease.make(ttlMillis), gone)
+    const revoked = yield* Effect.provide(HeldLease.make({ ttlMillis }), gone)
     yield* TestClock.adjust(1)
     expect(revoked.isLost()).toBe(true)
   })

@@ -2,10 +2,16 @@
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
-import { LeaseId } from "../../../src/domain/Ids.ts"
+import * as OwnedLease from "../../../src/domain/api/OwnedLease.ts"
+import { LeaseId, type Pin } from "../../../src/domain/Ids.ts"
+import * as Limits from "../../../src/domain/Limits.ts"
+import * as Level from "../../../src/domain/level/Level.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
+import { ClusterAdmin } from "../../../src/services/ClusterAdmin.ts"
 import { KvStore } from "../../../src/services/KvStore.ts"
 import { Leases } from "../../../src/services/Leases.ts"
+import { LevelLimit } from "../../../src/services/LevelLimit.ts"
+import { RequestCaller } from "../../../src/services/RequestCaller.ts"
 import { memoryNode } from "../../support/MemoryNode.ts"
 import { entriesOf, get, ready, text } from "../../support/NodeCalls.ts"
 
@@ -59,6 +65,33 @@ describe("a lease (SPEC §23)", () => {
     }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
+  it.effect("is one of so many that one client may have, however many it asks for at once", () =>
+    Effect.gen(function* () {
+      yield* ready
+      const { grant, revoke } = yield* Leases
+      yield* grant({ leaseId, ttlMillis })
+      const leasesMax = Limits.leasesMax / 4
+      const caller = { _tag: "Client", pin: "ab".repeat(32) as Pin } as const
+      const ids = Array.from({ length: leasesMax + 200 }, (_, at) =>
+        OwnedLease.of(caller, idOf(at))
+      )
+      const grantOwn = (id: LeaseId) => Effect.result(grant({ leaseId: id, ttlMillis }))
+      const answers = yield* Effect.forEach(ids, grantOwn, { concurrency: "unbounded" }).pipe(
+        Effect.provideService(RequestCaller, caller)
+      )
+      const refused = answers.flatMap((answer) =>
+        answer._tag === "Failure" ? [answer.failure] : []
+      )
+      expect([...new Set(refused.map(({ _tag }) => _tag))]).toEqual(["TooManyLeases"])
+      expect(refused).toHaveLength(200)
+      expect(refused[0]).toMatchObject({ _tag: "TooManyLeases", leasesMax, isOwn: true })
+      yield* grant({ leaseId: idOf(2), ttlMillis })
+      yield* revoke(ids[0]!)
+      const again = yield* Effect.provideService(grantOwn(ids.at(-1)!), RequestCaller, caller)
+      expect(again._tag).toBe("Success")
+    }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
+  )
+
   it.effect("lets transactions compare the keys that it has", () =>
     Effect.gen(function* () {
       yield* ready
@@ -99,6 +132,61 @@ describe("a lease (SPEC §23)", () => {
       }).pipe(Effect.provide(memoryNode({ disk })), Effect.scoped)
     })
   })
+
+  it.effect("ends however often the leader changes, and not before its holder was told", () => {
+    const disk = new MemoryDisk()
+    const termMillis = 2_000
+    /** One node that leads for a while, as often as that is asked for. */
+    const led = <A, E>(use: Effect.Effect<A, E, Leases | KvStore | ClusterAdmin>) =>
+      Effect.andThen(ready, use).pipe(
+        Effect.provide(memoryNode({ disk })),
+        Effect.provideService(LevelLimit, Level.timedLeases)
+      )
+    return Effect.gen(function* () {
+      yield* led(
+        Effect.gen(function* () {
+          yield* (yield* ClusterAdmin).raiseLevel
+          const { grant } = yield* Leases
+          yield* grant({ leaseId, ttlMillis })
+          yield* put("silent")
+          yield* grant({ leaseId: idOf(2), ttlMillis })
+          yield* put("heard", idOf(2))
+        })
+      )
+      let terms = 0
+      const next = Effect.gen(function* () {
+        yield* pass(termMillis)
+        // Later than its time would be recorded: that is taken back before this is answered.
+        yield* (yield* Leases).keepAlive(idOf(2))
+        expect(yield* isThere("heard")).toBe(true)
+        return yield* isThere("silent")
+      })
+      while (yield* led(next)) expect(++terms).toBeLessThan(8)
+      // It had its full time, as far as its leaders were there to see.
+      expect(terms * termMillis).toBeGreaterThanOrEqual(ttlMillis - termMillis)
+      const whole = Effect.gen(function* () {
+        yield* pass(ttlMillis - 500)
+        expect(yield* isThere("heard"), "its full time under the next leader").toBe(true)
+        yield* pass(1_000)
+        expect(yield* isThere("heard")).toBe(false)
+      })
+      yield* led(whole)
+    })
+  })
+
+  it.effect("is another one if it is granted again when its time is over", () =>
+    Effect.gen(function* () {
+      yield* ready
+      const { grant, list } = yield* Leases
+      yield* TestClock.adjust(100)
+      yield* grant({ leaseId, ttlMillis })
+      // Just before the look that would end it.
+      yield* pass(ttlMillis)
+      expect(yield* grant({ leaseId, ttlMillis })).toEqual({ leaseId })
+      yield* pass(ttlMillis - 500)
+      expect(yield* list).toHaveLength(1)
+    }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
+  )
 
   it.effect("is revoked at once, and granted once however often that is asked for", () =>
     Effect.gen(function* () {

@@ -73,12 +73,27 @@ describe("a client", () => {
     })
   )
 
+  it.live("that has not said who it is makes room for the next one", () =>
+    Effect.gen(function* () {
+      const { clientHangUps, to } = yield* serve({ clientConnectionsMax: 8 })
+      const silent = yield* Effect.forEach(Array(20).keys(), () => Sockets.connecting(to))
+      yield* Sockets.until(
+        () => silent.filter(({ isClosed, isEnded }) => isClosed || isEnded).length === 18
+      )
+      // The newest two are left: the last one makes room for this client.
+      const client = yield* RpcClientSocket.connect(to)
+      yield* client.put("k", "v")
+      assert.strictEqual(clientHangUps.limit, 19)
+    })
+  )
+
   it.live("beyond their number is counted, and told of once in a while", () =>
     Effect.gen(function* () {
       const { clientHangUps, events, to } = yield* serve({ clientConnectionsMax: 1 })
       const client = yield* RpcClientSocket.connect(to)
       yield* client.put("k", "v")
       const others = yield* Effect.forEach([1, 2, 3], () => Sockets.connecting(to))
+      for (const { socket } of others) socket.write(Buffer.of(1))
       yield* Sockets.until(() => others.every(({ isClosed, isEnded }) => isClosed || isEnded))
       assert.strictEqual(clientHangUps.limit, 3)
       assert.deepStrictEqual(events, ["ClientConnectionsFull"])

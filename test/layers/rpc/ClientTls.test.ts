@@ -44,7 +44,8 @@ const counted = () => {
 
 const served = Effect.fnUntraced(function* (
   current: () => NodeKey.PrivateKey | undefined = () => cluster,
-  settings: Partial<NodeSettings> = {}
+  settings: Partial<NodeSettings> = {},
+  caughtUp: Effect.Effect<void> = Effect.void
 ) {
   const { beforeWrite, written } = counted()
   const context = yield* Layer.build(
@@ -52,7 +53,10 @@ const served = Effect.fnUntraced(function* (
       Layer.provide(NodeConfigLive.layer(settings)),
       Layer.provide(NodeFront.layer),
       Layer.provide(
-        Stub.layer({ script: { beforeWrite, access: () => access }, proposalTimeoutMillis: 500 })
+        Stub.layer({
+          script: { beforeWrite, caughtUp, access: () => access },
+          proposalTimeoutMillis: 500
+        })
       ),
       Layer.provide(
         Layer.succeed(ClusterKey, {
@@ -117,6 +121,19 @@ describe("a node that listens beyond its machine", () => {
     })
   )
 
+  live("catches up first if it has yet to apply the keys of the cluster", () =>
+    Effect.gen(function* () {
+      let key: NodeKey.PrivateKey | undefined
+      const catchesUp = Effect.sync(() => {
+        key = cluster
+      })
+      const { at, written } = yield* served(() => key, {}, Effect.delay(catchesUp, 50))
+      const client = yield* RpcClientSocket.connect(at, { credentials: { key: app, fingerprint } })
+      yield* client.put("k", "v")
+      expect(written.count).toBe(1)
+    })
+  )
+
   live("hangs up on whoever comes in clear, without a key, or for something else", () =>
     Effect.gen(function* () {
       const { at } = yield* served()
@@ -143,9 +160,7 @@ describe("a node that listens beyond its machine", () => {
       const ofAnother = { key: app, fingerprint: NodeKey.pinOf(app) }
       const asking = Effect.scoped(RpcClientSocket.connect(at, { credentials: ofAnother }))
       const { message } = yield* Effect.flip(asking)
-      expect(message).toMatch(
-        /not the cluster that this access file is for.*sealog access renew-key/
-      )
+      expect(message).toMatch(/not have the fingerprint in this access file.*sealog access list/)
     })
   )
 })

@@ -36,6 +36,7 @@ const served = Effect.gen(function* () {
     Layer.provide([
       Layer.mock(AccessAdmin, {
         current: () => access,
+        isClosed: () => false,
         fileOf: () => "current",
         saw: () => {},
         unrecorded: () => [],

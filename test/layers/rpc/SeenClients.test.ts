@@ -5,6 +5,7 @@ import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as TestClock from "effect/testing/TestClock"
+import * as SeenKeys from "../../../src/domain/access/SeenKeys.ts"
 import { NotLeader } from "../../../src/domain/engine/Errors.ts"
 import type { KeyId, Pin } from "../../../src/domain/Ids.ts"
 import * as SeenClients from "../../../src/layers/rpc/SeenClients.ts"
@@ -19,22 +20,24 @@ it.effect(
   "a client is recorded when a leader answers, and noted again while it is connected",
   () => {
     const uses = new Set<KeyUse>()
-    let sawCount = 0
+    /** Does the replicated state have it? */
+    let isKnown = false
     let askedCount = 0
     let hasLeader = false
     const admin = Layer.mock(AccessAdmin, {
       current: () => new Map(),
+      isClosed: () => false,
       fingerprint: () => undefined,
       fileOf: () => "current",
-      saw: ({ length }) => {
-        sawCount += 1
-        if (uses.size === 0 && length > 0) uses.add({ pin: client.pin, keyId: 7 as KeyId })
+      saw: () => {
+        if (!isKnown && uses.size === 0) uses.add({ pin: client.pin, keyId: 7 as KeyId })
       },
       unrecorded: () => [...uses],
       recorded: (use) => void uses.delete(use),
       record: () =>
         Effect.suspend(() => {
           askedCount += 1
+          isKnown = hasLeader
           return hasLeader ? Effect.void : Effect.fail(new NotLeader({ leader: undefined }))
         })
     })
@@ -44,15 +47,18 @@ it.effect(
         const socket = new EventEmitter() as Socket
         seen(socket, client)
         yield* seconds(3)
-        expect([sawCount, askedCount, uses.size], "cut off").toEqual([1, 3, 1])
+        expect([isKnown, askedCount, uses.size], "cut off").toEqual([false, 3, 1])
         hasLeader = true
-        yield* seconds(3)
-        expect([sawCount, askedCount, uses.size]).toEqual([1, 4, 0])
         yield* seconds(10)
-        expect([sawCount, askedCount], "it is still connected").toEqual([2, 5])
+        expect([isKnown, askedCount, uses.size]).toEqual([true, 4, 0])
+        // Another program of the client has used a new file, which counts as the only one.
+        isKnown = false
+        yield* TestClock.adjust(SeenKeys.notedWithinMillis)
+        expect([isKnown, askedCount], "it is still connected").toEqual([true, 5])
         socket.emit("close")
+        isKnown = false
         yield* seconds(60)
-        expect([sawCount, askedCount]).toEqual([2, 5])
+        expect([isKnown, askedCount]).toEqual([false, 5])
       })
     ).pipe(Effect.provide(admin))
   }

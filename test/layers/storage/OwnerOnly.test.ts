@@ -51,6 +51,7 @@ const ownModes = {
   BALLAST: "600",
   LOCK: "600",
   "NODE-KEY": "600",
+  "PEER-KEYS": "600",
   log: "700",
   "log/data.mdb": "600",
   "log/lock.mdb": "600",

@@ -1,9 +1,12 @@
 /** What probes and scrapers are answered, and when the port closes. */
-import { connect } from "node:net"
+import { type IncomingMessage, request } from "node:http"
+import { request as requestSecurely } from "node:https"
+import { connect, type Socket } from "node:net"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Scope from "effect/Scope"
+import { AccessDenied } from "../../../src/domain/access/Errors.ts"
 import type { Unready } from "../../../src/domain/engine/Readiness.ts"
 import * as MetricsServer from "../../../src/layers/telemetry/MetricsServer.ts"
 import { NodeHealth } from "../../../src/layers/telemetry/NodeHealth.ts"
@@ -31,11 +34,59 @@ const asked = (
 
 /** Nobody needs to show anything on this machine. */
 const guard: MetricsServer.Guard = {
+  isNeededLocally: false,
   keys: { shown: undefined, asked: (_, done) => done(null) },
   refusalOf: () => assert.fail("somebody on this machine was judged")
 }
 
 const served = (health: NodeHealth) => MetricsServer.serve(loopback, health, guard)
+
+/** Metrics need a key here too, and nobody has one. */
+const servedSecurely = MetricsServer.serve(loopback, node(), {
+  ...guard,
+  isNeededLocally: true,
+  refusalOf: () => new AccessDenied({ reason: "notProven" })
+})
+
+interface Asking {
+  readonly path: string
+  readonly method?: string
+  readonly host?: string
+  readonly isSecure?: boolean
+}
+
+/** On a connection of its own. */
+const answerTo = (
+  { address }: MetricsServer.MetricsServer,
+  { host = "localhost", isSecure = false, method = "GET", path }: Asking
+) =>
+  Effect.promise(async () => {
+    const send = isSecure ? requestSecurely : request
+    const answer = await new Promise<IncomingMessage>((resolve, reject) => {
+      const options = { ...address, path, method, headers: { host }, agent: false as const }
+      send({ ...options, rejectUnauthorized: false }, resolve)
+        .on("error", reject)
+        .end()
+    })
+    const text = (await answer.toArray()).join("")
+    return { status: answer.statusCode, text, allow: answer.headers.allow }
+  })
+
+/** As many connections as there may be, on which nothing is sent. */
+const heldConnections = ({ address }: MetricsServer.MetricsServer) =>
+  Effect.replicateEffect(
+    Effect.acquireRelease(
+      Effect.promise(
+        () =>
+          new Promise<Socket>((resolve) => {
+            const socket = connect(address.port, address.host, () => resolve(socket))
+            socket.on("error", () => {})
+          })
+      ),
+      (socket) => Effect.sync(() => socket.destroy())
+    ),
+    MetricsServer.connectionsMax
+  )
 
 describe("/healthz", () => {
   it.live("is 200 while the node runs, also while requests had better go elsewhere", () =>
@@ -70,6 +121,52 @@ describe("/healthz", () => {
 })
 
 describe("the socket of the metrics", () => {
+  it.live("answers probes while a client holds all connections", () =>
+    Effect.gen(function* () {
+      for (const isSecure of [false, true]) {
+        const server = yield* isSecure ? servedSecurely : served(node())
+        yield* heldConnections(server)
+        for (const path of ["/healthz", "/readyz"]) {
+          const answer = yield* answerTo(server, { path, isSecure })
+          assert.deepInclude(answer, { status: 200, text: "ok\n" })
+        }
+      }
+    }).pipe(Effect.scoped)
+  )
+
+  it.live("answers requests for metrics by address, and none by the name of a web page", () =>
+    Effect.gen(function* () {
+      const server = yield* served(node(() => ({ reason: "NoLeader", detail: "nobody leads" })))
+      for (const host of ["localhost:9464", "127.0.0.1:9464", "10.0.0.1:9090", "[::1]:9464"]) {
+        assert.deepInclude(yield* answerTo(server, { path: "/metrics", host }), { status: 200 })
+      }
+      const host = "evil.example"
+      assert.deepInclude(yield* answerTo(server, { path: "/metrics", host }), { status: 421 })
+      assert.deepInclude(yield* answerTo(server, { path: "/healthz", host }), { status: 200 })
+      const { text } = yield* answerTo(server, { path: "/readyz", host })
+      assert.strictEqual(text, "unavailable\n")
+    }).pipe(Effect.scoped)
+  )
+
+  it.live("refuses metrics without a key if they need access", () =>
+    Effect.gen(function* () {
+      const server = yield* servedSecurely
+      const answer = yield* answerTo(server, { path: "/metrics", isSecure: true })
+      assert.deepInclude(answer, { status: 403 })
+    }).pipe(Effect.scoped)
+  )
+
+  it.live("says which methods there are", () =>
+    Effect.gen(function* () {
+      const server = yield* served(node())
+      for (const path of ["/metrics", "/healthz", "/readyz"]) {
+        const answer = yield* answerTo(server, { path, method: "POST" })
+        assert.deepInclude(answer, { status: 405, allow: "GET" })
+      }
+      assert.deepInclude(yield* answerTo(server, { path: "/other" }), { status: 404 })
+    }).pipe(Effect.scoped)
+  )
+
   it.live("closes at once, also under a client that never ends its request", () =>
     Effect.gen(function* () {
       const scope = yield* Scope.make()

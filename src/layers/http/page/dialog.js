@@ -1,5 +1,6 @@
 /** What an administrator is asked before the page does something, and told afterwards. */
 import { at, focusAgain, made } from "./elements.js"
+import * as session from "./session.js"
 
 /** @typedef {import("../UiActions.ts").Told} Told */
 /** @typedef {{ title: string, text: string, go: string, action: object, rehearse?: boolean }} Plan */
@@ -15,9 +16,8 @@ let opener = { id: "", section: null }
 
 /** @param {object} action @returns {Promise<Told & { error?: string, message?: string }>} */
 const ask = async (action) => {
-  const headers = { "content-type": "application/json" }
   try {
-    const answer = await fetch("/do", { method: "POST", headers, body: JSON.stringify(action) })
+    const answer = await session.post("/do", action)
     const text = await answer.text()
     const isJson = answer.headers.get("content-type")?.includes("json") === true
     return isJson ? JSON.parse(text) : { text, error: "Refused" }

@@ -5,6 +5,7 @@
 import { rounded, showRates } from "./charts.js"
 import { proposal } from "./dialog.js"
 import { at, made, shown } from "./elements.js"
+import * as session from "./session.js"
 
 /** @typedef {import("../ClusterWatch.ts").State} State */
 /** @typedef {import("../ClusterWatch.ts").Sample} Sample */
@@ -15,6 +16,7 @@ const samplesMax = 3_600
 const keysMax = 8
 /** A state is told every second or so. */
 const newsMillisMax = 4_000
+const retryMillis = 1_000
 const steps = /** @type {const} */ (["gate", "registration", "drain", "append", "apply"])
 /** What an operator calls them. */
 const stepNames = {
@@ -77,15 +79,18 @@ const sealLog = {
   rehearse: true
 }
 
+/** @param {boolean} isPartly */
+const sealedTextOf = (isPartly) => (isPartly ? "sealed from now on" : "sealed ✓")
+
 /** @param {State} state */
-const showPhase = ({ mayAdminister, phase }) => {
-  shown("phases", phase, () =>
+const showPhase = ({ hasOldInClear, mayAdminister, phase }) => {
+  shown("phases", [hasOldInClear, phase], () =>
     ["Values", "Log"].map((what, index) => {
       if (phase === undefined) return made("li", { text: what })
       const isDone = index < phase
       return made("li", {
         className: isDone ? "done" : "",
-        text: `${what} ${isDone ? "sealed ✓" : "in clear"}`
+        text: `${what} ${isDone ? sealedTextOf(hasOldInClear && index === 0) : "in clear"}`
       })
     })
   )
@@ -252,21 +257,33 @@ at("keys-more").addEventListener("click", () => {
   if (latest !== undefined) showKeys(latest)
 })
 
-const states = new EventSource("/state")
-// Whoever comes back is told everything again.
-states.addEventListener("open", () => samples.splice(0))
-states.addEventListener("message", ({ data }) => {
-  latest = JSON.parse(data)
-  if (latest !== undefined) show(latest)
-})
-states.addEventListener("error", async () => {
+/** Shows each line of `/state` until it ends. Returns why nothing more will come, if so. */
+const follow = async () => {
+  const answer = await session.get("/state")
+  if (answer.status === 403) return (await answer.text()).trim()
+  const reader = answer.body?.pipeThrough(new TextDecoderStream()).getReader()
+  // The first line tells everything again.
+  samples.splice(0)
+  let text = ""
+  for (;;) {
+    const { done, value = "" } = (await reader?.read()) ?? { done: true }
+    if (done) return undefined
+    const lines = (text + value).split("\n")
+    text = lines.pop() ?? ""
+    for (const line of lines) {
+      latest = JSON.parse(line)
+      if (latest !== undefined) show(latest)
+    }
+  }
+}
+
+const followAlways = async () => {
+  const refusal = await follow().catch(() => undefined)
   at("main").classList.add("old")
-  tellHealth("`sealog ui` does not answer", true)
-  // The browser asks again by itself, unless it was refused.
-  if (states.readyState !== EventSource.CLOSED) return
-  const answer = await fetch("/").catch(() => undefined)
-  if (answer?.status === 403) tellHealth((await answer.text()).trim(), true)
-})
+  tellHealth(refusal ?? "`sealog ui` does not answer", true)
+  if (refusal === undefined) setTimeout(followAlways, retryMillis)
+}
+followAlways()
 
 setInterval(() => {
   const millis = performance.now() - newsAt

@@ -1,14 +1,14 @@
 /**
- * The bytes of answers that clients have not taken yet, for a node, for each client with a key and for each
- * connection (SPEC §9).
+ * Bounds the bytes that a node buffers for clients: for all of them, for each client and for each connection
+ * (SPEC §9). Answers and incomplete requests have a budget each.
  *
- * Who finds no room waits. Connections take turns, and one that has waited longest for room of the node is
- * not passed by another. What must never happen: more taken than there is, room that is not given back, a
- * connection that others keep waiting for ever. Proof: `AnswerBudget.test.ts`.
+ * A request for bytes waits until there is room. Connections take turns, and none overtakes the connection
+ * that has waited longest for room of the node. What must never happen: more bytes than the limit, room that
+ * is never returned, a connection that waits for ever. Proof: `ByteBudget.test.ts`.
  */
 import type { Pin } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
-import { shareOf } from "./ClientShare.ts"
+import { shareOf } from "./Shares.ts"
 
 /** In bytes. */
 export interface Limits {
@@ -21,11 +21,11 @@ interface Waiting {
   readonly granted: () => void
 }
 
-/** Mutable: what one connection has taken, and who waits for more of it. */
+/** Mutable: the bytes that one connection uses, and its requests for more. */
 export class ConnectionBudget {
   bytes = 0
   readonly waiting: Array<Waiting> = []
-  /** By its key, if it has shown one. */
+  /** `undefined` if it has shown no key. */
   readonly client: Pin | undefined
 
   constructor(client?: Pin) {
@@ -34,13 +34,13 @@ export class ConnectionBudget {
 }
 
 /** Mutable: one per node. */
-export class AnswerBudget {
+export class ByteBudget {
   private readonly limits: Limits
   private readonly clientBytesMax: number
   private bytes = 0
-  /** Of those that have taken any. */
+  /** Clients that use no bytes are absent. */
   private readonly ofClients = new Map<Pin, number>()
-  /** Connections on which somebody waits, the next one first. */
+  /** Connections that wait, in turn. */
   private readonly turns: Array<ConnectionBudget> = []
   private isGranting = false
 
@@ -50,7 +50,7 @@ export class AnswerBudget {
     this.clientBytesMax = Math.max(limits.connection, shareOf(limits.node))
   }
 
-  /** Taken by all connections. */
+  /** The bytes that all connections use. */
   get bytesTaken(): number {
     return this.bytes
   }
@@ -69,13 +69,18 @@ export class AnswerBudget {
     return false
   }
 
-  /** Who waited does so no more. */
+  /** Ends the wait of a request. */
   withdraw(connection: ConnectionBudget, waiting: Waiting): void {
     const at = connection.waiting.indexOf(waiting)
     if (at < 0) return
     connection.waiting.splice(at, 1)
     if (connection.waiting.length === 0) this.turns.splice(this.turns.indexOf(connection), 1)
     this.grant()
+  }
+
+  /** Does a connection wait? */
+  get isWaitedFor(): boolean {
+    return this.turns.length > 0
   }
 
   giveBack(connection: ConnectionBudget, bytes: number): void {
@@ -104,7 +109,7 @@ export class AnswerBudget {
     invariant(connection.bytes >= 0 && this.bytes >= 0, "what is given back was taken")
   }
 
-  /** Who is granted room may use it and give it back before this returns. */
+  /** `granted` may return the bytes before this method ends. */
   private grant(): void {
     if (this.isGranting) return
     this.isGranting = true
@@ -112,7 +117,7 @@ export class AnswerBudget {
     this.isGranting = false
   }
 
-  /** The first connection that may have more; none if the node has no room for what it waits for. */
+  /** The next request that fits. */
   private next(): Waiting | undefined {
     const at = this.turns.findIndex((each) => this.fits(each, each.waiting[0]!.bytes))
     const connection = this.turns[at]

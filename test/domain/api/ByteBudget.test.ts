@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest"
-import { AnswerBudget, ConnectionBudget } from "../../../src/domain/api/AnswerBudget.ts"
+import { ByteBudget, ConnectionBudget } from "../../../src/domain/api/ByteBudget.ts"
 import type { Pin } from "../../../src/domain/Ids.ts"
 import { seededNumbers } from "../../support/SeededNumbers.ts"
 
@@ -7,7 +7,7 @@ const limits = { connection: 10, node: 25 }
 
 /** Takes bytes for connections and notes in which order they are granted. */
 class Takers {
-  readonly budget = new AnswerBudget(limits)
+  readonly budget = new ByteBudget(limits)
   readonly connections = Array.from({ length: 4 }, () => new ConnectionBudget())
   readonly granted: Array<string> = []
 
@@ -68,7 +68,7 @@ describe("the budget of answers", () => {
   })
 
   it("lets a client wait that has taken its part on several connections, and no other", () => {
-    const budget = new AnswerBudget({ connection: 10, node: 80 })
+    const budget = new ByteBudget({ connection: 10, node: 80 })
     const [own, other] = ["aa".repeat(32) as Pin, "bb".repeat(32) as Pin]
     const connections = [own, own, own, other].map((client) => new ConnectionBudget(client))
     const granted: Array<number> = []
@@ -84,7 +84,7 @@ describe("the budget of answers", () => {
 
   it("never has more taken than there is, and ends with nothing taken and nobody waiting", () => {
     const random = seededNumbers(7)
-    const budget = new AnswerBudget(limits)
+    const budget = new ByteBudget(limits)
     const connections = Array.from({ length: 5 }, () => new ConnectionBudget())
     const held: Array<{ connection: ConnectionBudget; bytes: number }> = []
     let asked = 0

@@ -1,0 +1,278 @@
+/**
+ * The table of API operations (SPEC §9, §21): the role that each needs, where it runs, what it waits for,
+ * whether it may be repeated, and what its client holds meanwhile.
+ *
+ * Role checks, limits, forwarding, retries and clients read this table, so every way into a node applies the
+ * same rules. An operation without a row does not compile. Proof: `Judgement.test.ts`,
+ * `test/security/WaysIn.test.ts`.
+ */
+import type * as Rpc from "effect/rpc/Rpc"
+import type * as RpcGroup from "effect/rpc/RpcGroup"
+import type { Role } from "../access/Access.ts"
+import * as Span from "../kv/Span.ts"
+import * as Txn from "../kv/Txn.ts"
+import * as Limits from "../Limits.ts"
+import type { SealogApi } from "./SealogApi.ts"
+import type { Load } from "./Shares.ts"
+
+type Rpcs = RpcGroup.Rpcs<typeof SealogApi>
+export type Tag = Rpcs["_tag"]
+export type RpcOf<T extends Tag> = Extract<Rpcs, { readonly _tag: T }>
+export type PayloadOf<T extends Tag> = Rpc.Payload<RpcOf<T>>
+export type SuccessOf<T extends Tag> = Rpc.Success<RpcOf<T>>
+/** Also how a stream of answers can end. */
+export type FailureOf<T extends Tag> = Rpc.ErrorExit<RpcOf<T>>
+/** The arguments of a call: none without a payload. */
+export type Given<T extends Tag> = PayloadOf<T> extends void ? [] : [payload: PayloadOf<T>]
+
+/**
+ * May a client repeat a request that got no answer? `always`: a repetition changes nothing. `untilKnown`: it
+ * changes nothing either, but its answer may say that the change was there already. `ifNotProposed`: only if
+ * the request was certainly not proposed. `never`: the caller decides.
+ */
+export type Repeat = "always" | "untilKnown" | "ifNotProposed" | "never"
+
+export interface Operation<in Payload = never> {
+  /** `call`: each call in the frame needs its own role. `operator`: only the node's `SOCKET` accepts it. */
+  readonly role: Role | "call" | "operator"
+  /** The keys that it reads or writes. The client's prefix must cover them. */
+  readonly keys?: (payload: Payload) => ReadonlyArray<Span.Span>
+  /** Members send it to each other. Clients do not offer it. */
+  readonly isBetweenMembers?: true
+  /** It changes members, keys, access or the leader, so the node logs who sent it. */
+  readonly isReported?: true
+  /** `member`: at the member that the request names. */
+  readonly runs: "here" | "leader" | "member"
+  /**
+   * What the node waits for instead of returning an error. `cutover`: a cutover or an election. `leader`: an
+   * election, and a repetition if the leader was lost. `outcome`: until the outcome is known.
+   */
+  readonly waitsFor: "nothing" | "election" | "leader" | "cutover" | "outcome"
+  /** How long a member waits for the leader's answer; `layers/front/Routes` has the times. */
+  readonly takes?: "proposal" | "change" | "admission" | "cutover" | "survey" | "audit"
+  readonly repeat: Repeat
+  /** What the client holds until the answer. A request that holds nothing is answered under any load. */
+  readonly holds: Load | ((payload: Payload) => Load)
+}
+
+const nothing = {} as const
+const request = { requests: 1 } as const
+
+/** Answered at once, by the node that receives it. */
+const status = {
+  role: "metrics",
+  runs: "here",
+  waitsFor: "nothing",
+  repeat: "always",
+  holds: nothing
+} as const
+/** The answer takes some work, or asks other members. */
+const question = { ...status, holds: request } as const
+const adminQuestion = { ...question, role: "admin" } as const
+
+const read = { ...question, role: "read", waitsFor: "cutover" } as const
+const write = {
+  role: "write",
+  runs: "leader",
+  waitsFor: "cutover",
+  takes: "proposal",
+  repeat: "ifNotProposed",
+  holds: request
+} as const
+const lease = { ...write, waitsFor: "outcome", repeat: "always" } as const
+/** From an embedding program. Bytes that its state machine does not know would halt every node. */
+const replica = { ...write, role: "admin", isBetweenMembers: true } as const
+
+const administration = {
+  ...write,
+  role: "admin",
+  isReported: true,
+  waitsFor: "leader",
+  takes: "change",
+  repeat: "untilKnown"
+} as const
+/** Not repeated after a lost leader, which may have made the change. */
+const membership = {
+  ...administration,
+  waitsFor: "election",
+  repeat: "ifNotProposed"
+} as const
+const ofOneNode = {
+  role: "admin",
+  isReported: true,
+  runs: "here",
+  waitsFor: "nothing",
+  repeat: "ifNotProposed",
+  holds: request
+} as const
+
+interface Keyed {
+  readonly key: Uint8Array
+}
+
+const keyOf = ({ key }: Keyed) => [Span.only(key)]
+const spanOf = ({ span }: { readonly span: Span.Span }) => [span]
+
+/** About what a write costs beside its keys and values. */
+const overheadBytes = Limits.kibibyte
+const bytesOfTxn = (txn: Omit<Txn.Txn, "_tag">) => Txn.bytesOf({ _tag: "Txn", ...txn })
+
+export const operations = {
+  // Keys and values.
+  KvGet: { ...read, keys: keyOf },
+  KvRange: { ...read, keys: spanOf },
+  KvPut: {
+    ...write,
+    keys: keyOf,
+    holds: ({ key, value }) => ({ requests: 1, bytes: key.length + value.length + overheadBytes })
+  },
+  KvDelete: { ...write, keys: keyOf },
+  KvTxn: {
+    ...write,
+    keys: ({ compares, onFailure, onSuccess }) =>
+      [...compares, ...onSuccess, ...onFailure].flatMap(keyOf),
+    holds: (txn) => ({ requests: 1, bytes: bytesOfTxn(txn) + overheadBytes })
+  },
+  KvOpenSession: write,
+  KvCloseSession: write,
+  KvWriteAll: {
+    ...write,
+    role: "call",
+    repeat: "never",
+    holds: ({ writes }) => ({
+      requests: writes.length,
+      bytes: writes.reduce((bytes, { content }) => bytes + content.length + overheadBytes, 0)
+    })
+  },
+  KvGetAll: {
+    ...read,
+    role: "call",
+    repeat: "never",
+    holds: ({ keys }) => ({ requests: keys.length })
+  },
+
+  // Changes, and leases.
+  Watch: { ...read, keys: spanOf, repeat: "never", holds: { watches: 1 } },
+  WatchKeep: { ...write, role: "read", waitsFor: "leader", repeat: "untilKnown" },
+  WatchLimit: { ...administration, takes: "proposal" },
+  LeaseGrant: lease,
+  LeaseKeepAlive: lease,
+  LeaseList: lease,
+  LeaseRevoke: lease,
+
+  // The state of nodes.
+  AdminStatus: status,
+  CutoverProgress: status,
+  EncryptionStatus: status,
+  MemberList: status,
+  EncryptionSurvey: question,
+  StatusSurvey: question,
+  NodeReport: adminQuestion,
+  MemberAudit: { ...question, holds: { audits: 1 } },
+  ClusterAudit: { ...question, holds: { audits: 1 } },
+
+  // Encryption.
+  EnableStorageEnvelope: administration,
+  EnableRaftEnvelope: { ...administration, waitsFor: "election", takes: "cutover" },
+  CutoverDryRun: { ...adminQuestion, runs: "leader", waitsFor: "election", takes: "cutover" },
+  RotateDek: { ...administration, waitsFor: "outcome", takes: "proposal" },
+  // A repetition would answer that there is no such key.
+  RetireDek: {
+    ...administration,
+    waitsFor: "nothing",
+    takes: "audit",
+    repeat: "ifNotProposed",
+    holds: { audits: 1 }
+  },
+  Rewrite: administration,
+  SlotAdd: administration,
+  SlotsRemove: administration,
+  ScrubReadiness: adminQuestion,
+  ScrubPlan: { ...adminQuestion, runs: "leader", takes: "survey" },
+  ScrubMember: { ...ofOneNode, runs: "member", repeat: "untilKnown" },
+
+  // Backups.
+  SnapshotSave: {
+    ...question,
+    role: "backup",
+    waitsFor: "election",
+    repeat: "never",
+    holds: { snapshots: 1 }
+  },
+  SnapshotProve: { ...adminQuestion, isReported: true },
+
+  // Members.
+  MemberAdd: { ...membership, takes: "admission" },
+  MemberInvite: ofOneNode,
+  MemberPromote: membership,
+  MemberRemove: membership,
+  LeaderTransfer: membership,
+  UpgradeFinish: administration,
+  /** It changes which members this one node trusts, so no role of the cluster allows it. */
+  MemberAccept: { ...ofOneNode, role: "operator" },
+  MemberRoom: { ...adminQuestion, isBetweenMembers: true },
+  MemberStanding: { ...adminQuestion, isBetweenMembers: true },
+
+  // Access.
+  AccessList: adminQuestion,
+  AccessAdd: { ...administration, takes: "proposal" },
+  AccessRemove: { ...administration, takes: "proposal" },
+  /** It removes protection, so only an operator of a node may do it. */
+  AccessOpen: { ...administration, role: "operator", takes: "proposal" },
+  AccessRenewKey: { ...administration, takes: "proposal" },
+  AccessSeen: { ...write, role: "admin", isBetweenMembers: true, waitsFor: "nothing" },
+
+  ReplicaPropose: replica,
+  ReplicaProposeOnce: replica,
+  ReplicaOpenSession: replica,
+  ReplicaCloseSession: replica
+} as const satisfies { readonly [T in Tag]: Operation<PayloadOf<T>> }
+
+type Operations = typeof operations
+
+/** The operations that clients offer. */
+export type ClientTag = {
+  [T in Tag]: Operations[T] extends { readonly isBetweenMembers: true } ? never : T
+}[Tag]
+
+/** Tags of the operations that clients offer. */
+export const clientTags = (Object.keys(operations) as ReadonlyArray<Tag>).filter(
+  (tag): tag is ClientTag => !("isBetweenMembers" in operations[tag])
+)
+
+/** Returns `undefined` if no operation has this name. */
+export const find = (tag: string): Operation | undefined =>
+  Object.hasOwn(operations, tag) ? (operations[tag as Tag] as Operation) : undefined
+
+/** The one request that comes by HTTP alone. */
+export const metrics = "GET /metrics"
+
+/** A request that this release does not know is for administrators. */
+export const roleOf = (tag: string): Operation["role"] =>
+  tag === metrics ? "metrics" : (find(tag)?.role ?? "admin")
+
+/** The role that a client must have. A frame that is asked for as a whole is for administrators. */
+export function clientRoleOf(tag: string): Role {
+  const role = roleOf(tag)
+  return role === "call" || role === "operator" ? "admin" : role
+}
+
+export const isReported = (tag: string): boolean => {
+  const operation = find(tag)
+  return operation === undefined || operation.isReported === true
+}
+
+/** Of a write with a session, the writer decides. */
+export const repeatOf = <T extends Tag>(tag: T, payload: PayloadOf<T>): Repeat => {
+  const { session } = (payload ?? {}) as { readonly session?: unknown }
+  if (session !== undefined) return "never"
+  const isRead =
+    tag === "KvTxn" && Txn.isReadOnly({ _tag: "Txn", ...(payload as PayloadOf<"KvTxn">) })
+  return isRead ? "always" : operations[tag].repeat
+}
+
+/** What the client holds until the answer. */
+export const loadOf = (tag: string, payload: unknown): Load => {
+  const holds = find(tag)?.holds ?? request
+  return typeof holds === "function" ? holds(payload as never) : holds
+}

@@ -1,0 +1,100 @@
+/**
+ * When the data keys were created, by the clock of whoever led then: a record of the table `sidecar`, and the
+ * command that adds to it (SPEC §8, §18).
+ *
+ * The state has no clock, so a leader dates each key that has no date yet. One from before the level that
+ * knows of dates gets that of the day on which it is first seen. What must never happen: a date that changes.
+ * Proof: `KeyDates.test.ts`.
+ *
+ * Shapes:
+ * - the command, of a payload: `0x0c ‖ 0x01 ‖ createdMillis(8) ‖ count(2)`, then `keyId(4)` each
+ * - the record: `version 0x01 ‖ count(2)`, then `keyId(4) ‖ createdMillis(8)` each, ascending
+ */
+import * as Result from "effect/Result"
+import { ByteReader } from "../bytes/ByteReader.ts"
+import { ByteWriter } from "../bytes/ByteWriter.ts"
+import type { Malformed, RecordCorrupted } from "../bytes/Errors.ts"
+import { UnknownOpcode } from "../bytes/Errors.ts"
+import * as Record from "../bytes/Record.ts"
+import type { GroupId, KeyId } from "../Ids.ts"
+
+export type KeyDates = ReadonlyMap<KeyId, number>
+
+export interface DateKeys {
+  readonly _tag: "DateKeys"
+  readonly createdMillis: number
+  readonly keyIds: ReadonlyArray<KeyId>
+}
+
+export const opcode = 0x0c
+const subTag = 0x01
+const version = 0x01
+
+/** Beside the other records of that table. */
+export const key: Uint8Array = Buffer.from([4])
+
+/** With the date for those of these keys that have none; keys that are gone are forgotten. */
+export function dated(
+  before: KeyDates | undefined,
+  { createdMillis, keyIds }: Omit<DateKeys, "_tag">,
+  known: ReadonlyArray<{ readonly id: KeyId }>
+): KeyDates {
+  const dates = new Map<KeyId, number>()
+  for (const { id } of known) {
+    const date = before?.get(id) ?? (keyIds.includes(id) ? createdMillis : undefined)
+    if (date !== undefined) dates.set(id, date)
+  }
+  return dates
+}
+
+export const encodeCommand = ({ createdMillis, keyIds }: Omit<DateKeys, "_tag">): Buffer => {
+  const writer = ByteWriter.allocate(12 + 4 * keyIds.length)
+    .u8(opcode)
+    .u8(subTag)
+  writer.u64(createdMillis).u16(keyIds.length)
+  for (const keyId of keyIds) writer.u32(keyId)
+  return writer.done()
+}
+
+export function decodeCommand(
+  body: Uint8Array
+): Result.Result<DateKeys, Malformed | UnknownOpcode> {
+  const reader = new ByteReader("dates of keys", body)
+  reader.choice(opcode, opcode, "unknownTag")
+  const found = reader.u8()
+  if (body.length > 1 && found !== subTag) {
+    return Result.fail(new UnknownOpcode({ opcode, subTag: found }))
+  }
+  const createdMillis = reader.u64()
+  const count = reader.count("u16", 4)
+  const keyIds = Array.from({ length: count }, () => reader.within("u32", 1, 0xffffffff) as KeyId)
+  return reader.end({ _tag: "DateKeys", createdMillis, keyIds })
+}
+
+const identityOf = (groupId: GroupId): Record.Identity => ({ label: "sidecar/keyDates", groupId })
+
+export function encode(groupId: GroupId, dates: KeyDates): Buffer {
+  const writer = ByteWriter.allocate(3 + 12 * dates.size)
+    .u8(version)
+    .u16(dates.size)
+  for (const [keyId, millis] of [...dates].toSorted(([a], [b]) => a - b)) {
+    writer.u32(keyId).u64(millis)
+  }
+  return Record.encode(identityOf(groupId), writer.done())
+}
+
+export const decode = (
+  groupId: GroupId,
+  record: Uint8Array
+): Result.Result<KeyDates, RecordCorrupted> =>
+  Record.decodeAs(identityOf(groupId), record, (body) => {
+    const reader = new ByteReader("dates of keys", body)
+    reader.version(version)
+    const dates = new Map<KeyId, number>()
+    let last = 0
+    for (let left = reader.count("u16", 12); left > 0 && !reader.isRefused; left--) {
+      last = reader.within("u32", last + 1, 0xffffffff)
+      dates.set(last as KeyId, reader.u64())
+    }
+    return reader.end(dates)
+  })

@@ -1,0 +1,141 @@
+/**
+ * Intervals of keys, ordered by their start: finds those that contain a key without looking at the others.
+ *
+ * An AVL tree, so that no choice of keys makes it deep. Each node also has the largest end below it. Trees
+ * are immutable: a search goes on undisturbed while its caller adds and removes intervals.
+ * Proof: `IntervalTree.test.ts`, against a list.
+ */
+
+/** Half-open; without `until` it has no end. It is empty if `until` is not above `from`. */
+export interface Interval {
+  readonly from: string
+  readonly until: string | undefined
+}
+
+export type IntervalTree<A extends Interval> = Node<A> | undefined
+
+interface Node<A extends Interval> {
+  readonly left: IntervalTree<A>
+  readonly interval: A
+  readonly right: IntervalTree<A>
+  readonly height: number
+  /** The largest `until` of this node and all below it. */
+  readonly untilMax: string | undefined
+}
+
+/** The interval with exactly these bounds. */
+export function find<A extends Interval>(tree: IntervalTree<A>, bounds: Interval): A | undefined {
+  let node = tree
+  while (node !== undefined) {
+    const order = compare(bounds, node.interval)
+    if (order === 0) return node.interval
+    node = order < 0 ? node.left : node.right
+  }
+  return undefined
+}
+
+/** Replaces an interval with the same bounds. */
+export function add<A extends Interval>(tree: IntervalTree<A>, interval: A): IntervalTree<A> {
+  if (tree === undefined) return nodeOf<A>(undefined, interval, undefined)
+  const { left, right } = tree
+  const order = compare(interval, tree.interval)
+  if (order === 0) return nodeOf(left, interval, right)
+  return order < 0
+    ? balanced(add(left, interval), tree.interval, right)
+    : balanced(left, tree.interval, add(right, interval))
+}
+
+export function remove<A extends Interval>(
+  tree: IntervalTree<A>,
+  bounds: Interval
+): IntervalTree<A> {
+  if (tree === undefined) return undefined
+  const { interval, left, right } = tree
+  const order = compare(bounds, interval)
+  if (order < 0) return balanced(remove(left, bounds), interval, right)
+  if (order > 0) return balanced(left, interval, remove(right, bounds))
+  if (left === undefined || right === undefined) return left ?? right
+  const next = first(right)
+  return balanced(left, next, remove(right, next))
+}
+
+/**
+ * Those that contain the key, in order. Looks at O(log n) nodes, and as many again for each interval that it
+ * finds.
+ */
+export function containing<A extends Interval>(tree: IntervalTree<A>, key: string): Array<A> {
+  const found: Array<A> = []
+  collect(tree, key, found)
+  return found
+}
+
+function collect<A extends Interval>(tree: IntervalTree<A>, key: string, found: Array<A>): void {
+  if (tree === undefined || !isBelow(key, tree.untilMax)) return
+  collect(tree.left, key, found)
+  if (key < tree.interval.from) return
+  if (isBelow(key, tree.interval.until)) found.push(tree.interval)
+  collect(tree.right, key, found)
+}
+
+export function* all<A extends Interval>(tree: IntervalTree<A>): Generator<A> {
+  if (tree === undefined) return
+  yield* all(tree.left)
+  yield tree.interval
+  yield* all(tree.right)
+}
+
+const isBelow = (key: string, until: string | undefined): boolean =>
+  until === undefined || key < until
+
+/** By `from`, then by `until`; no end is the largest. */
+function compare(one: Interval, other: Interval): number {
+  if (one.from !== other.from) return one.from < other.from ? -1 : 1
+  if (one.until === other.until) return 0
+  return one.until !== undefined && isBelow(one.until, other.until) ? -1 : 1
+}
+
+const heightOf = (tree: IntervalTree<Interval>): number => tree?.height ?? 0
+
+function nodeOf<A extends Interval>(
+  left: IntervalTree<A>,
+  interval: A,
+  right: IntervalTree<A>
+): Node<A> {
+  let untilMax = interval.until
+  for (const below of [left, right]) {
+    if (below !== undefined && untilMax !== undefined && isBelow(untilMax, below.untilMax)) {
+      untilMax = below.untilMax
+    }
+  }
+  const height = 1 + Math.max(heightOf(left), heightOf(right))
+  return { left, interval, right, height, untilMax }
+}
+
+/** The heights of `left` and `right` differ by 2 at most; those in the result differ by 1 at most. */
+function balanced<A extends Interval>(
+  left: IntervalTree<A>,
+  interval: A,
+  right: IntervalTree<A>
+): Node<A> {
+  if (left !== undefined && left.height > heightOf(right) + 1) {
+    const { left: outer, right: inner } = left
+    if (inner === undefined || heightOf(outer) >= inner.height) {
+      return nodeOf(outer, left.interval, nodeOf(inner, interval, right))
+    }
+    const lower = nodeOf(outer, left.interval, inner.left)
+    return nodeOf(lower, inner.interval, nodeOf(inner.right, interval, right))
+  }
+  if (right !== undefined && right.height > heightOf(left) + 1) {
+    const { left: inner, right: outer } = right
+    if (inner === undefined || heightOf(outer) >= inner.height) {
+      return nodeOf(nodeOf(left, interval, inner), right.interval, outer)
+    }
+    const higher = nodeOf(inner.right, right.interval, outer)
+    return nodeOf(nodeOf(left, interval, inner.left), inner.interval, higher)
+  }
+  return nodeOf(left, interval, right)
+}
+
+function first<A extends Interval>(tree: Node<A>): A {
+  return tree.left === undefined ? tree.interval : first(tree.left)
+}

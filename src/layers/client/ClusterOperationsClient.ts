@@ -1,0 +1,69 @@
+/**
+ * Offers every operation of the table to programs without a node of their own.
+ *
+ * A method repeats its request as the table allows, until the outcome is known or the client's deadline is
+ * over. Proof: `test/layers/client/ClusterOperations.test.ts`.
+ */
+import type * as Cause from "effect/Cause"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Queue from "effect/Queue"
+import * as Stream from "effect/Stream"
+import * as Operations from "../../domain/api/Operations.ts"
+import {
+  ClusterOperations,
+  type Failure,
+  type Methods,
+  type Tag
+} from "../../services/ClusterOperations.ts"
+import * as Calls from "../rpc/Calls.ts"
+import * as RpcIdempotent from "../rpc/RpcIdempotent.ts"
+import * as ClientFailure from "./ClientFailure.ts"
+import { ClientWay } from "./ClientWay.ts"
+
+/** Pieces of a snapshot that wait for the program. */
+const piecesMax = 2
+
+const hasMethod = (tag: Operations.ClientTag): tag is Tag =>
+  tag !== "SnapshotSave" && !/^(Kv|Lease|Watch)/.test(tag)
+
+const make = Effect.gen(function* () {
+  const { deadlineMillis, way } = yield* ClientWay
+  const call = Calls.make(way)
+  type AnyCall = (tag: Tag, payload: unknown) => ReturnType<typeof call<Tag>>
+  const methodOf = (tag: Tag) => (payload: unknown) => {
+    const answer = (call as unknown as AnyCall)(tag, payload)
+    const { repeat } = Operations.operations[tag]
+    if (repeat === "ifNotProposed") return Effect.mapError(answer, ClientFailure.ofWrite)
+    const known = RpcIdempotent.ask(answer, { deadlineMillis })
+    return repeat === "always"
+      ? Effect.mapError(known, ClientFailure.ofQuestion)
+      : Effect.mapError(known, ClientFailure.ofWrite)
+  }
+  const methods = Operations.clientTags
+    .filter(hasMethod)
+    .map((tag) => [`${tag[0]?.toLowerCase()}${tag.slice(1)}`, methodOf(tag)] as const)
+
+  return ClusterOperations.of({
+    ...(Object.fromEntries(methods) as unknown as Methods),
+    snapshotSave: Stream.callback(
+      (pieces: Queue.Queue<Uint8Array, Cause.Done | Failure<"SnapshotSave">>) =>
+        way
+          .ask("never", (node) =>
+            Stream.runForEach(node.SnapshotSave(), (piece) => Queue.offer(pieces, piece))
+          )
+          .pipe(
+            Effect.mapError(
+              (failure): Failure<"SnapshotSave"> => ClientFailure.ofQuestion(failure)
+            ),
+            Effect.andThen(Queue.end(pieces))
+          ),
+      { bufferSize: piecesMax, strategy: "suspend" }
+    )
+  })
+})
+
+export const layer: Layer.Layer<ClusterOperations, never, ClientWay> = Layer.effect(
+  ClusterOperations,
+  make
+)

@@ -1,0 +1,103 @@
+/**
+ * Runs an operation where its row in `Operations` says: at this node or at the leader, after the waits that
+ * the row allows (SPEC §9, §13).
+ *
+ * Proof: `test/layers/front/Forwarding.test.ts`, `test/layers/front/Patience.test.ts`.
+ */
+import * as Effect from "effect/Effect"
+import type { RpcClientError } from "effect/rpc/RpcClientError"
+import type { AccessDenied } from "../../domain/access/Errors.ts"
+import {
+  type FailureOf,
+  type Operation,
+  operations,
+  type PayloadOf,
+  type SuccessOf,
+  type Tag
+} from "../../domain/api/Operations.ts"
+import type { LeaderLost, NotLeader } from "../../domain/engine/Errors.ts"
+import type { Leader } from "../../services/LeaderConnection.ts"
+import { NodeConfig, type NodeSettings } from "../../services/NodeConfig.ts"
+import * as Forwarding from "./Forwarding.ts"
+import * as Patience from "./Patience.ts"
+
+/** The operations that only the leader runs. */
+export type LeaderTag = {
+  [T in Tag]: (typeof operations)[T] extends { readonly runs: "leader" } ? T : never
+}[Tag]
+
+type Failure<T extends Tag, E> = E | Exclude<FailureOf<T>, AccessDenied> | LeaderLost | NotLeader
+
+/** Sends one operation to a member. */
+const send = <T extends LeaderTag>(leader: Leader, tag: T, payload: PayloadOf<T>) =>
+  (leader[tag] as unknown as (payload: PayloadOf<T>) => Sent<T>)(payload)
+type Sent<T extends Tag> = Effect.Effect<SuccessOf<T>, FailureOf<T> | RpcClientError>
+
+/** The sum of the waits that the leader may need for an answer. */
+const answerMillisMax = (settings: NodeSettings): Readonly<Record<Takes, number>> => {
+  const { capabilityTimeoutMillis, proposalTimeoutMillis, surveyTimeoutMillis } = settings
+  // The leader waits for its turn, the latest configuration, the gate, a registration and the change.
+  const change = 5 * proposalTimeoutMillis + capabilityTimeoutMillis
+  return {
+    // The leader waits for its turn, and then for the proposal.
+    proposal: 2 * proposalTimeoutMillis,
+    change,
+    // One change, the learner that catches up, and another change.
+    admission: 2 * change + settings.learnerCatchUpTimeoutMillis,
+    cutover:
+      2 * proposalTimeoutMillis +
+      capabilityTimeoutMillis +
+      settings.registrationTimeoutMillis +
+      settings.drainTimeoutMillis +
+      settings.cutoverTimeoutMillis,
+    survey: 4 * surveyTimeoutMillis,
+    // An audit reads all data of every member.
+    audit: 3_600_000
+  }
+}
+type Takes = NonNullable<Operation["takes"]>
+
+type Wait = <A, E, R>(request: Effect.Effect<A, E, R>) => Effect.Effect<A, E, R>
+
+export const make = Effect.gen(function* () {
+  const patience = yield* Patience.make
+  const unlessRemoved = yield* Forwarding.makeUnlessRemoved
+  const millis = answerMillisMax(yield* NodeConfig)
+  const orAtLeader = {
+    proposal: yield* Forwarding.make(millis.proposal),
+    change: yield* Forwarding.make(millis.change),
+    admission: yield* Forwarding.make(millis.admission),
+    cutover: yield* Forwarding.make(millis.cutover),
+    survey: yield* Forwarding.make(millis.survey),
+    audit: yield* Forwarding.make(millis.audit)
+  } as const satisfies Record<Takes, unknown>
+  const waits: Readonly<Record<Operation["waitsFor"], Wait>> = {
+    nothing: (request) => request,
+    election: patience.duringElection,
+    leader: patience.acrossLeaders,
+    cutover: patience.duringCutover,
+    outcome: patience.untilKnown
+  }
+
+  return {
+    orAtLeader,
+    /** Runs an operation at this node. A removed member rejects it instead of waiting. */
+    here: <A, E, R>(tag: Exclude<Tag, LeaderTag>, request: Effect.Effect<A, E, R>) =>
+      waits[operations[tag].waitsFor](unlessRemoved(request)),
+    /** Runs an operation of the leader: `here` if this node leads, else there. */
+    leader: <T extends LeaderTag, A, E>(
+      tag: T,
+      payload: PayloadOf<T>,
+      here: Effect.Effect<A, E>,
+      ...decoded: SuccessOf<T> extends A ? [] : [decode: (answer: SuccessOf<T>) => A]
+    ): Effect.Effect<A, Failure<T, E>> => {
+      const [decode] = decoded as [((answer: SuccessOf<T>) => A)?]
+      const { takes, waitsFor } = operations[tag]
+      const atLeader = (leader: Leader) =>
+        Effect.map(send(leader, tag, payload), (answer) =>
+          decode === undefined ? (answer as A) : decode(answer)
+        )
+      return waits[waitsFor](orAtLeader[takes](here, atLeader)) as Effect.Effect<A, Failure<T, E>>
+    }
+  }
+})

@@ -1,0 +1,54 @@
+/**
+ * Counts what the clients of this node hold: connections, requests, watches, audits and snapshots (SPEC §9).
+ *
+ * Proof: `test/layers/rpc/WaitingRequests.test.ts`, `test/security/OneClient.test.ts`.
+ */
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import { grantOf } from "../../domain/access/Access.ts"
+import type { Caller } from "../../domain/api/Judgement.ts"
+import { type Holder, Shares } from "../../domain/api/Shares.ts"
+import { AccessAdmin } from "../../services/AccessAdmin.ts"
+import { NodeConfig } from "../../services/NodeConfig.ts"
+
+/** An audit reads all data of a node. A snapshot keeps the disk space of everything that is replaced. */
+const auditsMax = 8
+const snapshotsMax = 8
+
+export class ClientShares extends Context.Service<
+  ClientShares,
+  {
+    readonly shares: Shares
+    /** `undefined` for the node's operator, and for local users of a cluster without access control. */
+    readonly holderOf: (caller: Caller) => Holder | undefined
+  }
+>()("sealog/ClientShares") {}
+
+const make = Effect.gen(function* () {
+  const { current, isClosed } = yield* AccessAdmin
+  const settings = yield* NodeConfig
+  return ClientShares.of({
+    shares: new Shares({
+      connections: settings.clientConnectionsMax,
+      requests: settings.clientRequestsMax,
+      bytes: settings.clientWriteBytesMax,
+      watches: settings.clientRequestsMax,
+      audits: auditsMax,
+      snapshots: snapshotsMax
+    }),
+    holderOf: (caller) => {
+      if (caller._tag === "Operator") return undefined
+      const access = current()
+      if (caller._tag !== "Client") {
+        return access.size === 0 && !isClosed() ? undefined : "strangers"
+      }
+      return grantOf(access, caller.pin) === undefined ? "strangers" : caller.pin
+    }
+  })
+})
+
+export const layer: Layer.Layer<ClientShares, never, AccessAdmin | NodeConfig> = Layer.effect(
+  ClientShares,
+  make
+)

@@ -1,0 +1,119 @@
+/**
+ * Reads requests from clients, and bounds the memory that incomplete ones use (SPEC §9).
+ *
+ * A large request is read once there is room for all of it. A client without access has no such room. What
+ * must never happen: clients that fill the memory with requests that never end; a slow client that keeps
+ * others waiting. Proof: `test/layers/rpc/FrameRoom.test.ts`, `test/security/Strangers.test.ts`.
+ */
+import type { Socket as NetSocket } from "node:net"
+import * as Effect from "effect/Effect"
+import * as Schedule from "effect/Schedule"
+import * as Socket from "effect/socket/Socket"
+import { ByteBudget, ConnectionBudget } from "../../domain/api/ByteBudget.ts"
+import { FrameCollector } from "../../domain/api/FrameCollector.ts"
+import type { Caller } from "../../domain/api/Judgement.ts"
+import { frameBytesMax } from "../../domain/api/SealogApi.ts"
+import * as Limits from "../../domain/Limits.ts"
+import { AccessAdmin } from "../../services/AccessAdmin.ts"
+import { NodeConfig } from "../../services/NodeConfig.ts"
+import * as MonotonicClock from "../MonotonicClock.ts"
+import { ClientShares } from "./ClientShares.ts"
+
+/** Any client may send requests of this size, several at once. */
+const smallBytesMax = 64 * Limits.kibibyte
+/** A frame of the largest size, with its header. */
+const largestBytes = frameBytesMax + 8
+const nodeBytesMax = 16 * largestBytes
+
+/** Closes the connection like any other that breaks the protocol. */
+const refused = Effect.fail(
+  new Socket.SocketError({
+    reason: new Socket.SocketReadError({ cause: new Error("the client has no access") })
+  })
+)
+
+/** Mutable: a large request that is arriving. */
+interface Arriving {
+  readonly socket: NetSocket
+  readonly since: number
+  readonly bytes: number
+}
+
+export const make = Effect.gen(function* () {
+  const { confirmed } = yield* AccessAdmin
+  const { holderOf } = yield* ClientShares
+  /** While others wait for room, a request has this long to arrive. */
+  const { clientStallMillis } = yield* NodeConfig
+  const nowMillis = yield* MonotonicClock.now
+  const budget = new ByteBudget({ connection: largestBytes, node: nodeBytesMax })
+  const arriving = new Set<Arriving>()
+
+  const leaveOverdue = Effect.sync(() => {
+    for (const { since, socket } of arriving) {
+      if (nowMillis() - since >= clientStallMillis) socket.destroy()
+    }
+  })
+  const whileWaiting = Effect.repeat(leaveOverdue, Schedule.spaced(clientStallMillis / 4))
+
+  /** The same reader, for one connection; it delivers complete requests only. */
+  return (
+    { reader }: Pick<Socket.Socket, "reader">,
+    { caller, socket }: { readonly caller: Caller; readonly socket: NetSocket }
+  ): Socket.Socket["reader"] =>
+    Effect.gen(function* () {
+      const { pull, upgrade } = yield* reader
+      const connection = new ConnectionBudget(caller._tag === "Client" ? caller.pin : undefined)
+      const collector = new FrameCollector()
+      let current: Arriving | undefined
+      let isTooLarge = false
+
+      const arrived = () => {
+        if (current === undefined) return
+        arriving.delete(current)
+        budget.giveBack(connection, current.bytes)
+        current = undefined
+      }
+      yield* Effect.addFinalizer(() => Effect.sync(arrived))
+
+      const hasAccess = () => holderOf(caller) !== "strangers"
+      const roomFor = (bytes: number) => {
+        const taken = Effect.callback<void>((resume) => {
+          const granted = () => {
+            current = { socket, since: nowMillis(), bytes }
+            arriving.add(current)
+            resume(Effect.void)
+          }
+          const waiting = { bytes, granted }
+          if (budget.take(connection, waiting)) return granted()
+          return Effect.sync(() => budget.withdraw(connection, waiting))
+        })
+        const room = Effect.raceFirst(taken, Effect.andThen(whileWaiting, Effect.never))
+        if (hasAccess()) return room
+        // The client may have received access just now, which this node has yet to apply.
+        return Effect.andThen(
+          confirmed,
+          Effect.suspend(() => (hasAccess() ? room : refused))
+        )
+      }
+      const received: typeof pull = Effect.flatMap(pull, (chunks) => {
+        const complete: Array<Uint8Array> = []
+        for (const chunk of chunks) {
+          const frames = collector.add(typeof chunk === "string" ? Buffer.from(chunk) : chunk)
+          if (frames.length > 0) complete.push(frames)
+        }
+        if (complete.length > 0) arrived()
+        const [first, ...others] = complete
+        return first === undefined ? requests : Effect.succeed([first, ...others])
+      })
+      const requests: typeof pull = Effect.suspend(() => {
+        const bytes = collector.frameBytes
+        if (isTooLarge) return pull
+        if (bytes <= smallBytesMax || current !== undefined) return received
+        if (bytes <= largestBytes) return Effect.andThen(roomFor(bytes), received)
+        // The parser rejects the request.
+        isTooLarge = true
+        return Effect.succeed([collector.takeRest()])
+      })
+      return { pull: requests, upgrade }
+    })
+})

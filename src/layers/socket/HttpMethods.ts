@@ -1,0 +1,31 @@
+/**
+ * Answers 405 where a path exists, but not for this method.
+ *
+ * Proof: `test/layers/telemetry/MetricsServer.test.ts`.
+ */
+import * as HttpRouter from "effect/http/HttpRouter"
+import * as HttpServerResponse from "effect/http/HttpServerResponse"
+import * as Layer from "effect/Layer"
+
+const methods = ["GET", "POST", "PUT", "PATCH", "DELETE", "OPTIONS", "QUERY"] as const
+
+export interface Route {
+  readonly method: string
+  readonly path: string
+}
+
+/** All methods that none of the routes has for its path. */
+export function others(routes: ReadonlyArray<Route>) {
+  const byPath = Map.groupBy(routes, ({ path }) => path)
+  const added = [...byPath].flatMap(([path, known]) => {
+    const allowed = known.map(({ method }) => method)
+    const answer = HttpServerResponse.empty({
+      status: 405,
+      headers: { allow: allowed.join(", ") }
+    })
+    return methods
+      .filter((method) => !allowed.includes(method))
+      .map((method) => HttpRouter.add(method, path as "/", answer))
+  })
+  return Layer.mergeAll(Layer.empty, ...added)
+}

@@ -1,0 +1,44 @@
+/** SPEC §9 shows the table of operations as the code has it, operations with equal rows together. */
+import { readFileSync } from "node:fs"
+import { join } from "node:path"
+import { expect, it } from "vitest"
+import { find, operations } from "../../../src/domain/api/Operations.ts"
+
+const roles = { call: "that of each call", operator: "operator of the node" }
+const places = { here: "the node", leader: "the leader", member: "the member that it names" }
+const waits = {
+  nothing: "-",
+  election: "an election",
+  leader: "an election or a lost leader",
+  cutover: "an election or a cutover",
+  outcome: "the outcome"
+}
+
+const head = "| operations | role | runs at | waits for | its client holds |"
+
+function rowOf(tag: string): string {
+  const operation = find(tag)!
+  const { holds, role, runs, waitsFor } = operation
+  const held =
+    typeof holds === "function" ? "requests, bytes" : Object.keys(holds).join(", ") || "-"
+  const needed = operation.isBetweenMembers
+    ? "members"
+    : ((roles as Record<string, string>)[role] ?? `\`${role}\``)
+  return `${needed} | ${places[runs]} | ${waits[waitsFor]} | ${held} |`
+}
+
+function table(): string {
+  const groups = new Map<string, Array<string>>()
+  for (const tag of Object.keys(operations)) {
+    const row = rowOf(tag)
+    groups.set(row, [...(groups.get(row) ?? []), `\`${tag}\``])
+  }
+  const rows = [...groups].map(([row, tags]) => `| ${tags.join(", ")} | ${row}`)
+  return [head, "|---|---|---|---|---|", ...rows].join("\n")
+}
+
+it("is the table of operations in SPEC", () => {
+  const spec = readFileSync(join(import.meta.dirname, "../../../docs/SPEC.md"), "utf8")
+  const from = spec.indexOf(head)
+  expect(spec.slice(from, spec.indexOf("\n\n", from))).toBe(table())
+})

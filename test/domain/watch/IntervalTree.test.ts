@@ -1,0 +1,99 @@
+/** Which intervals contain a key, against a list; and how many it looks at, whatever keys were chosen. */
+import { describe, expect, it } from "vitest"
+import * as IntervalTree from "../../../src/domain/watch/IntervalTree.ts"
+import { seededNumbers } from "../../support/SeededNumbers.ts"
+
+type Tree = IntervalTree.IntervalTree<IntervalTree.Interval>
+
+const addAll = (intervals: Iterable<IntervalTree.Interval>) => {
+  let tree: Tree
+  for (const interval of intervals) tree = IntervalTree.add(tree, interval)
+  return tree
+}
+
+/** A key that counts how often it is compared. */
+const counted = (key: string) => {
+  let count = 0
+  const toPrimitive = () => {
+    count += 1
+    return key
+  }
+  return {
+    key: { [Symbol.toPrimitive]: toPrimitive } as unknown as string,
+    count: () => count
+  }
+}
+
+const name = (at: number) => `tiny/${String(at).padStart(6, "0")}`
+
+describe("the intervals that contain a key", () => {
+  it("are those that a search through all of them finds, in order", () => {
+    const numbers = seededNumbers(11)
+    const text = () =>
+      Array.from({ length: numbers.below(4) }, () => "ab\u00ff"[numbers.below(3)]).join("")
+    const textOf = ({ from, until }: IntervalTree.Interval) => JSON.stringify([from, until])
+    const model = new Map<string, IntervalTree.Interval>()
+    let tree: Tree
+    let foundCount = 0
+    for (let round = 0; round < 3_000; round++) {
+      // Some have equal bounds, some end before they begin.
+      const interval = { from: text(), until: numbers.below(4) === 0 ? undefined : text() }
+      expect(IntervalTree.find(tree, interval)).toBe(model.get(textOf(interval)))
+      // It grows, then it shrinks again.
+      if (numbers.below(10) < (round % 1_000 < 500 ? 7 : 3)) {
+        tree = IntervalTree.add(tree, interval)
+        model.set(textOf(interval), interval)
+      } else {
+        tree = IntervalTree.remove(tree, interval)
+        model.delete(textOf(interval))
+      }
+      const key = text()
+      const expected = [...model.values()].filter(
+        ({ from, until }) => from <= key && (until === undefined || key < until)
+      )
+      const found = IntervalTree.containing(tree, key)
+      expect(new Set(found)).toEqual(new Set(expected))
+      expect(found).toHaveLength(expected.length)
+      expect(found.map(({ from }) => from)).toEqual(expected.map(({ from }) => from).toSorted())
+      if (round % 100 === 0) {
+        expect(new Set(IntervalTree.all(tree))).toEqual(new Set(model.values()))
+      }
+      foundCount += found.length
+    }
+    expect(foundCount).toBeGreaterThan(10_000)
+  })
+
+  it("are found with a few comparisons, in whatever order they were added", () => {
+    const ranges = Array.from({ length: 16_384 }, (_, at) => ({
+      from: name(at),
+      until: `${name(at)}x`
+    }))
+    /** Each contains the next. */
+    const prefixes = Array.from({ length: 1_024 }, (_, at) => ({
+      from: "p".repeat(at),
+      until: `${"p".repeat(at)}q`
+    }))
+    for (const intervals of [ranges, ranges.toReversed(), prefixes, prefixes.toReversed()]) {
+      const tree = addAll(intervals)
+      for (const text of ["orders/17", "zebra", `${name(9_999)}a`]) {
+        const { count, key } = counted(text)
+        const found = IntervalTree.containing(tree, key)
+        expect(found.length).toBeLessThanOrEqual(1)
+        // An AVL tree of 16,384 is at most 20 deep; each node is compared three times.
+        expect(count()).toBeLessThanOrEqual(3 * 20 * (1 + found.length))
+      }
+    }
+  })
+
+  it("stay as they were for whoever searches while others are removed", () => {
+    const intervals = Array.from({ length: 100 }, (_, at) => ({ from: name(at), until: undefined }))
+    let tree = addAll(intervals)
+    const found = []
+    for (const interval of IntervalTree.all(tree)) {
+      found.push(interval)
+      for (const other of intervals) tree = IntervalTree.remove(tree, other)
+    }
+    expect(found).toEqual(intervals)
+    expect(tree).toBeUndefined()
+  })
+})

@@ -1,0 +1,107 @@
+/** `sealog http` behind nginx with its defaults, and watched from a real browser. */
+import { spawn, spawnSync } from "node:child_process"
+import { existsSync, mkdirSync, writeFileSync } from "node:fs"
+import { join } from "node:path"
+import { assert, expect, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import { answered } from "../processes/Asking.ts"
+import { keptPorts } from "../processes/KeptPort.ts"
+import * as Browser from "../support/Browser.ts"
+import * as Process from "../support/ProcessSealog.ts"
+
+const nginx = "/usr/sbin/nginx"
+const missing = existsSync(nginx) ? Browser.missing : "there is no nginx here; install nginx"
+const hostName = "api.example"
+
+/** Two servers: one as nginx has it, one that passes on the name that the client has used. */
+const proxied = Effect.fnUntraced(function* (url: string) {
+  const folder = yield* Process.temporaryDirectory
+  const [plain, named] = yield* keptPorts(2)
+  mkdirSync(join(folder, "tmp"))
+  const paths = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
+    .map((name) => `${name}_temp_path ${folder}/tmp/${name};`)
+    .join(" ")
+  const server = (port: number, more: string) =>
+    `server { listen 127.0.0.1:${port}; location / { ${more} proxy_pass ${url}; } }`
+  const user = process.getuid?.() === 0 ? "user root;" : ""
+  writeFileSync(
+    join(folder, "conf"),
+    `daemon off; pid ${folder}/pid; ${user} events {} http { access_log off; ${paths}
+    ${server(plain!, "")} ${server(named!, "proxy_set_header Host $host;")} }`
+  )
+  const line = ["-p", folder, "-e", join(folder, "error"), "-c", join(folder, "conf")]
+  yield* Effect.acquireRelease(
+    Effect.sync(() => spawn(nginx, line, { stdio: "ignore" })),
+    (running) =>
+      Effect.callback<void>((resume) => {
+        running.once("exit", () => resume(Effect.void))
+        running.kill("SIGTERM")
+      })
+  )
+  const at = (port: number) => `http://127.0.0.1:${port}`
+  yield* answered(Effect.promise(() => fetch(`${at(plain!)}/openapi.json`).then(({ ok }) => ok)))
+  return { plain: at(plain!), named: at(named!) }
+})
+
+it.live("a browser watches through nginx, by a ticket, and no change waits there", (context) =>
+  Effect.gen(function* () {
+    context.skip(missing !== undefined, missing)
+    const node = yield* Process.serve(yield* Process.fresh)
+    const at = ["--endpoint", node.address]
+    const given = ["--listen", "127.0.0.1:0", "--host-name", hostName, "--json"]
+    const gateway = yield* Process.start(["http", ...at, ...given])
+    const { token, url } = JSON.parse(yield* gateway.firstLine) as { token: string; url: string }
+    const { named, plain } = yield* proxied(url)
+    const authorization = `Bearer ${token}`
+    const ask = (from: string, path: string, init: RequestInit = {}) =>
+      Effect.promise(() => fetch(`${from}${path}`, { headers: { authorization }, ...init }))
+
+    const issued = yield* ask(plain, "/v1/tickets", { method: "POST" })
+    const { seconds, ticket } = (yield* Effect.promise(() => issued.json())) as {
+      seconds: number
+      ticket: string
+    }
+    expect(seconds).toBe(60)
+    const elsewhere = yield* ask(url, `/v1/keys/a?ticket=${ticket}`, { headers: {} })
+    assert.strictEqual(elsewhere.status, 401, "a ticket is for watching alone")
+
+    const page = yield* Browser.open({ width: 400, height: 300 })
+    yield* Effect.promise(() => page.goto(`${plain}/openapi.json`))
+    // A mark comes first, so that it is known that the watch has begun.
+    yield* Effect.promise(() =>
+      page.evaluate(
+        (path) =>
+          new Promise<void>((resolve) => {
+            const source = new EventSource(path)
+            const told: Array<string> = []
+            Object.assign(globalThis, { told })
+            source.addEventListener("mark", () => resolve())
+            source.addEventListener("message", ({ data }) => told.push(data))
+          }),
+        `/v1/watch?prefix=a/&ticket=${ticket}`
+      )
+    )
+    const put = { method: "PUT", body: '{"value":"x"}' }
+    const headers = { authorization, "content-type": "application/json" }
+    // The slash of the name is escaped, or not.
+    for (const path of ["/v1/keys/a/b", "/v1/keys/a%2Fb"]) {
+      assert.strictEqual((yield* ask(plain, path, { ...put, headers })).status, 200)
+    }
+    const told = yield* answered(
+      Effect.promise(() =>
+        page.evaluate(() => {
+          const { told } = globalThis as unknown as { told: ReadonlyArray<string> }
+          return told.length === 2 ? told.map((data) => JSON.parse(data).changes[0].key) : undefined
+        })
+      )
+    )
+    expect(told).toEqual(["a/b", "a/b"])
+
+    const statusOf = (host: string) => {
+      const shown = ["-H", `Host: ${host}`, "--oauth2-bearer", token]
+      const line = ["-s", "-o", "/dev/null", "-w", "%{http_code}", ...shown, `${named}/v1/keys/a/b`]
+      return spawnSync("curl", line, { encoding: "utf8" }).stdout
+    }
+    expect([hostName, "elsewhere.example"].map(statusOf)).toEqual(["200", "421"])
+  })
+)

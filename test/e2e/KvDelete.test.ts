@@ -1,0 +1,34 @@
+/** `sealog kv delete` of a range: all of it and nothing else, and never everything by mistake. */
+import { assert, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Process from "../support/ProcessSealog.ts"
+
+it.live("deletes the keys of a range, however many, and no others", () =>
+  Effect.gen(function* () {
+    const node = yield* Process.serve(yield* Process.fresh)
+    const at = ["--endpoint", node.address]
+    const lines = Array.from(
+      { length: 1_000 },
+      (_, number) => `{"key":"old/${number}","value":"x"}`
+    )
+    const kept = ['{"key":"new","value":"x"}', '{"key":"stays","value":"x"}']
+    const input = [...lines, ...kept].join("\n")
+    const importing = ["kv", "import", "--in", "-", "--format", "jsonl", ...at]
+    const imported = yield* Process.sealogReading(input, ...importing)
+    assert.strictEqual(imported.code, 0, imported.stderr)
+
+    for (const nothing of [[], ["--prefix", ""]]) {
+      const refused = yield* Process.sealog("kv", "delete", ...nothing, ...at)
+      Process.assertRefused(refused, /KeysNotNamed/)
+    }
+    const both = yield* Process.sealog("kv", "delete", "new", "--prefix", "old/", ...at)
+    Process.assertRefused(both, /KeyAndSpan/)
+
+    const deleted = yield* Process.sealog("kv", "delete", "--prefix", "old/", "--json", ...at)
+    assert.include(Process.json(deleted) as object, { deletedCount: 1_000 })
+    const again = yield* Process.sealog("kv", "delete", "--from", "old/", "--until", "old0", ...at)
+    assert.match(again.stdout, /^deleted 0 keys/)
+    const left = yield* Process.sealog("kv", "range", ...at)
+    assert.strictEqual(left.stdout, "new\tx\nstays\tx\n")
+  })
+)

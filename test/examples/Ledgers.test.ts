@@ -1,0 +1,20 @@
+/** `npm run ledgers`, as its first comment says, with a few ledgers. */
+import { expect, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import { keptPorts } from "../processes/KeptPort.ts"
+import * as Postgres from "../processes/Postgres.ts"
+import * as ProgramRun from "../processes/ProgramRun.ts"
+
+it.live("ledgers of a killed process go on in the others, with all that was booked", (context) =>
+  Effect.gen(function* () {
+    if (Postgres.missing !== undefined) return context.skip(Postgres.missing)
+    const database = yield* Postgres.start({ hasStandby: false })
+    const line = [database, "60", ...(yield* keptPorts(3)).map(String)]
+    const ended = yield* Effect.promise(() =>
+      ProgramRun.runSource("examples/ledgers/main.ts", ...line)
+    )
+    const output = `${ended.stdout}${ended.stderr}`
+    expect(ended.code, output).toBe(0)
+    expect(ended.stdout.trim().split("\n").at(-1)).toBe("all 120 entries are there")
+  })
+)

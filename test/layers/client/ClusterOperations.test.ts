@@ -1,0 +1,66 @@
+/** Every operation that clients may ask for has a method, which reaches a node over a real socket. */
+import { describe, expect, it } from "@effect/vitest"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Stream from "effect/Stream"
+import { operations } from "../../../src/domain/api/Operations.ts"
+import type { Pin } from "../../../src/domain/Ids.ts"
+import { SnapshotFileReader } from "../../../src/domain/snapshot/SnapshotFile.ts"
+import * as SealogClient from "../../../src/layers/client/SealogClient.ts"
+import { ClusterOperations } from "../../../src/services/ClusterOperations.ts"
+import { servedNode } from "../../support/ServedNode.ts"
+
+const clientAt = (address: string) =>
+  Effect.map(Layer.build(SealogClient.layer({ endpoints: [address] })), (client) =>
+    Context.get(client, ClusterOperations)
+  )
+
+describe("the operations of a cluster", () => {
+  it.live("have a method each, unless members alone ask for them or a service has them", () =>
+    Effect.gen(function* () {
+      const { address } = yield* servedNode
+      const methods = Object.keys(yield* clientAt(address)).toSorted()
+      const left = Object.keys(operations).filter(
+        (tag) => !methods.some((method) => method.toLowerCase() === tag.toLowerCase())
+      )
+      expect(left.filter((tag) => !/^(Kv|Lease|Watch)/.test(tag)).toSorted()).toEqual([
+        ...["AccessSeen", "MemberRoom", "MemberStanding", "ReplicaCloseSession"],
+        ...["ReplicaOpenSession", "ReplicaPropose", "ReplicaProposeOnce"]
+      ])
+      expect(methods).toContain("accessList")
+    })
+  )
+
+  it.live("are done, and refused, as by the command line", () =>
+    Effect.gen(function* () {
+      const { address } = yield* servedNode
+      const cluster = yield* clientAt(address)
+      const status = yield* cluster.adminStatus()
+      const audit = yield* cluster.clusterAudit()
+      expect(audit.members.map(({ id }) => id)).toEqual([status.memberId])
+      expect(yield* cluster.accessList()).toEqual([])
+      const unknown = yield* Effect.flip(cluster.retireDek({ keyId: 99 as never }))
+      expect(unknown._tag).toBe("DekUnknown")
+      const refused = yield* Effect.flip(cluster.memberAccept({ nodeName: status.nodeName }))
+      expect(refused._tag).toBe("AccessDenied")
+      const grant = { name: "app", role: "read", prefix: new Uint8Array() } as const
+      const pin = "ab".repeat(32) as Pin
+      const noKeys = yield* Effect.flip(cluster.accessAdd({ ...grant, pin }))
+      expect(noKeys._tag).toBe("AccessRefused")
+    })
+  )
+
+  it.live("save a snapshot as a stream that ends", () =>
+    Effect.gen(function* () {
+      const { address } = yield* servedNode
+      const cluster = yield* clientAt(address)
+      const pieces = yield* Stream.runCollect(cluster.snapshotSave)
+      const reader = new SnapshotFileReader()
+      for (const piece of pieces) reader.push(piece)
+      expect((yield* Effect.fromResult(reader.head()))?.clusterId).toBe(
+        (yield* cluster.adminStatus()).clusterId
+      )
+    })
+  )
+})

@@ -1,0 +1,75 @@
+/** How commands reach a node, and what they say of an access file that has no effect there. */
+import { join } from "node:path"
+import { assert, describe, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as CommandInProcess from "../../support/CommandInProcess.ts"
+import * as Process from "../../support/ProcessSealog.ts"
+import { servedNode, servedNodeAt } from "../../support/ServedNode.ts"
+
+describe("a command with an access file", () => {
+  it.live("says on stderr that the file has no effect at a SOCKET, and works as before", () =>
+    Effect.gen(function* () {
+      const directory = yield* Process.temporaryDirectory
+      const socket = join(directory, "SOCKET")
+      const { address } = yield* servedNodeAt({ socketPath: socket })
+      const reader = join(directory, "reader.access")
+      const atSocket = ["--endpoint", socket]
+      const enabled = yield* Process.sealog("encryption", "enable-storage-envelope", ...atSocket)
+      assert.strictEqual(enabled.code, 0, enabled.stderr)
+      const line = ["access", "add", "reader", "--role", "read", "--out", reader]
+      const added = yield* Process.sealog(...line, "--endpoint", address)
+      assert.deepStrictEqual([added.code, added.stderr], [0, ""])
+
+      const put = ["kv", "put", "k", "v", "--json"]
+      const warning = `sealog: the access file ${reader} has no effect at ${socket}, where every client has full access; to use the file, pass --endpoint with the HOST:PORT of a node\n`
+      const byFlag = yield* Process.sealog(...put, "--access", reader, ...atSocket)
+      assert.deepStrictEqual([byFlag.stderr, Process.json(byFlag)], [warning, { revision: 1 }])
+      const environment = { SEALOG_ACCESS: reader, SEALOG_ENDPOINT: socket }
+      const byVariable = yield* CommandInProcess.run(put, { environment })
+      assert.deepStrictEqual(
+        [byVariable.stderr, Process.json(byVariable)],
+        [warning, { revision: 2 }]
+      )
+
+      const withFile = yield* Process.sealog(...put, "--access", reader)
+      Process.assertRefused(withFile, /reader may not do that: it takes the role write/)
+    })
+  )
+
+  it.live("of another cluster, or with a renewed fingerprint, is told so once for all nodes", () =>
+    Effect.gen(function* () {
+      const out = join(yield* Process.temporaryDirectory, "app.access")
+      const [own, other] = [yield* servedNode, yield* servedNodeAt({ seed: 2 })]
+      for (const { address } of [own, other]) {
+        const line = ["encryption", "enable-storage-envelope", "--endpoint", address]
+        assert.strictEqual((yield* Process.sealog(...line)).code, 0)
+      }
+      const add = ["access", "add", "app", "--role", "read", "--out", out]
+      yield* Process.sealog(...add, "--endpoint", own.address)
+      const addresses = [other.address, other.address.replace("127.0.0.1", "localhost")]
+      const line = ["status", "--access", out, "--endpoint", addresses.join(",")]
+      const refused = yield* Process.sealog(...line)
+      assert.deepStrictEqual(
+        [refused.code, refused.stderr],
+        [
+          1,
+          `sealog: the cluster at ${addresses.join(", ")} does not have the fingerprint in this access file. If it was renewed, put the new one into the file: the operator sees it with \`sealog access list\`. Otherwise the file is for another cluster (EndpointUnreachable)\n`
+        ]
+      )
+    })
+  )
+
+  it.live("for some keys only gets no part of an export", () =>
+    Effect.gen(function* () {
+      const { address } = yield* servedNode
+      const out = join(yield* Process.temporaryDirectory, "app.access")
+      const at = ["--endpoint", address]
+      yield* Process.sealog("encryption", "enable-storage-envelope", ...at)
+      const add = ["access", "add", "app", "--role", "read", "--prefix", "a/", "--out", out]
+      assert.strictEqual((yield* Process.sealog(...add, ...at)).code, 0)
+      const refused = yield* Process.sealog("kv", "export", "--access", out)
+      Process.assertRefused(refused, /app may use only keys that begin with "a\/"/)
+      assert.strictEqual(refused.stdout, "")
+    })
+  )
+})

@@ -1,0 +1,25 @@
+/** What a browser watches with is valid for a minute, and there are only so many. */
+import { expect, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as TestClock from "effect/testing/TestClock"
+import * as HttpTickets from "../../../src/layers/http/HttpTickets.ts"
+import * as HttpTokens from "../../../src/layers/http/HttpTokens.ts"
+
+it.effect(
+  "a ticket is its token's for a minute, and the oldest goes where there are too many",
+  () =>
+    Effect.gen(function* () {
+      const { find, issue } = yield* HttpTickets.HttpTickets
+      const [one, other] = ["one", "other"].map((name) => HttpTokens.make(name, name))
+      const { seconds, ticket } = issue(one!)
+      expect([find(ticket), find(ticket.slice(1)), find("")]).toEqual([one, undefined, undefined])
+      yield* TestClock.adjust(`${seconds - 1} seconds`)
+      const later = issue(other!).ticket
+      expect(find(ticket)).toBe(one)
+      yield* TestClock.adjust("1 second")
+      expect([find(ticket), find(later)]).toEqual([undefined, other])
+
+      const tickets = Array.from({ length: HttpTickets.countMax + 1 }, () => issue(one!).ticket)
+      expect([find(tickets[0]!), find(tickets[1]!), find(later)]).toEqual([undefined, one, other])
+    }).pipe(Effect.provide(HttpTickets.layer))
+)

@@ -1,0 +1,94 @@
+/** `beginSealed` of every assembly that a program can choose. */
+import { assert, describe, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as References from "effect/References"
+import {
+  type KekProvider,
+  KvStore,
+  Member,
+  MemoryCluster,
+  MemoryDisk,
+  NodeName,
+  NodeStatus,
+  Sealog
+} from "../../../src/index.ts"
+import * as CsprngNode from "../../../src/layers/node/CsprngNode.ts"
+import * as MovableNode from "../../../src/layers/node/MovableNode.ts"
+import * as NodeParts from "../../../src/layers/node/NodeParts.ts"
+import * as NodeWithParts from "../../../src/layers/node/NodeWithParts.ts"
+import * as SharedNode from "../../../src/layers/node/SharedNode.ts"
+import { MemoryDatabase } from "../../../src/layers/shared/MemoryDatabase.ts"
+import * as SharedLogMemory from "../../../src/layers/shared/SharedLogMemory.ts"
+import * as TemporaryDirectory from "../../processes/TemporaryDirectory.ts"
+import { kek } from "../../support/MemoryNode.ts"
+
+const nodeName = NodeName.make("n1")
+const quiet = Layer.succeed(References.MinimumLogLevel, "None")
+const parts = Layer.provide(NodeParts.layer, CsprngNode.layer)
+
+type Assembly = (
+  begins: { readonly beginSealed?: boolean },
+  directory: string
+) => Layer.Layer<KvStore | NodeStatus, unknown, KekProvider>
+
+const database = () => SharedLogMemory.layer({ database: new MemoryDatabase(), log: "orders" })
+
+const assemblies: ReadonlyArray<readonly [string, Assembly]> = [
+  ["Sealog", (begins, directory) => Sealog.layerKv({ nodeName, directory, ...begins })],
+  [
+    "Sealog, in memory",
+    (begins) => Sealog.layerKvMemory({ nodeName, disk: new MemoryDisk(), ...begins })
+  ],
+  [
+    "NodeWithParts",
+    (begins, directory) =>
+      Layer.provide(NodeWithParts.layerKv({ nodeName, directory, ...begins }), parts)
+  ],
+  [
+    "NodeWithParts, in memory",
+    (begins) =>
+      Layer.provide(
+        NodeWithParts.layerKvMemory({ nodeName, disk: new MemoryDisk(), ...begins }),
+        parts
+      )
+  ],
+  ["SharedNode", (begins) => Layer.provide(SharedNode.layerKv(begins), database())],
+  [
+    "MovableNode",
+    (begins, directory) =>
+      Layer.provide(MovableNode.layerKv({ nodeName, directory, ...begins }), database())
+  ],
+  ["Member", (begins, directory) => Member.layerKv({ nodeName, directory, ...begins })],
+  [
+    "Member, in memory",
+    (begins) =>
+      Member.layerKvMemory({
+        nodeName,
+        cluster: new MemoryCluster([nodeName]),
+        ...begins
+      })
+  ]
+]
+
+const phaseOf = (assembly: Assembly, begins: Parameters<Assembly>[0]) =>
+  Effect.gen(function* () {
+    const directory = yield* TemporaryDirectory.make("begins-sealed")
+    const written = Effect.gen(function* () {
+      yield* (yield* KvStore).put(Buffer.from("a"), Buffer.from("b"))
+      return (yield* NodeStatus).read().phase
+    })
+    return yield* Effect.provide(
+      written,
+      Layer.provide(assembly(begins, directory), [kek(), quiet])
+    )
+  }).pipe(Effect.scoped)
+
+describe.each(assemblies)("a new cluster of %s", (_, assembly) => {
+  it.live("begins in plaintext, unless it is told to begin sealed", () =>
+    Effect.gen(function* () {
+      assert.strictEqual(yield* phaseOf(assembly, {}), 0)
+      assert.strictEqual(yield* phaseOf(assembly, { beginSealed: true }), 2)
+    })
+  )
+})

@@ -1,0 +1,69 @@
+/** SPEC §9: requests that never end take a bounded amount of memory, and keep nobody waiting for long. */
+import { assert, describe, it } from "@effect/vitest"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as Layer from "effect/Layer"
+import * as SocketServer from "effect/socket/SocketServer"
+import * as Limits from "../../../src/domain/Limits.ts"
+import * as NodeFront from "../../../src/layers/front/NodeFront.ts"
+import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
+import * as RpcClientSocket from "../../../src/layers/rpc/RpcClientSocket.ts"
+import * as RpcServerSocket from "../../../src/layers/rpc/RpcServerSocket.ts"
+import type { NodeSettings } from "../../../src/services/NodeConfig.ts"
+import * as Stub from "../../support/ProcessStubServices.ts"
+import * as Sockets from "../../support/Sockets.ts"
+
+const serve = (settings: Partial<NodeSettings>) =>
+  Layer.build(
+    RpcServerSocket.layer({ host: "127.0.0.1", port: 0 }).pipe(
+      Layer.provide(NodeConfigLive.layer(settings)),
+      Layer.provide(NodeFront.layer),
+      Layer.provide(
+        Stub.layer({ script: { beforeWrite: Effect.void }, proposalTimeoutMillis: 2_000 })
+      )
+    )
+  ).pipe(
+    Effect.map((context) => {
+      const { address } = Context.get(context, SocketServer.SocketServer)
+      assert(address._tag === "InetAddressV4")
+      return { host: "127.0.0.1", port: address.port }
+    })
+  )
+
+/** The length of a frame of 8 MiB less one byte, as LEB128, and a first byte. */
+const begun = Buffer.from([0xff, 0xff, 0xff, 0x03, 0x01])
+
+describe("requests that never end", () => {
+  it.live("make room once others wait, and small requests need none", () =>
+    Effect.gen(function* () {
+      const to = yield* serve({ clientStallMillis: 1_000 })
+      const held = yield* Effect.forEach(Array(16).keys(), () => Sockets.connecting(to))
+      for (const { socket } of held) socket.write(begun)
+      const client = yield* RpcClientSocket.connect(to)
+      yield* client.put("small", "v")
+      const large = yield* Effect.forkChild(client.put("large", new Uint8Array(Limits.mebibyte)), {
+        startImmediately: true
+      })
+      // A connection reads one request after the other, so another one shows that nobody else waits.
+      const other = yield* RpcClientSocket.connect(to)
+      yield* other.put("small", "w")
+      yield* Fiber.join(large)
+      assert.isTrue(held.some(({ isClosed, isEnded }) => isClosed || isEnded))
+    })
+  )
+
+  it.live("stay as long as they like while nobody waits", () =>
+    Effect.gen(function* () {
+      const to = yield* serve({ clientStallMillis: 200, clientSilenceMillis: 60_000 })
+      const slow = yield* Sockets.connecting(to)
+      slow.socket.write(begun)
+      const client = yield* RpcClientSocket.connect(to)
+      const until = performance.now() + 600
+      while (performance.now() < until) {
+        yield* client.put("large", new Uint8Array(Limits.mebibyte))
+      }
+      assert.isFalse(slow.isClosed || slow.isEnded)
+    })
+  )
+})

@@ -1,0 +1,43 @@
+/** Runs a program to its end. The other tests of the same file go on meanwhile. */
+import { execFile } from "node:child_process"
+import { join } from "node:path"
+import { hangMillis } from "./HangGuard.ts"
+
+const root = join(import.meta.dirname, "../..")
+
+export interface Ended {
+  /** The reason if the program has no exit code. */
+  readonly code: number | string | undefined
+  readonly stdout: string
+  readonly stderr: string
+}
+
+export interface Options {
+  readonly cwd?: string
+  /** Added to the environment of this process. */
+  readonly variables?: Readonly<Record<string, string>>
+}
+
+export const run = (
+  command: string,
+  given: ReadonlyArray<string>,
+  { cwd = root, variables }: Options = {}
+) =>
+  new Promise<Ended>((resolve) => {
+    const options = { cwd, env: { ...process.env, ...variables }, timeout: hangMillis }
+    const child = execFile(command, given, options, (error, stdout, stderr) =>
+      resolve({ code: child.exitCode ?? error?.message, stdout, stderr })
+    )
+  })
+
+/**
+ * For programs that are not bundled: Node keeps the modules that it has compiled, so that the next process
+ * starts in two thirds of the time.
+ */
+export const keepsCompiled = {
+  NODE_COMPILE_CACHE: join(root, "node_modules/.cache/sealog-compiled")
+}
+
+/** Runs a source file of the repository, as a user does in a checkout. */
+export const runSource = (path: string, ...given: ReadonlyArray<string>) =>
+  run(process.execPath, [join(root, path), ...given], { variables: keepsCompiled })

@@ -1,0 +1,272 @@
+/**
+ * SPEC §21: every operation, by every way into a node, without rights, with too few, and with enough.
+ *
+ * The node is a stub: an operation that is allowed ends in some other failure than `AccessDenied`.
+ */
+import { createServer, type Socket as NetSocket } from "node:net"
+import { join } from "node:path"
+import { assert, describe, it } from "@effect/vitest"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as RpcClient from "effect/rpc/RpcClient"
+import * as Stream from "effect/Stream"
+import * as SocketServer from "effect/socket/SocketServer"
+import { type Grant, type Role, roles } from "../../src/domain/access/Access.ts"
+import * as CallerHeader from "../../src/domain/api/CallerHeader.ts"
+import type { Caller } from "../../src/domain/api/Judgement.ts"
+import type { PayloadOf, Tag } from "../../src/domain/api/Operations.ts"
+import * as NodeKey from "../../src/domain/peer/NodeKey.ts"
+import * as NodeFront from "../../src/layers/front/NodeFront.ts"
+import * as ClientTls from "../../src/layers/rpc/ClientTls.ts"
+import * as RpcConnection from "../../src/layers/rpc/RpcConnection.ts"
+import * as RpcServerSocket from "../../src/layers/rpc/RpcServerSocket.ts"
+import * as LocalSocket from "../../src/layers/socket/LocalSocket.ts"
+import * as PeerRequests from "../../src/layers/socket/PeerRequests.ts"
+import * as SocketDial from "../../src/layers/socket/SocketDial.ts"
+import { ClusterKey } from "../../src/services/ClusterKey.ts"
+import { temporaryDirectory } from "../support/ProcessSealog.ts"
+import * as Stub from "../support/ProcessStubServices.ts"
+
+const bytes = (text: string) => new TextEncoder().encode(text)
+const key = bytes("own/a")
+const hex = (digits: number) => "ab".repeat(digits / 2) as never
+const span = { _tag: "Prefix", prefix: bytes("own/") } as const
+const nodeName = "n9" as never
+
+/** One request of each kind. A new operation does not compile without one. */
+const payloads: { readonly [T in Tag]: PayloadOf<T> } = {
+  KvGet: { key, stale: true },
+  KvRange: { span, limit: 1, stale: true },
+  KvPut: { key, value: key },
+  KvDelete: { key },
+  KvTxn: { compares: [], onSuccess: [{ _tag: "Delete", key }], onFailure: [] },
+  KvOpenSession: { sessionId: hex(32) },
+  KvCloseSession: { sessionId: hex(32) },
+  KvWriteAll: { writes: [] },
+  KvGetAll: { keys: [], stale: true },
+  Watch: { span },
+  WatchKeep: { isRenewed: false },
+  WatchLimit: { bytes: 1 },
+  LeaseGrant: { leaseId: hex(32), ttlMillis: 1_000 },
+  LeaseKeepAlive: { leaseId: hex(32) },
+  LeaseList: undefined,
+  LeaseRevoke: { leaseId: hex(32) },
+  AdminStatus: undefined,
+  CutoverProgress: undefined,
+  EncryptionStatus: undefined,
+  MemberList: undefined,
+  EncryptionSurvey: undefined,
+  StatusSurvey: undefined,
+  NodeReport: undefined,
+  MemberAudit: undefined,
+  ClusterAudit: undefined,
+  EnableStorageEnvelope: undefined,
+  EnableRaftEnvelope: undefined,
+  CutoverDryRun: undefined,
+  RotateDek: { purpose: "raft", replaces: 1 as never },
+  RetireDek: { keyId: 1 as never },
+  Rewrite: undefined,
+  SlotAdd: { slot: { name: "a" as never, kind: "node", publicKey: hex(64) } },
+  SlotsRemove: { names: [] },
+  ScrubReadiness: undefined,
+  ScrubPlan: { again: false },
+  ScrubMember: { memberId: 2 as never, again: false },
+  SnapshotSave: undefined,
+  SnapshotProve: { begin: new Uint8Array(1) },
+  MemberAdd: { nodeName, address: "127.0.0.1:9", learner: true },
+  MemberInvite: undefined,
+  MemberPromote: { nodeName },
+  MemberRemove: { nodeName },
+  LeaderTransfer: { nodeName },
+  UpgradeFinish: undefined,
+  MemberAccept: { nodeName },
+  MemberRoom: undefined,
+  MemberStanding: { id: 2 as never, incarnation: hex(32), pin: hex(64) },
+  AccessList: undefined,
+  AccessAdd: { name: "b", role: "read", prefix: new Uint8Array(), pin: hex(64) },
+  AccessRemove: { name: "b" },
+  AccessOpen: undefined,
+  AccessRenewKey: { keyId: 1 as never },
+  AccessSeen: { pin: hex(64), keyId: 1 as never },
+  ReplicaPropose: { request: key },
+  ReplicaProposeOnce: { request: key, sessionId: hex(32), sequence: 1 },
+  ReplicaOpenSession: { sessionId: hex(32) },
+  ReplicaCloseSession: { sessionId: hex(32) }
+}
+const tags = Object.keys(payloads) as ReadonlyArray<Tag>
+
+/** By hand. Every other operation is for administrators. Frames are judged call by call. */
+const needed: Readonly<Partial<Record<Tag, Role | "call" | "members" | "operator">>> = {
+  ...{ AdminStatus: "metrics", CutoverProgress: "metrics", EncryptionStatus: "metrics" },
+  ...{ EncryptionSurvey: "metrics", ClusterAudit: "metrics", MemberAudit: "metrics" },
+  ...{ MemberList: "metrics", StatusSurvey: "metrics", SnapshotSave: "backup" },
+  ...{ KvGet: "read", KvRange: "read", Watch: "read", WatchKeep: "read" },
+  ...{ KvCloseSession: "write", KvDelete: "write", KvOpenSession: "write", KvPut: "write" },
+  ...{ KvTxn: "write", LeaseGrant: "write", LeaseList: "write" },
+  ...{ KvGetAll: "call", KvWriteAll: "call", AccessOpen: "operator", MemberAccept: "operator" },
+  ...{ ReplicaPropose: "members", ReplicaProposeOnce: "members" },
+  ...{ ReplicaOpenSession: "members", ReplicaCloseSession: "members" }
+}
+/** These name a lease, which belongs to no client here. Only administrators may use those of others. */
+const isOfOtherLease = (tag: Tag) => tag === "LeaseKeepAlive" || tag === "LeaseRevoke"
+
+const includes: Readonly<Record<Role, ReadonlyArray<string>>> = {
+  metrics: ["metrics", "call"],
+  read: ["metrics", "read", "call"],
+  write: ["metrics", "read", "write", "call"],
+  backup: ["metrics", "backup", "call"],
+  admin: [...roles, "call"]
+}
+const mayClient = (role: Role, tag: Tag) =>
+  includes[role].includes(needed[tag] ?? "admin") && (role === "admin" || !isOfOtherLease(tag))
+
+const cluster = NodeKey.ofSeed(Buffer.alloc(32, 200))
+const keyOf = (seed: number) => NodeKey.ofSeed(Buffer.alloc(32, seed))
+
+const served = Effect.gen(function* () {
+  const access = new Map<string, Grant>()
+  const socketPath = join(yield* temporaryDirectory, "SOCKET")
+  const context = yield* Layer.build(
+    RpcServerSocket.layer({ host: "127.0.0.1", port: 0 }, { socketPath }).pipe(
+      Layer.provide(NodeFront.layer),
+      Layer.provide(
+        Stub.layer({
+          script: { beforeWrite: Effect.void, access: () => access },
+          proposalTimeoutMillis: 50
+        })
+      ),
+      Layer.provide(
+        Layer.succeed(ClusterKey, {
+          current: () => cluster,
+          all: () => [cluster],
+          keyIdOf: () => undefined
+        })
+      ),
+      Layer.provideMerge(PeerRequests.layer)
+    )
+  )
+  const { address } = Context.get(context, SocketServer.SocketServer)
+  assert(address._tag === "InetAddressV4")
+  const at = { host: "127.0.0.1", port: address.port }
+  const { accept } = Context.get(context, PeerRequests.PeerRequests)
+  const memberPort = yield* Effect.acquireRelease(
+    Effect.callback<{ readonly port: number; readonly close: () => void }>((resume) => {
+      const take = (socket: NetSocket) => void Effect.runFork(accept(socket))
+      const server = createServer(take).listen(0, "127.0.0.1", () =>
+        resume(
+          Effect.succeed({
+            port: (server.address() as { readonly port: number }).port,
+            close: () => void server.close()
+          })
+        )
+      )
+    }),
+    ({ close }) => Effect.sync(close)
+  )
+  return {
+    access,
+    grant: (name: string, seed: number, role: Role, prefix = "") => {
+      const pin = NodeKey.pinOf(keyOf(seed))
+      access.set(name, { name, role, prefix: bytes(prefix), pin })
+      return pin
+    },
+    asClient: (seed: number) => {
+      const credentials = { key: keyOf(seed), fingerprint: NodeKey.pinOf(cluster) }
+      return RpcConnection.open("client", ClientTls.dialled(credentials, at))
+    },
+    inClear: RpcConnection.open("clear", SocketDial.inClear(at)),
+    atSocket: RpcConnection.open("socket", LocalSocket.dialled(socketPath)),
+    asMember: RpcConnection.open(
+      "member",
+      SocketDial.inClear({ host: "127.0.0.1", port: memberPort.port })
+    )
+  }
+})
+
+/** The operations that the node does not reject as forbidden. */
+const allowed = Effect.fnUntraced(function* (
+  connection: RpcConnection.RpcConnection,
+  forwardedFor?: Caller
+) {
+  const headers =
+    forwardedFor === undefined ? {} : { [CallerHeader.name]: CallerHeader.encode(forwardedFor) }
+  const isAllowed = yield* Effect.forEach(
+    tags,
+    (tag) =>
+      connection
+        .ask((rpc) => {
+          const call = rpc[tag] as unknown as (
+            payload: unknown
+          ) => Effect.Effect<unknown, never> | Stream.Stream<unknown, never>
+          const answer = call(payloads[tag])
+          const answered = Effect.isEffect(answer) ? answer : Stream.runHead(answer)
+          return RpcClient.withHeaders(Effect.timeoutOption(answered, 1_000), headers)
+        })
+        .pipe(
+          Effect.match({
+            onSuccess: () => true,
+            onFailure: (failure: { readonly _tag: string }) => failure._tag !== "AccessDenied"
+          })
+        ),
+    { concurrency: 2 }
+  )
+  return tags.filter((_, at) => isAllowed[at]).toSorted()
+})
+
+const where = (isMeant: (tag: Tag) => boolean) => tags.filter(isMeant).toSorted()
+
+describe("every operation", () => {
+  it.live("needs its role at the client port, and for a request that a member forwards", () =>
+    Effect.gen(function* () {
+      const { asClient, asMember, grant } = yield* served
+      for (const [at, role] of roles.entries()) {
+        const pin = grant(role, at + 1, role)
+        const expected = where((tag) => mayClient(role, tag))
+        assert.deepStrictEqual(yield* allowed(yield* asClient(at + 1)), expected, role)
+        const forwarded = yield* allowed(yield* asMember, { _tag: "Client", pin })
+        const ofMember = where(
+          (tag) => mayClient(role, tag) || (role === "admin" && needed[tag] === "members")
+        )
+        assert.deepStrictEqual(forwarded, ofMember, `${role}, by way of a member`)
+      }
+    })
+  )
+
+  it.live("needs a prefix that covers its keys", () =>
+    Effect.gen(function* () {
+      const { asClient, grant } = yield* served
+      grant("own", 1, "write", "own/")
+      grant("other", 2, "write", "other/")
+      const ofKeys = ["KvDelete", "KvGet", "KvPut", "KvRange", "KvTxn", "Watch"]
+      const all = where((tag) => mayClient("write", tag))
+      assert.deepStrictEqual(yield* allowed(yield* asClient(1)), all)
+      assert.deepStrictEqual(
+        yield* allowed(yield* asClient(2)),
+        all.filter((tag) => !ofKeys.includes(tag))
+      )
+    })
+  )
+
+  it.live("is closed to strangers as soon as a client has access", () =>
+    Effect.gen(function* () {
+      const { asClient, asMember, atSocket, grant, inClear } = yield* served
+      const open = where((tag) => !["members", "operator"].includes(needed[tag] ?? ""))
+      assert.deepStrictEqual(yield* allowed(yield* inClear), open)
+      grant("app", 1, "admin")
+      // Frames are accepted, and each call in them is rejected.
+      const frames = where((tag) => needed[tag] === "call")
+      assert.deepStrictEqual(yield* allowed(yield* inClear), frames)
+      assert.deepStrictEqual(yield* allowed(yield* asClient(9)), frames)
+      const anybody = yield* allowed(yield* asMember, { _tag: "Anybody" })
+      assert.deepStrictEqual(anybody, frames)
+      const atOwnSocket = where((tag) => needed[tag] !== "members")
+      assert.deepStrictEqual(yield* allowed(yield* atSocket), atOwnSocket)
+      const operator = yield* allowed(yield* asMember, { _tag: "Operator" })
+      assert.deepStrictEqual(
+        operator,
+        where((tag) => tag !== "MemberAccept")
+      )
+    })
+  )
+})

@@ -1,0 +1,27 @@
+/** What a node that is not to be believed says to a member, made to do harm if that member believes it. */
+import type { LogIndex, MemberId, Term } from "../../src/domain/Ids.ts"
+import type { Message } from "../../src/domain/raft/Message.ts"
+import type { Status } from "../../src/domain/raft/Status.ts"
+
+/** To a leader: the sender has the whole log. */
+export const asFollower = (
+  from: MemberId,
+  { id: to, lastIndex: index, term }: Pick<Status, "id" | "lastIndex" | "term">
+): Message => ({
+  ...{ _tag: "AppendResponse", from, to, term, index },
+  rejectionHint: undefined
+})
+
+/** To a follower: the sender leads, and has committed an entry that nobody has proposed. */
+export const asLeader = (
+  from: MemberId,
+  { id: to, lastIndex, term }: Pick<Status, "id" | "lastIndex" | "term">,
+  lastTerm: Term
+): Message => {
+  const [next, index] = [(term + 1) as Term, (lastIndex + 1) as LogIndex]
+  return {
+    ...{ _tag: "Append", from, to, term: next, commit: index },
+    previous: { term: lastTerm, index: lastIndex },
+    entries: [{ term: next, index, kind: "noop", data: Buffer.alloc(0) }]
+  }
+}

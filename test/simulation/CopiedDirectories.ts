@@ -1,0 +1,170 @@
+/**
+ * A second node runs from an old copy of a member's data directory, beside that member or while it is off.
+ * Where the member is off, the copy has its address too.
+ *
+ * A member refuses an opening that is older than the newest one that it has seen of that directory
+ * (SPEC §3: `diskRolledBack`). So the copy can neither vote nor lead, and whatever it takes for committed is
+ * what members have. Nothing is promised where a member has not heard the original since the copy was made:
+ * nothing passes between those two. The same goes for a copy that was opened as often as the original.
+ *
+ * The copy runs in a simulation of its own, with numbers of its own. So a run in which members refuse it is
+ * the same as a run without it.
+ */
+import * as Effect from "effect/Effect"
+import type { Message } from "../../src/domain/raft/Message.ts"
+import * as Raft from "../../src/domain/raft/Raft.ts"
+import type { Station } from "../../src/layers/peer/MemoryNetwork.ts"
+import { type MakeCore, RaftCore } from "../../src/services/RaftCore.ts"
+import { MemoryCluster } from "../support/MemoryCluster.ts"
+import { seededNumbers } from "../support/SeededNumbers.ts"
+import { settings } from "./ClusterCalls.ts"
+import { sourceOf } from "./KekChange.ts"
+import { Sim } from "./Sim.ts"
+import { SimProcessor } from "./SimProcessor.ts"
+import type { SimulatedDisk } from "./SimulatedDisk.ts"
+import type { SimulatedNode } from "./SimulatedNode.ts"
+import type { World } from "./World.ts"
+
+/** How far the time of a copy may be behind that of the cluster. */
+const stepMillis = 5
+
+/** Made while the node was off, after so many of its lives. */
+interface Copy {
+  readonly disk: SimulatedDisk
+  readonly node: SimulatedNode
+  readonly life: number
+  readonly kek: number
+}
+
+export class CopiedDirectories {
+  private readonly world: World
+  private readonly numbers
+  private readonly copies = new Map<string, Copy>()
+
+  constructor(world: World) {
+    this.world = world
+    this.numbers = seededNumbers(world.program.seed ^ 0xd12ec7)
+  }
+
+  start(): void {
+    const { sim } = this.world
+    this.world.onStart = (node) => this.keep(node)
+    const next = () => {
+      if (this.world.isOver) return
+      const known = [...this.copies.values()].filter((copy) => isKnown(this.world, copy))
+      const copy = known[this.numbers.below(known.length)]
+      if (copy === undefined) return void sim.after(20, next)
+      this.copies.delete(copy.node.name)
+      const untilMillis = sim.currentTimeMillisUnsafe() + 200 + this.numbers.below(600)
+      const running = new RunningCopy(this.world, copy, this.numbers.below(2 ** 31))
+      const step = () => {
+        running.advance()
+        const isOver = this.world.isOver || sim.currentTimeMillisUnsafe() >= untilMillis
+        if (isOver) running.end()
+        sim.after(stepMillis, isOver ? next : step)
+      }
+      step()
+    }
+    sim.after(20, next)
+  }
+
+  /** Of a directory that was opened before; now and then an older copy is kept. */
+  private keep(node: SimulatedNode): void {
+    const disk = this.world.disk(node.name)
+    const isOld = this.copies.has(node.name) && this.numbers.below(2) === 0
+    if (disk.local === undefined || disk.isDamaged || isOld) return
+    const { kek, watch } = this.world
+    const copy = disk.copy(watch.ofCopies, `the copy of ${node.name}`)
+    this.copies.set(node.name, { disk: copy, node, life: node.life, kek: kek.rightOf(node.name) })
+  }
+}
+
+const idOf = ({ nameOf }: World, { node }: Copy): number | undefined =>
+  [...nameOf].find(([, name]) => name === node.name)?.[0]
+
+/** Has any member heard the original since? */
+const isKnown = (world: World, copy: Copy): boolean => {
+  const id = idOf(world, copy)
+  const members = [...world.nameOf.keys()]
+  return id !== undefined && members.some((member) => hasHeardSince(world, member, id, copy))
+}
+
+const hasHeardSince = ({ network }: World, member: number, id: number, { life }: Copy): boolean =>
+  network.hasAccepted(member, id, life + 1)
+
+class RunningCopy {
+  private readonly world: World
+  private readonly copy: Copy
+  private readonly id: number
+  private readonly sim: Sim
+  private readonly cluster: MemoryCluster
+  private raft: Raft.Raft | undefined
+  private isOver = false
+
+  constructor(world: World, copy: Copy, seed: number) {
+    const { program } = world
+    const { disk, kek, node } = copy
+    this.world = world
+    this.copy = copy
+    this.id = idOf(world, copy)!
+    this.sim = new Sim(seed)
+    this.sim.advance(world.sim.currentTimeMillisUnsafe())
+    this.cluster = new MemoryCluster({
+      founders: world.names.slice(0, program.founders),
+      seed,
+      settings,
+      makeDisk: () => disk,
+      kekOf: () => sourceOf(() => kek)
+    })
+    this.cluster.network.fate = (message) => {
+      const millis = 1 + this.sim.numbers.below(4)
+      world.sim.after(millis, () => this.speak(message))
+      return []
+    }
+    world.network.standIn = (ends) => this.standIn(ends)
+    world.watch.ofCopies.stateReplaced(disk)
+    const makeCore: MakeCore = (options) => {
+      this.raft = Raft.make({ ...options, preVote: program.pace.preVote })
+      return this.raft
+    }
+    const starting = Effect.provideService(this.cluster.start(node.name), RaftCore, makeCore)
+    new SimProcessor(this.sim, () => this.look()).fork(starting)
+  }
+
+  advance(): void {
+    this.sim.advance(this.world.sim.currentTimeMillisUnsafe())
+  }
+
+  /** Its power goes. */
+  end(): void {
+    this.isOver = true
+    this.sim.halt()
+    this.world.network.standIn = () => undefined
+  }
+
+  private look(): void {
+    const standing = this.raft?.standing()
+    if (standing?.role !== "Leader") return
+    this.world.watch.leaders.leads(this.copy.disk.name, standing.term)
+  }
+
+  private mayMeet(member: number): boolean {
+    return !this.isOver && hasHeardSince(this.world, member, this.id, this.copy)
+  }
+
+  private speak(message: Message): void {
+    const { findings, network } = this.world
+    const caller = this.cluster.network.callerOf(message.from)
+    if (caller === undefined || !this.mayMeet(message.to)) return
+    findings.reach(this.copy.node.isOff ? "copySpokeAfter" : "copySpokeBeside")
+    network.speak(message, caller)
+  }
+
+  /** The member is off, and the copy has its address. */
+  private standIn({ from, to }: Pick<Message, "from" | "to">): Station | undefined {
+    if (to !== this.id || !this.mayMeet(from)) return undefined
+    const station = this.cluster.network.stationAt({ from, to })
+    if (station !== undefined) this.world.findings.reach("copyAsked")
+    return station
+  }
+}
