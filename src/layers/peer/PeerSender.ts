@@ -46,7 +46,8 @@ export class PeerSender {
   private readonly queue: SendQueue
   /** Greeted and welcome. */
   private socket: PeerSocket | undefined = undefined
-  private endpoint: string | undefined = undefined
+  /** Where the peer serves clients, according to its last greeting. */
+  endpoint: string | undefined = undefined
   private refusal: PeerRefused | undefined = undefined
   /** It has left that address: for longer than it takes to start again, nobody was there. */
   hasLeft = false

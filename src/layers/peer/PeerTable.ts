@@ -152,8 +152,8 @@ export class PeerTable {
       const isStillNewer = peer === undefined && entry.newcomer !== undefined && id >= nextMemberId
       if (isStillNewer) continue
       const before = entry.sender.peer
-      if (peer === undefined) this.remove(id)
-      else if (!isSame(peer, before)) this.remove(id, isSame({ ...peer, pin: before.pin }, before))
+      if (peer === undefined || !isSame({ ...peer, pin: before.pin }, before)) this.remove(id)
+      else if (peer.pin !== before.pin) this.changeKey(peer, entry.sender.endpoint)
       else if (entry.newcomer !== undefined) {
         this.entries.set(id, { ...entry, newcomer: undefined })
         // It greets again, and is given what speaks for it elsewhere.
@@ -164,6 +164,14 @@ export class PeerTable {
       if (this.entries.has(peer.id)) continue
       this.entries.set(peer.id, { ...this.start(peer), newcomer: undefined })
     }
+  }
+
+  /** Dials the peer again. It keeps its client endpoint, or a new access file would leave it out. */
+  private changeKey(peer: Peer, endpoint: string | undefined): void {
+    this.remove(peer.id, true)
+    const running = this.start(peer)
+    running.sender.endpoint = endpoint
+    this.entries.set(peer.id, { ...running, newcomer: undefined })
   }
 
   /** The newest connection of a peer counts: an older one is a leftover. */

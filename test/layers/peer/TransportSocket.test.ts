@@ -6,7 +6,7 @@ import { connect, type Socket } from "node:net"
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Metric from "effect/Metric"
-import type { OpeningId } from "../../../src/domain/Ids.ts"
+import type { OpeningId, Pin } from "../../../src/domain/Ids.ts"
 import * as Frame from "../../../src/domain/peer/Frame.ts"
 import * as Handshake from "../../../src/domain/peer/Handshake.ts"
 import * as PeerMessages from "../../../src/domain/peer/PeerMessages.ts"
@@ -59,6 +59,22 @@ describe("members that dial each other (SPEC §3, §9)", () => {
         expect(one.seen.get(incarnationOf(2))).toMatchObject({ bootCount: 1 })
         expect(one.post.transport.connections()[0]).toMatchObject({ endpoint: "client-of-2:1" })
         expect(refusals(one)).toEqual([])
+      })
+    )
+  )
+
+  live("remember where a member serves clients while it changes its key", () =>
+    scoped(
+      Effect.gen(function* () {
+        const [one, two] = [yield* openMember(1), yield* openMember(2)]
+        introduce(one, two)
+        const { connections, setPeers } = one.post.transport
+        yield* until(() => connections()[0]!.isConnected)
+        const peer = { ...peerOf(2, two.address.port), pin: "ab".repeat(32) as Pin }
+        setPeers([peer], allKnown)
+        expect(connections()).toMatchObject([{ isConnected: false, endpoint: "client-of-2:1" }])
+        setPeers([{ ...peer, incarnation: incarnationOf(3) }], allKnown)
+        expect(connections()[0]!.endpoint).toBeUndefined()
       })
     )
   )
