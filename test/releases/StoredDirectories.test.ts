@@ -137,9 +137,9 @@ for (const release of releases) {
         expect(yield* Effect.provideContext(everything, fourth)).toEqual(expected)
         const { access, byId, clusterKeyId } = Context.get(fourth, Applier).members
         expect(byId.size).toBe(4)
-        const hasClient = ["21ae330", "50f7301", "89058d9"].includes(release)
+        const hasClient = ["21ae330", "50f7301", "bd3df9e"].includes(release)
         expect([...access.keys()]).toEqual(hasClient ? ["app"] : [])
-        expect(access.get("app")?.seen !== undefined).toBe(release === "89058d9")
+        expect(access.get("app")?.seen !== undefined).toBe(release === "bd3df9e")
         expect(clusterKeyId !== 0).toBe(release === "50f7301")
       }).pipe(Effect.provide(silence))
     )

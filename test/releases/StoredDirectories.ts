@@ -11,7 +11,7 @@
  * of `61d87ea` have no client, and their state was sealed anew. Of `a474a5d` the KEK was replaced, and
  * there is a recovery key. Those of `ff00b70` have the session of a client that was killed, those of
  * `b194a20` entries in pieces, those of `e19fb37` a history of changes and a lease with two keys. Those of
- * `cb64c79` are as that release stores them by default, at level 1. Those of `89058d9` are at level 10: keys
+ * `cb64c79` are as that release stores them by default, at level 1. Those of `bd3df9e` are at level 10: keys
  * of nodes are sealed, `lone/phase2` and the cluster were encrypted from their first entry on, and the
  * cluster has recorded by which key its client `app` knows it.
  *
@@ -35,7 +35,7 @@ export const releases = [
   "b194a20",
   "e19fb37",
   "cb64c79",
-  "89058d9"
+  "bd3df9e"
 ] as const
 
 /** Removed when the scope closes. */
