@@ -16,7 +16,7 @@ import {
   type TurnHolder
 } from "../../services/AdministrationTurn.ts"
 import { NodeConfig } from "../../services/NodeConfig.ts"
-import * as MonotonicClock from "../MonotonicClock.ts"
+import * as RunningClock from "../RunningClock.ts"
 
 const make = Effect.gen(function* () {
   const { proposalTimeoutMillis } = yield* NodeConfig
@@ -42,9 +42,9 @@ const make = Effect.gen(function* () {
     return { keep, end: keep() }
   }
   const take = Effect.fnUntraced(function* (by: TurnHolder) {
-    const deadline = (yield* MonotonicClock.nowMillis) + proposalTimeoutMillis
+    const deadline = (yield* RunningClock.nowMillis) + proposalTimeoutMillis
     while (holder !== undefined) {
-      const remainingMillis = deadline - (yield* MonotonicClock.nowMillis)
+      const remainingMillis = deadline - (yield* RunningClock.nowMillis)
       const isSecondCutover = by === "cutover" && holder === "cutover"
       if (remainingMillis <= 0 || isSecondCutover) return yield* refusalOf(holder)
       yield* Effect.interruptible(Effect.timeoutOption(isFree.await, remainingMillis))

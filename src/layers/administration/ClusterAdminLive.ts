@@ -44,7 +44,7 @@ import { Opening } from "../../services/Opening.ts"
 import { RaftEngine } from "../../services/RaftEngine.ts"
 import { Sidecar } from "../../services/Sidecar.ts"
 import { Transport } from "../../services/Transport.ts"
-import * as MonotonicClock from "../MonotonicClock.ts"
+import * as RunningClock from "../RunningClock.ts"
 import * as LatestConfiguration from "./LatestConfiguration.ts"
 import * as LeadingTerm from "./LeadingTerm.ts"
 import * as LevelRise from "./LevelRise.ts"
@@ -201,7 +201,7 @@ const makeCapable = Effect.fnUntraced(function* (facts: () => Administration.Fac
   const gate = yield* CapabilityGate
   const { proposalTimeoutMillis: timeoutMillis } = yield* NodeConfig
   const registered = (writer: Member, term: Term) =>
-    Effect.timeoutOrElse(engine.registerWriter(writer, term), {
+    RunningClock.timeoutOrElse(engine.registerWriter(writer, term), {
       duration: timeoutMillis,
       orElse: () => Effect.fail(new ProposalTimedOut({ timeoutMillis }))
     })
@@ -241,10 +241,11 @@ const makeEngineCalls = Effect.gen(function* () {
           )
         })
       ).pipe(
-        Effect.timeoutOrElse({
-          duration: timeoutMillis,
-          orElse: () => Effect.fail(new ProposalTimedOut({ timeoutMillis }))
-        }),
+        (answer) =>
+          RunningClock.timeoutOrElse(answer, {
+            duration: timeoutMillis,
+            orElse: () => Effect.fail(new ProposalTimedOut({ timeoutMillis }))
+          }),
         // It was decided before another change was applied.
         Effect.catchTag("MembershipChangeRefused", () =>
           Effect.fail(new MembershipChangeInProgress({}))
@@ -272,7 +273,7 @@ const makeCaughtUp = Effect.fnUntraced(function* (facts: () => Administration.Fa
   return (member: Member) =>
     Effect.gen(function* () {
       const until: LogIndex = facts().commit
-      const deadline = (yield* MonotonicClock.nowMillis) + learnerCatchUpTimeoutMillis
+      const deadline = (yield* RunningClock.nowMillis) + learnerCatchUpTimeoutMillis
       for (;;) {
         yield* leading
         const known = facts()
@@ -280,7 +281,7 @@ const makeCaughtUp = Effect.fnUntraced(function* (facts: () => Administration.Fa
         const isLearner =
           known.members.byId.has(member.id) && Administration.isLearner(known, member)
         if (!isLearner || (known.matchOf(member.id) ?? 0) >= until) return
-        if ((yield* MonotonicClock.nowMillis) >= deadline) {
+        if ((yield* RunningClock.nowMillis) >= deadline) {
           const lag = Administration.lagOf(known, member)
           return yield* new LearnerLagging({ nodeName: member.nodeName, lag, lagMax })
         }

@@ -8,16 +8,16 @@ import * as Effect from "effect/Effect"
 import { MembershipChangeInProgress } from "../../domain/members/Errors.ts"
 import { NodeConfig } from "../../services/NodeConfig.ts"
 import { RaftEngine } from "../../services/RaftEngine.ts"
-import * as MonotonicClock from "../MonotonicClock.ts"
+import * as RunningClock from "../RunningClock.ts"
 
 /** Looks once a tick; on a node that does not lead nothing is pending. */
 export const makeApplied = Effect.gen(function* () {
   const engine = yield* RaftEngine
   const { proposalTimeoutMillis, tickMillis } = yield* NodeConfig
   return Effect.gen(function* () {
-    const deadline = (yield* MonotonicClock.nowMillis) + proposalTimeoutMillis
+    const deadline = (yield* RunningClock.nowMillis) + proposalTimeoutMillis
     while (engine.isMembershipPending()) {
-      if ((yield* MonotonicClock.nowMillis) >= deadline) {
+      if ((yield* RunningClock.nowMillis) >= deadline) {
         return yield* new MembershipChangeInProgress({})
       }
       yield* Effect.sleep(tickMillis)

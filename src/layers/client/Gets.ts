@@ -7,7 +7,7 @@
 import * as Effect from "effect/Effect"
 import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import type * as KvFrame from "../../domain/api/KvFrame.ts"
-import * as MonotonicClock from "../MonotonicClock.ts"
+import * as RunningClock from "../RunningClock.ts"
 import * as FramedCalls from "../rpc/FramedCalls.ts"
 import type * as RpcEndpoints from "../rpc/RpcEndpoints.ts"
 import type { Way } from "./ClientWay.ts"
@@ -28,7 +28,7 @@ export interface Options {
 
 /** Returns what the state machine has answered. */
 export const make = Effect.fnUntraced(function* (way: Way, { deadlineMillis, stale }: Options) {
-  const nowMillis = yield* MonotonicClock.now
+  const nowMillis = yield* RunningClock.now
   const outbox = yield* Outbox.make<GetFailure, Get>({
     ask: (frame) => {
       const keys = frame.map(({ key }) => key)

@@ -10,7 +10,7 @@ import { RequestDied, type WriteOutcomeUnknown } from "../../domain/api/Errors.t
 import type * as KvFrame from "../../domain/api/KvFrame.ts"
 import type { SessionSequence } from "../../domain/log/Request.ts"
 import type { TooManySessions } from "../../domain/session/Errors.ts"
-import * as MonotonicClock from "../MonotonicClock.ts"
+import * as RunningClock from "../RunningClock.ts"
 import * as FramedCalls from "../rpc/FramedCalls.ts"
 import type * as RpcEndpoints from "../rpc/RpcEndpoints.ts"
 import type { Way } from "./ClientWay.ts"
@@ -36,7 +36,7 @@ type Call = WriteCall<WriteFailure>
 
 /** Returns what the state machine has answered. */
 export const make = Effect.fnUntraced(function* (way: Way, options: Options) {
-  const nowMillis = yield* MonotonicClock.now
+  const nowMillis = yield* RunningClock.now
   const sessions = yield* Sessions.make<WriteFailure>({
     ...options,
     open: (sessionId) => way.ask("never", (node) => node.KvOpenSession({ sessionId })),

@@ -26,6 +26,7 @@ import { QuiescenceBarrier } from "../../services/QuiescenceBarrier.ts"
 import { RaftEngine } from "../../services/RaftEngine.ts"
 import { Telemetry } from "../../services/Telemetry.ts"
 import { WrapFlag } from "../../services/WrapFlag.ts"
+import * as RunningClock from "../RunningClock.ts"
 import * as CutoverPreflight from "./CutoverPreflight.ts"
 import { CutoverReport } from "./CutoverReport.ts"
 import { CutoverRun, CutoverRuns } from "./CutoverRuns.ts"
@@ -94,7 +95,7 @@ const makeSteps = Effect.gen(function* () {
 
   return {
     drained: (run: CutoverRun) =>
-      Effect.timeoutOrElse(barrier.drained, {
+      RunningClock.timeoutOrElse(barrier.drained, {
         duration: drainTimeoutMillis,
         orElse: () => Effect.sync(() => run.tell({ _tag: "DrainTimedOut" }))
       }),
@@ -135,7 +136,7 @@ const makeSteps = Effect.gen(function* () {
 
     /** At the latest when the caller has waited as long as it may. */
     answered: (run: CutoverRun) =>
-      Effect.timeoutOrElse(Deferred.await(run.answer), {
+      RunningClock.timeoutOrElse(Deferred.await(run.answer), {
         duration: cutoverTimeoutMillis,
         orElse: () => {
           run.tell({ _tag: "CallerTimedOut" })

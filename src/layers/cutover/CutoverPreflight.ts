@@ -17,6 +17,7 @@ import { FreeSpace } from "../../services/FreeSpace.ts"
 import { NodeConfig } from "../../services/NodeConfig.ts"
 import { RaftEngine } from "../../services/RaftEngine.ts"
 import { Sidecar } from "../../services/Sidecar.ts"
+import * as RunningClock from "../RunningClock.ts"
 
 type Accepted = Exclude<Preflight.Decision, { readonly _tag: "Refused" }>
 
@@ -41,7 +42,7 @@ export const make = Effect.fnUntraced(function* (state: () => CutoverState) {
     markerCounts: engine.markerCounts(),
     spaceLow: space.refusal()
   })
-  const registered = Effect.timeoutOrElse(engine.sealingReady, {
+  const registered = RunningClock.timeoutOrElse(engine.sealingReady, {
     duration: registrationTimeoutMillis,
     orElse: () => Effect.fail(new LeaderNotReady({ awaits: "registration" }))
   })

@@ -29,6 +29,7 @@ import { Opening } from "../../services/Opening.ts"
 import type { RaftEngine } from "../../services/RaftEngine.ts"
 import { Sidecar } from "../../services/Sidecar.ts"
 import * as LatestConfiguration from "../administration/LatestConfiguration.ts"
+import * as RunningClock from "../RunningClock.ts"
 import * as CapabilityRefusal from "./CapabilityRefusal.ts"
 
 /** Members asked at a time. */
@@ -168,7 +169,7 @@ const makeAsk = Effect.gen(function* () {
     challenge: Challenge
   ): Effect.Effect<CapabilityAnswer, UnreachableDetail> => {
     if (node.memberId === self) return capability.answer(challenge)
-    return Effect.timeoutOrElse(challenges.ask(node, challenge), {
+    return RunningClock.timeoutOrElse(challenges.ask(node, challenge), {
       duration: capabilityTimeoutMillis,
       orElse: () => Effect.fail("silent" as const)
     })

@@ -14,6 +14,7 @@ import { KeyEncryptionKey } from "../../domain/encryption/DataKey.ts"
 import { KekUnavailable } from "../../domain/encryption/Errors.ts"
 import * as KekContent from "../../domain/encryption/KekContent.ts"
 import { KekProvider } from "../../services/KekProvider.ts"
+import * as RunningClock from "../RunningClock.ts"
 
 export interface Options {
   /** For `/bin/sh -c`. */
@@ -82,7 +83,11 @@ export const layer = (options: Options): Layer.Layer<KekProvider> => {
   return Layer.succeed(KekProvider, {
     source,
     load: printed(options).pipe(
-      Effect.timeoutOrElse({ duration: timeoutMillis, orElse: () => Effect.fail(timedOut) }),
+      (answer) =>
+        RunningClock.timeoutOrElse(answer, {
+          duration: timeoutMillis,
+          orElse: () => Effect.fail(timedOut)
+        }),
       Effect.flatMap((content) => Effect.fromResult(decoded(content))),
       Effect.mapError((problem) => new KekUnavailable({ source, ...problem }))
     )

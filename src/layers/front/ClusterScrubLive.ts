@@ -20,6 +20,7 @@ import { NodeConfig } from "../../services/NodeConfig.ts"
 import { NodeStatus } from "../../services/NodeStatus.ts"
 import type { QuiescenceBarrier } from "../../services/QuiescenceBarrier.ts"
 import { Scrub } from "../../services/Scrub.ts"
+import * as RunningClock from "../RunningClock.ts"
 import * as RpcConnection from "../rpc/RpcConnection.ts"
 import * as Routes from "./Routes.ts"
 
@@ -49,7 +50,7 @@ const make = Effect.gen(function* () {
       : connection
           .ask(id, (member) => member.ScrubReadiness())
           .pipe(
-            Effect.timeout(surveyTimeoutMillis),
+            RunningClock.timeout(surveyTimeoutMillis),
             Effect.catch((failure) => Effect.succeed(unansweredOf(failure)))
           )
   const seen = ({ id, isLeader, match, nodeName }: MemberStatus) =>

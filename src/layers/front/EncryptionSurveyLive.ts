@@ -15,6 +15,7 @@ import { EncryptionAdmin } from "../../services/EncryptionAdmin.ts"
 import { EncryptionSurvey } from "../../services/EncryptionSurvey.ts"
 import { type Member, MemberConnection } from "../../services/MemberConnection.ts"
 import { NodeConfig } from "../../services/NodeConfig.ts"
+import * as RunningClock from "../RunningClock.ts"
 
 type Answer = Pick<SurveyedNode, "status" | "unanswered">
 
@@ -83,10 +84,11 @@ const makeAsk = Effect.gen(function* () {
   ) =>
     connection.ask(member, request).pipe(
       Effect.catch(({ _tag, message }) => Effect.succeed(unanswered(_tag, message))),
-      Effect.timeoutOrElse({
-        duration: surveyTimeoutMillis,
-        orElse: () => Effect.succeed(silent)
-      })
+      (answer) =>
+        RunningClock.timeoutOrElse(answer, {
+          duration: surveyTimeoutMillis,
+          orElse: () => Effect.succeed(silent)
+        })
     )
 })
 

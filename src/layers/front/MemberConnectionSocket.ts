@@ -21,6 +21,7 @@ import type { MemberId } from "../../domain/Ids.ts"
 import { type Ask, type Asked, MemberConnection } from "../../services/MemberConnection.ts"
 import { NodeStatus } from "../../services/NodeStatus.ts"
 import { Transport } from "../../services/Transport.ts"
+import * as RunningClock from "../RunningClock.ts"
 import * as RpcConnection from "../rpc/RpcConnection.ts"
 import * as PeerRequests from "../socket/PeerRequests.ts"
 import * as SocketDial from "../socket/SocketDial.ts"
@@ -56,7 +57,7 @@ const make = Effect.gen(function* () {
 
 /** Fails unless it is known, or found out at once, that the member answers. */
 const answering = ({ answers, endpoint }: RpcConnection.RpcConnection) =>
-  Effect.timeoutOrElse(answers, {
+  RunningClock.timeoutOrElse(answers, {
     duration: answerMillisMax,
     orElse: () => {
       const cause = `no answer within ${answerMillisMax} ms`

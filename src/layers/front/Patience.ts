@@ -14,7 +14,7 @@ import { CutoverInFlight, RotationOutcomeUnknown } from "../../domain/encryption
 import { NotLeader } from "../../domain/engine/Errors.ts"
 import { NodeConfig } from "../../services/NodeConfig.ts"
 import { QuiescenceBarrier } from "../../services/QuiescenceBarrier.ts"
-import * as MonotonicClock from "../MonotonicClock.ts"
+import * as RunningClock from "../RunningClock.ts"
 
 type Passing = NonNullable<FailureMeaning.Meaning["passes"]>
 
@@ -51,7 +51,7 @@ export const make = Effect.gen(function* () {
   const clock = yield* Clock.Clock
   const barrier = yield* QuiescenceBarrier
   const { proposalTimeoutMillis } = yield* NodeConfig
-  const now = () => MonotonicClock.nowMillisUnsafe(clock)
+  const now = () => RunningClock.nowMillisUnsafe(clock)
 
   /** Returns when another attempt has a chance: at once when the barrier opens, else after a pause. */
   const chance = (refusal: unknown, attempt: number) => {

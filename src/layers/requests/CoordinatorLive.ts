@@ -34,6 +34,7 @@ import { NodeConfig } from "../../services/NodeConfig.ts"
 import { RaftEngine } from "../../services/RaftEngine.ts"
 import { Telemetry } from "../../services/Telemetry.ts"
 import { WrapFlag } from "../../services/WrapFlag.ts"
+import * as RunningClock from "../RunningClock.ts"
 import type { Answer, Answered, Asked, OutcomeOfOne, TakenIn } from "./ProposalIntake.ts"
 import * as ProposalIntake from "./ProposalIntake.ts"
 
@@ -46,7 +47,7 @@ const make = Effect.gen(function* () {
   const { counters } = yield* Telemetry
   const timeoutMillis = config.proposalTimeoutMillis
   const within = <A>(answer: Effect.Effect<A, ProposeFailure>) =>
-    Effect.timeoutOrElse(answer, {
+    RunningClock.timeoutOrElse(answer, {
       duration: timeoutMillis,
       orElse: () => {
         counters.proposalTimeouts += 1
@@ -82,7 +83,7 @@ const make = Effect.gen(function* () {
           ...{ request, session, answerBytesMax: 0, isAlone: false }
         }))
         const told = () => answers.map((answer) => outcomeOf(answer, timeoutMillis))
-        return Effect.timeoutOrElse(Effect.map(proposeAll(asked, answers), told), {
+        return RunningClock.timeoutOrElse(Effect.map(proposeAll(asked, answers), told), {
           duration: timeoutMillis,
           orElse: () => {
             counters.proposalTimeouts += answers.filter((answer) => answer === undefined).length

@@ -26,6 +26,7 @@ import {
   type ReplicaWriteFailure
 } from "../../services/Replica.ts"
 import { UnprovenRequest } from "../../services/UnprovenRequest.ts"
+import * as RunningClock from "../RunningClock.ts"
 
 /** What refuses for the moment refuses at once; `view` is for the stores that are built on it. */
 export const make = Effect.gen(function* () {
@@ -34,7 +35,7 @@ export const make = Effect.gen(function* () {
   const engine = yield* RaftEngine
   const { readTimeoutMillis: timeoutMillis } = yield* NodeConfig
 
-  const confirmed = Effect.timeoutOrElse(engine.readIndex, {
+  const confirmed = RunningClock.timeoutOrElse(engine.readIndex, {
     duration: timeoutMillis,
     orElse: () => Effect.fail(new ProposalTimedOut({ timeoutMillis }))
   })

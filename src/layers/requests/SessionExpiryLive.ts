@@ -15,7 +15,7 @@ import { NodeConfig } from "../../services/NodeConfig.ts"
 import { Opening } from "../../services/Opening.ts"
 import { RaftEngine } from "../../services/RaftEngine.ts"
 import { StateStore } from "../../services/StateStore.ts"
-import * as MonotonicClock from "../MonotonicClock.ts"
+import * as RunningClock from "../RunningClock.ts"
 import { attempt } from "../SynchronousFailure.ts"
 
 /** Sessions read at a time, so that the loop of the node is not held up. */
@@ -32,7 +32,7 @@ const make = Effect.gen(function* () {
 
   const look = Effect.gen(function* () {
     if (engine.intake()._tag === "Shut") return idle.forget()
-    const ended = idle.look(yield* sessions, yield* MonotonicClock.nowMillis)
+    const ended = idle.look(yield* sessions, yield* RunningClock.nowMillis)
     for (let from = 0; from < ended.length; from += entrySessionsMax) {
       yield* coordinator.expireSessions(ended.slice(from, from + entrySessionsMax))
     }

@@ -14,7 +14,7 @@ import type { HangUpReason } from "../../domain/telemetry/Counters.ts"
 import { Pace } from "../../domain/telemetry/Pace.ts"
 import { NodeConfig } from "../../services/NodeConfig.ts"
 import { Telemetry } from "../../services/Telemetry.ts"
-import * as MonotonicClock from "../MonotonicClock.ts"
+import * as RunningClock from "../RunningClock.ts"
 import { SocketWriter } from "../socket/SocketWriter.ts"
 import { ClientPlaces } from "./ClientPlaces.ts"
 import { ClientShares } from "./ClientShares.ts"
@@ -92,7 +92,7 @@ const make = Effect.gen(function* () {
   const settings = yield* NodeConfig
   const { clientConnectionsMax, clientSilenceMillis, clientStallMillis } = settings
   const { counters, depths, report } = yield* Telemetry
-  const nowMillis = yield* MonotonicClock.now
+  const nowMillis = yield* RunningClock.now
   const clientShares = yield* ClientShares
   const open = new Set<ClientConnection>()
   const counts = { member: 0, operator: 0 }

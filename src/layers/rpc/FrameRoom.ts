@@ -16,7 +16,7 @@ import { frameBytesMax } from "../../domain/api/SealogApi.ts"
 import * as Limits from "../../domain/Limits.ts"
 import { AccessAdmin } from "../../services/AccessAdmin.ts"
 import { NodeConfig } from "../../services/NodeConfig.ts"
-import * as MonotonicClock from "../MonotonicClock.ts"
+import * as RunningClock from "../RunningClock.ts"
 import { ClientShares } from "./ClientShares.ts"
 
 /** Any client may send requests of this size, several at once. */
@@ -44,7 +44,7 @@ export const make = Effect.gen(function* () {
   const { holderOf } = yield* ClientShares
   /** While others wait for room, a request has this long to arrive. */
   const { clientStallMillis } = yield* NodeConfig
-  const nowMillis = yield* MonotonicClock.now
+  const nowMillis = yield* RunningClock.now
   const budget = new ByteBudget({ connection: largestBytes, node: nodeBytesMax })
   const arriving = new Set<Arriving>()
 

@@ -6,13 +6,13 @@
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
-import * as MonotonicClock from "../MonotonicClock.ts"
+import * as RunningClock from "../RunningClock.ts"
 
 const pauseMillis = { min: 10, max: 500 }
 
 /** May be used for several requests, which have the deadline in common. */
 export const until = Effect.fnUntraced(function* (deadlineMillis: number) {
-  const now = yield* MonotonicClock.now
+  const now = yield* RunningClock.now
   const deadline = now() + deadlineMillis
   const pauses = [Schedule.exponential(pauseMillis.min), Schedule.spaced(pauseMillis.max)] as const
   return Schedule.min(pauses).pipe(

@@ -23,6 +23,7 @@ import { ConnectionLost, EndpointUnreachable, RequestDied } from "../../domain/a
 import * as ForwardedHeader from "../../domain/api/ForwardedHeader.ts"
 import { frameBytesMax, SealogApi } from "../../domain/api/SealogApi.ts"
 import { RequestCaller } from "../../services/RequestCaller.ts"
+import * as RunningClock from "../RunningClock.ts"
 import * as Silence from "../socket/Silence.ts"
 import * as SocketDial from "../socket/SocketDial.ts"
 import { RpcPulse } from "./RpcPulse.ts"
@@ -115,8 +116,8 @@ export const open = Effect.fnUntraced(function* (
   const rpc = yield* RpcClient.make(SealogApi, { disableTracing: true }).pipe(
     Effect.provideContext(context)
   )
-  yield* Deferred.await(connected).pipe(
-    Effect.timeoutOrElse({
+  yield* Deferred.await(connected).pipe((answer) =>
+    RunningClock.timeoutOrElse(answer, {
       duration: connectMillisMax,
       orElse: () => Effect.fail(unreachable(`no connection within ${connectMillisMax} ms`))
     })

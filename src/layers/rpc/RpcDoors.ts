@@ -27,6 +27,7 @@ import { RequestCaller } from "../../services/RequestCaller.ts"
 import { ServerCertificate } from "../../services/ServerCertificate.ts"
 import { Telemetry } from "../../services/Telemetry.ts"
 import * as MonotonicClock from "../MonotonicClock.ts"
+import * as RunningClock from "../RunningClock.ts"
 import * as LocalSocket from "../socket/LocalSocket.ts"
 import * as NameLookup from "../socket/NameLookup.ts"
 import { PeerRequests } from "../socket/PeerRequests.ts"
@@ -86,7 +87,7 @@ export const make = Effect.fnUntraced(function* ({ listen, socketPath }: Options
   const inTime = isLocal
     ? accepted
     : (netSocket: NetSocket) =>
-        Effect.timeoutOrElse(accepted(netSocket), {
+        RunningClock.timeoutOrElse(accepted(netSocket), {
           duration: handshakeMillisMax,
           orElse: () => Effect.fail(undefined)
         })

@@ -9,14 +9,14 @@ import * as Stream from "effect/Stream"
 import { SnapshotApi } from "../../domain/api/SnapshotApi.ts"
 import { NodeConfig } from "../../services/NodeConfig.ts"
 import { SnapshotSaver } from "../../services/SnapshotSaver.ts"
-import * as MonotonicClock from "../MonotonicClock.ts"
+import * as RunningClock from "../RunningClock.ts"
 import * as RpcRequests from "./RpcRequests.ts"
 
 export const layer = SnapshotApi.toLayer(
   Effect.gen(function* () {
     const { prove, save } = yield* SnapshotSaver
     const { clientStallMillis } = yield* NodeConfig
-    const nowMillis = yield* MonotonicClock.now
+    const nowMillis = yield* RunningClock.now
     const { serve } = yield* RpcRequests.make
 
     /** Ends the request if its client has taken nothing for as long as it may. */

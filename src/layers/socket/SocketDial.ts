@@ -12,6 +12,7 @@ import * as Layer from "effect/Layer"
 import type * as Scope from "effect/Scope"
 import * as Socket from "effect/socket/Socket"
 import * as MonotonicClock from "../MonotonicClock.ts"
+import * as RunningClock from "../RunningClock.ts"
 import * as Silence from "./Silence.ts"
 import * as SocketWriter from "./SocketWriter.ts"
 
@@ -41,8 +42,12 @@ export const layer = ({
           Effect.sync(() => new SocketWriter.SocketWriter(socket, now)),
           (opened) => Effect.sync(() => opened.endSoon())
         )
+      const connected = connect.pipe(
+        RunningClock.timeout(openMillisMax),
+        Effect.mapError(notOpened)
+      )
       const connection = Effect.uninterruptibleMask((restore) =>
-        Effect.flatMap(restore(Effect.mapError(connect, notOpened)), written)
+        Effect.flatMap(restore(connected), written)
       ).pipe(
         Effect.flatMap((opened) => {
           writer = opened
@@ -51,7 +56,6 @@ export const layer = ({
         })
       )
       const { reader } = yield* NodeSocket.fromDuplex(connection, {
-        openTimeout: openMillisMax,
         disableReconnects: true
       })
       const write: Socket.Writer["write"] = (chunk) =>

@@ -1,0 +1,86 @@
+/**
+ * The time in which this process ran, for deadlines of calls (SPEC §9).
+ *
+ * A process that was paused (SIGSTOP, a suspended machine, a blocked thread) has not read its answers yet.
+ * So a pause of any length counts as half a second. A test clock has no pauses and is used as it is.
+ *
+ * What must never happen: a holder measures a lease with this clock. The lease runs on during the pause, so
+ * holders use `MonotonicClock`. Proof: `test/layers/RunningClock.test.ts`.
+ */
+import * as Cause from "effect/Cause"
+import * as Clock from "effect/Clock"
+import * as Context from "effect/Context"
+import * as Duration from "effect/Duration"
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import * as MonotonicClock from "./MonotonicClock.ts"
+
+const sampleMillis = 250
+/** The part of a longer gap between two samples that counts. */
+const gapMillisMax = 2 * sampleMillis
+
+/** A pause stops the whole process, so all its nodes and clients share this state and one timer. */
+let sampledAtMillis: number | undefined
+let pausedMillis = 0
+
+/** False for a clock that a test or a program provides. */
+export const isSystem = (clock: Clock.Clock): boolean =>
+  clock === Context.get(Context.empty(), Clock.Clock)
+
+/** Milliseconds since an arbitrary moment. */
+export function nowMillisUnsafe(clock: Clock.Clock): number {
+  const millis = MonotonicClock.nowMillisUnsafe(clock)
+  if (!isSystem(clock)) return millis
+  if (sampledAtMillis === undefined) setInterval(nowMillisUnsafe, sampleMillis, clock).unref()
+  else pausedMillis += Math.max(0, millis - sampledAtMillis - gapMillisMax)
+  sampledAtMillis = millis
+  return millis - pausedMillis
+}
+
+export const nowMillis: Effect.Effect<number> = Clock.clockWith((clock) =>
+  Effect.sync(() => nowMillisUnsafe(clock))
+)
+
+/** The same clock for code that runs outside of effects. */
+export const now: Effect.Effect<() => number> = Clock.clockWith((clock) =>
+  Effect.succeed(() => nowMillisUnsafe(clock))
+)
+
+/** Returns after the process has run for this time. */
+const sleep = (millis: number): Effect.Effect<void> =>
+  Clock.clockWith((clock) => {
+    const timer = clock.sleep(Duration.millis(millis))
+    if (!isSystem(clock)) return timer
+    const deadline = nowMillisUnsafe(clock) + millis
+    return Effect.flatMap(timer, () => {
+      const remainingMillis = deadline - nowMillisUnsafe(clock)
+      return remainingMillis < 1 ? Effect.void : sleep(remainingMillis)
+    })
+  })
+
+/** `Effect.timeoutOption` by this clock. */
+export const timeoutOption = <A, E, R>(
+  effect: Effect.Effect<A, E, R>,
+  millis: number
+): Effect.Effect<Option.Option<A>, E, R> =>
+  Effect.raceFirst(Effect.asSome(effect), Effect.as(sleep(millis), Option.none()))
+
+/** `Effect.timeoutOrElse` by this clock; `duration` is in milliseconds. */
+export const timeoutOrElse = <A, E, R, B, F>(
+  effect: Effect.Effect<A, E, R>,
+  { duration, orElse }: { readonly duration: number; readonly orElse: () => Effect.Effect<B, F> }
+): Effect.Effect<A | B, E | F, R> =>
+  Effect.flatMap(
+    timeoutOption(effect, duration),
+    (result): Effect.Effect<A | B, F> =>
+      Option.isSome(result) ? Effect.succeed(result.value) : orElse()
+  )
+
+/** `Effect.timeout` by this clock, for a pipe. */
+export const timeout =
+  (millis: number) =>
+  <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<A, E | Cause.TimeoutError, R> =>
+    timeoutOrElse(effect, {
+      duration: millis,
+      orElse: () => Effect.fail(new Cause.TimeoutError(`no answer within ${millis} ms`))
+    })
