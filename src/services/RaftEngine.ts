@@ -127,6 +127,8 @@ export class RaftEngine extends Context.Service<
     readonly status: () => Status
     /** `told` is called after each change of who leads, until what is returned is called. */
     readonly watchLeadership: (told: () => void) => () => void
+    /** Returns when an entry above this index is applied. It never returns on a stopped engine. */
+    readonly appliedBeyond: (index: LogIndex) => Effect.Effect<void>
     /** Was this node a member of the cluster, and is none any more? */
     readonly isRemoved: () => boolean
     /** How long this node has known no leader by now, to a tick; 0 while it knows one. */

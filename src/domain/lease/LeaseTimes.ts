@@ -32,6 +32,7 @@ const silenceMillis = {
 }
 /** Between two records of one lease: each lets the silence double, up to this. */
 const gapMillisMax = 300_000
+const restsPerLease = 16
 
 /** Mutable: one per node; bounded by the leases that there may be. */
 export class LeaseTimes {
@@ -40,6 +41,8 @@ export class LeaseTimes {
   /** Leases of each owner, by the first digits of their ids. */
   private readonly counts = new Map<string, number>()
   private awakeMillis = 0
+  /** What remains of a planned rest, which is not a pause. */
+  private restMillis = 0
   private lookedAt: number | undefined = undefined
 
   /** `stepMillisMax`: what may pass between two looks; what is more was a pause. */
@@ -55,10 +58,32 @@ export class LeaseTimes {
 
   /** Called often; time that passes without it does not count. Returns the time that it has. */
   look(nowMillis: number): number {
-    const passed = nowMillis - (this.lookedAt ?? nowMillis)
+    const passed = Math.max(0, nowMillis - (this.lookedAt ?? nowMillis))
     this.lookedAt = nowMillis
-    this.awakeMillis += Math.min(Math.max(0, passed), this.stepMillisMax)
+    this.awakeMillis += Math.min(passed, this.restMillis + this.stepMillisMax)
+    this.restMillis = Math.max(0, this.restMillis - passed)
     return this.awakeMillis
+  }
+
+  /**
+   * Returns how long the next look can wait if no entry is applied; infinite without leases. A pause during
+   * the rest goes unnoticed, so a rest takes only a small part of what a lease has left.
+   */
+  beginRest(): number {
+    const now = this.awakeMillis
+    let millis = Number.POSITIVE_INFINITY
+    for (const { recordAtMillis, untilMillis } of this.running.values()) {
+      millis = Math.min(millis, gapMillisMax, Math.floor((untilMillis - now) / restsPerLease))
+      if (recordAtMillis > now) millis = Math.min(millis, recordAtMillis - now)
+    }
+    if (this.running.size === 0) return millis
+    this.restMillis = millis < this.stepMillisMax ? 0 : millis
+    return this.restMillis
+  }
+
+  endRest(nowMillis: number): void {
+    this.look(nowMillis)
+    this.restMillis = 0
   }
 
   /**

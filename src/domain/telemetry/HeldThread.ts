@@ -40,6 +40,11 @@ export class HeldThread {
     return unreportedCount === undefined ? undefined : { millis, unreportedCount }
   }
 
+  /** The timer was stopped: it is not late when it next fires. */
+  stopped(): void {
+    this.dueAt = Number.POSITIVE_INFINITY
+  }
+
   /** Since the beginning, also where the timer is still to fire. */
   totalAt(at: number): number {
     return this.heldMillis + this.lateAt(at)

@@ -57,11 +57,16 @@ const make = Effect.gen(function* () {
     if (resealing?.endedIndex !== 0) return
     pace.look({ atMillis: nowMillis(), count: resealing.seenCount })
   })
-  yield* Effect.forkScoped(Effect.forever(Effect.andThen(measure, Effect.sleep(lookMillis))))
+  const { appliedBeyond } = yield* RaftEngine
+  // Only an applied entry starts a rewrite.
+  const nextLook = Effect.suspend(() =>
+    applied.resealing?.endedIndex === 0 ? Effect.void : appliedBeyond(applied.position.index)
+  ).pipe(Effect.andThen(Effect.sleep(lookMillis)))
+  yield* Effect.forkScoped(Effect.forever(Effect.andThen(measure, nextLook)))
   // Refused for now, or no leader: the next look goes on.
   const patient = Effect.catch(goOn, (cause) => Effect.logDebug("the rewrite waits", cause))
   const begun = Latch.makeUnsafe(false)
-  const due = Effect.raceFirst(begun.await, Effect.sleep(lookMillis))
+  const due = Effect.raceFirst(begun.await, nextLook)
   const loop = Effect.andThen(
     due,
     Effect.andThen(

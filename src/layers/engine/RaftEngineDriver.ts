@@ -60,9 +60,9 @@ export class RaftEngineDriver {
   readonly writer: RaftEngineWriter
   readonly members: RaftEngineMembers
   readonly received: RaftEngineReceived
+  readonly reads: PendingReads
   private readonly parts: Parts
   private readonly pending = new PendingProposals()
-  private readonly reads: PendingReads
   private readonly transfer: RaftEngineTransfer
   /** Appended in this round, not durable yet. */
   private appended: Array<{ readonly position: Position.Position; readonly resume: AppendResume }> =

@@ -8,7 +8,6 @@
  * Proof: `test/layers/engine/RaftEngine.test.ts`, `test/simulation/`.
  */
 import * as Cause from "effect/Cause"
-import * as Clock from "effect/Clock"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"
@@ -30,7 +29,6 @@ import type { Raft } from "../../domain/raft/Raft.ts"
 import type { Status } from "../../domain/raft/Status.ts"
 import * as DurableSnapshot from "../../domain/snapshot/DurableSnapshot.ts"
 import type { Counters } from "../../domain/telemetry/Counters.ts"
-import { HeldThread } from "../../domain/telemetry/HeldThread.ts"
 import type { NodeEvent } from "../../domain/telemetry/NodeEvent.ts"
 import { version } from "../../domain/Version.ts"
 import { Applier } from "../../services/Applier.ts"
@@ -54,7 +52,6 @@ import { RaftLogStore } from "../../services/RaftLogStore.ts"
 import { StateStore } from "../../services/StateStore.ts"
 import { Telemetry } from "../../services/Telemetry.ts"
 import { type Receiver, Transport } from "../../services/Transport.ts"
-import * as MonotonicClock from "../MonotonicClock.ts"
 import { attempt } from "../SynchronousFailure.ts"
 import * as WorkTurn from "../WorkTurn.ts"
 import { RaftEngineDriver } from "./RaftEngineDriver.ts"
@@ -62,8 +59,9 @@ import { RaftEngineInHand } from "./RaftEngineInHand.ts"
 import type { Input, Question, RegisterWriterResume } from "./RaftEngineInput.ts"
 import { RaftEngineMoments } from "./RaftEngineMoments.ts"
 import { RaftEngineReplay } from "./RaftEngineReplay.ts"
-import { makeRound } from "./RaftEngineRound.ts"
+import { type Machinery, makeRound } from "./RaftEngineRound.ts"
 import * as Snapshots from "./RaftEngineSnapshots.ts"
+import * as Ticks from "./RaftEngineTicks.ts"
 
 const scanBytesMax = 64 * Limits.kibibyte
 
@@ -104,14 +102,7 @@ const make = Effect.gen(function* () {
   driver.members.begin()
   replay.progressed()
   const sendSnapshot = yield* Snapshots.makeSend(offer)
-  const { held, ticking } = yield* makeTicking(inbox, tickMillis)
-  const round = yield* makeRound({ ...parts, raft, held, sendSnapshot })
-  const { failed: stateFailed } = yield* StateStore
-  const { failed: compactionFailed } = yield* LogCompaction
-  const failed = Effect.raceFirst(stateFailed, compactionFailed)
-  const loop = Effect.raceFirst(Effect.forever(round), failed)
-  yield* Effect.forkScoped(Effect.exit(Effect.onExit(loop, onExit)))
-  yield* Effect.forkScoped(ticking)
+  const appliedBeyond = yield* startLoop({ ...parts, raft, sendSnapshot }, onExit)
 
   return RaftEngine.of({
     intake: () => driver.intake(),
@@ -138,10 +129,35 @@ const make = Effect.gen(function* () {
     isRemoved: () => driver.members.isRemoved,
     leaderlessMillis: () => driver.leadership.leaderlessTicks * tickMillis,
     candidacyRenounced: () => driver.writer.renounced,
+    appliedBeyond,
     replayed: replay.over,
     halted,
     stopped: Deferred.await(failure)
   })
+})
+
+/** Starts the rounds and their timer. */
+const startLoop = Effect.fnUntraced(function* (
+  parts: Omit<Machinery, "held">,
+  onExit: (exit: Exit.Exit<never, EngineFailure>) => Effect.Effect<void>
+) {
+  const { driver, inbox, moments, raft } = parts
+  const leadsAlone = () => driver.leadership.isReady && raft.status().progress.size === 1
+  const needsTicks = () => moments.isAsked || driver.reads.count > 0 || !leadsAlone()
+  const ticks = yield* Ticks.make(inbox, needsTicks)
+  moments.onAsked = ticks.wake
+  const { appliedBeyond, notify } = yield* makeProgress
+  const round = Effect.map(yield* makeRound({ ...parts, held: ticks.held }), () => {
+    ticks.wake()
+    notify()
+  })
+  const { failed: stateFailed } = yield* StateStore
+  const { failed: compactionFailed } = yield* LogCompaction
+  const failed = Effect.raceFirst(stateFailed, compactionFailed)
+  const loop = Effect.raceFirst(Effect.forever(round), failed)
+  yield* Effect.forkScoped(Effect.exit(Effect.onExit(loop, onExit)))
+  yield* Effect.forkScoped(ticks.run)
+  return appliedBeyond
 })
 
 /** The core stands still as it was when the engine stopped, which may be as the leader. */
@@ -185,18 +201,22 @@ const registering =
   (writer: WriterIdentity, term: Term) =>
   (resume: RegisterWriterResume): Question => ({ _tag: "RegisterWriter", writer, term, resume })
 
-/** A tick is lost if there is no room for it: time goes on. One that is late tells of a held thread. */
-const makeTicking = Effect.fnUntraced(function* (inbox: Queue.Queue<Input>, tickMillis: number) {
-  const clock = yield* Clock.Clock
-  const { report } = yield* Telemetry
-  const nowMillis = () => MonotonicClock.nowMillisUnsafe(clock)
-  const held = new HeldThread({ intervalMillis: tickMillis, startedAt: nowMillis() })
-  const tick = Effect.sync(() => {
-    const late = held.fired(nowMillis())
-    if (late !== undefined) report({ _tag: "ThreadHeld", ...late })
-    Queue.offerUnsafe(inbox, { _tag: "Tick" })
-  })
-  return { held, ticking: Effect.forever(Effect.andThen(Effect.sleep(tickMillis), tick)) }
+/** Lets housekeeping wait for the next applied entry, instead of polling. */
+const makeProgress = Effect.map(Applier, (applier) => {
+  const waiters = new Set<{ readonly index: LogIndex; readonly resume: () => void }>()
+  const appliedBeyond = (index: LogIndex) =>
+    Effect.callback<void>((resume) => {
+      if (applier.position.index > index) return resume(Effect.void)
+      const waiter = { index, resume: () => resume(Effect.void) }
+      waiters.add(waiter)
+      return Effect.sync(() => waiters.delete(waiter))
+    })
+  const notify = () => {
+    for (const waiter of waiters) {
+      if (applier.position.index > waiter.index && waiters.delete(waiter)) waiter.resume()
+    }
+  }
+  return { appliedBeyond, notify }
 })
 
 /** What peers send waits in the inbox, as far as there is room. */

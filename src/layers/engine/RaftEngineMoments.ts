@@ -2,7 +2,7 @@
  * Work of others that must not meet a write of the engine or an entry being applied: the loop does it itself,
  * between two rounds.
  *
- * The next round comes with the next tick at the latest, so nobody has to be woken. What must never happen:
+ * The next round comes with the next tick at the latest. What must never happen:
  * work that is begun and nobody is told how it ended; a round after one that has failed.
  * Proof: `test/layers/engine/RaftEngineMoments.test.ts`.
  */
@@ -18,6 +18,8 @@ interface Moment {
 
 /** Mutable: one per engine. */
 export class RaftEngineMoments {
+  /** Wakes the engine's timer, which may be resting. */
+  onAsked: () => void = () => {}
   private waiting: ReadonlyArray<Moment> = []
   private stopped: NodeStopped | undefined = undefined
 
@@ -32,6 +34,7 @@ export class RaftEngineMoments {
         if (this.stopped !== undefined) return refuse(this.stopped)
         const told = Effect.map(work, (answer) => resume(Effect.succeed(answer)))
         this.waiting = [...this.waiting, { work: told, refuse }]
+        this.onAsked()
       })
     )
   }

@@ -27,7 +27,8 @@ const make = Effect.gen(function* () {
     const { history } = applied
     if (engine.intake()._tag === "Shut" || !History.isKept(history)) {
       seen = undefined
-      return
+      // A new leader and a new history both begin with an applied entry.
+      return yield* engine.appliedBeyond(applied.position.index)
     }
     const now = yield* MonotonicClock.nowMillis
     const { askedIndex } = history

@@ -9,7 +9,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { shareOf } from "../../domain/api/Shares.ts"
 import { NotLeader } from "../../domain/engine/Errors.ts"
-import type { LeaseId, Term } from "../../domain/Ids.ts"
+import type { LeaseId, LogIndex, Term } from "../../domain/Ids.ts"
 import * as Limits from "../../domain/Limits.ts"
 import { LeaseTimeOutOfRange, LeaseUnknown, TooManyLeases } from "../../domain/lease/Errors.ts"
 import * as LeaseTable from "../../domain/lease/LeaseTable.ts"
@@ -90,6 +90,7 @@ const make = Effect.gen(function* () {
       yield* leading
       yield* engine.readIndex
       const leases = yield* all
+      times.look(nowMillis())
       return leases.map((lease) => ({
         ...lease,
         remainingMillis:
@@ -113,6 +114,8 @@ const makeTimes = Effect.gen(function* () {
 
   let counted: Term | undefined
   let looks = 0
+  /** `times` knows all leases up to this applied index. */
+  let readIndex = 0 as LogIndex
   /** The term in which this node leads; what it has measured counts for no other. */
   const leading = Effect.suspend(() => {
     const intake = engine.intake()
@@ -142,6 +145,7 @@ const makeTimes = Effect.gen(function* () {
     Effect.map(coordinator.endLeases(leaseIds, term), () => times.drop(leaseIds))
   const look = Effect.gen(function* () {
     times.look(nowMillis())
+    const { applied } = engine.status()
     if (engine.intake()._tag === "Shut") return yield* Effect.ignore(leading)
     const term = yield* leading
     if (looks++ % looksPerReading === 0) {
@@ -149,6 +153,7 @@ const makeTimes = Effect.gen(function* () {
       const leases = yield* all
       if ((yield* leading) !== term) return
       times.know(leases, readFrom)
+      readIndex = applied
     }
     let batch: Array<LeaseId> = []
     let keyCount = 0
@@ -165,8 +170,26 @@ const makeTimes = Effect.gen(function* () {
   })
   // Refused for now: the next look goes on.
   const patient = Effect.catch(look, (cause) => Effect.logDebug("leases stay for now", cause))
-  yield* Effect.forkScoped(Effect.forever(Effect.andThen(Effect.sleep(lookMillis), patient)))
+  yield* Effect.forkScoped(keepLooking(patient, times, () => readIndex))
   return { all, end, find, keep, leading, times }
+})
+
+/** Rests between two looks while no lease is due, and nothing was applied since the leases were read. */
+const keepLooking = Effect.fnUntraced(function* (
+  look: Effect.Effect<void>,
+  times: LeaseTimes,
+  readIndex: () => LogIndex
+) {
+  const engine = yield* RaftEngine
+  const nowMillis = yield* MonotonicClock.now
+  for (;;) {
+    yield* Effect.sleep(lookMillis)
+    yield* look
+    if (engine.status().applied > readIndex()) continue
+    const restMillis = times.beginRest()
+    if (restMillis > 0) yield* Effect.timeoutOption(engine.appliedBeyond(readIndex()), restMillis)
+    times.endRest(nowMillis())
+  }
 })
 
 /** In pages, between which others have their turn. */

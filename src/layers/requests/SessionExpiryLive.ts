@@ -32,7 +32,10 @@ const make = Effect.gen(function* () {
 
   const look = Effect.gen(function* () {
     if (engine.intake()._tag === "Shut") return idle.forget()
-    const ended = idle.look(yield* sessions, yield* RunningClock.nowMillis)
+    const { applied } = engine.status()
+    const open = yield* sessions
+    const ended = idle.look(open, yield* RunningClock.nowMillis)
+    if (open.length === 0) return yield* engine.appliedBeyond(applied)
     for (let from = 0; from < ended.length; from += entrySessionsMax) {
       yield* coordinator.expireSessions(ended.slice(from, from + entrySessionsMax))
     }

@@ -1,0 +1,54 @@
+/**
+ * The timer of the engine. A tick is dropped if the inbox is full. A late tick shows a held thread.
+ *
+ * A leader without other members has no use for ticks, and a day of them would make a test clock slow. So
+ * the timer rests then. On the system clock it never rests, because it also detects a held thread.
+ * Proof: `test/layers/node/IdleNode.test.ts`.
+ */
+import * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
+import * as Queue from "effect/Queue"
+import { HeldThread } from "../../domain/telemetry/HeldThread.ts"
+import { NodeConfig } from "../../services/NodeConfig.ts"
+import { Telemetry } from "../../services/Telemetry.ts"
+import * as MonotonicClock from "../MonotonicClock.ts"
+import * as RunningClock from "../RunningClock.ts"
+import type { Input } from "./RaftEngineInput.ts"
+
+export interface Ticks {
+  readonly held: HeldThread
+  readonly run: Effect.Effect<never>
+  /** Call this whenever `isNeeded` may have become true. */
+  readonly wake: () => void
+}
+
+export const make = Effect.fnUntraced(function* (
+  inbox: Queue.Queue<Input>,
+  isNeeded: () => boolean
+): Effect.fn.Return<Ticks, never, NodeConfig | Telemetry> {
+  const clock = yield* Clock.Clock
+  const { tickMillis } = yield* NodeConfig
+  const { report } = yield* Telemetry
+  const nowMillis = () => MonotonicClock.nowMillisUnsafe(clock)
+  const held = new HeldThread({ intervalMillis: tickMillis, startedAt: nowMillis() })
+  const canRest = !RunningClock.isSystem(clock)
+  let rest: Latch.Latch | undefined
+
+  const tick = Effect.suspend(() => {
+    const late = held.fired(nowMillis())
+    if (late !== undefined) report({ _tag: "ThreadHeld", ...late })
+    Queue.offerUnsafe(inbox, { _tag: "Tick" })
+    if (!canRest || isNeeded()) return Effect.void
+    held.stopped()
+    rest = Latch.makeUnsafe(false)
+    return rest.await
+  })
+  const wake = () => {
+    const latch = rest
+    if (latch === undefined || !isNeeded()) return
+    rest = undefined
+    latch.openUnsafe()
+  }
+  return { held, wake, run: Effect.forever(Effect.andThen(Effect.sleep(tickMillis), tick)) }
+})

@@ -1,0 +1,107 @@
+/** A day on a test clock is cheap, because an idle node sets few timers. It still acts in time. */
+import { describe, expect, it } from "@effect/vitest"
+import * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as Layer from "effect/Layer"
+import * as References from "effect/References"
+import * as TestClock from "effect/testing/TestClock"
+import {
+  KekProviderNone,
+  KvStore,
+  LeaseId,
+  Leases,
+  MemoryDisk,
+  NodeName,
+  Sealog
+} from "../../../src/index.ts"
+import { RaftEngine } from "../../../src/services/RaftEngine.ts"
+
+const key = Buffer.from("key")
+const hourMillis = 3_600_000
+
+/** Runs a test on a node, and counts the timers that the node sets. */
+const onNode = <E>(test: (timerCount: () => number) => Effect.Effect<void, E, KvStore | Leases>) =>
+  Clock.clockWith((clock) => {
+    let count = 0
+    const sleep: Clock.Clock["sleep"] = (duration) => {
+      count += 1
+      return clock.sleep(duration)
+    }
+    const node = Sealog.layerKvMemory({ disk: new MemoryDisk(), nodeName: NodeName.make("n1") })
+    const parts = Layer.merge(
+      KekProviderNone.layer,
+      Layer.succeed(Clock.Clock, { ...clock, sleep })
+    )
+    return Effect.provide(
+      test(() => count),
+      Layer.provide(node, parts)
+    )
+  }).pipe(Effect.provideService(References.MinimumLogLevel, "None"))
+
+const putLeased = Effect.fnUntraced(function* (digit: string, ttlMillis: number) {
+  const { leaseId } = yield* (yield* Leases).grant({
+    leaseId: LeaseId.make(digit.repeat(32)),
+    ttlMillis
+  })
+  yield* (yield* KvStore).put(key, key, { lease: leaseId })
+})
+
+describe("an idle node", () => {
+  it.effect("sets fewer than two timers a minute", () =>
+    onNode(
+      Effect.fnUntraced(function* (timerCount) {
+        const store = yield* KvStore
+        yield* store.put(key, key)
+        yield* TestClock.adjust("1 hour")
+        expect(timerCount()).toBeLessThan(200)
+        yield* TestClock.adjust("23 hours")
+        expect(timerCount()).toBeLessThan(2 * 24 * 60)
+        expect(yield* store.put(key, key)).toMatchObject({ revision: 2 })
+      })
+    )
+  )
+
+  it.effect("ends a long lease in the second in which its time is over", () =>
+    onNode(
+      Effect.fnUntraced(function* (timerCount) {
+        const store = yield* KvStore
+        yield* putLeased("1", 2 * hourMillis)
+        yield* TestClock.adjust(hourMillis)
+        expect(yield* (yield* Leases).list).toMatchObject([{ remainingMillis: hourMillis }])
+        yield* TestClock.adjust(hourMillis - 1)
+        expect(yield* store.get(key)).toBeDefined()
+        yield* TestClock.adjust("1 second")
+        expect(yield* store.get(key)).toBeUndefined()
+        expect(timerCount()).toBeLessThan(1_000)
+      })
+    )
+  )
+
+  it.effect("ends a short lease that is granted while it waits for a long lease", () =>
+    onNode(
+      Effect.fnUntraced(function* () {
+        const store = yield* KvStore
+        yield* putLeased("1", 24 * hourMillis)
+        yield* TestClock.adjust("1 minute")
+        yield* putLeased("2", 2_000)
+        yield* TestClock.adjust(1_999)
+        expect(yield* store.get(key)).toBeDefined()
+        yield* TestClock.adjust("1 second")
+        expect(yield* store.get(key)).toBeUndefined()
+      })
+    )
+  )
+
+  it.effect("ticks again for work that waits for the next round", () =>
+    onNode(
+      Effect.fnUntraced(function* () {
+        const engine = yield* Effect.flatMap(Effect.serviceOption(RaftEngine), Effect.fromOption)
+        yield* TestClock.adjust("1 minute")
+        const work = yield* Effect.forkChild(engine.betweenRounds(Effect.succeed("done")))
+        yield* TestClock.adjust("1 second")
+        expect(yield* Fiber.join(work)).toBe("done")
+      })
+    )
+  )
+})
