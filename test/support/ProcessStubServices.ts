@@ -59,6 +59,8 @@ export type Refusal =
   | ProposalTimedOut
 
 export interface Script {
+  /** The node reports that it knows no leader. */
+  readonly isLeaderless?: boolean
   /** Member 2, as which the others know their leader, if not given. */
   readonly memberId?: number
   /** The same one for all, if not given. */
@@ -207,7 +209,7 @@ const administration = (script: Script) =>
         incarnation: "0".repeat(32) as Incarnation,
         clusterId: (script.clusterId ?? clusterId) as ClusterId,
         bootCount: 1,
-        role: "Leader",
+        role: script.isLeaderless ? "Follower" : "Leader",
         term: 1 as Term,
         lastIndex: none,
         commitIndex: none,

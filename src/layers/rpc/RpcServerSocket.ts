@@ -11,6 +11,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as RpcSerialization from "effect/rpc/RpcSerialization"
 import * as RpcServer from "effect/rpc/RpcServer"
+import * as Schedule from "effect/Schedule"
 import * as Socket from "effect/socket/Socket"
 import * as SocketServer from "effect/socket/SocketServer"
 import * as Tracer from "effect/Tracer"
@@ -32,7 +33,7 @@ import type { KeyRetirement } from "../../services/KeyRetirement.ts"
 import type { KvStore } from "../../services/KvStore.ts"
 import type { Leases } from "../../services/Leases.ts"
 import type { NodeConfig } from "../../services/NodeConfig.ts"
-import type { NodeStatus } from "../../services/NodeStatus.ts"
+import { NodeStatus } from "../../services/NodeStatus.ts"
 import type { Replica } from "../../services/Replica.ts"
 import type { SnapshotSaver } from "../../services/SnapshotSaver.ts"
 import type { Telemetry } from "../../services/Telemetry.ts"
@@ -123,12 +124,22 @@ const server = Layer.effectDiscard(
   ])
 )
 
+/** A stopping node gives its requests this long, even if it knows no leader. */
+const leaderWaitMillis = 500
+
 /** Depends on the server, so it is released before it. */
 const drainFirst = Layer.effectDiscard(
   Effect.gen(function* () {
     const { drain } = yield* RpcDrain.RpcDrain
     const { leaveStalled } = yield* ClientConnections.ClientConnections
-    yield* Effect.addFinalizer(() => Effect.andThen(drain, leaveStalled))
+    const { read } = yield* NodeStatus
+    // Without a leader the requests would only wait for their time-outs.
+    const leaderless = Effect.repeat(Effect.sync(read), {
+      schedule: Schedule.spaced(leaderWaitMillis / 10),
+      until: ({ leader, role }) => role !== "Leader" && leader === undefined
+    })
+    const drained = Effect.raceFirst(drain, Effect.delay(leaderless, leaderWaitMillis))
+    yield* Effect.addFinalizer(() => Effect.andThen(drained, leaveStalled))
   })
 )
 

@@ -155,13 +155,16 @@ describe("RpcServerSocket and RpcClientSocket", () => {
     })
   )
 
-  it.live("a stop does not wait for ever", () =>
+  it.live.each([
+    ["for ever", false, 100],
+    ["for a leader", true, 3_600_000]
+  ] as const)("a stop does not wait %s", ([, isLeaderless, timeoutMillis]) =>
     Effect.gen(function* () {
       const begun = yield* Deferred.make<void>()
       const beforeWrite = Effect.andThen(Deferred.succeed(begun, undefined), Effect.never)
       const scope = yield* Scope.make()
       const client = yield* RpcClientSocket.connect(
-        yield* Scope.provide(serve({ beforeWrite }, 100), scope)
+        yield* Scope.provide(serve({ beforeWrite, isLeaderless }, timeoutMillis), scope)
       )
       const writing = yield* Effect.forkChild(Effect.flip(client.put("k", "v")), {
         startImmediately: true
