@@ -42,7 +42,11 @@ export class Locks extends Context.Service<
       name: string,
       use: (held: Held) => Effect.Effect<A, E, R>
     ) => Effect.Effect<A, E | LockFailure | LockLost, R>
-    /** The same until the scope closes; the fibre that calls this is interrupted when the lock is lost. */
+    /**
+     * Holds it until the scope closes. A loss is logged and interrupts the calling fiber; the scope then
+     * closes with the defect `LockLost`. In a layer that fiber may have ended: race your work against
+     * {@link Held.lost}. If no fiber was notified, the defect appears whenever the scope closes.
+     */
     readonly take: (name: string) => Effect.Effect<Held, LockFailure, Scope.Scope>
   }
 >()("sealog/Locks") {}

@@ -53,14 +53,14 @@ export class LeaseTimeOutOfRange extends Schema.TaggedError<LeaseTimeOutOfRange>
   { ttlMillis: Schema.Number, millisMin: Schema.Int, millisMax: Schema.Int }
 ) {
   override get message() {
-    return `a lease lives ${this.millisMin / 1_000} to ${this.millisMax / 1_000} seconds without being kept alive, not ${this.ttlMillis / 1_000}`
+    return `a lease lives ${this.millisMin / 1_000} to ${this.millisMax / 1_000} seconds without being kept alive, ${Number.isNaN(this.ttlMillis) ? "and this ttl is not a duration" : `not ${this.ttlMillis / 1_000}`}`
   }
 }
 
 /** Somebody else may have it by now. */
 export class LockLost extends Schema.TaggedError<LockLost>()("LockLost", { name: Schema.String }) {
   override get message() {
-    return `${this.name} is lost: the cluster was out of reach for too long, and somebody else may have it; what was under way is interrupted, begin it anew`
+    return `${this.name} is lost: its lease has ended or the cluster was out of reach for too long, and another process may hold it; stop the work under this lock and take the lock again`
   }
 }
 

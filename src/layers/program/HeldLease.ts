@@ -12,7 +12,8 @@ import * as Option from "effect/Option"
 import * as Scope from "effect/Scope"
 import * as Semaphore from "effect/Semaphore"
 import { LeaseId } from "../../domain/Ids.ts"
-import { LeaseUnknown } from "../../domain/lease/Errors.ts"
+import * as Limits from "../../domain/Limits.ts"
+import { LeaseTimeOutOfRange, LeaseUnknown } from "../../domain/lease/Errors.ts"
 import { Leases } from "../../services/Leases.ts"
 import * as MonotonicClock from "../MonotonicClock.ts"
 
@@ -21,6 +22,8 @@ export interface HeldLease {
   readonly isLost: () => boolean
   /** Returns when it may have ended. */
   readonly lost: Effect.Effect<void>
+  /** Like `lost`, but also returns when the scope of the lease closes, before the lease is revoked. */
+  readonly ended: Effect.Effect<void>
   /** It is not kept alive any more, nor is anything that has it. */
   readonly giveUp: Effect.Effect<void>
 }
@@ -46,12 +49,25 @@ export const make = Effect.fnUntraced(function* (
   { graceMillis = 0, ttlMillis }: Times,
   drawn = drawId()
 ) {
+  // The leader checks the range, but a request can carry only a finite number.
+  if (!Number.isFinite(ttlMillis)) {
+    const { leaseMillisMax: millisMax, leaseMillisMin: millisMin } = Limits
+    return yield* new LeaseTimeOutOfRange({ ttlMillis, millisMin, millisMax })
+  }
   const leases = yield* Leases
   const nowMillis = yield* MonotonicClock.now
   const lifeMillis = ttlMillis - graceMillis
   let untilMillis = nowMillis() + lifeMillis
   const { leaseId } = yield* leases.grant({ leaseId: drawn, ttlMillis })
   const lost = Deferred.makeUnsafe<void>()
+  const ended = Deferred.makeUnsafe<void>()
+  const markLost = () => {
+    Deferred.doneUnsafe(lost, Effect.void)
+    Deferred.doneUnsafe(ended, Effect.void)
+  }
+  /** Never sleeps past the end of the lease. */
+  const pause = (millis: number) =>
+    Effect.sleep(Math.min(millis, Math.max(0, untilMillis - nowMillis())))
 
   /** Is it still there, as far as this program knows? */
   const kept = Effect.gen(function* () {
@@ -63,29 +79,31 @@ export const make = Effect.fnUntraced(function* (
     if (Deferred.isDoneUnsafe(lost)) return false
     if (answer.value._tag === "Success") {
       untilMillis = askedAt + lifeMillis
-      yield* Effect.sleep(lifeMillis / timesPerLife)
+      yield* pause(lifeMillis / timesPerLife)
       return true
     }
     if (answer.value.failure instanceof LeaseUnknown) return false
-    yield* Effect.sleep(Math.min(pauseMillis, Math.max(0, untilMillis - nowMillis())))
+    yield* pause(pauseMillis)
     return true
   })
   yield* Effect.repeat(kept, { while: (isKept) => isKept }).pipe(
-    Effect.andThen(Deferred.succeed(lost, undefined)),
+    Effect.andThen(Effect.sync(markLost)),
     Effect.forkScoped
   )
   // It ends by itself where the cluster is out of reach.
   const revoked = Effect.ignore(leases.revoke(leaseId))
-  yield* Effect.addFinalizer(() =>
-    Effect.timeoutOption(revoked, Math.min(ttlMillis, revokeMillisMax))
-  )
+  yield* Effect.addFinalizer(() => {
+    Deferred.doneUnsafe(ended, Effect.void)
+    return Effect.timeoutOption(revoked, Math.min(ttlMillis, revokeMillisMax))
+  })
   const held: HeldLease = {
     leaseId,
     isLost: () => nowMillis() >= untilMillis || Deferred.isDoneUnsafe(lost),
     lost: Deferred.await(lost),
+    ended: Deferred.await(ended),
     giveUp: Effect.sync(() => {
       untilMillis = 0
-      Deferred.doneUnsafe(lost, Effect.void)
+      markLost()
     })
   }
   return held

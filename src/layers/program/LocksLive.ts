@@ -6,14 +6,17 @@
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import type { KeyedValue } from "../../domain/machine/ValueStore.ts"
+import { SettingRefused } from "../../domain/SettingRefused.ts"
 import { Elections } from "../../services/Elections.ts"
 import type { KvStore } from "../../services/KvStore.ts"
 import type { Leases } from "../../services/Leases.ts"
 import { Locks } from "../../services/Locks.ts"
 import { Watch } from "../../services/Watch.ts"
 import type { Times } from "./HeldLease.ts"
+import * as LockLoss from "./LockLoss.ts"
 import * as WaitingLine from "./WaitingLine.ts"
 
 export interface Options {
@@ -29,10 +32,16 @@ export interface Options {
   readonly grace?: Duration.Input | undefined
 }
 
+const millisOf = (time: Duration.Input): number =>
+  Option.match(Duration.fromInput(time), { onNone: () => Number.NaN, onSome: Duration.toMillis })
+
+/** These layers have no typed failure: a bad `ttl` fails each call with `LeaseTimeOutOfRange`. */
 const timesOf = ({ grace = 0, ttl = "10 seconds" }: Options): Times => {
-  const ttlMillis = Duration.toMillis(Duration.fromInputUnsafe(ttl))
-  const graceMillis = Duration.toMillis(Duration.fromInputUnsafe(grace))
-  return { ttlMillis, graceMillis: Math.min(graceMillis, ttlMillis / 2) }
+  const [ttlMillis, graceMillis] = [millisOf(ttl), millisOf(grace)]
+  if (Number.isNaN(graceMillis))
+    throw new SettingRefused({ setting: "grace", reason: "noDuration" })
+  // With a negative grace the holder would go on after its lease has expired.
+  return { ttlMillis, graceMillis: Math.max(0, Math.min(graceMillis, ttlMillis / 2)) }
 }
 
 export const layer = (options: Options = {}): Layer.Layer<Locks, never, KvStore | Leases | Watch> =>
@@ -42,13 +51,8 @@ export const layer = (options: Options = {}): Layer.Layer<Locks, never, KvStore 
       Locks.of({
         withLock: (name, use) => atFront(name, "", use),
         take: (name) =>
-          Effect.withFiber((taker) =>
-            Effect.gen(function* () {
-              const { fencing, lease } = yield* front(name, new Uint8Array(0))
-              const interrupted = Effect.sync(() => taker.interruptUnsafe())
-              yield* Effect.forkScoped(Effect.andThen(lease.lost, interrupted))
-              return { fencing, lost: lease.lost }
-            })
+          Effect.flatMap(front(name, new Uint8Array(0)), ({ fencing, lease }) =>
+            LockLoss.report(name, { fencing, lost: lease.ended })
           )
       })
     )

@@ -97,8 +97,8 @@ export const make = Effect.fnUntraced(function* (
           const lost = Effect.fail(new LockLost({ name }))
           if (lease.isLost()) return lost
           return Effect.raceFirst(
-            use({ fencing, lost: lease.lost }),
-            Effect.andThen(lease.lost, lost)
+            use({ fencing, lost: lease.ended }),
+            Effect.andThen(lease.ended, lost)
           )
         })
       ) as Effect.Effect<A, E | LockFailure | LockLost, R>,

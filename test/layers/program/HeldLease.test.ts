@@ -77,3 +77,12 @@ it.effect("gets over refusals that pass, and no other", () => {
     expect(revoked.isLost()).toBe(true)
   })
 })
+
+it.effect("reports the loss in time after a renewal that was answered late", () =>
+  Effect.gen(function* () {
+    const held = yield* HeldLease.make({ ttlMillis })
+    const waiter = yield* Effect.forkScoped(held.lost)
+    yield* TestClock.adjust(ttlMillis + 1)
+    expect(waiter.pollUnsafe()).toBeDefined()
+  }).pipe(Effect.provide(leasesOf(() => Effect.as(Effect.sleep(ttlMillis - 100), { ttlMillis }))))
+)

@@ -1,0 +1,50 @@
+/**
+ * Reports the loss of a lock that is held for a scope, also after its taker has ended (SPEC §23).
+ *
+ * What must never happen: a scope that ends well although its lock was lost and no fiber was notified. Proof:
+ * `test/layers/program/LockLoss.test.ts`.
+ */
+import * as Cause from "effect/Cause"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import { LockLost } from "../../domain/lease/Errors.ts"
+import type { Held } from "../../services/Locks.ts"
+
+/** Annotates the interruption that a lost lock causes. */
+class Reason extends Context.Service<Reason, LockLost>()("sealog/LockLoss/Reason") {}
+
+/** Logs the loss, interrupts the calling fiber, and adds `LockLost` to the exit of the scope. */
+export const report = Effect.fnUntraced(function* (
+  name: string,
+  { fencing, lost }: Required<Held>
+) {
+  const taker = yield* Effect.withFiber(Effect.succeed)
+  let loss: LockLost | undefined
+  let isNotified = false
+  yield* Effect.addFinalizer((exit) =>
+    loss !== undefined && (!isNotified || isCausedBy(exit, loss)) ? Effect.die(loss) : Effect.void
+  )
+  const notify = Effect.gen(function* () {
+    const reason = new LockLost({ name })
+    loss = reason
+    const fields = { event: "LockLost", lock: name, fencing }
+    yield* Effect.annotateLogs(Effect.logError(reason.message), fields)
+    isNotified ||= taker.pollUnsafe() === undefined
+    taker.interruptUnsafe(undefined, Context.make(Reason, reason))
+  })
+  // Waits first, so that the loss is logged before the holder can close the scope.
+  yield* Effect.forkScoped(Effect.andThen(lost, Effect.uninterruptible(notify)), {
+    startImmediately: true
+  })
+  const held: Held = {
+    fencing,
+    lost: Effect.map(lost, () => {
+      isNotified = true
+    })
+  }
+  return held
+})
+
+const isCausedBy = (exit: Exit.Exit<unknown, unknown>, loss: LockLost): boolean =>
+  Exit.isFailure(exit) && Context.getOrUndefined(Cause.annotations(exit.cause), Reason) === loss
