@@ -30,9 +30,17 @@ export type Reason = typeof Reason.Type
 export class Malformed extends Schema.TaggedError<Malformed>()("Malformed", {
   format: Schema.String,
   reason: Reason,
-  offset: Schema.Int
+  offset: Schema.Int,
+  /** The key, with its prefix, of a stored value that its schema rejects. */
+  key: Schema.optionalKey(Schema.String),
+  /** Where a schema rejects the value: `$.lines[2].amount`, or `$` for the whole value. */
+  path: Schema.optionalKey(Schema.String)
 }) {
   override get message(): string {
+    if (this.path !== undefined) {
+      const subject = this.key === undefined ? this.format : `value of ${JSON.stringify(this.key)}`
+      return `the ${subject} does not match its schema at ${this.path}; use a schema that also reads what was written earlier`
+    }
     return (
       `these bytes are not a ${this.format}: ${this.reason} at byte ${this.offset}; ` +
       "compare the software versions of the writer and of this reader"

@@ -69,7 +69,9 @@ function over<A>(store: KvStore["Service"], { prefix, value }: Options<A>): KvVa
       store.range({ span, limit: pageEntries, continuation }),
       ({ continuation: next, entries }) => {
         const read = entries.map((entry) =>
-          Result.all([keys.decode(entry.key), values.decode(entry.value)])
+          Result.flatMap(keys.decode(entry.key), (key) =>
+            Result.map(values.decode(entry.value, prefix + key), (value) => [key, value] as const)
+          )
         )
         return Effect.map(
           Effect.fromResult(Result.all(read)),
@@ -83,7 +85,9 @@ function over<A>(store: KvStore["Service"], { prefix, value }: Options<A>): KvVa
       keyOf(key).pipe(
         Effect.flatMap((bytes) => store.get(bytes, options)),
         Effect.flatMap((found) =>
-          found === undefined ? Effect.undefined : Effect.fromResult(values.decode(found.value))
+          found === undefined
+            ? Effect.undefined
+            : Effect.fromResult(values.decode(found.value, prefix + key))
         )
       ),
     put: (key, given, options) =>

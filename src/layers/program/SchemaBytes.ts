@@ -10,6 +10,7 @@
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import { Malformed } from "../../domain/bytes/Errors.ts"
+import * as SchemaPath from "./SchemaPath.ts"
 import * as Text from "./Text.ts"
 
 /** A schema whose values can be kept: it needs no services, and reads what it writes. */
@@ -20,9 +21,10 @@ export interface SchemaBytes<A> {
   readonly encode: (value: A) => Uint8Array
   /** For what comes from outside: refuses also a value whose bytes could not be read back. */
   readonly encodeChecked: (value: A) => Result.Result<Uint8Array, Schema.SchemaError>
-  readonly decode: (bytes: Uint8Array) => Result.Result<A, Malformed>
+  /** `key`: where the bytes are stored, for the error. */
+  readonly decode: (bytes: Uint8Array, key?: string) => Result.Result<A, Malformed>
   /** For a state machine: throws {@link Malformed}. */
-  readonly decodeOrThrow: (bytes: Uint8Array) => A
+  readonly decodeOrThrow: (bytes: Uint8Array, key?: string) => A
 }
 
 /** `format` is what an error calls the bytes: "ledger request". */
@@ -32,10 +34,14 @@ export function make<A>(schema: StorableSchema<A>, format: string): SchemaBytes<
   const decodeText = Schema.decodeUnknownResult(json)
 
   const encode = (value: A) => Result.map(encodeText(value), (text) => Buffer.from(text))
-  const decode = (bytes: Uint8Array) =>
+  const decode = (bytes: Uint8Array, key?: string) =>
     Text.decode(bytes, format).pipe(
       Result.flatMap(decodeText),
-      Result.mapError(() => new Malformed({ format, reason: "unknownTag", offset: 0 }))
+      Result.mapError((error) => {
+        const path = error instanceof Malformed ? "$" : SchemaPath.of(error.issue)
+        const place = key === undefined ? { path } : { key, path }
+        return new Malformed({ format, reason: "unknownTag", offset: 0, ...place })
+      })
     )
   return {
     encode: (value) => Result.getOrThrowWith(encode(value), (error) => error),
@@ -44,6 +50,6 @@ export function make<A>(schema: StorableSchema<A>, format: string): SchemaBytes<
         Result.map(decodeText(text), () => Buffer.from(text))
       ),
     decode,
-    decodeOrThrow: (bytes) => Result.getOrThrowWith(decode(bytes), (error) => error)
+    decodeOrThrow: (bytes, key) => Result.getOrThrowWith(decode(bytes, key), (error) => error)
   }
 }

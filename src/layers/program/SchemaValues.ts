@@ -46,7 +46,7 @@ export function make<A>({ prefix, value: schema }: Options<A>): SchemaValues<A> 
     key: KeyText.schemaOf(prefix),
     get: (store, key) => {
       const found = store.get(keyOf(key))
-      return found === undefined ? undefined : values.decodeOrThrow(found.value)
+      return found === undefined ? undefined : values.decodeOrThrow(found.value, prefix + key)
     },
     put: (store, key, value) => {
       store.put(keyOf(key), orThrow(values.encodeChecked(value)))
@@ -58,7 +58,8 @@ export function make<A>({ prefix, value: schema }: Options<A>): SchemaValues<A> 
         const bounds = Span.boundsOf({ _tag: "Prefix", prefix: keys.prefix }, last)
         const { entries, isComplete } = store.range({ ...bounds, ...page })
         for (const { key, value } of entries) {
-          yield [orThrow(keys.decode(key)), values.decodeOrThrow(value)] as const
+          const name = orThrow(keys.decode(key))
+          yield [name, values.decodeOrThrow(value, prefix + name)] as const
         }
         if (isComplete) return
         last = entries.at(-1)?.key

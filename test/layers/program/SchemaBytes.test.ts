@@ -57,6 +57,20 @@ describe("SchemaBytes", () => {
     }
   })
 
+  it("names the key and the path of a value that it cannot read, but no key of a record", () => {
+    const line = Schema.NullOr(Schema.Struct({ amount: Schema.Int }))
+    const carts = SchemaBytes.make(
+      Schema.Struct({ lines: Schema.Record(Schema.String, Schema.Array(line)) }),
+      "cart"
+    )
+    const read = (json: string) => () => carts.decodeOrThrow(Buffer.from(json), "cart/1")
+    expect(read('{"lines":{"secret":[null,{"amount":0.5}]}}')).toThrow(
+      'the value of "cart/1" does not match its schema at $.lines.*[1].amount;'
+    )
+    expect(read("{}")).toThrow("at $.lines;")
+    expect(read("{")).toThrow("at $;")
+  })
+
   it("refuses a value that its schema refuses", () => {
     const wrong = { ...order, amount: 0.5 }
     expect(() => orders.encode(wrong)).toThrow(Schema.SchemaError)
