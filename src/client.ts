@@ -28,6 +28,8 @@ export * as KvValues from "./layers/program/KvValues.ts"
 export * as SealogLocks from "./layers/program/LocksLive.ts"
 /** Effect's `KeyValueStore` on `KvStore`. */
 export * as SealogKeyValueStore from "./layers/program/SealogKeyValueStore.ts"
+/** `subscribe`: a watch that is in place when the call returns. */
+export * as SealogWatch from "./layers/program/SealogWatch.ts"
 
 // ── What you call ────────────────────────────────────────────────────────────────────────────────
 

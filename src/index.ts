@@ -53,6 +53,8 @@ export * as KvValues from "./layers/program/KvValues.ts"
 export * as SealogLocks from "./layers/program/LocksLive.ts"
 /** Effect's `KeyValueStore`, and with it `Persistence` and `PersistedCache`, on {@link KvStore}. */
 export * as SealogKeyValueStore from "./layers/program/SealogKeyValueStore.ts"
+/** `subscribe`: a watch that is in place when the call returns. */
+export * as SealogWatch from "./layers/program/SealogWatch.ts"
 /** What they answer, by name. */
 export type { KeyStatus, KvDeleted, KvPut, KvTxn, LastCutover } from "./services/Answers.ts"
 /** One node, as a rehearsal of the cutover has found it. */
@@ -281,6 +283,7 @@ export {
   PeerListenRefused
 } from "./domain/peer/Errors.ts"
 export { SettingRefused } from "./domain/SettingRefused.ts"
+export { SharedLogFenced } from "./domain/shared/Errors.ts"
 export {
   AppliedIndexOutsideLog,
   DataDirectoryFailure,

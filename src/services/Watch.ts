@@ -19,8 +19,8 @@ export interface WatchOptions {
   /** A key is `{ _tag: "Between", from: key, until: key ‖ 0x00 }`. */
   readonly span: Span
   /**
-   * The first revision that is told: that of an answer, and one, to miss nothing since. If not given, only
-   * what is changed from now on.
+   * The first revision to deliver: that of an answer plus one, to miss nothing since. Without it the watch
+   * begins some time after its stream is run; `SealogWatch.subscribe` waits for that moment.
    */
   readonly from?: Revision | undefined
   /**

@@ -12,8 +12,9 @@ import type { Revision } from "../../src/domain/Ids.ts"
 import * as Span from "../../src/domain/kv/Span.ts"
 import * as Limits from "../../src/domain/Limits.ts"
 import type { ChangeSet } from "../../src/domain/watch/Change.ts"
+import * as SealogWatch from "../../src/layers/program/SealogWatch.ts"
 import type { KvStore } from "../../src/services/KvStore.ts"
-import type { Watch, WatchOptions } from "../../src/services/Watch.ts"
+import { Watch, type WatchOptions } from "../../src/services/Watch.ts"
 
 export interface Watched {
   readonly watch: Watch["Service"]
@@ -46,6 +47,9 @@ const begun = Effect.fnUntraced(function* ({ watch }: Watched, options: WatchOpt
 
 const put = ({ store }: Watched, key: string, value: string) =>
   Effect.map(store.put(bytes(key), bytes(value)), (written) => written.revision)
+
+const subscribe = ({ watch }: Watched, options: WatchOptions) =>
+  Effect.provideService(SealogWatch.subscribe(options), Watch, watch)
 
 /** `make` gives a node to each test; `live` where it needs time to pass. */
 export function describeWatch<E>(
@@ -81,6 +85,36 @@ export function describeWatch<E>(
         ])
       }))
 
+    test("delivers every write that follows a subscription, once", () =>
+      Effect.gen(function* () {
+        const watched = yield* make
+        yield* put(watched, "k", "before")
+        const { changes, firstRevision } = yield* subscribe(watched, { span: prefix("k") })
+        expect(firstRevision).toBe(2)
+        for (const key of ["k", "other", "k", "k"]) yield* put(watched, key, "v")
+        expect((yield* Stream.runCollect(Stream.take(changes, 1))).map(said)).toEqual(["2 k=v"])
+        expect((yield* Stream.runCollect(Stream.take(changes, 2))).map(said)).toEqual([
+          "4 k=v",
+          "5 k=v"
+        ])
+      }))
+
+    test("rejects a subscription at once, and ends one with its scope", () =>
+      Effect.gen(function* () {
+        const watched = yield* make
+        const from = yield* put(watched, "k", "before")
+        expect((yield* Effect.flip(subscribe(watched, { span: Span.all, from })))._tag).toBe(
+          "Compacted"
+        )
+        const consumer = yield* subscribe(watched, { span: Span.all }).pipe(
+          Effect.flatMap(({ changes }) =>
+            Effect.forkChild(Stream.runCollect(changes), { startImmediately: true })
+          ),
+          Effect.scoped
+        )
+        expect(yield* Fiber.join(consumer)).toEqual([])
+      }))
+
     test("goes on from any revision that is kept, without a gap or a repetition", () =>
       Effect.gen(function* () {
         const watched = yield* make
@@ -105,7 +139,7 @@ export function describeWatch<E>(
         const all = watched.watch.changes({ span: Span.all, from: last })
         const refusal = yield* Effect.flip(Stream.runDrain(all))
         expect(refusal).toMatchObject({ _tag: "Compacted", from: last, oldest: last + 1 })
-        assert(refusal.message.includes("read the keys anew"))
+        assert(refusal.message.includes("the revision of that answer plus one"))
       }))
 
     test("refuses a key and a revision that there cannot be", () =>

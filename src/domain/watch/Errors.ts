@@ -11,7 +11,7 @@ export class Compacted extends Schema.TaggedError<Compacted>()("Compacted", {
   oldest: Revision
 }) {
   override get message() {
-    return `changes are kept from revision ${this.oldest} on, not from ${this.from}; read the keys anew, and watch from the revision of that answer`
+    return `changes are kept from revision ${this.oldest} on, not from ${this.from}; read the keys again, and watch from the revision of that answer plus one`
   }
 }
 

@@ -1,0 +1,44 @@
+/**
+ * A watch that is in place when the call returns, on any `Watch`: of a node or of a client (SPEC §22).
+ *
+ * What must never happen: a write that begins after `subscribe` has returned and is not delivered. Proof:
+ * `test/contracts/Watch.ts`.
+ */
+import * as Cause from "effect/Cause"
+import * as Deferred from "effect/Deferred"
+import * as Effect from "effect/Effect"
+import * as Pull from "effect/Pull"
+import type * as Scope from "effect/Scope"
+import * as Stream from "effect/Stream"
+import type { Revision } from "../../domain/Ids.ts"
+import type { ChangeSet } from "../../domain/watch/Change.ts"
+import { Watch, type WatchFailure, type WatchOptions } from "../../services/Watch.ts"
+
+export interface Subscription {
+  /** Every change with this revision or a later one is delivered. */
+  readonly firstRevision: Revision
+  /** For one consumer. Each set is delivered once; the stream ends when the scope closes. */
+  readonly changes: Stream.Stream<ChangeSet, WatchFailure>
+}
+
+/** Returns once the watch is in place, or fails as the start of `Watch.changes` does. */
+export const subscribe = Effect.fnUntraced(function* (
+  options: WatchOptions
+): Effect.fn.Return<Subscription, WatchFailure, Watch | Scope.Scope> {
+  const watch = yield* Watch
+  // One set for each pull, so that a consumer that takes a few drops none of the others.
+  const pull = yield* Stream.toPull(Stream.rechunk(watch.changes({ ...options, marks: true }), 1))
+  const closed = yield* Deferred.make<never, Cause.Done>()
+  yield* Effect.addFinalizer(() => Deferred.fail(closed, Cause.Done()))
+  const [mark] = yield* Pull.catchDone(pull, () => markMissing)
+  if (mark.changes.length > 0) return yield* markMissing
+  const sets = Stream.fromPull(Effect.succeed(Effect.raceFirst(Deferred.await(closed), pull)))
+  return {
+    firstRevision: (mark.revision + 1) as Revision,
+    changes: Stream.filter(sets, ({ changes }) => options.marks === true || changes.length > 0)
+  }
+})
+
+const markMissing = Effect.suspend(() =>
+  Effect.die(new Error("this Watch ignores `marks`: its stream must begin with an empty set"))
+)
