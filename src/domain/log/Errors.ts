@@ -1,5 +1,6 @@
 /** What can go wrong with the log environment. All of it stops the node (SPEC §8, §11). */
 import * as Schema from "effect/Schema"
+import { SharedLogFenced } from "../shared/Errors.ts"
 
 /** A record of the log environment does not have the checksum of what it should be. */
 export class LogCorrupted extends Schema.TaggedError<LogCorrupted>()("LogCorrupted", {
@@ -20,10 +21,20 @@ export class LogWriteFailure extends Schema.TaggedError<LogWriteFailure>()("LogW
   operation: Schema.String,
   cause: Schema.Defect()
 }) {
-  override get message() {
-    const { cause, operation } = this
+  override get message(): string {
+    const cause = rootCauseOf(this)
     // Where the log is in a database, the database says what to do.
     if (isOfDatabase(cause)) return `the node stops: ${cause.message}`
-    return `the log could not be written (${operation}): ${String(cause)}; the node stops, check the disk and restart it`
+    return `the log could not be written (${this.operation}): ${String(cause)}; the node stops, check the disk and restart it`
   }
 }
+
+/** The failure to report: a log that was opened elsewhere is not a fault of the disk. */
+export function unwrapFenced<E>(failure: E): E | SharedLogFenced {
+  const cause = rootCauseOf(failure)
+  return cause instanceof SharedLogFenced ? cause : failure
+}
+
+/** The log environment wraps the failure of its backend, which may be a `LogWriteFailure` already. */
+const rootCauseOf = (failure: unknown): unknown =>
+  failure instanceof LogWriteFailure ? rootCauseOf(failure.cause) : failure

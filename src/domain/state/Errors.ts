@@ -15,9 +15,12 @@ export class StateWriteFailure extends Schema.TaggedError<StateWriteFailure>()(
 /** Another process, or another layer of this one, has this data directory open. */
 export class DataDirectoryLocked extends Schema.TaggedError<DataDirectoryLocked>()(
   "DataDirectoryLocked",
-  { directory: Schema.String }
+  { directory: Schema.String, isSameProcess: Schema.optionalKey(Schema.Boolean) }
 ) {
   override get message() {
+    if (this.isSameProcess === true) {
+      return `data directory ${this.directory} is in use by another layer of this program; create the layer once and provide it once, or choose another directory`
+    }
     return `data directory ${this.directory} is in use by another process; stop it first, or choose another directory`
   }
 }

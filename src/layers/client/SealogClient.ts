@@ -46,18 +46,23 @@ export interface Options {
 }
 
 const problems = {
-  access: "`access` is not the content of a file that `sealog access add` has written",
-  deadline: "`deadline` is no time that ends",
-  endpoint: "an endpoint is HOST:PORT, or the path of a socket",
-  noEndpoint: "name a node at least: give `endpoints`, or `access`"
+  access:
+    "`access` is not the content of a file that `sealog access add` has written, as a Redacted string",
+  deadline: "`deadline` must be a finite duration that is not negative, such as 30 seconds",
+  endpoint: "`endpoints` must be an array; an endpoint is HOST:PORT, or the path of a socket",
+  noEndpoint: "name a node at least: give `endpoints`, or `access`",
+  unknown: "a client has only the options `endpoints`, `access` and `deadline`"
 } as const
 
 /** Nobody was asked. */
 export class ClientOptionsInvalid extends Data.TaggedError("ClientOptionsInvalid")<{
   readonly reason: keyof typeof problems
+  /** The name of an unknown option. */
+  readonly option?: string
 }> {
   override get message() {
-    return problems[this.reason]
+    const advice = this.option === undefined ? "" : `; remove or correct \`${this.option}\``
+    return problems[this.reason] + advice
   }
 }
 
@@ -72,23 +77,33 @@ export type Services =
 /** Why there is no client. Nothing was changed. */
 export type StartFailure = ClientOptionsInvalid | EndpointUnreachable | AccessDenied | NotLeader
 
+const isTextList = (value: unknown): boolean =>
+  Array.isArray(value) && value.every((item) => typeof item === "string")
+
 const decoded = Effect.fnUntraced(function* ({
   access,
   deadline = "30 seconds",
-  endpoints
+  endpoints,
+  ...others
 }: Options): Effect.fn.Return<ClientWay.Options, ClientOptionsInvalid> {
   const invalid = (reason: ClientOptionsInvalid["reason"]) => new ClientOptionsInvalid({ reason })
+  const [option] = Object.entries(others).find(([, value]) => value !== undefined) ?? []
+  if (option !== undefined) return yield* new ClientOptionsInvalid({ reason: "unknown", option })
+  if (access !== undefined && !Redacted.isRedacted(access)) return yield* invalid("access")
+  if (!isTextList(endpoints ?? [])) return yield* invalid("endpoint")
   const file = access && AccessFile.parse(new TextEncoder().encode(Redacted.value(access)))
   if (access !== undefined && file === undefined) return yield* invalid("access")
   const targets = endpoints?.map(Target.parse) ?? file?.endpoints ?? []
   const known = targets.filter((target) => target !== undefined)
   if (known.length < targets.length) return yield* invalid("endpoint")
-  if (known.length === 0) return yield* invalid("noEndpoint")
   const deadlineMillis = Option.match(Duration.fromInput(deadline), {
     onNone: () => Number.NaN,
     onSome: Duration.toMillis
   })
-  if (!Number.isFinite(deadlineMillis)) return yield* invalid("deadline")
+  // Effect reads NaN as a duration of zero.
+  if (Number.isNaN(deadline) || !Number.isFinite(deadlineMillis) || deadlineMillis < 0)
+    return yield* invalid("deadline")
+  if (known.length === 0) return yield* invalid("noEndpoint")
   return { endpoints: known, credentials: file, deadlineMillis }
 })
 

@@ -31,6 +31,7 @@ import * as KvStoreNone from "../requests/KvStoreNone.ts"
 import * as MemberMemory from "./MemberMemory.ts"
 import type { MemoryCluster } from "./MemoryCluster.ts"
 import * as Node from "./Node.ts"
+import * as NodeOptions from "./NodeOptions.ts"
 import { OptionInvalid } from "./OptionInvalid.ts"
 import * as ProgramServices from "./ProgramServices.ts"
 import type * as Sealog from "./Sealog.ts"
@@ -148,6 +149,7 @@ type WayInError = Layer.Error<Effect.Success<ReturnType<typeof WayIn.peersOf>>["
 const opened = <A, E, R>(options: Options, assembly: Assembly<A, E, R>) =>
   Layer.unwrap(
     Effect.gen(function* () {
+      yield* NodeOptions.check(options)
       const addresses = yield* parse(options)
       const { isOff } = yield* KekProvider
       const hasKek = isOff !== true
@@ -202,7 +204,7 @@ const invalid = (option: string, expected: string) =>
   Effect.fail(new OptionInvalid({ option, expected }))
 
 const textOf = (text: string | Redacted.Redacted): string =>
-  typeof text === "string" ? text : Redacted.value(text)
+  String(Redacted.isRedacted(text) ? Redacted.value(text) : text)
 
 const listOf = (nodes: Readonly<Record<string, string>>) =>
   BootstrapList.parse(
@@ -217,6 +219,6 @@ const endpointOf = (
 ): Effect.Effect<Endpoint.Endpoint | undefined, OptionInvalid> => {
   const text = options[name]
   if (text === undefined) return Effect.undefined
-  const endpoint = Endpoint.parse(text)
+  const endpoint = typeof text === "string" ? Endpoint.parse(text) : undefined
   return endpoint === undefined ? invalid(name, "HOST:PORT") : Effect.succeed(endpoint)
 }

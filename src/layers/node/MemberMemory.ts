@@ -19,8 +19,8 @@ import * as TransportMemory from "../peer/TransportMemory.ts"
 import * as CsprngNode from "./CsprngNode.ts"
 import type { MemoryCluster } from "./MemoryCluster.ts"
 import { isolatedAs } from "./Node.ts"
-import * as NodeConfigLive from "./NodeConfigLive.ts"
 import * as NodeMemory from "./NodeMemory.ts"
+import * as NodeOptions from "./NodeOptions.ts"
 
 interface Options {
   readonly cluster: MemoryCluster
@@ -64,15 +64,13 @@ export const inFront = <A, E, R>(
 export const grounded =
   (options: Options) =>
   <A, E, R>(member: Layer.Layer<A, E, R>) => {
-    const { cluster, csprng, nodeName, settings } = options
+    const { cluster, csprng, nodeName } = options
     const { admission, disk, identity } = cluster.placeOf(nodeName)
     return member.pipe(
       Layer.provideMerge(NodeMemory.stores({ disk })),
       Layer.provide(Layer.provide(admission, KeystoreLive.layer)),
       Layer.provideMerge(identity),
-      Layer.provideMerge(
-        Layer.mergeAll(csprng ?? CsprngNode.layer, NodeConfigLive.layerOf(settings))
-      ),
+      Layer.provideMerge(Layer.mergeAll(csprng ?? CsprngNode.layer, NodeOptions.layer(options))),
       isolatedAs(options)
     )
   }

@@ -18,7 +18,7 @@ import { MovableLog } from "../shared/MovableLog.ts"
 import * as NodeIdentityFile from "../storage/NodeIdentityFile.ts"
 import * as CsprngNode from "./CsprngNode.ts"
 import * as Node from "./Node.ts"
-import * as NodeConfigLive from "./NodeConfigLive.ts"
+import * as NodeOptions from "./NodeOptions.ts"
 import * as NodeParts from "./NodeParts.ts"
 import * as NodeWithParts from "./NodeWithParts.ts"
 import type * as Sealog from "./Sealog.ts"
@@ -33,7 +33,7 @@ const ofDirectory = (options: Sealog.LmdbOptions) =>
     const grounded = NodeWithParts.alone.pipe(
       Layer.provideMerge(Layer.succeed(SharedLead, movable.lead)),
       Layer.provideMerge(Node.stores({ ...options, over })),
-      Layer.provideMerge(Layer.mergeAll(CsprngNode.layer, NodeConfigLive.layerOf(options.settings)))
+      Layer.provideMerge(Layer.mergeAll(CsprngNode.layer, NodeOptions.layer(options)))
     )
     return LogMoveLive.layer({ groupId, movable }).pipe(
       Layer.provideMerge(NodeWithParts.ownKv(options, SharedNode.log)),

@@ -8,10 +8,13 @@ import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
+import * as Predicate from "effect/Predicate"
+import * as Record from "effect/Record"
 import * as Result from "effect/Result"
 import * as Limits from "../../domain/Limits.ts"
 import { SettingRefused } from "../../domain/SettingRefused.ts"
 import { NodeConfig, type NodeSettings, type NodeSettingsInput } from "../../services/NodeConfig.ts"
+import * as SettingRules from "./SettingRules.ts"
 
 export const defaults: NodeSettings = {
   tickMillis: 100,
@@ -64,21 +67,36 @@ export const defaults: NodeSettings = {
 export const layer = (settings: Partial<NodeSettings> = {}): Layer.Layer<NodeConfig> =>
   Layer.succeed(NodeConfig, { ...defaults, ...settings })
 
-/** The defaults, with some of them replaced, durations among them. */
+/** The defaults, with some of them replaced, durations among them; checked as a whole. */
 export const layerOf = (
   settings: NodeSettingsInput = {}
 ): Layer.Layer<NodeConfig, SettingRefused> =>
   Layer.effect(
     NodeConfig,
-    Effect.map(Effect.fromResult(inMillis(settings)), (given) => ({ ...defaults, ...given }))
+    Effect.flatMap(Effect.fromResult(inMillis(settings)), (given) => {
+      const all = { ...defaults, ...given }
+      const refusal = SettingRules.refusalOf(all, defaults)
+      return refusal === undefined ? Effect.succeed(all) : Effect.fail(refusal)
+    })
   )
 
 /** The same settings with every duration in milliseconds; what is `undefined` is left out. */
 export function inMillis(
   settings: NodeSettingsInput
 ): Result.Result<Partial<NodeSettings>, SettingRefused> {
+  if (!Predicate.isObject(settings as unknown))
+    return Result.fail(SettingRules.invalid("settings", "an object"))
   const given = Object.entries(settings).filter(([, value]) => value !== undefined)
-  const replaced = new Map<string, unknown>(given.filter(([name]) => Object.hasOwn(defaults, name)))
+  const replaced = new Map<string, unknown>(
+    given
+      .filter(([name]) => Object.hasOwn(defaults, name))
+      .map(([name, value]) => [
+        name,
+        Predicate.isObject(value)
+          ? Record.map<string, unknown, unknown>(value, roundUp)
+          : roundUp(value)
+      ])
+  )
   for (const [setting, value] of given) {
     const name = `${setting}Millis`
     if (Object.hasOwn(defaults, name)) {
@@ -90,10 +108,15 @@ export function inMillis(
         return Result.fail(new SettingRefused({ setting, reason: "givenTwice" }))
       }
       replaced.set(name, read)
+    } else if (!replaced.has(setting)) {
+      return Result.fail(new SettingRefused({ setting, reason: "unknown" }))
     }
   }
   return Result.succeed(Object.fromEntries(replaced))
 }
+
+const roundUp = (value: unknown): unknown =>
+  typeof value === "number" && value > 0 ? Math.ceil(value) : value
 
 interface Bounds<Bound> {
   readonly min: Bound
@@ -104,7 +127,7 @@ type DurationGiven = Duration.Input | Bounds<Duration.Input>
 type Millis = number | Bounds<number>
 
 const isBounds = (given: DurationGiven): given is Bounds<Duration.Input> =>
-  typeof given === "object" && "min" in given && "max" in given
+  typeof given === "object" && given !== null && "min" in given && "max" in given
 
 function millisOf(given: DurationGiven): Millis | SettingRefused["reason"] {
   if (!isBounds(given)) return wholeMillis(given)

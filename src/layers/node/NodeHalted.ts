@@ -8,6 +8,8 @@ import * as Predicate from "effect/Predicate"
 import * as Runtime from "effect/Runtime"
 import * as Schema from "effect/Schema"
 import { exitCode } from "../../domain/engine/Halt.ts"
+import { unwrapFenced } from "../../domain/log/Errors.ts"
+import type { SharedLogFenced } from "../../domain/shared/Errors.ts"
 import type { EngineFailure } from "../../services/EngineFailure.ts"
 
 /** Something that is none of the known failures: a bug, of the node or of what was put into it. */
@@ -20,7 +22,7 @@ export class NodeBug extends Schema.TaggedError<NodeBug>()("NodeBug", {
 }
 
 /** What has halted a node. */
-export type HaltReason = EngineFailure | NodeBug
+export type HaltReason = EngineFailure | NodeBug | SharedLogFenced
 
 /**
  * The node has stopped for good, for the reason in `reason`. A start, under a mended one, goes on.
@@ -35,7 +37,9 @@ export class NodeHalted extends Schema.TaggedError<NodeHalted>()("NodeHalted", {
   override readonly [Runtime.errorExitCode] = exitCode
   /** Typed, to be caught by its tag. */
   get reason(): HaltReason {
-    return isEngineFailure(this.cause) ? this.cause : new NodeBug({ cause: this.cause })
+    return isEngineFailure(this.cause)
+      ? unwrapFenced(this.cause)
+      : new NodeBug({ cause: this.cause })
   }
   override get message() {
     return `the node has halted: ${sentenceOf(this.cause)}`

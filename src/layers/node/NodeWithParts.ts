@@ -19,8 +19,8 @@ import * as NodeIdentityFile from "../storage/NodeIdentityFile.ts"
 import * as NodeIdentityMemory from "../storage/NodeIdentityMemory.ts"
 import * as CsprngNode from "./CsprngNode.ts"
 import * as Node from "./Node.ts"
-import * as NodeConfigLive from "./NodeConfigLive.ts"
 import * as NodeMemory from "./NodeMemory.ts"
+import * as NodeOptions from "./NodeOptions.ts"
 import type { NodeParts } from "./NodeParts.ts"
 import * as ProgramServices from "./ProgramServices.ts"
 import type {
@@ -80,12 +80,12 @@ export const alone = Layer.mergeAll(TransportNone.layer, AdmissionAlone.layer())
 const onLmdb = (options: LmdbOptions) =>
   Layer.mergeAll(NodeIdentityFile.layer(options), alone).pipe(
     Layer.provideMerge(Node.stores(options)),
-    Layer.provideMerge(Layer.mergeAll(CsprngNode.layer, NodeConfigLive.layerOf(options.settings)))
+    Layer.provideMerge(Layer.mergeAll(CsprngNode.layer, NodeOptions.layer(options)))
   )
 
 const inMemory = (options: MemoryOptions) =>
   Layer.mergeAll(NodeMemory.stores(options), NodeIdentityMemory.layer(options), alone).pipe(
     Layer.provideMerge(
-      Layer.mergeAll(options.csprng ?? CsprngNode.layer, NodeConfigLive.layerOf(options.settings))
+      Layer.mergeAll(options.csprng ?? CsprngNode.layer, NodeOptions.layer(options))
     )
   )

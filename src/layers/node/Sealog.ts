@@ -50,6 +50,7 @@ import type { MemoryDisk } from "../storage/MemoryDisk.ts"
 import * as CsprngNode from "./CsprngNode.ts"
 import * as Node from "./Node.ts"
 import { NodeHalted } from "./NodeHalted.ts"
+import * as NodeOptions from "./NodeOptions.ts"
 import * as NodeParts from "./NodeParts.ts"
 import * as NodeWithParts from "./NodeWithParts.ts"
 
@@ -151,6 +152,7 @@ const withOwnParts = <A, E, R>(
   node.pipe(
     Layer.provide(NodeParts.layer),
     Layer.provide(options.csprng ?? CsprngNode.layer),
+    Layer.provide(Layer.effectDiscard(NodeOptions.checkName(options))),
     Node.isolatedAs(options)
   )
 

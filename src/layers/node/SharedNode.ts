@@ -4,9 +4,13 @@
  * Whoever builds the layer leads the log, and whoever had it before stops. What must never happen: two
  * processes that both answer for one log. Proof: `test/layers/node/SharedNode.test.ts`.
  */
+
+import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Predicate from "effect/Predicate"
 import { NodeName } from "../../domain/Ids.ts"
+import { unwrapFenced } from "../../domain/log/Errors.ts"
 import type { Admission } from "../../services/Admission.ts"
 import type { KekProvider } from "../../services/KekProvider.ts"
 import { LocalStore } from "../../services/LocalStore.ts"
@@ -25,8 +29,8 @@ import { MemoryDisk } from "../storage/MemoryDisk.ts"
 import * as NodeIdentityMemory from "../storage/NodeIdentityMemory.ts"
 import * as CsprngNode from "./CsprngNode.ts"
 import * as Node from "./Node.ts"
-import * as NodeConfigLive from "./NodeConfigLive.ts"
 import * as NodeMemory from "./NodeMemory.ts"
+import * as NodeOptions from "./NodeOptions.ts"
 import * as NodeParts from "./NodeParts.ts"
 import * as NodeWithParts from "./NodeWithParts.ts"
 import type * as Sealog from "./Sealog.ts"
@@ -60,13 +64,18 @@ const stateOf = ({ directory }: Options) =>
 
 /** Nobody else is to be heard or told, so time passes in large steps: many logs may be open at once. */
 const settingsOf = ({ settings = {} }: Options): NodeSettingsInput =>
-  settings.tick === undefined ? { tickMillis: 1_000, ...settings } : settings
+  Predicate.isObject(settings) && settings.tick === undefined
+    ? { tickMillis: 1_000, ...settings }
+    : settings
 
 const grounded = (options: Options) =>
   SharedStores.layer({ groupId }).pipe(
     Layer.provideMerge(stateOf(options)),
     Layer.provideMerge(
-      Layer.mergeAll(CsprngNode.layer, NodeConfigLive.layerOf(settingsOf(options)))
+      Layer.mergeAll(
+        CsprngNode.layer,
+        NodeOptions.layer({ nodeName: newName, ...options, settings: settingsOf(options) })
+      )
     )
   )
 
@@ -83,7 +92,14 @@ const opened = <A, E, R>(
       Node.isolatedAs({ nodeName, beginSealed: options.beginSealed })
     )
   })
-  return Node.isolated(Layer.provide(Layer.unwrap(layer), grounded(options)))
+  return Layer.provide(Layer.unwrap(layer), grounded(options)).pipe(
+    Layer.catchCause((cause) =>
+      Layer.unwrap<A, never, never, StartFailure | E, never>(
+        Effect.failCause(Cause.map(cause, unwrapFenced))
+      )
+    ),
+    Node.isolated
+  )
 }
 
 /** With your own state machine. */

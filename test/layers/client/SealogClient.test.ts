@@ -20,6 +20,12 @@ describe("the options of a client", () => {
     Effect.gen(function* () {
       const wrong: ReadonlyArray<readonly [SealogClient.Options, string]> = [
         [{}, "noEndpoint"],
+        [{ timeout: 1 } as never, "unknown"],
+        [{ endpoints: "nowhere" as never }, "endpoint"],
+        [{ endpoints: [7 as never] }, "endpoint"],
+        [{ access: "{}" as never }, "access"],
+        [{ deadline: -1 }, "deadline"],
+        [{ deadline: Number.NaN }, "deadline"],
         [{ endpoints: [] }, "noEndpoint"],
         [{ endpoints: ["127.0.0.1:1", "nowhere"] }, "endpoint"],
         [{ access: Redacted.make("{}") }, "access"],

@@ -8,11 +8,13 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as References from "effect/References"
+import { SharedLogFenced } from "../../../src/domain/shared/Errors.ts"
 import { EncryptionAdmin, NodeStatus, Replica, Sealog, SessionId } from "../../../src/index.ts"
 import * as SharedNode from "../../../src/layers/node/SharedNode.ts"
 import { MemoryDatabase } from "../../../src/layers/shared/MemoryDatabase.ts"
 import * as SharedLogMemory from "../../../src/layers/shared/SharedLogMemory.ts"
 import { KvStore } from "../../../src/services/KvStore.ts"
+import { SharedLog } from "../../../src/services/SharedLog.ts"
 import { Watch } from "../../../src/services/Watch.ts"
 import { describeKvStore } from "../../contracts/KvStore.ts"
 import { describeWatch } from "../../contracts/Watch.ts"
@@ -78,10 +80,44 @@ describe("a node on a log in a database", () => {
       assert.strictEqual(read._tag, "NodeStopped")
       const halted = yield* Effect.flip(Effect.provideContext(Sealog.halted, first))
       assert.match(halted.message, /was opened elsewhere/)
+      assert.strictEqual(halted.reason._tag, "SharedLogFenced")
       const written = yield* Effect.flip(Effect.provideContext(put("a", "of the first"), first))
       assert.strictEqual(written._tag, "NodeStopped")
       assert.strictEqual(yield* Effect.provideContext(get("a"), second), "of the second")
     }).pipe(Effect.scoped)
+  )
+
+  it.live("reports a log that is opened elsewhere during its start as fenced", () =>
+    Effect.gen(function* () {
+      const append = () => Effect.fail(new SharedLogFenced({ log, leader: "other", term: 9 }))
+      const node = SharedNode.layerKv().pipe(
+        Layer.provide(
+          Layer.effect(
+            SharedLog,
+            Effect.map(SharedLog, (shared) => ({ ...shared, append }))
+          )
+        ),
+        Layer.provide([
+          SharedLogMemory.layer({ database: new MemoryDatabase(), log }),
+          kek(),
+          quiet
+        ])
+      )
+      const failure = yield* Effect.flip(Effect.provide(Effect.void, node))
+      assert.strictEqual(failure._tag, "SharedLogFenced")
+    })
+  )
+
+  it.live("does not blame the disk when a write finds the log opened elsewhere", () =>
+    Effect.gen(function* () {
+      const open = openerOf(new MemoryDatabase())
+      const first = yield* Layer.build(open())
+      yield* Layer.build(open())
+      const failure = yield* Effect.flip(Effect.provideContext(put("a", "late"), first))
+      assert.notInclude(failure.message, "disk")
+      const { reason } = yield* Effect.flip(Effect.provideContext(Sealog.halted, first))
+      assert.strictEqual(reason._tag, "SharedLogFenced")
+    })
   )
 
   it.live("a write of one that was replaced is refused, and not in the log", () =>

@@ -1,0 +1,49 @@
+/**
+ * Checks the options that all embedded nodes have in common, before anything is opened.
+ *
+ * Proof: `test/layers/node/SettingRules.test.ts`.
+ */
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Schema from "effect/Schema"
+import { NodeName } from "../../domain/Ids.ts"
+import type { SettingRefused } from "../../domain/SettingRefused.ts"
+import type { NodeConfig, NodeSettingsInput } from "../../services/NodeConfig.ts"
+import * as NodeConfigLive from "./NodeConfigLive.ts"
+import { invalid } from "./SettingRules.ts"
+
+interface Options {
+  readonly nodeName: NodeName
+  readonly settings?: NodeSettingsInput | undefined
+  readonly beginSealed?: boolean | undefined
+}
+
+/** The options of all kinds of node. */
+const names = new Set([
+  ...["nodeName", "settings", "beginSealed", "directory", "disk", "cluster", "csprng"],
+  ...["bootstrap", "bootstrapSecret", "join", "peerListen", "peerAdvertise"],
+  ...["listen", "advertise", "tls"]
+])
+
+/** For assemblies in which a part uses the name before {@link layer} is built. */
+export const checkName = ({ nodeName }: Options): Effect.Effect<void, SettingRefused> =>
+  Schema.is(NodeName)(nodeName)
+    ? Effect.void
+    : Effect.fail(invalid("nodeName", "1 to 64 letters, digits, dots, hyphens or underscores"))
+
+/** An unknown option is only logged: a program may pass an object that has options of its own too. */
+export const check = Effect.fnUntraced(function* (options: Options) {
+  yield* checkName(options)
+  if (typeof (options.beginSealed ?? false) !== "boolean") {
+    return yield* invalid("beginSealed", "true or false")
+  }
+  const unknownNames = Object.keys(options).filter((name) => !names.has(name))
+  if (unknownNames.length === 0) return
+  yield* Effect.logWarning(
+    `node ${options.nodeName} ignores unknown options: ${unknownNames.join(", ")}; check the spelling, and put limits and time-outs under settings`
+  )
+})
+
+/** The settings of a node whose options have passed {@link check}. */
+export const layer = (options: Options): Layer.Layer<NodeConfig, SettingRefused> =>
+  Layer.unwrap(Effect.map(check(options), () => NodeConfigLive.layerOf(options.settings)))

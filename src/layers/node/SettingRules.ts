@@ -1,0 +1,92 @@
+/**
+ * The values that the settings of a node may have, alone and together.
+ *
+ * What must never happen: a setting that is accepted here and breaks an invariant of the node later. Proof:
+ * `test/layers/node/SettingRules.test.ts`.
+ */
+import * as Predicate from "effect/Predicate"
+import * as SpaceBudget from "../../domain/engine/SpaceBudget.ts"
+import * as Limits from "../../domain/Limits.ts"
+import { SettingRefused } from "../../domain/SettingRefused.ts"
+import type { NodeSettings } from "../../services/NodeConfig.ts"
+
+/** The minimum of every other setting is 1. */
+const minima: Readonly<Record<string, number>> = {
+  "answerBytesMax.connection": Limits.answerBytesMax,
+  compactionBytes: 0,
+  compactionEntries: 0,
+  compactionTailEntries: 0,
+  freeBytesHalt: Limits.freeBytesHaltMin,
+  keyAgeMaxMillis: 0,
+  learnerLagMax: 0,
+  "writtenAnswerBytesMax.connection": Limits.answerBytesMax
+}
+
+/** Upper bound of what a batch adds to each request: its length and its session. */
+const requestOverheadBytes = 32
+
+/** What `SpaceBudget` requires between its two marks. */
+const marksApartBytesMin =
+  2 * (Limits.stateWaitingBytesMax + Limits.stateRunBytesMax) +
+  SpaceBudget.costBytes(Limits.entryDataBytesMax)
+
+/** The first setting that cannot be used. `defaults` gives the shape of each. */
+export function refusalOf(
+  settings: NodeSettings,
+  defaults: NodeSettings
+): SettingRefused | undefined {
+  for (const [name, model] of Object.entries(defaults)) {
+    const refusal = valueRefusalOf(name, settings[name as keyof NodeSettings], model)
+    if (refusal !== undefined) return refusal
+  }
+  return conflictOf(settings)
+}
+
+/** `expected` completes the sentence "it must be". */
+export const invalid = (setting: string, expected: string): SettingRefused =>
+  new SettingRefused({ setting, reason: "invalid", expected })
+
+function valueRefusalOf(name: string, value: unknown, model: unknown): SettingRefused | undefined {
+  if (!Predicate.isObject(model)) return numberRefusalOf(name, value)
+  const parts = Object.keys(model)
+  if (!Predicate.isObject(value) || Object.keys(value).some((part) => !parts.includes(part))) {
+    return invalid(name, `an object with only ${parts.join(" and ")}`)
+  }
+  return parts.map((part) => numberRefusalOf(`${name}.${part}`, value[part])).find(Boolean)
+}
+
+function numberRefusalOf(name: string, value: unknown): SettingRefused | undefined {
+  // An upper limit can be turned off; a wait must end.
+  if (value === Number.POSITIVE_INFINITY && /Max\b|^compaction/.test(name)) return undefined
+  const minimum = minima[name] ?? 1
+  return Number.isInteger(value) && Number(value) >= minimum
+    ? undefined
+    : invalid(name, `a finite number of at least ${minimum}`)
+}
+
+function conflictOf(settings: NodeSettings): SettingRefused | undefined {
+  const { batchBytesMax, freeBytesHalt, heartbeatTicks, peerBackoffMillis } = settings
+  if (settings.electionTicks <= heartbeatTicks) {
+    return invalid("electionTicks", `greater than heartbeatTicks (${heartbeatTicks})`)
+  }
+  if (peerBackoffMillis.max < peerBackoffMillis.min) {
+    return invalid("peerBackoffMillis.max", `at least its min (${peerBackoffMillis.min})`)
+  }
+  for (const name of ["answerBytesMax", "writtenAnswerBytesMax"] as const) {
+    const { connection, node } = settings[name]
+    if (node < connection)
+      return invalid(`${name}.node`, `at least that of a connection (${connection})`)
+  }
+  if (settings.freeBytesMin < freeBytesHalt + marksApartBytesMin) {
+    return invalid(
+      "freeBytesMin",
+      `at least ${marksApartBytesMin} above freeBytesHalt (${freeBytesHalt})`
+    )
+  }
+  const requestCount = Math.min(settings.batchCountMax, settings.pendingCountMax)
+  const roomBytes = Limits.entryDataBytesMax - Limits.kibibyte - requestCount * requestOverheadBytes
+  if (batchBytesMax <= roomBytes) return undefined
+  return roomBytes > 0
+    ? invalid("batchBytesMax", `at most ${roomBytes}, so that a batch fits in one entry`)
+    : invalid("batchCountMax", "lower, so that a batch fits in one entry")
+}
