@@ -24,6 +24,7 @@ import { KvStore, type RangePage } from "../../services/KvStore.ts"
 import { type Held, Locks } from "../../services/Locks.ts"
 import { Watch } from "../../services/Watch.ts"
 import * as LocksLive from "../program/LocksLive.ts"
+import * as SealogWatch from "../program/SealogWatch.ts"
 import * as Calls from "../rpc/Calls.ts"
 import * as ClientFailure from "./ClientFailure.ts"
 import { ClientWay } from "./ClientWay.ts"
@@ -110,8 +111,16 @@ export interface Client extends AsyncDisposable {
   readonly close: () => Promise<void>
 }
 
+/** Apart from {@link Client}, so that your implementations of that type need no further method. */
+export interface SubscribingClient extends Client {
+  /** Like `watch`, but resolves once it is certain that `changes` has every later write. */
+  readonly subscribe: (
+    options?: WatchOptions & CallOptions
+  ) => Promise<{ readonly firstRevision: Revision; readonly changes: AsyncIterable<ChangeSet> }>
+}
+
 /** Rejects if no node can be reached. */
-export async function connect({ access, ...options }: ConnectOptions): Promise<Client> {
+export async function connect({ access, ...options }: ConnectOptions): Promise<SubscribingClient> {
   const scope = Scope.makeUnsafe()
   const secret = typeof access === "string" ? Redacted.make(access) : access
   const built = Layer.buildWithScope(
@@ -149,9 +158,13 @@ export async function connect({ access, ...options }: ConnectOptions): Promise<C
         }),
         { signal }
       ),
-    watch: ({ key, revision, ...given } = {}) => {
-      const span = key === undefined ? spanOf(given) : Spans.only(bytesOf(key))
-      return Stream.toAsyncIterable(changes({ span, from: revision }))
+    watch: (given = {}) => Stream.toAsyncIterable(changes(watchOf(given))),
+    subscribe: async (given = {}) => {
+      const watch = watchOf(given)
+      // The cluster keeps the changes, so the caller has nothing to close until it iterates.
+      const start = Effect.provideContext(Effect.scoped(SealogWatch.subscribe(watch)), context)
+      const { firstRevision: from } = await run(start, given)
+      return { firstRevision: from, changes: Stream.toAsyncIterable(changes({ ...watch, from })) }
     },
     withLock: (name, use, call) => run(locks.withLock(name, promised(use)), call),
     status: (call) => run(status, call),
@@ -174,6 +187,11 @@ const inBytes = <Part extends Compare | Operation>(part: WithText<Part>): Part =
   const given = { ...part, key: bytesOf(key) }
   return (value === undefined ? given : { ...given, value: bytesOf(value) }) as unknown as Part
 }
+
+const watchOf = ({ key, revision, ...given }: WatchOptions) => ({
+  span: key === undefined ? spanOf(given) : Spans.only(bytesOf(key)),
+  from: revision
+})
 
 const spanOf = ({ from, prefix, until }: Pick<RangeOptions, "from" | "prefix" | "until">): Span =>
   from === undefined && until === undefined

@@ -23,6 +23,7 @@ import type { Halt } from "../../domain/engine/Halt.ts"
 import type { RegistrationOutcome } from "../../domain/engine/Outcome.ts"
 import type { LogIndex, Term } from "../../domain/Ids.ts"
 import * as Limits from "../../domain/Limits.ts"
+import { unwrapFenced } from "../../domain/log/Errors.ts"
 import type { Message } from "../../domain/raft/Message.ts"
 import * as Position from "../../domain/raft/Position.ts"
 import type { Raft } from "../../domain/raft/Raft.ts"
@@ -260,7 +261,7 @@ const haltOf = (cause: Cause.Cause<EngineFailure>): Halt => {
   const failure = Option.getOrUndefined(Cause.findErrorOption(cause))
   if (failure === undefined) return { error: "Bug", reason }
   const place = "index" in failure ? { index: failure.index } : {}
-  return { error: failure._tag, reason, ...place }
+  return { error: unwrapFenced(failure)._tag, reason, ...place }
 }
 
 /** Where a bug is, be it ours or that of a state machine; the world's failures need none. */

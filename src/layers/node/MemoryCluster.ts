@@ -25,6 +25,7 @@ import * as CapabilityLive from "../encryption/CapabilityLive.ts"
 import { MemoryMembers } from "../front/MemoryMembers.ts"
 import { MemoryNetwork } from "../peer/MemoryNetwork.ts"
 import { MemoryDisk } from "../storage/MemoryDisk.ts"
+import * as TelemetryLive from "../telemetry/TelemetryLive.ts"
 
 /** How often a node that is to join asks whether it was added. */
 const joinMillis = 50
@@ -131,7 +132,9 @@ export class MemoryCluster {
             : this.join(newcomer)
           // Meanwhile it can be asked whether it could use the keys, as at the port of one that joins.
           const answering = this.network.answers(node.nodeName, capabilityOf(node))
-          return Effect.scoped(Effect.andThen(answering, admitted)).pipe(
+          return Effect.scoped(
+            Effect.andThen(answering, Effect.andThen(this.logWait(node.nodeName), admitted))
+          ).pipe(
             Effect.tap(({ memberId }) =>
               Effect.sync(() => void this.ids.set(node.nodeName, memberId))
             )
@@ -140,6 +143,19 @@ export class MemoryCluster {
       })
     })
   )
+
+  /** Logs at once, since a test clock may never advance. */
+  private logWait(nodeName: NodeName): Effect.Effect<void> {
+    const isFounder = this.founders.includes(nodeName)
+    const missing = this.founders.filter((name) => !this.introduced.has(name))
+    if (isFounder && missing.length === 0) return Effect.void
+    const detail = isFounder
+      ? `waiting for ${missing.join(", ")}; build the layers of all founders concurrently`
+      : "waiting to be added; call ClusterAdmin.add at a member"
+    return Effect.annotateLogs(TelemetryLive.log({ _tag: "AdmissionWaiting", detail }), {
+      node: nodeName
+    })
+  }
 
   /** Once, when the last of them has come; the first one begins the log. */
   private found({ nodeName }: Newcomer, csprng: Csprng["Service"]): Effect.Effect<Admitted> {

@@ -35,11 +35,19 @@ export const layer = (
     DataDirectory,
     Effect.gen(function* () {
       const path = yield* create(options.directory)
-      yield* Effect.acquireRelease(lock(path), (database) => Effect.sync(() => database.close()))
+      yield* Effect.acquireRelease(lock(path), (database) =>
+        Effect.sync(() => {
+          lockedPaths.delete(path)
+          database.close()
+        })
+      )
       yield* keepFromOthers(path)
       return DataDirectory.of({ path })
     })
   )
+
+/** Real paths that this process has locked; used only to word the error. */
+const lockedPaths = new Set<string>()
 
 const lockName = "LOCK"
 
@@ -114,6 +122,7 @@ const lock = (
       const database = new DatabaseSync(join(directory, lockName))
       try {
         database.exec("PRAGMA busy_timeout=0; PRAGMA journal_mode=DELETE; BEGIN EXCLUSIVE")
+        lockedPaths.add(directory)
         return database
       } catch (cause) {
         database.close()
@@ -122,7 +131,10 @@ const lock = (
     },
     catch: (cause) =>
       isBusy(cause)
-        ? new DataDirectoryLocked({ directory })
+        ? new DataDirectoryLocked({
+            directory,
+            ...(lockedPaths.has(directory) ? { isSameProcess: true } : {})
+          })
         : new DataDirectoryFailure({ directory, operation: "lock", cause })
   })
 

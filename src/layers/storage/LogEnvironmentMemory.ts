@@ -29,7 +29,8 @@ export const layer = (
   Layer.effectContext(
     Effect.gen(function* () {
       const { disk, groupId } = options
-      if (disk.isOpen) return yield* new DataDirectoryLocked({ directory: "(memory)" })
+      if (disk.isOpen)
+        return yield* new DataDirectoryLocked({ directory: "(memory)", isSameProcess: true })
       const opening = yield* Effect.acquireRelease(
         Effect.sync(() => {
           disk.isOpen = true

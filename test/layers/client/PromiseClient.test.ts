@@ -1,7 +1,7 @@
 /** The client for programs without Effect. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { type Client, connect } from "../../../src/layers/client/PromiseClient.ts"
+import { connect, type SubscribingClient } from "../../../src/layers/client/PromiseClient.ts"
 import { servedNode } from "../../support/ServedNode.ts"
 
 const text = (found: { readonly value: Uint8Array } | undefined) =>
@@ -13,7 +13,7 @@ const tagOf = (promise: Promise<unknown>) =>
     (error: { readonly _tag: string }) => error._tag
   )
 
-const withClient = (body: (client: Client) => Promise<void>) =>
+const withClient = (body: (client: SubscribingClient) => Promise<void>) =>
   Effect.gen(function* () {
     const { address } = yield* servedNode
     yield* Effect.promise(async () => {
@@ -23,6 +23,19 @@ const withClient = (body: (client: Client) => Promise<void>) =>
   })
 
 describe("a client of promises", () => {
+  it.live("delivers a write that follows a subscription", () =>
+    withClient(async (client) => {
+      const { changes, firstRevision } = await client.subscribe({ key: "a" })
+      const { revision } = await client.put("a", "1")
+      const sets = changes[Symbol.asyncIterator]()
+      assert.deepStrictEqual(
+        [firstRevision, (await sets.next()).value.revision],
+        [revision, revision]
+      )
+      await sets.return?.()
+    })
+  )
+
   it.live("writes, reads and compares, with text or bytes", () =>
     withClient(async (client) => {
       assert.deepStrictEqual(await client.put("a", "1"), { revision: 1 })

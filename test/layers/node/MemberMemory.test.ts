@@ -5,6 +5,7 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
+import * as Logger from "effect/Logger"
 import * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import type { NodeName } from "../../../src/domain/Ids.ts"
@@ -20,6 +21,7 @@ import { Replica } from "../../../src/services/Replica.ts"
 import * as CounterMachine from "../../support/CounterMachine.ts"
 import { start } from "../../support/Fibers.ts"
 import { inTime, until } from "../../support/FrontedCluster.ts"
+import { LogLines } from "../../support/LogLines.ts"
 
 const founders = ["n1", "n2", "n3"]
 const kek = KekProviderMemory.layer({ bytes: Buffer.alloc(32, 1) })
@@ -180,3 +182,18 @@ describe("a program on three members in memory", () => {
     })
   )
 })
+
+it.effect("a founder that is built alone logs which members it waits for", () =>
+  Effect.gen(function* () {
+    const lines = new LogLines()
+    const member = Member.layerKvMemory({
+      cluster: new MemoryCluster(founders),
+      nodeName: "n1" as NodeName
+    })
+    yield* Effect.forkChild(
+      Layer.launch(Layer.provide(member, [kek, Logger.layer([lines.logger])]))
+    )
+    yield* until(() => lines.of("AdmissionWaiting").length > 0)
+    assert.include(String(lines.of("AdmissionWaiting")[0]?.detail), "waiting for n2, n3")
+  })
+)

@@ -73,6 +73,7 @@ describe("DataDirectoryLock", () => {
       })
       const [error, answer] = yield* opened(directory, Effect.scoped(inside))
       expect(error).toMatchObject({ _tag: "DataDirectoryLocked", directory })
+      expect(String(error)).toContain("another layer of this program")
       expect(answer).toBe("refused")
       yield* opened(directory, Effect.void)
     })
