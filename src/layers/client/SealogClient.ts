@@ -50,19 +50,15 @@ const problems = {
     "`access` is not the content of a file that `sealog access add` has written, as a Redacted string",
   deadline: "`deadline` must be a finite duration that is not negative, such as 30 seconds",
   endpoint: "`endpoints` must be an array; an endpoint is HOST:PORT, or the path of a socket",
-  noEndpoint: "name a node at least: give `endpoints`, or `access`",
-  unknown: "a client has only the options `endpoints`, `access` and `deadline`"
+  noEndpoint: "name a node at least: give `endpoints`, or `access`"
 } as const
 
 /** Nobody was asked. */
 export class ClientOptionsInvalid extends Data.TaggedError("ClientOptionsInvalid")<{
   readonly reason: keyof typeof problems
-  /** The name of an unknown option. */
-  readonly option?: string
 }> {
   override get message() {
-    const advice = this.option === undefined ? "" : `; remove or correct \`${this.option}\``
-    return problems[this.reason] + advice
+    return problems[this.reason]
   }
 }
 
@@ -87,8 +83,13 @@ const decoded = Effect.fnUntraced(function* ({
   ...others
 }: Options): Effect.fn.Return<ClientWay.Options, ClientOptionsInvalid> {
   const invalid = (reason: ClientOptionsInvalid["reason"]) => new ClientOptionsInvalid({ reason })
-  const [option] = Object.entries(others).find(([, value]) => value !== undefined) ?? []
-  if (option !== undefined) return yield* new ClientOptionsInvalid({ reason: "unknown", option })
+  // Not an error: a program may pass an object that has options of its own too.
+  const unknownNames = Object.keys(others).join(", ")
+  if (unknownNames !== "") {
+    yield* Effect.logWarning(
+      `the client ignores unknown options: ${unknownNames}; it has endpoints, access and deadline`
+    )
+  }
   if (access !== undefined && !Redacted.isRedacted(access)) return yield* invalid("access")
   if (!isTextList(endpoints ?? [])) return yield* invalid("endpoint")
   const file = access && AccessFile.parse(new TextEncoder().encode(Redacted.value(access)))

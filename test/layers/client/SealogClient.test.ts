@@ -6,6 +6,7 @@ import * as ConfigProvider from "effect/ConfigProvider"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Logger from "effect/Logger"
 import * as Redacted from "effect/Redacted"
 import * as Tracer from "effect/Tracer"
 import * as SealogClient from "../../../src/layers/client/SealogClient.ts"
@@ -16,11 +17,20 @@ const failureOf = (options: SealogClient.Options) =>
   Effect.flip(Effect.scoped(Layer.build(SealogClient.layer(options))))
 
 describe("the options of a client", () => {
+  it.live("may have unknown names, which are logged", () =>
+    Effect.gen(function* () {
+      const lines: Array<string> = []
+      const logger = Logger.layer([Logger.make(({ message }) => lines.push(String(message)))])
+      const failure = yield* Effect.provide(failureOf({ timeout: 1 } as never), logger)
+      expect(failure).toMatchObject({ reason: "noEndpoint" })
+      expect(lines).toEqual([expect.stringContaining("unknown options: timeout")])
+    })
+  )
+
   it.live("are refused with a reason, and nobody is asked", () =>
     Effect.gen(function* () {
       const wrong: ReadonlyArray<readonly [SealogClient.Options, string]> = [
         [{}, "noEndpoint"],
-        [{ timeout: 1 } as never, "unknown"],
         [{ endpoints: "nowhere" as never }, "endpoint"],
         [{ endpoints: [7 as never] }, "endpoint"],
         [{ access: "{}" as never }, "access"],
