@@ -3,6 +3,7 @@
  * memory, which knows one runner only.
  */
 import { assert, describe, it } from "@effect/vitest"
+import * as Cause from "effect/Cause"
 import type { PersistenceError } from "effect/cluster/ClusterError"
 import * as Runner from "effect/cluster/Runner"
 import * as RunnerAddress from "effect/cluster/RunnerAddress"
@@ -46,8 +47,12 @@ export function describeRunnerStorage<E>(
         const health = (found: Effect.Success<typeof storage.getRunners>) =>
           found.map(([{ address }, isHealthy]) => `${address.host} ${isHealthy}`).toSorted()
         assert.deepStrictEqual(health(yield* storage.getRunners), ["one true", "other false"])
-        yield* storage.unregister(one)
-        yield* storage.unregister(one)
+        // Effect calls this while it stops, so it may time out during an election.
+        const unregister = Effect.retry(storage.unregister(one), {
+          while: ({ cause }) => Cause.isTimeoutError(cause)
+        })
+        yield* unregister
+        yield* unregister
         assert.deepStrictEqual(health(yield* storage.getRunners), ["other false"])
       }).pipe(Effect.scoped)
     )

@@ -1,150 +1,78 @@
 /**
- * The runners of an Effect cluster, each with the number that its `Snowflake`s have.
+ * Registers the runners of this process, each under a lease, and lists all runners of an Effect cluster.
  *
- * What must never happen: two runners with one number. Proof:
- * `test/layers/program/SealogRunnerStorage.test.ts`.
+ * What must never happen: two runners with one machine number. Proof:
+ * `test/layers/program/RunnerTable.test.ts`.
  */
-import type * as RunnerStorage from "effect/cluster/RunnerStorage"
 import * as Effect from "effect/Effect"
-import type { Compare, Operation } from "../../domain/kv/Txn.ts"
-import { KvStore } from "../../services/KvStore.ts"
-import {
-  attemptsMax,
-  bytesOf,
-  Contended,
-  decodeJson,
-  exists,
-  failing,
-  makeEntries,
-  putJson,
-  putText,
-  remove,
-  textOf
-} from "./ClusterRecords.ts"
-import * as ClusterWrites from "./ClusterWrites.ts"
+import * as Semaphore from "effect/Semaphore"
+import { failing } from "./ClusterRecords.ts"
+import * as RunnerLeases from "./RunnerLeases.ts"
+import * as RunnerRecords from "./RunnerRecords.ts"
 
-/** As many as a `Snowflake` tells apart. */
-const machinesMax = 1_024
-
-interface Registered {
-  readonly runner: string
-  readonly isHealthy: boolean
-  readonly machineId: number
+interface Registration {
+  lease?: RunnerLeases.Lease | undefined
+  /** The number that `register` has returned. */
+  machineId?: number
 }
 
-/** The records of the runners, and how they change. */
-const makeRecords = Effect.fnUntraced(function* (prefix: string) {
-  const store = yield* KvStore
-  const runnerKey = (address: string) => bytesOf(`${prefix}runner/${address}`)
-  const machineKey = (id: number) => bytesOf(`${prefix}machine/${id}`)
-  const registeredOf = decodeJson<Registered>
+export const make = Effect.fnUntraced(function* (prefix: string) {
+  const records = yield* RunnerRecords.make(prefix)
+  const leases = yield* RunnerLeases.make
+  const oneAtATime = yield* Semaphore.make(1)
+  const registrations = new Map<string, Registration>()
 
-  const entries = yield* makeEntries
-  const all = (kind: "runner" | "machine") =>
-    Effect.map(
-      entries({ _tag: "Prefix", prefix: bytesOf(`${prefix}${kind}/`) }),
-      (found) => found.entries
-    )
-
-  /** Changes what is known of a runner, or tries again if somebody else has done so meanwhile. */
-  const changed = <A>(
-    address: string,
-    change: (found: Registered | undefined) => Effect.Effect<
-      {
-        readonly operations: ReadonlyArray<Operation>
-        readonly compares?: Compare
-        readonly as: A
-      },
-      { readonly message: string }
-    >
-  ) =>
-    Effect.gen(function* () {
-      const key = runnerKey(address)
-      for (let attempt = 0; attempt < attemptsMax; attempt++) {
-        const found = yield* store.get(key)
-        const { as, compares, operations } = yield* change(found && registeredOf(found))
-        if (operations.length === 0) return as
-        const same = ClusterWrites.unchanged(key, found)
-        const { succeeded } = yield* store.txn({
-          compares: compares === undefined ? same : [...same, compares],
-          onSuccess: operations,
-          onFailure: []
-        })
-        if (succeeded) return as
-      }
-      return yield* new Contended({ what: address })
-    })
-
-  const put = (address: string, registered: Registered) => putJson(runnerKey(address), registered)
-
-  /** The least that no runner has. */
-  const freeMachine = Effect.gen(function* () {
-    const start = bytesOf(`${prefix}machine/`).length
-    const taken = new Set(
-      (yield* all("machine")).map(({ key }) => Number(textOf(key).slice(start)))
-    )
-    for (let id = 0; id < machinesMax; id++) if (!taken.has(id)) return id
-    return yield* Effect.fail(
-      new Error(`${machinesMax} runners are registered, and no more can be; unregister some`)
-    )
+  const keepAlive = Effect.fnUntraced(function* (address: string) {
+    const own = registrations.get(address)
+    const lease = own?.lease
+    if (own === undefined || lease === undefined) return
+    if (!(yield* leases.renew(lease)) && own.lease === lease) own.lease = undefined
   })
 
-  return { all, changed, freeMachine, machineKey, put, registeredOf, runnerKey }
-})
+  const register = Effect.fnUntraced(
+    function* (address: string, runner: string, isHealthy: boolean) {
+      const own = registrations.get(address) ?? {}
+      registrations.set(address, own)
+      yield* keepAlive(address)
+      own.lease ??= yield* leases.grant
+      own.machineId = yield* Effect.tapErrorTag(
+        records.put(address, { runner, isHealthy, lease: own.lease.leaseId }),
+        "LeaseUnknown",
+        () => Effect.sync(() => registrations.set(address, {}))
+      )
+      return own.machineId
+    },
+    Effect.retry({ while: ({ _tag }) => _tag === "LeaseUnknown", times: 1 }),
+    oneAtATime.withPermits(1),
+    failing
+  )
 
-export const make = Effect.fnUntraced(function* (prefix: string) {
-  const { all, changed, freeMachine, machineKey, put, registeredOf, runnerKey } =
-    yield* makeRecords(prefix)
+  const unregister = Effect.fnUntraced(function* (address: string) {
+    const own = registrations.get(address)
+    // Forget the lease first: the revocation may be applied even if this call fails.
+    if (own !== undefined) registrations.set(address, {})
+    if (own?.lease !== undefined) yield* leases.revoke(own.lease)
+    yield* records.remove(address)
+    registrations.delete(address)
+  }, failing)
+
+  /**
+   * Effect registers a runner and sets its number only while the runner is missing from the list. So a
+   * process does not list its own runner until `register` has returned the stored number.
+   */
+  const getRunners = Effect.map(failing(records.list), (living) =>
+    living.flatMap(({ address, isHealthy, machineId, runner }) => {
+      const own = registrations.get(address)
+      return own === undefined || own.machineId === machineId ? [[runner, isHealthy] as const] : []
+    })
+  )
+
   return {
-    getRunners: failing(
-      Effect.map(all("runner"), (entries) =>
-        entries.map((entry) => {
-          const { isHealthy, runner } = registeredOf(entry)
-          return [runner, isHealthy] as const
-        })
-      )
-    ),
-    register: (address, runner, isHealthy) =>
-      failing(
-        changed(address, (found) => {
-          if (found !== undefined) {
-            const { machineId } = found
-            const operations = [put(address, { runner, isHealthy, machineId })]
-            return Effect.succeed({ operations, as: machineId })
-          }
-          return Effect.map(freeMachine, (machineId) => {
-            const key = machineKey(machineId)
-            return {
-              compares: exists(key, false),
-              operations: [put(address, { runner, isHealthy, machineId }), putText(key, address)],
-              as: machineId
-            }
-          })
-        })
-      ),
-    unregister: (address) =>
-      failing(
-        changed(address, (found) =>
-          Effect.succeed({
-            operations:
-              found === undefined
-                ? []
-                : [runnerKey(address), machineKey(found.machineId)].map(remove),
-            as: undefined
-          })
-        )
-      ),
-    setRunnerHealth: (address, isHealthy) =>
-      failing(
-        changed(address, (found) =>
-          Effect.succeed({
-            operations:
-              found === undefined || found.isHealthy === isHealthy
-                ? []
-                : [put(address, { ...found, isHealthy })],
-            as: undefined
-          })
-        )
-      )
-  } satisfies Partial<RunnerStorage.Encoded>
+    getRunners,
+    register,
+    unregister,
+    keepAlive: (address: string) => failing(keepAlive(address)),
+    setRunnerHealth: (address: string, isHealthy: boolean) =>
+      failing(records.setHealth(address, isHealthy))
+  }
 })

@@ -6,16 +6,10 @@
  * What must never happen: a shard that two runners are told to hold. Proof:
  * `test/layers/program/SealogRunnerStorage.test.ts`.
  */
-import type * as RunnerStorage from "effect/cluster/RunnerStorage"
-import { ShardingConfig } from "effect/cluster/ShardingConfig"
-import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
-import type { LeaseId } from "../../domain/Ids.ts"
 import * as Limits from "../../domain/Limits.ts"
 import { LeaseFull, LeaseUnknown } from "../../domain/lease/Errors.ts"
 import { KvStore } from "../../services/KvStore.ts"
-import { Leases } from "../../services/Leases.ts"
-import * as MonotonicClock from "../MonotonicClock.ts"
 import {
   attemptsMax,
   bytesOf,
@@ -28,18 +22,14 @@ import {
   textOf
 } from "./ClusterRecords.ts"
 import * as ClusterWrites from "./ClusterWrites.ts"
-import * as HeldLease from "./HeldLease.ts"
+import * as RunnerLeases from "./RunnerLeases.ts"
 import { ShardMemory } from "./ShardMemory.ts"
 
-/** Under which a runner of this program has locked shards. */
-interface ShardLease {
-  readonly leaseId: LeaseId
+interface ShardLease extends RunnerLeases.Lease {
   shardCount: number
-  keptAtMillis: number
 }
 
 export const make = Effect.fnUntraced(function* (prefix: string) {
-  const store = yield* KvStore
   const leases = yield* makeShardLeases
   const keyOf = (shardId: string) => bytesOf(`${prefix}shard/${shardId}`)
 
@@ -53,23 +43,7 @@ export const make = Effect.fnUntraced(function* (prefix: string) {
     leases.memoryOf(address).seen(held, askedAt)
     return { held, free: shardIds.filter((_, at) => values[at] === undefined) }
   })
-  const release = Effect.fnUntraced(function* (address: string, shardId: string) {
-    const key = keyOf(shardId)
-    const memory = leases.memoryOf(address)
-    memory.givesUp(shardId)
-    const found = yield* store.get(key)
-    const lease = leases.of(address).find(({ leaseId }) => found && textOf(found.value) === leaseId)
-    if (found !== undefined && lease !== undefined) {
-      const { succeeded } = yield* store.txn({
-        compares: ClusterWrites.unchanged(key, found),
-        onSuccess: [remove(key)],
-        onFailure: []
-      })
-      if (succeeded) lease.shardCount -= 1
-    }
-    // Only now: until it is known to be free it is tried again.
-    memory.released(shardId)
-  })
+  const release = yield* makeRelease(leases, keyOf)
   /**
    * Its lease lives on with the others. So a shard that it does not name for as long as it may be silent goes
    * by itself: it may have got that one without being told.
@@ -86,16 +60,20 @@ export const make = Effect.fnUntraced(function* (prefix: string) {
   const lockLot = yield* makeLocking(leases, keyOf)
 
   return {
-    acquire: (address, shardIds) =>
+    acquire: (address: string, shardIds: ReadonlyArray<string>) =>
       failing(
         Effect.gen(function* () {
+          yield* leases.revokeRetired
+          // A delayed release must not remove a lock after this call has returned it.
+          for (const shardId of leases.memoryOf(address).pendingReleases)
+            yield* release(address, shardId)
           yield* keepNamed(address, shardIds)
           const { free, held } = yield* lookAt(address, shardIds)
           const locked = yield* Effect.forEach(inLots(free), (lot) => lockLot(address, lot))
           return [...held, ...locked.flat()]
         })
       ),
-    refresh: (address, shardIds) =>
+    refresh: (address: string, shardIds: ReadonlyArray<string>) =>
       // Before each reply it is asked once more, which needs no other node while the lease was just kept.
       failing(
         Effect.andThen(
@@ -109,9 +87,39 @@ export const make = Effect.fnUntraced(function* (prefix: string) {
           )
         )
       ),
-    release: (address, shardId) => failing(release(address, shardId)),
-    releaseAll: (address) => failing(leases.revoke(address))
-  } satisfies Partial<RunnerStorage.Encoded>
+    release: (address: string, shardId: string) => failing(release(address, shardId)),
+    /** Leaves an unfinished release to the next `acquire`, or to the expiry of the lock. */
+    releaseLater: (address: string, shardId: string) =>
+      Effect.sync(() => {
+        leases.memoryOf(address).pendingReleases.add(shardId)
+      }),
+    releaseAll: (address: string) => failing(leases.revoke(address))
+  }
+})
+
+/** Removes the lock of a shard if this runner holds it. */
+const makeRelease = Effect.fnUntraced(function* (
+  leases: Effect.Success<typeof makeShardLeases>,
+  keyOf: (shardId: string) => Uint8Array
+) {
+  const store = yield* KvStore
+  return Effect.fnUntraced(function* (address: string, shardId: string) {
+    const key = keyOf(shardId)
+    const memory = leases.memoryOf(address)
+    memory.givesUp(shardId)
+    const entry = yield* store.get(key)
+    const lease = leases.of(address).find(({ leaseId }) => entry && textOf(entry.value) === leaseId)
+    if (entry !== undefined && lease !== undefined) {
+      const { succeeded } = yield* store.txn({
+        compares: ClusterWrites.unchanged(key, entry),
+        onSuccess: [remove(key)],
+        onFailure: []
+      })
+      if (succeeded) lease.shardCount -= 1
+    }
+    // This comes last, so that a failed release is tried again.
+    memory.released(shardId)
+  })
 })
 
 /** Locks as many of a lot as are free. */
@@ -150,19 +158,11 @@ const makeLocking = Effect.fnUntraced(function* (
   })
 })
 
-/** A refresh that comes sooner keeps nothing alive, and believes what was seen. */
-const timesPerLife = 6
-
 /** The leases under which the runners of this program have locked shards; each has room for so many. */
 const makeShardLeases = Effect.gen(function* () {
-  const service = yield* Leases
-  const { shardLockExpiration } = yield* ShardingConfig
-  const nowMillis = yield* MonotonicClock.now
-  const ttlMillis = Math.max(
-    Limits.leaseMillisMin,
-    Math.ceil(Duration.toMillis(Duration.fromInputUnsafe(shardLockExpiration)))
-  )
-  const freshMillis = ttlMillis / timesPerLife
+  const { freshMillis, grant, nowMillis, renew, revoke, ttlMillis } = yield* RunnerLeases.make
+  /** Leases that are no longer used or renewed, and that may still hold locks. */
+  const retired = new Set<ShardLease>()
   const byAddress = new Map<string, ReadonlyArray<ShardLease>>()
   const memories = new Map<string, ShardMemory>()
   const memoryOf = (address: string) => {
@@ -177,19 +177,12 @@ const makeShardLeases = Effect.gen(function* () {
     if (left.length === 0) byAddress.delete(address)
     else byAddress.set(address, left)
   }
-  /** Counted from before it is asked. */
-  const keepAlive = (address: string, lease: ShardLease) =>
-    Effect.gen(function* () {
-      const askedAt = nowMillis()
-      if (askedAt - lease.keptAtMillis < freshMillis) return
-      yield* service.keepAlive(lease.leaseId)
-      lease.keptAtMillis = askedAt
-    }).pipe(
-      Effect.catchIf(
-        (failure) => failure instanceof LeaseUnknown,
-        () => Effect.sync(() => ended(address, lease))
-      )
-    )
+  const revokeRetired = Effect.gen(function* () {
+    for (const lease of retired) {
+      yield* revoke(lease)
+      retired.delete(lease)
+    }
+  })
 
   return {
     of,
@@ -198,28 +191,25 @@ const makeShardLeases = Effect.gen(function* () {
     nowMillis,
     ttlMillis,
     freshMillis,
-    keepAlive: (address: string) =>
-      Effect.forEach(of(address), (lease) => keepAlive(address, lease), { discard: true }),
+    revokeRetired,
+    keepAlive: Effect.fnUntraced(function* (address: string) {
+      for (const lease of of(address)) if (!(yield* renew(lease))) ended(address, lease)
+    }),
     withRoom: Effect.fnUntraced(function* (address: string, shardCount: number) {
       const isFree = (lease: ShardLease) => lease.shardCount + shardCount <= Limits.leaseKeysMax
       const free = of(address).find(isFree)
       if (free !== undefined) return free
-      const keptAtMillis = nowMillis()
-      const { leaseId } = yield* service.grant({ leaseId: HeldLease.drawId(), ttlMillis })
-      const lease: ShardLease = { leaseId, shardCount: 0, keptAtMillis }
+      const lease: ShardLease = { ...(yield* grant), shardCount: 0 }
       byAddress.set(address, [...of(address), lease])
       return lease
     }),
-    /** Frees all that is locked under them. */
-    revoke: (address: string) =>
-      Effect.forEach(
-        of(address),
-        (lease) =>
-          Effect.andThen(
-            service.revoke(lease.leaseId),
-            Effect.sync(() => ended(address, lease))
-          ),
-        { discard: true }
-      )
+    /** Frees all locks of a runner. Retires its leases first: a failed revocation may still be applied. */
+    revoke: Effect.fnUntraced(function* (address: string) {
+      for (const lease of of(address)) {
+        retired.add(lease)
+        ended(address, lease)
+      }
+      yield* revokeRetired
+    })
   }
 })

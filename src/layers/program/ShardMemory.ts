@@ -8,13 +8,15 @@ export class ShardMemory {
   private readonly seenAt = new Map<string, number>()
   /** Also of those that it has tried to lock, and does not know whether it has. */
   private readonly namedAt = new Map<string, number>()
+  /** Releases that were reported as done and that the store may still apply. */
+  readonly pendingReleases = new Set<string>()
 
   seen(shardIds: ReadonlyArray<string>, atMillis: number): void {
     for (const shardId of shardIds) this.seenAt.set(shardId, atMillis)
   }
 
   wereSeenSince(shardIds: ReadonlyArray<string>, millis: number): boolean {
-    return shardIds.every((shardId) => (this.seenAt.get(shardId) ?? 0) > millis)
+    return shardIds.every((shardId) => (this.seenAt.get(shardId) ?? -Infinity) > millis)
   }
 
   named(shardIds: ReadonlyArray<string>, atMillis: number): void {
@@ -32,6 +34,7 @@ export class ShardMemory {
 
   released(shardId: string): void {
     this.namedAt.delete(shardId)
+    this.pendingReleases.delete(shardId)
   }
 
   /** Its lease has ended. */
