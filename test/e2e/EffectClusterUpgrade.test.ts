@@ -1,0 +1,63 @@
+/** SPEC §24: runners of release cb64c79 and of this release work side by side, in both directions. */
+import { join } from "node:path"
+import { expect, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import { decodeJson } from "../../src/layers/program/ClusterRecords.ts"
+import * as ReleasedPrograms from "../processes/ReleasedPrograms.ts"
+import * as Application from "../workflow-rounds/Application.ts"
+import * as Verdict from "../workflow-rounds/Verdict.ts"
+
+const released = "cb64c79"
+const command = await ReleasedPrograms.commandOf(released)
+
+it.live(
+  "an application is updated one process at a time while its workflows run, with a step back",
+  (context) =>
+    Effect.gen(function* () {
+      if (command === undefined)
+        return context.skip(`no history here, reason: ${released} is not in it`)
+      // Effect's default, so that a busy machine does not make a runner lose its lease.
+      const application = yield* Application.make({ expirationMillis: 35_000 })
+      const before = yield* application.build(join(command, "../../src"))
+      const now = yield* application.build()
+      const runners = yield* Effect.replicateEffect(application.start(before), 3, {
+        concurrency: 3
+      })
+
+      /** Returns which of the runners have a lease afterwards. */
+      const replace = Effect.fnUntraced(function* (
+        at: number,
+        program: string,
+        address: "same" | "new"
+      ) {
+        const leaving = runners[at]!
+        const orders = yield* application.order(6)
+        const step = `${orders[0]}/packing`
+        yield* application.eventOf("Began", step, (event) => event.step === step)
+        leaving.kill("SIGTERM")
+        yield* leaving.end
+        const joining = yield* application.start(
+          program,
+          address === "same" ? leaving.port : undefined
+        )
+        runners[at] = joining
+        const ports = runners.map(({ port }) => port)
+        expect(joining.listedPorts).toEqual(expect.arrayContaining(ports))
+        yield* Application.awaitAnswers(application, runners.toSpliced(at, 1), orders)
+        yield* Application.awaitAnswers(application, runners, yield* application.order(6))
+        const entries = yield* Effect.forEach(ports, application.recordOf)
+        const records = entries.map((entry) => decodeJson<{ machineId: number }>(entry!))
+        expect(new Set(records.map(({ machineId }) => machineId)).size).toBe(3)
+        return records.map((record) => "lease" in record)
+      })
+
+      expect(yield* replace(0, now, "same")).toEqual([true, false, false])
+      expect(yield* replace(1, now, "new")).toEqual([true, true, false])
+      expect(yield* replace(0, before, "same")).toEqual([false, true, false])
+      expect(yield* replace(2, now, "new")).toEqual([false, true, true])
+      expect(yield* replace(0, now, "same")).toEqual([true, true, true])
+      const verdict = Verdict.of(yield* application.finish)
+      expect(Verdict.violationsOf(verdict)).toEqual([])
+      expect(verdict.storedCount).toBe(240)
+    })
+)
