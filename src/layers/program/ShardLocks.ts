@@ -13,6 +13,7 @@ import { KvStore } from "../../services/KvStore.ts"
 import {
   attemptsMax,
   bytesOf,
+  Contended,
   exists,
   failing,
   inLots,
@@ -54,7 +55,7 @@ export const make = Effect.fnUntraced(function* (prefix: string) {
     const now = leases.nowMillis()
     memory.named(shardIds, now)
     const forgotten = memory.notNamedSince(now - leases.ttlMillis)
-    yield* Effect.forEach(forgotten, (shardId) => release(address, shardId), { discard: true })
+    yield* release(address, forgotten)
   })
 
   const lockLot = yield* makeLocking(leases, keyOf)
@@ -65,8 +66,7 @@ export const make = Effect.fnUntraced(function* (prefix: string) {
         Effect.gen(function* () {
           yield* leases.revokeRetired
           // A delayed release must not remove a lock after this call has returned it.
-          for (const shardId of leases.memoryOf(address).pendingReleases)
-            yield* release(address, shardId)
+          yield* release(address, [...leases.memoryOf(address).pendingReleases])
           yield* keepNamed(address, shardIds)
           const { free, held } = yield* lookAt(address, shardIds)
           const locked = yield* Effect.forEach(inLots(free), (lot) => lockLot(address, lot))
@@ -87,7 +87,7 @@ export const make = Effect.fnUntraced(function* (prefix: string) {
           )
         )
       ),
-    release: (address: string, shardId: string) => failing(release(address, shardId)),
+    release: (address: string, shardId: string) => failing(release(address, [shardId])),
     /** Leaves an unfinished release to the next `acquire`, or to the expiry of the lock. */
     releaseLater: (address: string, shardId: string) =>
       Effect.sync(() => {
@@ -97,28 +97,39 @@ export const make = Effect.fnUntraced(function* (prefix: string) {
   }
 })
 
-/** Removes the lock of a shard if this runner holds it. */
+/** Removes the locks that this runner holds on these shards. */
 const makeRelease = Effect.fnUntraced(function* (
   leases: Effect.Success<typeof makeShardLeases>,
   keyOf: (shardId: string) => Uint8Array
 ) {
   const store = yield* KvStore
-  return Effect.fnUntraced(function* (address: string, shardId: string) {
-    const key = keyOf(shardId)
+  const valuesOf = yield* makeValuesOf
+  /** Returns false, and removes nothing, if a lock has changed since it was read. */
+  const tryLot = Effect.fnUntraced(function* (address: string, keys: ReadonlyArray<Uint8Array>) {
+    const locks = (yield* valuesOf(keys)).flatMap((entry, at) => {
+      const holder = entry && textOf(entry.value)
+      const lease = leases.of(address).find(({ leaseId }) => leaseId === holder)
+      return lease === undefined ? [] : [{ entry, key: keys[at]!, lease }]
+    })
+    if (locks.length === 0) return true
+    const { succeeded } = yield* store.txn({
+      compares: locks.flatMap(({ entry, key }) => ClusterWrites.unchanged(key, entry)),
+      onSuccess: locks.map(({ key }) => remove(key)),
+      onFailure: []
+    })
+    if (succeeded) for (const { lease } of locks) lease.shardCount -= 1
+    return succeeded
+  })
+  return Effect.fnUntraced(function* (address: string, shardIds: ReadonlyArray<string>) {
     const memory = leases.memoryOf(address)
-    memory.givesUp(shardId)
-    const entry = yield* store.get(key)
-    const lease = leases.of(address).find(({ leaseId }) => entry && textOf(entry.value) === leaseId)
-    if (entry !== undefined && lease !== undefined) {
-      const { succeeded } = yield* store.txn({
-        compares: ClusterWrites.unchanged(key, entry),
-        onSuccess: [remove(key)],
-        onFailure: []
-      })
-      if (succeeded) lease.shardCount -= 1
+    for (const lot of inLots(shardIds)) {
+      for (const shardId of lot) memory.givesUp(shardId)
+      for (let attempt = 1; !(yield* tryLot(address, lot.map(keyOf))); attempt++) {
+        if (attempt === attemptsMax) return yield* new Contended({ what: `a shard of ${address}` })
+      }
+      // This comes last, so that a failed release is tried again.
+      for (const shardId of lot) memory.released(shardId)
     }
-    // This comes last, so that a failed release is tried again.
-    memory.released(shardId)
   })
 })
 

@@ -82,3 +82,24 @@ it.effect("does not confirm a lock that it never had, even when the clock starts
     expect(yield* storage.refresh(a.address, [shard])).toEqual([])
   })
 )
+
+// Effect probes an unhealthy storage with an empty refresh, and gives the probe little time.
+it.effect("releases many forgotten shards in a few calls", () =>
+  Effect.gen(function* () {
+    const { join } = yield* RunnerStores.make(35_000)
+    const [first, second] = [yield* join, yield* join]
+    const shards = Array.from({ length: 300 }, (_, at) => ShardId.make("default", at + 1))
+    yield* first.acquire(a.address, shards)
+    let callCount = 0
+    first.connection.route = (call) => {
+      callCount += 1
+      return call
+    }
+    for (let probe = 0; probe < 2; probe++) {
+      yield* TestClock.adjust(20_000)
+      yield* first.refresh(a.address, [])
+    }
+    expect(callCount).toBeLessThan(20)
+    expect(yield* second.acquire(b.address, shards)).toHaveLength(300)
+  })
+)
