@@ -22,18 +22,18 @@ export const now = 1_780_000_000_000
 /** Whoever looks at the clock himself is not there yet. */
 const later = 4_000_000_000_000
 /** Ids of one time, in their order. */
-const idAt = (at: number) =>
+export const idAt = (at: number) =>
   String(Snowflake.make({ timestamp: now, machineId: 1 as never, sequence: at }))
-const flake = (id: string) => Snowflake.Snowflake(id)
+export const flake = (id: string) => Snowflake.Snowflake(id)
 const shard = (id: number) => ({ group: "default", id })
 const shardText = (id: number) => ShardId.toString(shard(id))
 
-const addressOf = (entityId: string, shardId = 1) => ({
+export const addressOf = (entityId: string, shardId = 1) => ({
   shardId: shard(shardId),
   entityType: "Order/ü",
   entityId
 })
-const fullAddress = (entityId: string, shardId = 1) =>
+export const fullAddress = (entityId: string, shardId = 1) =>
   new EntityAddress.EntityAddress({
     shardId: ShardId.make("default", shardId),
     entityType: EntityType.make("Order/ü"),
@@ -58,12 +58,17 @@ export const exit = (at: number, ofRequest: number, value = "paid"): Reply.Encod
   requestId: idAt(ofRequest),
   exit: { _tag: "Success", value }
 })
-const chunk = (at: number, ofRequest: number, sequence: number): Reply.Encoded => ({
+export const chunk = (
+  at: number,
+  ofRequest: number,
+  sequence: number,
+  value: unknown = sequence
+): Reply.Encoded => ({
   _tag: "Chunk",
   id: idAt(at),
   requestId: idAt(ofRequest),
   sequence,
-  values: [sequence]
+  values: [value]
 })
 export const save = (
   storage: Storage,
@@ -249,11 +254,14 @@ export function describeMessageStorage<E>(
 
     if (!isDurable) return
 
-    test("counts the first reply: who has lost the shard comes too late", (storage) =>
+    test("refuses a second reply, and accepts the first again", (storage) =>
       Effect.gen(function* () {
         yield* save(storage, request(1))
         yield* storage.saveReply(exit(8, 1, "first"))
-        yield* storage.saveReply(exit(9, 1, "second"))
+        for (const late of [exit(9, 1, "second"), exit(8, 1, "same id")]) {
+          assert.strictEqual((yield* Effect.flip(storage.saveReply(late)))._tag, "PersistenceError")
+        }
+        yield* storage.saveReply(exit(8, 1, "first"))
         assert.deepStrictEqual(yield* storage.repliesFor([idAt(1)]), [exit(8, 1, "first")])
       }))
 

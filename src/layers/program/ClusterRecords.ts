@@ -92,6 +92,17 @@ export class Contended extends Data.TaggedError("Contended")<{ readonly what: st
   }
 }
 
+/** A message or a queue item is beyond its limit. */
+export class TooLarge extends Data.TaggedError("TooLarge")<{
+  readonly subject: string
+  readonly bytes: number
+  readonly bytesMax: number
+}> {
+  override get message(): string {
+    return `${this.subject} has ${this.bytes} bytes as JSON, and the limit is ${this.bytesMax} bytes; store the data elsewhere and pass a reference`
+  }
+}
+
 /**
  * For what does the same twice as once: asked again where nobody knows whether it was done, as of a leader
  * that is lost. Whoever leads next has answered by then, or the failure is told.

@@ -23,7 +23,8 @@ import {
 } from "./ClusterRecords.ts"
 import * as ClusterWrites from "./ClusterWrites.ts"
 import { idOf, type MessageClaims } from "./MessageClaims.ts"
-import type { Chunk, Exit, Keys, Pending, Request } from "./MessageRecords.ts"
+import * as MessagePieces from "./MessagePieces.ts"
+import type { Keys, Pending, Request } from "./MessageRecords.ts"
 import * as MessageRecords from "./MessageRecords.ts"
 import { MessageScan } from "./MessageScan.ts"
 
@@ -44,37 +45,54 @@ export const makeReplies = Effect.fnUntraced(function* (keys: Keys) {
   const { get } = yield* ClusterWrites.make
   const entries = yield* makeEntries
   const valuesOf = yield* makeValuesOf
-  const chunkOf = (id: string, sent: Value) =>
-    sent === undefined
-      ? Effect.undefined
-      : Effect.map(
-          get(keys.chunk(id, textOf(sent.value))),
-          (found) => found && decodeJson<Chunk>(found)
-        )
-  /** The parts of a long answer, and how far they have arrived; most answers have one part. */
+  const read = yield* MessagePieces.makeRead(keys)
+  const chunkOf = Effect.fnUntraced(function* (id: string, sent: Value) {
+    if (sent === undefined) return undefined
+    const key = keys.chunk(id, textOf(sent.value))
+    const chunk = yield* get(key)
+    return chunk && (yield* read(id, { ...chunk, key }))
+  })
   const chunksOf = Effect.fnUntraced(function* (id: string, isNew: boolean) {
-    const found = (yield* entries({ _tag: "Prefix", prefix: keys.chunks(id) })).entries
     const acked = isNew ? yield* get(keys.acked(id)) : undefined
-    return found
-      .map((entry) => decodeJson<Chunk>(entry))
-      .filter((chunk) => isAfter(chunk.id, acked))
+    const next = acked ? BigInt(textOf(acked.value)) + 1n : 0n
+    // The keys of negative ids are not in order.
+    const from = next > 0n ? keys.chunk(id, String(next)) : keys.chunks(id)
+    const chunks = (yield* entries({ _tag: "Between", from, until: keys.chunksEnd(id) })).entries
+    return MessageRecords.sortById(
+      chunks.filter(({ key }) => isAfter(MessageRecords.idIn(key), acked))
+    )
+  })
+  /** The first counts: a release that does not know large exits can store a late exit beside one. */
+  const exitKeys = (id: string) => [keys.largeExit(id), keys.exit(id)]
+  const exitsIn = (id: string, values: ReadonlyArray<Value>) =>
+    exitKeys(id).flatMap((key, at) => (values[at] ? [{ ...values[at], key }] : []))
+  /** The stored exits, and compares that hold while they do not change. */
+  const exitsOf = Effect.fnUntraced(function* (id: string) {
+    const values = yield* Effect.forEach(exitKeys(id), get, { concurrency })
+    const compares = exitKeys(id).flatMap((key, at) => ClusterWrites.unchanged(key, values[at]))
+    return { exits: exitsIn(id, values), compares }
   })
   return {
     chunkOf,
-    /** The last one that was sent. */
+    exitsOf,
+    /** The last reply that was stored. */
     lastOf: Effect.fnUntraced(function* (id: string) {
-      const exit = yield* get(keys.exit(id))
-      if (exit !== undefined) return decodeJson<Exit>(exit)
+      const [exit] = (yield* exitsOf(id)).exits
+      if (exit !== undefined) return yield* read(id, exit)
       return yield* chunkOf(id, yield* get(keys.lastChunk(id)))
     }),
-    /** In the order of the ids; `isNew`: without the parts that have arrived. */
+    /** In the order of the ids; `isNew`: without the chunks that were acknowledged. */
     allOf: Effect.fnUntraced(function* (ids: ReadonlyArray<string>, isNew: boolean) {
-      const values = yield* valuesOf(ids.flatMap((id) => [keys.exit(id), keys.lastChunk(id)]))
+      const values = yield* valuesOf(ids.flatMap((id) => [...exitKeys(id), keys.lastChunk(id)]))
       const replies: Array<Reply.Encoded> = []
       for (const [at, id] of ids.entries()) {
-        const [exit, sent] = values.slice(2 * at)
-        if (sent !== undefined) replies.push(...(yield* chunksOf(id, isNew)))
-        if (exit !== undefined) replies.push(decodeJson<Exit>(exit))
+        const [large, small, sent] = values.slice(3 * at, 3 * at + 3)
+        const chunks = sent === undefined ? [] : yield* chunksOf(id, isNew)
+        for (const stored of [...chunks, ...exitsIn(id, [large, small]).slice(0, 1)]) {
+          const reply = yield* read(id, stored)
+          if (reply === undefined) break
+          replies.push(reply)
+        }
       }
       return replies
     })
@@ -100,6 +118,15 @@ export const makeRequestOf = (keys: Keys) =>
   )
 type RequestOf = Effect.Success<ReturnType<typeof makeRequestOf>>
 
+/** Returns the key under which a request is pending, or would be. Reads only for a negative id. */
+export const makePendingKeyOf = (keys: Keys) =>
+  Effect.map(ClusterWrites.make, ({ get }) =>
+    Effect.fnUntraced(function* ({ deliverAt, envelope: { requestId } }: Request) {
+      const [key, earlierKey] = keys.everyPending(requestId, deliverAt)
+      return earlierKey && (yield* get(earlierKey)) ? earlierKey : key!
+    })
+  )
+
 /** A request that is to be done, or to be told of what came for it since. */
 interface Open {
   readonly id: string
@@ -117,7 +144,7 @@ const makeToDo = Effect.fnUntraced(function* (keys: Keys, { replies }: Parts) {
     )
     const messages: Array<Unprocessed & Open> = []
     for (const [at, each] of open.entries()) {
-      const [found, sent, acked] = values.slice(3 * at)
+      const [found, sent, acked] = values.slice(3 * at, 3 * at + 3)
       // Of a long answer, the part that was sent last has to arrive first.
       const isSending = sent !== undefined && isAfter(textOf(sent.value), acked)
       if (found === undefined || isSending) continue
@@ -198,6 +225,7 @@ const makeUnprocessed = Effect.fnUntraced(function* (keys: Keys, parts: Parts) {
 export const makeMessages = Effect.fnUntraced(function* (keys: Keys, parts: Parts) {
   const { claims, requestOf } = parts
   const { get } = yield* ClusterWrites.make
+  const pendingKeyOf = yield* makePendingKeyOf(keys)
   const unprocessed = yield* makeUnprocessed(keys, parts)
   const toDo = yield* makeToDo(keys, parts)
   return {
@@ -215,7 +243,7 @@ export const makeMessages = Effect.fnUntraced(function* (keys: Keys, parts: Part
             Effect.fnUntraced(function* (id) {
               const request = yield* requestOf(id)
               if (request === undefined || (request.deliverAt ?? 0) > now) return []
-              const { key } = MessageRecords.placeOf(keys, request)
+              const key = yield* pendingKeyOf(request)
               const pending = yield* get(key)
               return pending === undefined
                 ? []
@@ -261,7 +289,7 @@ export const makeOfAddress = Effect.fnUntraced(function* (keys: Keys) {
       failing(
         Effect.gen(function* () {
           const found = yield* entries({ _tag: "Prefix", prefix: keys.allOfEntity(address) })
-          const ids = found.entries
+          const ids = MessageRecords.sortById(found.entries)
             .filter(({ value }) => textOf(value) === tag)
             .map(({ key }) => MessageRecords.idIn(key))
           const requests = yield* valuesOf(ids.map(keys.request), found.revision)

@@ -38,6 +38,13 @@ type Address = Envelope.PartialRequestEncoded["address"]
 
 const idText = (id: string): string => id.padStart(20, "0")
 
+/**
+ * For keys that are scanned in order. Ids made before 2025, as under `TestClock`, are negative and would sort
+ * backwards, so a part that sorts correctly precedes them.
+ */
+const orderedIdText = (id: string): string =>
+  id.startsWith("-") ? `-${10n ** 20n + BigInt(id)}/${idText(id)}` : idText(id)
+
 const partsOf = ({ entityId, entityType, shardId }: Address): AddressParts => [
   ShardId.toString(shardId),
   entityType,
@@ -59,17 +66,18 @@ export interface Place {
   readonly pending: Pick<Pending, "address">
 }
 
-export const placeOf = (keys: Keys, request: Request): Place => ({
-  key: keys.pending(request.envelope.requestId, request.deliverAt),
-  pending: pendingOf(request)
-})
-
 /** The id with which a key ends; `before`: the one so many parts before it. */
 export const idIn = (key: Uint8Array, before = 0): string =>
   textOf(key)
     .split("/")
     .at(-1 - before)!
     .replace(/^0+(?=.)/, "")
+
+/** Sorts entries by the ids with which their keys end. */
+export const sortById = <A extends { readonly key: Uint8Array }>(
+  entries: ReadonlyArray<A>
+): ReadonlyArray<A> =>
+  entries.toSorted((left, right) => Number(BigInt(idIn(left.key)) - BigInt(idIn(right.key))))
 
 export const keysUnder = (prefix: string) => {
   const key = (...parts: ReadonlyArray<string>) => bytesOf(prefix + parts.join("/"))
@@ -79,13 +87,18 @@ export const keysUnder = (prefix: string) => {
     request: (id: string) => key("request", idText(id)),
     /** By the time from which on it is to be done: at once if it has none. */
     pending: (id: string, deliverAt: number | null) =>
-      key("todo", timeText(deliverAt ?? 0), idText(id)),
+      key("todo", timeText(deliverAt ?? 0), orderedIdText(id)),
+    /** The same key, and for a negative id also the key that earlier releases wrote. */
+    everyPending: (id: string, deliverAt: number | null) =>
+      [...new Set([orderedIdText(id), idText(id)])].map((text) =>
+        key("todo", timeText(deliverAt ?? 0), text)
+      ),
     allPending: key("todo", ""),
     /** Of those that are to be done at once, the first that may have been made at that time. */
     pendingMadeAt: (millis: number) => {
-      const timestamp = Math.max(Snowflake.constEpochMillis, Math.floor(millis))
+      const timestamp = Math.floor(millis)
       const first = Snowflake.make({ timestamp, machineId: MachineId.make(0), sequence: 0 })
-      return key("todo", timeText(0), idText(String(first)))
+      return key("todo", timeText(0), orderedIdText(String(first)))
     },
     pendingAfter: (millis: number) => key("todo", timeText(millis + 1)),
     exit: (id: string) => key("exit", idText(id)),
@@ -93,14 +106,28 @@ export const keysUnder = (prefix: string) => {
     lastChunk: (id: string) => key("sent", idText(id)),
     acked: (id: string) => key("acked", idText(id)),
     chunk: (id: string, replyId: string) => key("chunk", idText(id), idText(replyId)),
+    /** The prefix of the chunks, the pieces and the large exit of a request. */
     chunks: (id: string) => key("chunk", idText(id), ""),
+    /** Sorts after all chunks of a request, and before its pieces and its large exit. */
+    chunksEnd: (id: string) => key("chunk", idText(id), ":"),
+    /**
+     * The head of an exit in pieces, and the prefix of these pieces. A release that cannot read it finds no
+     * exit and waits. Under `exit`, it would make that release fail the workflow for good.
+     */
+    largeExit: (id: string) => key("chunk", idText(id), "exit"),
+    /** A piece of the chunk with this sequence, or without a sequence of the exit. */
+    piece: (
+      id: string,
+      { index, sequence }: { readonly index: number; readonly sequence?: number | undefined }
+    ) =>
+      key("chunk", idText(id), sequence === undefined ? "exit" : `part-${sequence}`, String(index)),
     primary: (primaryKey: string) => key("key", digestOf(primaryKey)),
     ofEntity: (address: Pick<Address, "entityId" | "entityType">, id: string) =>
       key("entity", entity(address), idText(id)),
     allOfEntity: (address: Pick<Address, "entityId" | "entityType">) =>
       key("entity", entity(address), ""),
     done: (entityType: string, replyId: string, id: string) =>
-      key("done", digestOf(entityType), idText(replyId), idText(id)),
+      key("done", digestOf(entityType), orderedIdText(replyId), idText(id)),
     allDone: (entityType: string) => key("done", digestOf(entityType), "")
   }
 }

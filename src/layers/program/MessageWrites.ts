@@ -1,18 +1,15 @@
 /**
- * What an Effect cluster writes of its messages: requests, what comes for them, and replies.
+ * Changes the stored requests of an Effect cluster: acknowledges, interrupts, reopens and removes them.
  *
- * Each write is one transaction, and so one entry of the log. What must never happen: a second reply that
- * takes the place of the one that was told; a request that is neither to be done nor answered. Proof:
+ * A stored request is always either pending or answered. Proof:
  * `test/layers/program/SealogMessageStorage.test.ts`.
  */
 import type { EntityAddress } from "effect/cluster/EntityAddress"
 import type * as Envelope from "effect/cluster/Envelope"
 import type * as MessageStorage from "effect/cluster/MessageStorage"
-import { SaveResultEncoded } from "effect/cluster/MessageStorage"
-import type * as Reply from "effect/cluster/Reply"
 import * as Snowflake from "effect/cluster/Snowflake"
 import * as Effect from "effect/Effect"
-import * as Option from "effect/Option"
+import type { Compare } from "../../domain/kv/Txn.ts"
 import * as Limits from "../../domain/Limits.ts"
 import { KvStore } from "../../services/KvStore.ts"
 import {
@@ -25,19 +22,18 @@ import {
   putJson,
   putText,
   remove,
-  repeated,
   textOf
 } from "./ClusterRecords.ts"
 import * as ClusterWrites from "./ClusterWrites.ts"
-import type { Parts } from "./MessageReads.ts"
-import type { Chunk, Exit, Keys, Pending, Request } from "./MessageRecords.ts"
+import { makePendingKeyOf, type Parts } from "./MessageReads.ts"
+import type { Exit, Keys, Pending, Request } from "./MessageRecords.ts"
 import * as MessageRecords from "./MessageRecords.ts"
 
 type Encoded = MessageStorage.Encoded
 type Control = Exclude<Envelope.Encoded, Envelope.PartialRequestEncoded>
 
 /** Tries until nobody else has written the same meanwhile. */
-const untilDone = <A, E>(attempt: Effect.Effect<{ readonly done: A } | undefined, E>) =>
+export const untilDone = <A, E>(attempt: Effect.Effect<{ readonly done: A } | undefined, E>) =>
   Effect.gen(function* () {
     for (let count = 0; count < attemptsMax; count++) {
       const answer = yield* attempt
@@ -46,90 +42,23 @@ const untilDone = <A, E>(attempt: Effect.Effect<{ readonly done: A } | undefined
     return yield* new Contended({ what: "a message" })
   })
 
-export const make = Effect.fnUntraced(function* (keys: Keys, parts: Parts) {
-  const { get, transaction, write } = yield* ClusterWrites.make
-  const { claims, replies } = parts
-  const placeOf = makePlaceOf(keys, parts)
-  const saveControl = yield* makeSaveControl(keys, parts)
-
-  const saveRequest = Effect.fnUntraced(function* (request: Request) {
-    const { deliverAt, envelope, primaryKey } = request
-    const id = envelope.requestId
-    const primary = primaryKey === null ? undefined : keys.primary(primaryKey)
-    const isNew = yield* write({
-      compares: [keys.request(id), ...(primary ? [primary] : [])].map((key) => exists(key, false)),
-      operations: [
-        putJson(keys.request(id), request),
-        putJson(keys.pending(id, deliverAt), MessageRecords.pendingOf(request)),
-        putText(keys.ofEntity(envelope.address, id), envelope.tag),
-        ...(primary ? [putText(primary, id)] : [])
-      ]
-    })
-    if (isNew) return SaveResultEncoded.Success()
-    const first = primary && (yield* get(primary))
-    const originalId = first === undefined ? id : textOf(first.value)
-    return SaveResultEncoded.Duplicate({
-      originalId: Snowflake.Snowflake(originalId),
-      lastReceivedReply: Option.fromUndefinedOr(yield* replies.lastOf(originalId))
-    })
-  })
-
-  /** The first one counts: whoever has lost the shard meanwhile comes too late. */
-  const saveExit = Effect.fnUntraced(function* (exit: Exit) {
-    const id = exit.requestId
-    const place = yield* placeOf(id)
-    if (place === undefined) return
-    yield* write({
-      compares: [exists(keys.request(id)), exists(keys.exit(id), false)],
-      operations: [
-        putJson(keys.exit(id), exit),
-        putText(keys.done(place.pending.address[1], exit.id, id), ""),
-        remove(place.key)
-      ]
-    })
-    claims.end(id)
-  })
-
-  const saveChunk = (chunk: Chunk) =>
-    write({
-      compares: [exists(keys.request(chunk.requestId))],
-      operations: [
-        putJson(keys.chunk(chunk.requestId, chunk.id), chunk),
-        putText(keys.lastChunk(chunk.requestId), chunk.id)
-      ]
-    })
-
-  return {
-    saveEnvelope: ({ deliverAt, envelope, primaryKey }) =>
-      failing(
-        repeated(
-          envelope._tag === "Request"
-            ? saveRequest({ envelope, primaryKey, deliverAt })
-            : Effect.as(saveControl(envelope), SaveResultEncoded.Success())
-        )
-      ),
-    saveReply: (reply: Reply.Encoded) =>
-      failing(
-        Effect.asVoid(repeated(reply._tag === "WithExit" ? saveExit(reply) : saveChunk(reply)))
-      ),
-    withTransaction: transaction
-  } satisfies Partial<Encoded>
-})
-
 /** Where a request stands, if it is there. */
-const makePlaceOf =
-  (keys: Keys, { claims, requestOf }: Parts) =>
-  (id: string) =>
-    Effect.suspend(() => {
+export const makePlaceOf = (keys: Keys, { claims, requestOf }: Parts) =>
+  Effect.map(makePendingKeyOf(keys), (pendingKeyOf) =>
+    Effect.fnUntraced(function* (id: string) {
       const place = claims.placeOf(id)
-      if (place !== undefined) return Effect.succeed(place)
-      return Effect.map(requestOf(id), (found) => found && MessageRecords.placeOf(keys, found))
+      if (place !== undefined) return place
+      const request = yield* requestOf(id)
+      return (
+        request && { key: yield* pendingKeyOf(request), pending: MessageRecords.pendingOf(request) }
+      )
     })
+  )
 
 /** Adds what came for a request; nothing where that is answered, or not there any more. */
-const makeSaveControl = Effect.fnUntraced(function* (keys: Keys, parts: Parts) {
+export const makeSaveControl = Effect.fnUntraced(function* (keys: Keys, parts: Parts) {
   const { get, write } = yield* ClusterWrites.make
-  const placeOf = makePlaceOf(keys, parts)
+  const placeOf = yield* makePlaceOf(keys, parts)
   return (control: Control) =>
     untilDone(
       Effect.gen(function* () {
@@ -142,7 +71,10 @@ const makeSaveControl = Effect.fnUntraced(function* (keys: Keys, parts: Parts) {
           control._tag === "AckChunk" ? [putText(keys.acked(requestId), control.replyId)] : []
         const compares = [exists(keys.request(requestId)), ...ClusterWrites.unchanged(key, found)]
         if (found === undefined) {
-          return (yield* write({ compares, operations: acked })) ? { done: undefined } : undefined
+          const isStored = yield* write({ compares, operations: acked })
+          return isStored || (yield* parts.requestOf(requestId)) === undefined
+            ? { done: undefined }
+            : undefined
         }
         const pending = decodeJson<Pending>(found)
         // An earlier part of the answer has arrived too; and it may be there already, if nobody knew of that.
@@ -157,31 +89,53 @@ const makeSaveControl = Effect.fnUntraced(function* (keys: Keys, parts: Parts) {
     )
 })
 
-/** What removes the replies to a request; the parts of a long answer go before, a few at a time. */
-const makeRemovingReplies = Effect.fnUntraced(function* (keys: Keys) {
-  const { get, write } = yield* ClusterWrites.make
-  const entries = yield* makeEntries
-  return Effect.fnUntraced(function* (id: string, { envelope }: Request) {
-    const { entries: chunks } = yield* entries({ _tag: "Prefix", prefix: keys.chunks(id) })
-    for (let at = 0; at < chunks.length; at += removalsMax) {
-      const operations = chunks.slice(at, at + removalsMax).map(({ key }) => remove(key))
-      yield* write({ compares: [], operations })
-    }
-    const exit = yield* get(keys.exit(id))
-    const done =
-      exit && remove(keys.done(envelope.address.entityType, decodeJson<Exit>(exit).id, id))
-    return [
-      ...[keys.exit(id), keys.lastChunk(id), keys.acked(id)].map(remove),
-      ...(done ? [done] : [])
-    ]
+type Exits = Effect.Success<ReturnType<Parts["replies"]["exitsOf"]>>
+
+const makeReplyRemoval = Effect.fnUntraced(function* (keys: Keys) {
+  const { write } = yield* ClusterWrites.make
+  const store = yield* KvStore
+  /** Removes chunks and pieces page by page while `compares` hold. Returns the keys that it has spared. */
+  const removeChunks = Effect.fnUntraced(function* (
+    id: string,
+    compares: ReadonlyArray<Compare>,
+    isSpared: (key: Uint8Array) => boolean = () => false
+  ) {
+    const query = { span: { _tag: "Prefix", prefix: keys.chunks(id) }, limit: removalsMax } as const
+    const spared: Array<Uint8Array> = []
+    let continuation: Uint8Array | undefined
+    do {
+      const page = yield* store.range({ ...query, continuation })
+      const pageKeys = page.entries.map(({ key }) => key)
+      spared.push(...pageKeys.filter(isSpared))
+      const operations = pageKeys.filter((key) => !isSpared(key)).map(remove)
+      if (operations.length > 0 && !(yield* write({ compares, operations }))) break
+      continuation = page.continuation
+    } while (continuation !== undefined)
+    return spared
   })
+  /** Removes the chunks, and returns the operations that remove the exit with all its pieces. */
+  const removingReplies = Effect.fnUntraced(function* (
+    { envelope }: Request,
+    { compares, exits }: Exits
+  ) {
+    const id = envelope.requestId
+    const exitPrefix = textOf(keys.largeExit(id))
+    const exitKeys = yield* removeChunks(id, compares, (key) => textOf(key).startsWith(exitPrefix))
+    const replyIds = new Set(exits.map((exit) => decodeJson<Exit>(exit).id))
+    const doneKeys = [...replyIds].map((replyId) =>
+      keys.done(envelope.address.entityType, replyId, id)
+    )
+    return [...exitKeys, ...doneKeys, keys.exit(id), keys.lastChunk(id), keys.acked(id)].map(remove)
+  })
+  return { removeChunks, removingReplies }
 })
 
 /** Takes the replies to a request away, so that it is done once more. */
 export const makeReopening = Effect.fnUntraced(function* (keys: Keys, parts: Parts) {
   const { get, write } = yield* ClusterWrites.make
   const { claims, replies, requestOf } = parts
-  const removingReplies = yield* makeRemovingReplies(keys)
+  const pendingKeyOf = yield* makePendingKeyOf(keys)
+  const { removingReplies } = yield* makeReplyRemoval(keys)
   return {
     clearReplies: (requestId, options) =>
       failing(
@@ -190,15 +144,17 @@ export const makeReopening = Effect.fnUntraced(function* (keys: Keys, parts: Par
             const id = String(requestId)
             const request = yield* requestOf(id)
             if (request === undefined) return { done: undefined }
-            const exit = yield* get(keys.exit(id))
-            const last = yield* replies.lastOf(id)
+            const stored = yield* replies.exitsOf(id)
+            const [exit] = stored.exits
+            const sent = exit ? undefined : yield* get(keys.lastChunk(id))
+            const lastId = exit ? decodeJson<Exit>(exit).id : sent && textOf(sent.value)
             const expected = options?.expectedReplyId
-            if (expected !== undefined && last?.id !== String(expected)) return { done: undefined }
+            if (expected !== undefined && lastId !== String(expected)) return { done: undefined }
             const operations = [
-              ...(yield* removingReplies(id, request)),
-              putJson(keys.pending(id, request.deliverAt), MessageRecords.pendingOf(request))
+              ...(yield* removingReplies(request, stored)),
+              putJson(yield* pendingKeyOf(request), MessageRecords.pendingOf(request))
             ]
-            const compares = ClusterWrites.unchanged(keys.exit(id), exit)
+            const compares = [exists(keys.request(id)), ...stored.compares]
             if (!(yield* write({ compares, operations }))) return undefined
             claims.reopen(id)
             return { done: undefined }
@@ -212,34 +168,46 @@ export const makeReopening = Effect.fnUntraced(function* (keys: Keys, parts: Par
 const repliedAt = (key: Uint8Array): number =>
   Snowflake.timestamp(Snowflake.Snowflake(MessageRecords.idIn(key, 1)))
 
-/** Whatever takes a request, or its replies, away again. */
+/** Removes a request with its replies. With `doneKey`, only if it still has the exit that this key names. */
+const makeRemoveRequest = Effect.fnUntraced(function* (keys: Keys, parts: Parts) {
+  const { write } = yield* ClusterWrites.make
+  const { claims, replies, requestOf } = parts
+  const { removeChunks, removingReplies } = yield* makeReplyRemoval(keys)
+  const attempt = Effect.fnUntraced(function* (id: string, doneKey?: Uint8Array) {
+    const request = yield* requestOf(id)
+    const stored = yield* replies.exitsOf(id)
+    const { compares, exits } = stored
+    const replyIds = exits.map((exit) => decodeJson<Exit>(exit).id)
+    if (doneKey !== undefined && !replyIds.includes(MessageRecords.idIn(doneKey, 1))) {
+      // A release that does not know large exits leaves this key behind.
+      return (yield* write({ compares, operations: [remove(doneKey)] }))
+        ? { done: false }
+        : undefined
+    }
+    if (request === undefined) return { done: false }
+    const { deliverAt, envelope, primaryKey } = request
+    const operations = [
+      ...(yield* removingReplies(request, stored)),
+      remove(keys.request(id)),
+      ...keys.everyPending(id, deliverAt).map(remove),
+      remove(keys.ofEntity(envelope.address, id)),
+      ...(primaryKey === null ? [] : [remove(keys.primary(primaryKey))])
+    ]
+    if (!(yield* write({ compares: [exists(keys.request(id)), ...compares], operations })))
+      return undefined
+    claims.end(id)
+    // The handler was still running, and may have written more in the meantime.
+    if (exits.length === 0) yield* removeChunks(id, [exists(keys.request(id), false)])
+    return { done: true }
+  })
+  return (id: string, doneKey?: Uint8Array) => untilDone(attempt(id, doneKey))
+})
+
+/** Removes the requests of an entity, or those that were answered long ago. */
 export const makeRemovals = Effect.fnUntraced(function* (keys: Keys, parts: Parts) {
-  const { get, write } = yield* ClusterWrites.make
   const entries = yield* makeEntries
   const store = yield* KvStore
-  const { claims, requestOf } = parts
-  const removingReplies = yield* makeRemovingReplies(keys)
-  const removeRequest = (id: string) =>
-    untilDone(
-      Effect.gen(function* () {
-        const request = yield* requestOf(id)
-        if (request === undefined) return { done: false }
-        const { deliverAt, envelope, primaryKey } = request
-        const exit = yield* get(keys.exit(id))
-        const operations = [
-          ...(yield* removingReplies(id, request)),
-          remove(keys.request(id)),
-          remove(keys.pending(id, deliverAt)),
-          remove(keys.ofEntity(envelope.address, id)),
-          ...(primaryKey === null ? [] : [remove(keys.primary(primaryKey))])
-        ]
-        const compares = ClusterWrites.unchanged(keys.exit(id), exit)
-        if (!(yield* write({ compares, operations }))) return undefined
-        claims.end(id)
-        return { done: true }
-      })
-    )
-
+  const removeRequest = yield* makeRemoveRequest(keys, parts)
   return {
     clearAddress: (address: EntityAddress) =>
       failing(
@@ -273,7 +241,7 @@ export const makeRemovals = Effect.fnUntraced(function* (keys: Keys, parts: Part
           const old = found.entries.filter(({ key }) => repliedAt(key) < completedBefore)
           const removed = yield* Effect.forEach(
             old,
-            ({ key }) => removeRequest(MessageRecords.idIn(key)),
+            ({ key }) => removeRequest(MessageRecords.idIn(key), key),
             { concurrency: removalsAtOnce }
           )
           return removed.filter((isRemoved) => isRemoved).length

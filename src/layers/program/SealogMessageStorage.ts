@@ -4,16 +4,25 @@
  * It needs `KvStore`, of a node in this program or of a client; whatever is stored is sealed like any value.
  * Proof: `test/layers/program/SealogMessageStorage.test.ts`.
  */
+import { MalformedMessage } from "effect/cluster/ClusterError"
+import * as ClusterSchema from "effect/cluster/ClusterSchema"
+import * as Envelope from "effect/cluster/Envelope"
 import * as MessageStorage from "effect/cluster/MessageStorage"
 import type { ShardingConfig } from "effect/cluster/ShardingConfig"
 import * as Snowflake from "effect/cluster/Snowflake"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Option from "effect/Option"
 import type { KvStore } from "../../services/KvStore.ts"
 import * as MonotonicClock from "../MonotonicClock.ts"
+import { failing, repeated, TooLarge } from "./ClusterRecords.ts"
+import * as ClusterWrites from "./ClusterWrites.ts"
+import * as FailureLog from "./FailureLog.ts"
 import { MessageClaims } from "./MessageClaims.ts"
 import * as MessageReads from "./MessageReads.ts"
 import * as MessageRecords from "./MessageRecords.ts"
+import * as MessageReplies from "./MessageReplies.ts"
+import * as MessageRequests from "./MessageRequests.ts"
 import { MessageScan } from "./MessageScan.ts"
 import * as MessageWrites from "./MessageWrites.ts"
 
@@ -22,20 +31,59 @@ export interface Options {
   readonly prefix?: string | undefined
 }
 
-export const makeEncoded = Effect.fnUntraced(function* ({ prefix = "cluster/" }: Options) {
-  const keys = MessageRecords.keysUnder(`${prefix}message/`)
+const keysOf = ({ prefix = "cluster/" }: Options) => MessageRecords.keysUnder(`${prefix}message/`)
+
+export const makeEncoded = Effect.fnUntraced(function* (options: Options) {
+  const keys = keysOf(options)
   const scan = new MessageScan(keys, yield* MonotonicClock.now)
   const claims = new MessageClaims(() => scan.restart())
   const replies = yield* MessageReads.makeReplies(keys)
   const requestOf = yield* MessageReads.makeRequestOf(keys)
   const parts = { claims, replies, requestOf, scan }
+  const messages = yield* MessageReads.makeMessages(keys, parts)
+  const answers = yield* MessageReads.makeAnswers(keys, parts)
+  const { requestsForAddress } = yield* MessageReads.makeOfAddress(keys)
+  const saveRequest = yield* MessageRequests.makeSave(keys, parts)
+  const saveControl = yield* MessageWrites.makeSaveControl(keys, parts)
+  const saveReply = yield* MessageReplies.makeSave(keys, parts)
+  const { clearReplies } = yield* MessageWrites.makeReopening(keys, parts)
+  const { clearAddress, deleteProcessed } = yield* MessageWrites.makeRemovals(keys, parts)
+  const saveEnvelope: MessageStorage.Encoded["saveEnvelope"] = ({
+    deliverAt,
+    envelope,
+    primaryKey
+  }) =>
+    envelope._tag === "Request"
+      ? failing(repeated(saveRequest({ envelope, primaryKey, deliverAt })))
+      : Effect.as(
+          failing(repeated(saveControl(envelope))),
+          MessageStorage.SaveResultEncoded.Success()
+        )
+  const logged = yield* FailureLog.make
+  const logging =
+    <Args extends ReadonlyArray<unknown>, A, E>(
+      operation: string,
+      method: (...args: Args) => Effect.Effect<A, E>
+    ) =>
+    (...args: Args) =>
+      logged(operation, method(...args))
+  // The oldest supported `effect` does not have these methods.
+  const newerMethods = {
+    requestsForAddress: logging("read messages", requestsForAddress),
+    deleteProcessed: logging("remove messages", deleteProcessed)
+  }
   const encoded: MessageStorage.Encoded = {
-    ...(yield* MessageReads.makeMessages(keys, parts)),
-    ...(yield* MessageReads.makeAnswers(keys, parts)),
-    ...(yield* MessageReads.makeOfAddress(keys)),
-    ...(yield* MessageWrites.make(keys, parts)),
-    ...(yield* MessageWrites.makeReopening(keys, parts)),
-    ...(yield* MessageWrites.makeRemovals(keys, parts)),
+    ...newerMethods,
+    saveEnvelope: logging("store a message", saveEnvelope),
+    saveReply: (reply) => failing(logged("store a reply", saveReply(reply))),
+    unprocessedMessages: logging("read messages", messages.unprocessedMessages),
+    unprocessedMessagesById: logging("read messages", messages.unprocessedMessagesById),
+    requestIdForPrimaryKey: logging("find a request", answers.requestIdForPrimaryKey),
+    repliesFor: logging("read replies", answers.repliesFor),
+    repliesForUnfiltered: logging("read replies", answers.repliesForUnfiltered),
+    clearReplies: logging("reset a request", clearReplies),
+    clearAddress: logging("remove messages", clearAddress),
+    withTransaction: (yield* ClusterWrites.make).transaction,
     resetRequests: (requestIds) => Effect.sync(() => claims.forget(requestIds.map(String))),
     resetAddresses: (addresses) => Effect.sync(() => claims.forgetAddresses(addresses)),
     resetShards: (shardIds) => Effect.sync(() => claims.forgetShards(shardIds))
@@ -43,13 +91,45 @@ export const makeEncoded = Effect.fnUntraced(function* ({ prefix = "cluster/" }:
   return encoded
 })
 
+/** Adds what the encoded interface cannot express: a final refusal, a replaced reply, a lookup by address. */
+const make = Effect.fnUntraced(function* (options: Options) {
+  const storage = yield* MessageStorage.makeEncoded(yield* makeEncoded(options))
+  const { find } = yield* MessageRequests.makeLookup(keysOf(options))
+  const logged = yield* FailureLog.make
+  return MessageStorage.MessageStorage.of({
+    ...storage,
+    // The workflow engine retries a `PersistenceError` without end, and this request will never fit.
+    saveRequest: (request) =>
+      Effect.mapError(storage.saveRequest(request), (error) =>
+        error.cause instanceof TooLarge &&
+        request.envelope.address.entityType.startsWith("Workflow/")
+          ? new MalformedMessage({ cause: error.cause })
+          : error
+      ),
+    saveReply: (original) =>
+      Effect.catchTag(storage.saveReply(original), "PersistenceError", (error) => {
+        if (!(error.cause instanceof TooLarge)) return Effect.fail(error)
+        const { reply, rpc } = original
+        // The defect is already stored. Saving it again delivers it to the callers that wait here.
+        const deliver = storage.saveReply(MessageReplies.defectFor(reply, error.cause))
+        // The handler of a stream would wait for an acknowledgement for ever, and block its entity.
+        // Effect would restart an uninterruptible handler without end.
+        const mustStop =
+          reply._tag === "Chunk" && !ClusterSchema.isUninterruptibleForServer(rpc.annotations)
+        return mustStop ? Effect.andThen(deliver, Effect.interrupt) : deliver
+      }),
+    requestIdForPrimaryKey: (target) =>
+      logged("find a request", repeated(find(target, Envelope.primaryKeyByAddress(target)))).pipe(
+        Effect.map(({ id }) => Option.map(Option.fromUndefinedOr(id), Snowflake.Snowflake)),
+        failing
+      )
+  })
+})
+
 /** `withTransaction` gathers what is written here, and nothing else: it becomes one entry of the log. */
 export const layer = (
   options: Options = {}
 ): Layer.Layer<MessageStorage.MessageStorage, never, KvStore | ShardingConfig> =>
-  Layer.fresh(
-    Layer.effect(
-      MessageStorage.MessageStorage,
-      Effect.flatMap(makeEncoded(options), MessageStorage.makeEncoded)
-    )
-  ).pipe(Layer.provide(Snowflake.layerGenerator))
+  Layer.fresh(Layer.effect(MessageStorage.MessageStorage, make(options))).pipe(
+    Layer.provide(Snowflake.layerGenerator)
+  )
