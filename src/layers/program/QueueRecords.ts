@@ -19,6 +19,8 @@ export interface Item {
 export interface Place {
   readonly itemName: string
   readonly attempts: number
+  /** When an item without a delay was queued. It only ranks the item against delayed items that are due. */
+  readonly queuedAtMillis?: number
 }
 
 const countText = (count: number): string => String(count).padStart(8, "0")
@@ -35,6 +37,25 @@ export const keysUnder = (prefix: string) => {
       itemName: string,
       at: { readonly millis: number; readonly count: number }
     ) => key("place", digestOf(queue), timeText(at.millis), countText(at.count), itemName),
+    /**
+     * The place of an item without a delay. Its time is 0, so it is due by every clock. A recent revision of
+     * the store orders these items.
+     */
+    readyPlace: (
+      queue: string,
+      itemName: string,
+      at: { readonly revision: number; readonly count: number }
+    ) =>
+      key(
+        "place",
+        digestOf(queue),
+        timeText(0),
+        timeText(at.revision) + countText(at.count),
+        itemName
+      ),
+    /** Sorts after the places without a delay, and before all others. */
+    readyPlacesEnd: (queue: string) => key("place", digestOf(queue), timeText(1)),
+    placesEnd: (queue: string) => key("place", digestOf(queue), ":"),
     places: (queue: string) => key("place", digestOf(queue), ""),
     timeIn: (place: Uint8Array): number => Number(textOf(place).split("/").at(-3)),
     taken: (queue: string, itemName: string) => key("taken", digestOf(queue), itemName),

@@ -8,11 +8,13 @@ import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import type { Revision } from "../../domain/Ids.ts"
+import type { Span } from "../../domain/kv/Span.ts"
 import type { Operation } from "../../domain/kv/Txn.ts"
+import * as Limits from "../../domain/Limits.ts"
 import { LeaseUnknown } from "../../domain/lease/Errors.ts"
 import { keyText } from "../../domain/state/Changes.ts"
 import { KvStore } from "../../services/KvStore.ts"
-import { decodeJson, exists, makeEntries, putJson, remove } from "./ClusterRecords.ts"
+import { decodeJson, encodeJson, exists, makeEntries, putJson, remove } from "./ClusterRecords.ts"
 import * as HeldLease from "./HeldLease.ts"
 import type { Item, Keys, Place } from "./QueueRecords.ts"
 
@@ -33,6 +35,10 @@ interface Free {
 
 /** Each takes three operations of a transaction. */
 const togetherMax = 40
+/** This many items of any size fit in the answer to a transaction. */
+const largeTogetherMax = Math.floor(
+  Limits.answerBytesMax / (Limits.keyBytesMax + Limits.valueBytesMax)
+)
 /** Places that are read at once, beside those of items that somebody is at. */
 const pageRows = 1_024
 
@@ -46,11 +52,33 @@ export const ended = (
     queue
   }: Omit<Taken, "lease" | "revision">,
   over: NonNullable<Item["over"]>
-): ReadonlyArray<Operation> => [
-  remove(placeKey),
-  putJson(keys.item(queue, itemName), over.isFailed ? { id, element, over } : { id, over }),
-  putJson(keys.over(queue, itemName, over), null)
-]
+): ReadonlyArray<Operation> => {
+  // Earlier releases accepted items that leave no room for `over`. Such an item must not block its queue.
+  const keepsElement =
+    over.isFailed && encodeJson({ id, element, over }).length <= Limits.valueBytesMax
+  return [
+    remove(placeKey),
+    putJson(keys.item(queue, itemName), keepsElement ? { id, element, over } : { id, over }),
+    putJson(keys.over(queue, itemName, over), null)
+  ]
+}
+
+/** Merges items without a delay and delayed items that are due, so that neither kind starves the other. */
+function merge(
+  keys: Keys,
+  { delayed, ready }: Record<"delayed" | "ready", ReadonlyArray<Free>>
+): ReadonlyArray<Free> {
+  const items: Array<Free> = []
+  let next = 0
+  for (const item of ready) {
+    const { queuedAtMillis = 0 } = item.place
+    while (next < delayed.length && keys.timeIn(delayed[next]!.placeKey) <= queuedAtMillis) {
+      items.push(delayed[next++]!)
+    }
+    items.push(item)
+  }
+  return [...items, ...delayed.slice(next)]
+}
 
 /** Finds items that nobody is at, the first ones first. */
 const makeFindFree = Effect.fnUntraced(function* (keys: Keys) {
@@ -75,27 +103,35 @@ const makeFindFree = Effect.fnUntraced(function* (keys: Keys) {
     const taken = new Set(marks.entries.map(({ key }) => keyText(key)))
     const { revision } = marks
     const now = clock.currentTimeMillisUnsafe()
-    const free: Array<Free> = []
-    const query = {
-      span: { _tag: "Prefix", prefix: keys.places(queue) },
-      limit: Math.min(pageRows, count + taken.size + 1),
-      atLeast: revision
-    } as const
-    let continuation: Uint8Array | undefined
-    do {
-      const page = yield* store.range({ ...query, continuation })
-      for (const entry of page.entries) {
-        const { key: placeKey } = entry
-        const at = keys.timeIn(placeKey)
-        if (at > now) return { free, revision, millis: at - now }
-        const each = { placeKey, place: decodeJson<Place>(entry) }
-        if (taken.has(keyText(keys.taken(queue, each.place.itemName)))) continue
-        if (each.place.attempts >= timesMax) yield* giveUp(queue, each)
-        else if (free.push(each) === count) return { free, revision, millis: undefined }
-      }
-      continuation = page.continuation
-    } while (continuation !== undefined)
-    return { free, revision, millis: undefined }
+    const limit = Math.min(pageRows, count + taken.size + 1)
+    const freeIn = Effect.fnUntraced(function* (span: Span) {
+      const free: Array<Free> = []
+      let continuation: Uint8Array | undefined
+      do {
+        const page = yield* store.range({ span, limit, continuation, atLeast: revision })
+        for (const entry of page.entries) {
+          const { key: placeKey } = entry
+          const at = keys.timeIn(placeKey)
+          if (at > now) return { free, millis: at - now }
+          const each = { placeKey, place: decodeJson<Place>(entry) }
+          if (taken.has(keyText(keys.taken(queue, each.place.itemName)))) continue
+          if (each.place.attempts >= timesMax) yield* giveUp(queue, each)
+          else if (free.push(each) === count) return { free, millis: undefined }
+        }
+        continuation = page.continuation
+      } while (continuation !== undefined)
+      return { free, millis: undefined }
+    })
+    const border = keys.readyPlacesEnd(queue)
+    const [ready, delayed] = yield* Effect.all(
+      [
+        freeIn({ _tag: "Between", from: keys.places(queue), until: border }),
+        freeIn({ _tag: "Between", from: border, until: keys.placesEnd(queue) })
+      ],
+      { concurrency: 2 }
+    )
+    const free = merge(keys, { ready: ready.free, delayed: delayed.free }).slice(0, count)
+    return { free, revision, millis: delayed.millis }
   })
 })
 
@@ -139,7 +175,11 @@ export const make = Effect.fnUntraced(function* (keys: Keys, lockMillis: number)
   ) {
     const found = yield* findFree(queue, timesMax, Math.min(count, togetherMax))
     if (found.free.length === 0) return found
-    yield* Effect.uninterruptible(Effect.map(take(queue, found.free), onTaken))
+    yield* take(queue, found.free).pipe(
+      Effect.catchTag("TxnReadTooLarge", () => take(queue, found.free.slice(0, largeTogetherMax))),
+      Effect.map(onTaken),
+      Effect.uninterruptible
+    )
     return found
   })
 })

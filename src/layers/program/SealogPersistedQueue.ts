@@ -18,11 +18,22 @@ import * as Schedule from "effect/Schedule"
 import * as Semaphore from "effect/Semaphore"
 import * as Stream from "effect/Stream"
 import type { Revision } from "../../domain/Ids.ts"
+import * as Limits from "../../domain/Limits.ts"
 import { KvStore } from "../../services/KvStore.ts"
 import type { Leases } from "../../services/Leases.ts"
 import { Watch } from "../../services/Watch.ts"
-import { attemptsMax, Contended, decodeJson, exists, putJson, remove } from "./ClusterRecords.ts"
+import {
+  attemptsMax,
+  Contended,
+  decodeJson,
+  encodeJson,
+  exists,
+  putJson,
+  remove,
+  TooLarge
+} from "./ClusterRecords.ts"
 import * as ClusterWrites from "./ClusterWrites.ts"
+import * as FailureLog from "./FailureLog.ts"
 import type { Item, Keys, Place } from "./QueueRecords.ts"
 import * as QueueRecords from "./QueueRecords.ts"
 import type { Taken } from "./QueueTaking.ts"
@@ -44,6 +55,8 @@ const failing = <A, E extends { readonly message: string }, R>(effect: Effect.Ef
     (cause) => new PersistedQueue.PersistedQueueError({ message: cause.message, cause })
   )
 
+/** Leaves room to record that the item has failed. */
+const itemBytesMax = Limits.valueBytesMax - 64
 const removalsMax = 100
 const waitMillisMax = 3_000
 
@@ -54,26 +67,58 @@ type Judging = Pick<typeof PersistedQueue, "make"> & {
 }
 const { isDeadLetterCause = () => false }: Judging = PersistedQueue
 
-const makeOffer = Effect.fnUntraced(function* (keys: Keys) {
-  const { get, write } = yield* ClusterWrites.make
+/** Returns the operation that queues an item. `revision` is a recent revision of the store. */
+const makeEnqueue = Effect.fnUntraced(function* (keys: Keys) {
   const clock = yield* Clock.Clock
   let count = 0
+  return (
+    queue: string,
+    { attempts, itemName }: Place,
+    { delayMillis, revision }: { readonly delayMillis: number; readonly revision: Revision }
+  ) => {
+    const now = clock.currentTimeMillisUnsafe()
+    const place: Place = { itemName, attempts }
+    count = (count + 1) % 100_000_000
+    return delayMillis > 0
+      ? putJson(keys.place(queue, itemName, { millis: now + delayMillis, count }), place)
+      : putJson(keys.readyPlace(queue, itemName, { revision, count }), {
+          ...place,
+          queuedAtMillis: now
+        })
+  }
+})
+
+const makeOffer = Effect.fnUntraced(function* (keys: Keys) {
+  const { get, write } = yield* ClusterWrites.make
+  const store = yield* KvStore
+  const enqueue = yield* makeEnqueue(keys)
   return Effect.fnUntraced(function* (options: Offered) {
     const { deduplicate, delay, element, id, name } = options
     const itemName = keys.itemName(id)
     const key = keys.item(name, itemName)
+    const value = encodeJson({ id, element } satisfies Item)
+    const delayMillis = delay ? Duration.toMillis(delay) : 0
+    const { revision, succeeded: isNew } = yield* store.txn({
+      compares: [exists(key, false)],
+      onSuccess: [],
+      onFailure: []
+    })
     for (let attempt = 0; attempt < attemptsMax; attempt++) {
-      const found = yield* get(key)
+      const found = isNew && attempt === 0 ? undefined : yield* get(key)
       const over = found && decodeJson<Item>(found).over
       if (found !== undefined && (deduplicate !== "untilExecuted" || over === undefined)) return
-      const millis = clock.currentTimeMillisUnsafe() + (delay ? Duration.toMillis(delay) : 0)
-      count = (count + 1) % 100_000_000
-      const place: Place = { itemName, attempts: 0 }
+      if (value.length > itemBytesMax) {
+        return yield* new TooLarge({
+          subject: "the item",
+          bytes: value.length,
+          bytesMax: itemBytesMax
+        })
+      }
       const isDone = yield* write({
         compares: ClusterWrites.unchanged(key, found),
         operations: [
-          putJson(key, { id, element } satisfies Item),
-          putJson(keys.place(name, itemName, { millis, count }), place),
+          { _tag: "Put", key, value },
+          enqueue(name, { itemName, attempts: 0 }, { delayMillis, revision }),
           ...(over ? [remove(keys.over(name, itemName, over))] : [])
         ]
       })
@@ -88,7 +133,8 @@ const makeGiveBack = Effect.fnUntraced(function* (keys: Keys) {
   const own = yield* Effect.scope
   const store = yield* KvStore
   const clock = yield* Clock.Clock
-  let count = 0
+  const enqueue = yield* makeEnqueue(keys)
+  const logged = yield* FailureLog.make
   return Effect.fnUntraced(function* (
     found: Taken,
     exit: Exit.Exit<unknown, unknown>,
@@ -107,10 +153,8 @@ const makeGiveBack = Effect.fnUntraced(function* (keys: Keys) {
         return [putJson(placeKey, { ...place, attempts: attempts - 1 })]
       }
       if (attempts >= maxAttempts) return over(true)
-      const delay = Duration.toMillis(yield* retryDelay(attempts))
-      count = (count + 1) % 100_000_000
-      const next = keys.place(queue, itemName, { millis: now + delay, count })
-      return [remove(placeKey), putJson(next, place)]
+      const delayMillis = Duration.toMillis(yield* retryDelay(attempts))
+      return [remove(placeKey), enqueue(queue, place, { delayMillis, revision })]
     })
     const operations = yield* after
     const given = store.txn({
@@ -119,12 +163,18 @@ const makeGiveBack = Effect.fnUntraced(function* (keys: Keys) {
       onSuccess: [remove(taken), ...operations],
       onFailure: []
     })
-    const patiently = Effect.retry(given, {
+    const operation = "store the result of a queue item"
+    const patiently = Effect.retry(logged(operation, given), {
       schedule: Schedule.spaced(100),
       while: () => !lease.isLost()
     })
+    const confirmed = Effect.filterOrFail(
+      patiently,
+      ({ succeeded }) => succeeded,
+      () => "its lock has ended, so the item may be delivered again"
+    )
     // Through an election; whoever ends here does not wait for longer.
-    const giving = yield* Effect.forkIn(Effect.ignore(patiently), own)
+    const giving = yield* Effect.forkIn(Effect.ignore(logged(operation, confirmed)), own)
     yield* Effect.timeoutOption(Effect.interruptible(Fiber.join(giving)), waitMillisMax)
   })
 })
