@@ -8,6 +8,7 @@
  * beside the prefix that is changed or counted; a text that comes back as another one. Proof:
  * `test/layers/program/SealogKeyValueStore.test.ts`.
  */
+import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as KeyValueStore from "effect/persistence/KeyValueStore"
@@ -15,27 +16,35 @@ import * as Result from "effect/Result"
 import * as Limits from "../../domain/Limits.ts"
 import type { StoredValue } from "../../domain/machine/ValueStore.ts"
 import { KvStore } from "../../services/KvStore.ts"
+import * as CacheExpiry from "./CacheExpiry.ts"
 import * as KeyText from "./KeyText.ts"
 import * as Text from "./Text.ts"
 
 export interface Options {
   /** What its keys begin with in `KvStore`: "cache/". `clear` removes whatever is there. */
   readonly prefix: string
+  /** Whether the expired entries of Effect's `Persistence` are removed in the background; true by default. */
+  readonly removeExpired?: boolean | undefined
 }
 
 /**
  * Over two nodes one such layer is two stores: a layer is built once in a program otherwise, and the second
  * node would be given the entries of the first.
  */
-export const layer = ({
-  prefix
-}: Options): Layer.Layer<KeyValueStore.KeyValueStore, never, KvStore> =>
-  Layer.fresh(
-    Layer.effect(
-      KeyValueStore.KeyValueStore,
-      Effect.map(KvStore, (store) => over(store, prefix))
-    )
-  )
+export const layer = (options: Options): Layer.Layer<KeyValueStore.KeyValueStore, never, KvStore> =>
+  Layer.fresh(Layer.effect(KeyValueStore.KeyValueStore, make(options)))
+
+const make = Effect.fnUntraced(function* ({ prefix, removeExpired = true }: Options) {
+  const store = over(yield* KvStore, prefix)
+  if (!removeExpired) return store
+  const trackExpiry = yield* CacheExpiry.make(prefix)
+  const set: typeof store.set = Effect.fnUntraced(function* (key, value) {
+    const setAtMillis = yield* Clock.currentTimeMillis
+    yield* store.set(key, value)
+    if (typeof value === "string") yield* trackExpiry(key, value, setAtMillis)
+  })
+  return { ...store, set }
+})
 
 type Store = KvStore["Service"]
 type Bytes = Uint8Array

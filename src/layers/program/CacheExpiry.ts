@@ -1,0 +1,147 @@
+/**
+ * Removes the expired entries of Effect's `Persistence`, which itself removes only those that it reads.
+ *
+ * `Persistence` passes no expiry to a `KeyValueStore`: it sets `STORE_ID:KEY` to `[exit, expiresAtMillis]`.
+ * Other data must never be mistaken for that. A store id is therefore swept only after this process has set
+ * such an entry in it with an expiry in the future, and only entries of exactly this form are removed.
+ *
+ * A sweep needs no leases, so a large cache cannot use up the leases that locks depend on. Proof:
+ * `test/layers/program/CacheExpiry.test.ts`.
+ */
+import * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
+import * as Result from "effect/Result"
+import * as Semaphore from "effect/Semaphore"
+import * as Limits from "../../domain/Limits.ts"
+import type { KeyedValue } from "../../domain/machine/ValueStore.ts"
+import { KvStore } from "../../services/KvStore.ts"
+import * as FailureLog from "./FailureLog.ts"
+
+const cachesMax = 16_384
+const pauseMillisMin = 1_000
+const pauseMillisMax = 60 * 60_000
+const pauseMillisPerEntry = 100
+const retryMillis = 60_000
+const operation = "remove expired cache entries"
+
+/** The entries of one store id. */
+interface Cache {
+  /** The earliest known expiry; infinite if there is none. */
+  dueMillis: number
+  readonly dueChanged: Latch.Latch
+}
+
+/** Returns a function to call with each text that is set. Sweeps end with the scope. */
+export const make = Effect.fnUntraced(function* (prefix: string) {
+  const scope = yield* Effect.scope
+  const context = yield* Effect.context<never>()
+  const clock = yield* Clock.Clock
+  const logged = yield* FailureLog.make
+  const sweep = yield* makeSweep
+  const oneAtATime = yield* Semaphore.make(1)
+  const caches = new Map<string, Cache>()
+
+  const keepClean = Effect.fnUntraced(function* (namespace: string, cache: Cache) {
+    while (Number.isFinite(cache.dueMillis)) {
+      const waitMillis = cache.dueMillis - clock.currentTimeMillisUnsafe()
+      if (waitMillis > 0) {
+        yield* Effect.timeoutOption(cache.dueChanged.await, Math.min(waitMillis, pauseMillisMax))
+        cache.dueChanged.closeUnsafe()
+        continue
+      }
+      cache.dueMillis = Number.POSITIVE_INFINITY
+      const next = yield* logged(operation, sweep(Buffer.from(prefix + namespace))).pipe(
+        oneAtATime.withPermits(1),
+        Effect.orElseSucceed(() => ({ dueMillis: 0, pauseMillis: retryMillis }))
+      )
+      cache.dueMillis = Math.min(cache.dueMillis, next.dueMillis)
+      yield* Effect.sleep(next.pauseMillis)
+    }
+    caches.delete(namespace)
+  })
+
+  return Effect.fnUntraced(function* (key: string, text: string, setAtMillis: number) {
+    const namespace = key.slice(0, key.indexOf(":") + 1)
+    if (namespace === "") return
+    const dueMillis = expiryOf(text)
+    if (!Number.isFinite(dueMillis) || dueMillis <= setAtMillis) return
+    const cache = caches.get(namespace)
+    if (cache !== undefined) {
+      if (dueMillis >= cache.dueMillis) return
+      cache.dueMillis = dueMillis
+      yield* cache.dueChanged.open
+    } else if (caches.size >= cachesMax) {
+      const refusal = `more than ${cachesMax} store ids are in use; put more entries under each`
+      yield* Effect.ignore(logged(operation, Effect.fail(refusal)))
+    } else {
+      // Due at once: earlier processes may have left expired entries.
+      const newCache = { dueMillis: 0, dueChanged: Latch.makeUnsafe() }
+      caches.set(namespace, newCache)
+      yield* Effect.forkIn(Effect.setContext(keepClean(namespace, newCache), context), scope)
+    }
+  }, Effect.uninterruptible)
+})
+
+/** One pass over a cache. Returns the next expiry, and how long to pause before the next pass. */
+const makeSweep = Effect.map(KvStore, (store) => {
+  const removeUnchanged = (entries: ReadonlyArray<KeyedValue>) =>
+    store.txn({
+      compares: entries.map(({ key, revision }) => ({
+        _tag: "Revision",
+        key,
+        operator: "equal",
+        revision
+      })),
+      onSuccess: entries.map(({ key }) => ({ _tag: "Delete", key })),
+      onFailure: []
+    })
+  return Effect.fnUntraced(function* (prefix: Uint8Array) {
+    const query = {
+      span: { _tag: "Prefix", prefix },
+      limit: Limits.transactionOperationsMax
+    } as const
+    let dueMillis = Number.POSITIVE_INFINITY
+    let liveCount = 0
+    let lifeMillisSum = 0
+    let continuation: Uint8Array | undefined
+    do {
+      const page = yield* store.range({ ...query, continuation })
+      const now = yield* Clock.currentTimeMillis
+      const expired: Array<KeyedValue> = []
+      for (const entry of page.entries) {
+        const expiry = expiryOf(Buffer.from(entry.value).toString())
+        if (expiry <= now) {
+          expired.push(entry)
+          continue
+        }
+        dueMillis = Math.min(dueMillis, expiry)
+        liveCount += 1
+        lifeMillisSum += Math.min(expiry - now, pauseMillisMax)
+      }
+      if (expired.length > 0 && !(yield* removeUnchanged(expired)).succeeded) {
+        yield* Effect.forEach(expired, (entry) => removeUnchanged([entry]), { concurrency: 16 })
+      }
+      continuation = page.continuation
+    } while (continuation !== undefined)
+    // Reading live entries is wasted work, so a large cache pauses for their mean remaining life.
+    const pauseMillis = Math.min(
+      lifeMillisSum / Math.max(1, liveCount),
+      liveCount * pauseMillisPerEntry
+    )
+    return { dueMillis, pauseMillis: Math.max(pauseMillisMin, pauseMillis) }
+  })
+})
+
+const entryStart = /^\[\{"_tag":(?:"Success","value":|"Failure","cause":\[)/
+
+/** Infinite unless the text is an entry of `Persistence` that expires. */
+function expiryOf(text: string): number {
+  if (!entryStart.test(text)) return Number.POSITIVE_INFINITY
+  const entry = Result.getOrUndefined(
+    Result.try(() => JSON.parse(text) as [object, ...Array<unknown>])
+  )
+  return entry?.length === 2 && Object.keys(entry[0]).length === 2 && typeof entry[1] === "number"
+    ? entry[1]
+    : Number.POSITIVE_INFINITY
+}

@@ -1,0 +1,136 @@
+/** Expired entries of Effect's `Persistence` are removed without being read, and nothing else is. */
+import { assert, it } from "@effect/vitest"
+import * as Clock from "effect/Clock"
+import * as Context from "effect/Context"
+import * as Deferred from "effect/Deferred"
+import * as Duration from "effect/Duration"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Layer from "effect/Layer"
+import { KeyValueStore, Persistable, Persistence } from "effect/persistence"
+import * as Queue from "effect/Queue"
+import * as Schema from "effect/Schema"
+import { KeyEmpty } from "../../../src/domain/kv/Errors.ts"
+import * as SealogKeyValueStore from "../../../src/layers/program/SealogKeyValueStore.ts"
+import { interceptedStore } from "../../support/InterceptedStore.ts"
+
+const entry = (expiry: number | null) => JSON.stringify([{ _tag: "Success", value: 1 }, expiry])
+
+class Session extends Persistable.Class<{ readonly payload: { readonly id: number } }>()(
+  "Session",
+  {
+    primaryKey: ({ id }) => String(id),
+    success: Schema.Void,
+    error: Schema.String
+  }
+) {}
+
+/** The cache has its own clock, so a test knows when a sweep has ended: the sweeper sleeps. */
+const setUp = Effect.gen(function* () {
+  const node = yield* interceptedStore
+  const sleeps = yield* Queue.bounded<{ millis: number; wake: Effect.Effect<unknown> }>(16)
+  let now = 0
+  const clock: Clock.Clock = {
+    ...(yield* Clock.Clock),
+    currentTimeMillisUnsafe: () => now,
+    currentTimeMillis: Effect.sync(() => now),
+    sleep: Effect.fnUntraced(function* (duration) {
+      const end = yield* Deferred.make<void>()
+      const millis = Duration.toMillis(duration)
+      yield* Queue.offer(sleeps, { millis, wake: Deferred.succeed(end, undefined) })
+      yield* Deferred.await(end)
+      now += millis
+    })
+  }
+  const open = (removeExpired?: boolean) =>
+    Persistence.layerKvs.pipe(
+      Layer.provideMerge(SealogKeyValueStore.layer({ prefix: "cache/", removeExpired })),
+      Layer.build,
+      Effect.provideContext(Context.add(node.context, Clock.Clock, clock))
+    )
+  const services = yield* open()
+  return {
+    ...node,
+    cache: Context.get(services, KeyValueStore.KeyValueStore),
+    unswept: Context.get(yield* open(false), KeyValueStore.KeyValueStore),
+    persistence: Context.get(services, Persistence.Persistence),
+    nextSleep: Queue.take(sleeps)
+  }
+})
+
+it.effect("removes the successes and failures of Persistence when they have expired", () =>
+  Effect.gen(function* () {
+    const { cache, nextSleep, persistence } = yield* setUp
+    const sessions = yield* persistence.make({ storeId: "a:b", timeToLive: () => 1_000 })
+    yield* sessions.setMany(
+      Array.from(
+        { length: 300 },
+        (_, id) => [new Session({ id }), id % 2 ? Exit.void : Exit.fail("no")] as const
+      )
+    )
+    const pause = yield* nextSleep
+    assert.strictEqual(yield* cache.size, 300)
+    yield* pause.wake
+    yield* nextSleep
+    assert.strictEqual(yield* cache.size, 0)
+  })
+)
+
+it.effect("removes entries of earlier processes, and keeps all other data", () =>
+  Effect.gen(function* () {
+    const { cache, nextSleep, unswept } = yield* setUp
+    yield* unswept.set("s:old", entry(-1))
+    yield* unswept.set("off:old", entry(-1))
+    yield* unswept.set("off:new", entry(1))
+    const others = {
+      "audit:1": entry(0),
+      "no store id": entry(1),
+      "s:pair": '["a",0]',
+      "s:more fields": '[{"_tag":"Success","value":1,"by":"me"},0]',
+      "s:three parts": '[{"_tag":"Success","value":1},0,0]',
+      "s:broken": '[{"_tag":"Success","value":',
+      "s:for ever": entry(null),
+      "s:later": entry(5_000)
+    }
+    for (const [key, value] of Object.entries(others)) yield* cache.set(key, value)
+    yield* nextSleep
+    assert.sameMembers([...(yield* cache.keys)], [...Object.keys(others), "off:old", "off:new"])
+  })
+)
+
+it.effect("keeps an entry that is set again during a sweep", () =>
+  Effect.gen(function* () {
+    const { beforeTxn, cache, nextSleep, unswept } = yield* setUp
+    for (const key of ["s:a", "s:b"]) yield* unswept.set(key, entry(0))
+    beforeTxn(1, unswept.set("s:a", entry(5_000)))
+    yield* cache.set("s:c", entry(5_000))
+    yield* nextSleep
+    assert.deepStrictEqual(yield* cache.keys, ["s:a", "s:c"])
+  })
+)
+
+it.effect("waits for the next expiry, and wakes for an earlier one", () =>
+  Effect.gen(function* () {
+    const { cache, nextSleep } = yield* setUp
+    yield* cache.set("s:a", entry(600_000))
+    yield* (yield* nextSleep).wake
+    assert.strictEqual((yield* nextSleep).millis, 599_000)
+    yield* cache.set("s:b", entry(3_000))
+    yield* (yield* nextSleep).wake
+    yield* nextSleep
+    assert.deepStrictEqual(yield* cache.keys, ["s:a"])
+  })
+)
+
+it.effect("sweeps again after a failure", () =>
+  Effect.gen(function* () {
+    const { cache, hooks, nextSleep, store } = yield* setUp
+    hooks.range = () => Effect.fail(new KeyEmpty({}))
+    yield* cache.set("s:a", entry(1_000))
+    const pause = yield* nextSleep
+    hooks.range = store.range
+    yield* pause.wake
+    yield* nextSleep
+    assert.strictEqual(yield* cache.size, 0)
+  })
+)
