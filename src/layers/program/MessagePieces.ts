@@ -50,7 +50,7 @@ export interface StoredReply extends ClusterWrites.Found {
   readonly key: Uint8Array
 }
 
-class ReplyDamaged extends Data.TaggedError("ReplyDamaged")<{ readonly requestId: string }> {
+export class ReplyDamaged extends Data.TaggedError("ReplyDamaged")<{ readonly requestId: string }> {
   override get message(): string {
     return `a piece of the reply to request ${this.requestId} is missing or was changed; restore it from a backup, or reset the request`
   }

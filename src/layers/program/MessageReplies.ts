@@ -28,7 +28,9 @@ import type { Parts } from "./MessageReads.ts"
 import type { Chunk, Keys } from "./MessageRecords.ts"
 import { makePlaceOf, untilDone } from "./MessageWrites.ts"
 
-class AlreadyAnswered extends Data.TaggedError("AlreadyAnswered")<{ readonly requestId: string }> {
+export class AlreadyAnswered extends Data.TaggedError("AlreadyAnswered")<{
+  readonly requestId: string
+}> {
   override get message(): string {
     return `another reply to request ${this.requestId} was stored first; callers receive that reply`
   }

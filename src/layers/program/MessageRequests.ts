@@ -32,7 +32,9 @@ interface Target {
   readonly tag: string
 }
 
-class RequestIdTaken extends Data.TaggedError("RequestIdTaken")<{ readonly requestId: string }> {
+export class RequestIdTaken extends Data.TaggedError("RequestIdTaken")<{
+  readonly requestId: string
+}> {
   override get message(): string {
     return `another request has the id ${this.requestId}; this request was not stored, send it again`
   }
