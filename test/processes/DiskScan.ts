@@ -19,6 +19,17 @@ export async function scan(
   directory: string,
   needles: ReadonlyArray<string>
 ): Promise<ReadonlyArray<Found>> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await scanOnce(directory, needles)
+    } catch (error) {
+      // A running node has renamed a file. Its content must be searched under the new name.
+      if ((error as NodeJS.ErrnoException).code !== "ENOENT" || attempt === 10) throw error
+    }
+  }
+}
+
+async function scanOnce(directory: string, needles: ReadonlyArray<string>) {
   const entries = await readdir(directory, { recursive: true, withFileTypes: true })
   const files = entries.filter((entry) => entry.isFile())
   const results = await Promise.all(
