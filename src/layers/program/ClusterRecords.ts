@@ -10,6 +10,7 @@ import type { Span } from "../../domain/kv/Span.ts"
 import type { Compare, Operation } from "../../domain/kv/Txn.ts"
 import * as Limits from "../../domain/Limits.ts"
 import { KvStore } from "../../services/KvStore.ts"
+import * as RunningClock from "../RunningClock.ts"
 
 const encoder = new TextEncoder()
 const decoder = new TextDecoder()
@@ -103,17 +104,22 @@ export class TooLarge extends Data.TaggedError("TooLarge")<{
   }
 }
 
-/**
- * For what does the same twice as once: asked again where nobody knows whether it was done, as of a leader
- * that is lost. Whoever leads next has answered by then, or the failure is told.
- */
+/** The store has patience of its own, so refusals are repeated only this long after the first attempt. */
+const refusalsMillisMax = 10_000
+
+/** For idempotent calls: repeats a call whose outcome is unknown, or that was refused for the moment. */
 export const repeated = <A, E extends { readonly _tag: string }>(
   effect: Effect.Effect<A, E>
 ): Effect.Effect<A, E> =>
-  Effect.retry(effect, {
-    while: (failure) => FailureMeaning.isOpen(failure) && FailureMeaning.passes(failure),
-    schedule: Schedule.spaced(100),
-    times: attemptsMax
+  Effect.flatMap(RunningClock.now, (nowMillis) => {
+    const deadline = nowMillis() + refusalsMillisMax
+    return Effect.retry(effect, {
+      while: (failure) =>
+        FailureMeaning.passes(failure) &&
+        (FailureMeaning.isOpen(failure) || nowMillis() < deadline),
+      schedule: Schedule.spaced(100),
+      times: attemptsMax
+    })
   })
 
 /** Its cause is the failure of `KvStore` or `Leases`. */
