@@ -24,6 +24,7 @@ import * as MessageRecords from "./MessageRecords.ts"
 import * as MessageReplies from "./MessageReplies.ts"
 import * as MessageRequests from "./MessageRequests.ts"
 import { MessageScan } from "./MessageScan.ts"
+import * as MessageShutdown from "./MessageShutdown.ts"
 import * as MessageWrites from "./MessageWrites.ts"
 
 export interface Options {
@@ -33,7 +34,21 @@ export interface Options {
 
 const keysOf = ({ prefix = "cluster/" }: Options) => MessageRecords.keysUnder(`${prefix}message/`)
 
-export const makeEncoded = Effect.fnUntraced(function* (options: Options) {
+/** Runs one call of the storage: limits it during a stop, and logs its failure. */
+const makeRun = Effect.map(FailureLog.make, (logged) => {
+  const limit = MessageShutdown.make()
+  return <A, E>(operation: string, call: Effect.Effect<A, E>) => logged(operation, limit(call))
+})
+
+export const makeEncoded = (
+  options: Options
+): Effect.Effect<MessageStorage.Encoded, never, KvStore> =>
+  Effect.flatMap(makeRun, (run) => makeMethods(options, run))
+
+const makeMethods = Effect.fnUntraced(function* (
+  options: Options,
+  run: Effect.Success<typeof makeRun>
+) {
   const keys = keysOf(options)
   const scan = new MessageScan(keys, yield* MonotonicClock.now)
   const claims = new MessageClaims(() => scan.restart())
@@ -59,14 +74,13 @@ export const makeEncoded = Effect.fnUntraced(function* (options: Options) {
           failing(repeated(saveControl(envelope))),
           MessageStorage.SaveResultEncoded.Success()
         )
-  const logged = yield* FailureLog.make
   const logging =
     <Args extends ReadonlyArray<unknown>, A, E>(
       operation: string,
       method: (...args: Args) => Effect.Effect<A, E>
     ) =>
     (...args: Args) =>
-      logged(operation, method(...args))
+      run(operation, method(...args))
   // The oldest supported `effect` does not have these methods.
   const newerMethods = {
     requestsForAddress: logging("read messages", requestsForAddress),
@@ -75,7 +89,7 @@ export const makeEncoded = Effect.fnUntraced(function* (options: Options) {
   const encoded: MessageStorage.Encoded = {
     ...newerMethods,
     saveEnvelope: logging("store a message", saveEnvelope),
-    saveReply: (reply) => failing(logged("store a reply", saveReply(reply))),
+    saveReply: (reply) => run("store a reply", failing(saveReply(reply))),
     unprocessedMessages: logging("read messages", messages.unprocessedMessages),
     unprocessedMessagesById: logging("read messages", messages.unprocessedMessagesById),
     requestIdForPrimaryKey: logging("find a request", answers.requestIdForPrimaryKey),
@@ -93,9 +107,9 @@ export const makeEncoded = Effect.fnUntraced(function* (options: Options) {
 
 /** Adds what the encoded interface cannot express: a final refusal, a replaced reply, a lookup by address. */
 const make = Effect.fnUntraced(function* (options: Options) {
-  const storage = yield* MessageStorage.makeEncoded(yield* makeEncoded(options))
+  const run = yield* makeRun
+  const storage = yield* MessageStorage.makeEncoded(yield* makeMethods(options, run))
   const { find } = yield* MessageRequests.makeLookup(keysOf(options))
-  const logged = yield* FailureLog.make
   return MessageStorage.MessageStorage.of({
     ...storage,
     // The workflow engine retries a `PersistenceError` without end, and this request will never fit.
@@ -119,10 +133,10 @@ const make = Effect.fnUntraced(function* (options: Options) {
         return mustStop ? Effect.andThen(deliver, Effect.interrupt) : deliver
       }),
     requestIdForPrimaryKey: (target) =>
-      logged("find a request", repeated(find(target, Envelope.primaryKeyByAddress(target)))).pipe(
-        Effect.map(({ id }) => Option.map(Option.fromUndefinedOr(id), Snowflake.Snowflake)),
-        failing
-      )
+      run(
+        "find a request",
+        failing(repeated(find(target, Envelope.primaryKeyByAddress(target))))
+      ).pipe(Effect.map(({ id }) => Option.map(Option.fromUndefinedOr(id), Snowflake.Snowflake)))
   })
 })
 
