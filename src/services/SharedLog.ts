@@ -78,10 +78,20 @@ export interface Snapshot<E> {
 /** The record that a log has while it is moved here; without bytes once it is whole. */
 export const moving = "moving"
 
+/** How often a node checks that it still leads an idle log. */
+export const idleMillis = 10_000
+
 export class SharedLog extends Context.Service<
   SharedLog,
   {
     readonly head: Effect.Effect<Head, SharedLogUnavailable>
+    /**
+     * Waits up to {@link idleMillis} for the next periodic read of the head, which logs may share. An old
+     * primary answers it too, so it never confirms a lead. Without it, an idle node calls `confirm` instead.
+     */
+    readonly nextHead?: Effect.Effect<Head, SharedLogUnavailable> | undefined
+    /** How long a node retries `SharedLogUnavailable` before it stops. Default: five minutes. */
+    readonly patienceMillis?: number | undefined
     /**
      * Leads from now on, in a term above that of every leader and entry before; repeated by the same one, it
      * is the same lead. `SharedLogFenced`: another one was first with that term, or a later one.

@@ -9,7 +9,6 @@
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
-import * as Schedule from "effect/Schedule"
 import * as Semaphore from "effect/Semaphore"
 import type { GroupId, LogIndex, StateGeneration, Term } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
@@ -25,13 +24,22 @@ import {
   SharedLogMoving,
   type SharedLogRolledBack,
   type SharedLogTrimmed,
-  SharedLogUnavailable
+  type SharedLogUnavailable
 } from "../../domain/shared/Errors.ts"
 import { nextTerm, nextTermBytes } from "../../domain/shared/NextTerm.ts"
 import { Csprng } from "../../services/Csprng.ts"
-import { type Head, type Lead, moving, SharedLog, type Snapshot } from "../../services/SharedLog.ts"
+import {
+  type Head,
+  idleMillis,
+  type Lead,
+  moving,
+  SharedLog,
+  type Snapshot
+} from "../../services/SharedLog.ts"
 import * as LogBeginning from "../storage/LogBeginning.ts"
 import type { LogChanges, LogTables, RecordName } from "../storage/LogEnvironment.ts"
+import { patiently, untilClosed } from "./SharedLogPatience.ts"
+import { isSameLead, isSamePosition } from "./SharedLogRules.ts"
 
 /** Why a log in a database is not opened. */
 export type OpenFailure =
@@ -44,36 +52,18 @@ export type OpenFailure =
 
 export type Needs = Csprng | SharedLog
 
-/** How long a database may be silent, as while a standby takes over, before the node stops. */
-const silenceMillisMax = 60_000
-const retryMillisMax = 1_000
 const pageBytes = 4 * Limits.mebibyte
-
-const pauses = [Schedule.exponential(20), Schedule.spaced(retryMillisMax)] as const
-
-/** A repeat does no harm. */
-const patiently = <A, E>(
-  effect: Effect.Effect<A, E | SharedLogUnavailable>,
-  isPatient: () => boolean = () => true
-): Effect.Effect<A, E | SharedLogUnavailable> =>
-  Effect.retry(effect, {
-    while: (error) => error instanceof SharedLogUnavailable && isPatient(),
-    schedule: Schedule.upTo(Schedule.min(pauses), { duration: silenceMillisMax })
-  })
-
-const isSameLead = (one: Lead, other: Lead): boolean =>
-  one.term === other.term && one.leader === other.leader
 
 /** Leads from now on, whoever did before. */
 const begin = Effect.fnUntraced(function* () {
   const shared = yield* SharedLog
   const csprng = yield* Csprng
   const leader = csprng.bytes(16).toString("hex")
-  const { last, lead: before } = yield* patiently(shared.head)
+  const { last, lead: before } = yield* patiently(shared, shared.head)
   const newest = Math.max(before.term, last.term) as Term
   const term = nextTerm(newest, csprng.bytes(nextTermBytes))
   const own: Lead = { term, leader }
-  return { own, head: yield* patiently(shared.lead(own)) }
+  return { own, head: yield* patiently(shared, shared.lead(own)) }
 })
 
 /** Every entry that is there, as it is stored. */
@@ -82,12 +72,12 @@ const entriesOf = Effect.fnUntraced(function* (
   own: Lead,
   { last, trimmed }: Head
 ) {
-  const { lead, read } = yield* SharedLog
+  const shared = yield* SharedLog
   const entries = new Map<LogIndex, Buffer>()
   let after: Position.Position = trimmed
   while (after.index < last.index) {
-    const page = yield* patiently(read({ after, bytesMax: pageBytes }))
-    if (!isSameLead(page.head.lead, own)) yield* patiently(lead(own))
+    const page = yield* patiently(shared, shared.read({ after, bytesMax: pageBytes }))
+    if (!isSameLead(page.head.lead, own)) yield* patiently(shared, shared.lead(own))
     for (const entry of page.entries) entries.set(entry.index, EntryRecord.encode(groupId, entry))
     const newest = page.entries.at(-1)
     invariant(newest !== undefined, "a log has entries up to its last one")
@@ -116,7 +106,7 @@ export class LedLog {
   /** Go with the next commit. */
   private held = new Map<string, Buffer>()
   private readonly alone = Semaphore.makeUnsafe(1).withPermits(1)
-  private isPatient = true
+  private readonly closing = Deferred.makeUnsafe<void>()
   private bytes = 0
   private own: Lead
   private commits = 0
@@ -141,10 +131,8 @@ export class LedLog {
     for (const record of opened.entries.values()) this.bytes += record.length
   }
 
-  /** The node closes: it waits for a silent database no more. */
-  readonly giveUp: Effect.Effect<void> = Effect.sync(() => {
-    this.isPatient = false
-  })
+  /** The node closes, so calls to the database get only one more second. */
+  readonly giveUp: Effect.Effect<void> = Effect.asVoid(Deferred.succeed(this.closing, undefined))
 
   get lastIndex(): LogIndex {
     return this.last.index
@@ -165,7 +153,7 @@ export class LedLog {
 
   /** Has the database what a state has seen, and all that follows? */
   confirm(after: Position.Position): ReturnType<SharedLog["Service"]["read"]> {
-    return patiently(this.shared.read({ after, bytesMax: 0 }))
+    return patiently(this.shared, this.shared.read({ after, bytesMax: 0 }))
   }
 
   /** Runs what only the leader may do; any failure of it is one for good. */
@@ -173,11 +161,30 @@ export class LedLog {
     operation: string,
     work: Effect.Effect<A, SharedLogFenced | SharedLogRolledBack | SharedLogUnavailable>
   ): Effect.Effect<A, LogWriteFailure> {
-    return patiently(work, () => this.isPatient).pipe(
+    // A failed append may have committed. Another append with its number would pass for its repeat.
+    return Effect.suspend(() =>
+      Deferred.isDoneUnsafe(this.failure)
+        ? Deferred.await(this.failure)
+        : this.orStop(operation, untilClosed(this.shared, work, this.closing))
+    )
+  }
+
+  private orStop<A>(operation: string, work: Effect.Effect<A, unknown>) {
+    return work.pipe(
       Effect.mapError((cause) => new LogWriteFailure({ operation, cause })),
       Effect.tapError((failure) => Deferred.fail(this.failure, failure))
     )
   }
+
+  /** Waits for the next periodic read of the head; false if it shows the log as this process has it. */
+  readonly needsCheck: Effect.Effect<boolean, LogWriteFailure> = Effect.suspend(() => {
+    const { nextHead } = this.shared
+    if (nextHead === undefined) return Effect.as(Effect.sleep(idleMillis), true)
+    return Effect.map(
+      this.orStop("look who leads", patiently(this.shared, nextHead)),
+      ({ last, lead }) => !isSameLead(lead, this.own) || !isSamePosition(last, this.last)
+    )
+  })
 
   /** The database says that this process leads, and has all that it was told. */
   readonly check: Effect.Effect<void, LogWriteFailure> = Effect.suspend(() => {
@@ -353,7 +360,7 @@ const copyOf = (bytes: Buffer | undefined): Buffer | undefined => bytes && Buffe
 export const beginAfter = Effect.fnUntraced(function* (options: Options, after: Position.Position) {
   const shared = yield* SharedLog
   const { own } = yield* begin()
-  yield* patiently(shared.begin(own, after))
+  yield* patiently(shared, shared.begin(own, after))
   return new LedLog(options, { shared, own, last: after, entries: new Map(), records: new Map() })
 })
 
@@ -362,7 +369,7 @@ export const open = Effect.fnUntraced(function* (options: Options) {
   const shared = yield* SharedLog
   const { head, own } = yield* begin()
   const entries = yield* entriesOf(options.groupId, own, head)
-  const records = yield* patiently(shared.records)
+  const records = yield* patiently(shared, shared.records)
   const log = new LedLog(options, { shared, own, last: head.last, entries, records })
   if ((records.get(moving)?.length ?? 0) === 0) return log
   // Whoever has moved it here had copied all of it before the log of the directory was given up.

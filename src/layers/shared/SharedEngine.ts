@@ -4,7 +4,10 @@
  * Proof: `test/layers/node/SharedNode.test.ts`.
  */
 import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
+import * as Scope from "effect/Scope"
 import { RaftEngine } from "../../services/RaftEngine.ts"
 import { SharedLead } from "../../services/SharedLead.ts"
 import * as RaftEngineLive from "../engine/RaftEngineLive.ts"
@@ -19,3 +22,22 @@ export const layer = Layer.effect(
     return RaftEngine.of({ ...engine, readIndex: Effect.andThen(confirmed, engine.readIndex) })
   })
 ).pipe(Layer.provide(RaftEngineLive.layer))
+
+/**
+ * Ends the wait for a silent database when `node` begins to close or its start is interrupted. Writes to
+ * the log are uninterruptible, so a part above the engine could otherwise hold the close up for minutes.
+ */
+export const closingPromptly = <A, E, R>(
+  node: Layer.Layer<A, E, R>
+): Layer.Layer<A, E, R | SharedLead> =>
+  Layer.fromBuild(
+    Effect.fnUntraced(function* (memoMap, scope) {
+      const { giveUp } = yield* SharedLead
+      const start = yield* Effect.forkChild(Layer.buildWithMemoMap(node, memoMap, scope))
+      return yield* Effect.onExit(Fiber.join(start), (exit) =>
+        Exit.isSuccess(exit)
+          ? Scope.addFinalizer(scope, giveUp)
+          : Effect.andThen(giveUp, Fiber.interrupt(start))
+      )
+    })
+  )

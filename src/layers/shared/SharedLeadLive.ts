@@ -1,38 +1,46 @@
 /**
- * Asks the database who leads, once for all who wait, and by itself now and then: a process that was
- * replaced stops, also if nobody asks it for anything.
+ * Confirms the lead with the database, once for all waiting readers. It also watches an idle log, so that a
+ * replaced process stops without a request.
  *
- * What must never happen: an answer to somebody who has asked after the database was asked. Proof:
- * `test/layers/node/SharedNode.test.ts`.
+ * What must never happen: a reader accepts a confirmation that began before it asked, or a plain read of the
+ * head. Proof: `test/layers/node/SharedNode.test.ts`, `test/layers/shared/SharedLogPatience.test.ts`.
  */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import { NodeStopped } from "../../domain/engine/Errors.ts"
-import type { LogWriteFailure } from "../../domain/log/Errors.ts"
 import { SharedLead } from "../../services/SharedLead.ts"
 import type { LedLog } from "./LedLog.ts"
 
-/** Between two looks, if nobody asks. */
-const idleMillis = 10_000
-
 export const make = Effect.fnUntraced(function* (log: LedLog) {
   const wanted = Latch.makeUnsafe(false)
-  let waiting = Deferred.makeUnsafe<void, LogWriteFailure>()
-  const look = Effect.gen(function* () {
-    yield* Effect.timeoutOption(wanted.await, idleMillis)
+  let next = Deferred.makeUnsafe<void, NodeStopped>()
+  let current = next
+  const confirm = Effect.gen(function* () {
+    yield* wanted.await
     wanted.closeUnsafe()
-    const asked = waiting
-    waiting = Deferred.makeUnsafe()
-    yield* Effect.onExit(log.check, (exit) => Deferred.done(asked, exit))
+    current = next
+    next = Deferred.makeUnsafe()
+    yield* log.check
+    yield* Deferred.succeed(current, undefined)
   })
-  yield* Effect.forkScoped(Effect.ignore(Effect.forever(look)))
+  /** Rejects the waiting readers and all later ones. */
+  const stop = (reason: string) =>
+    Effect.forEach([current, next], (each) => Deferred.fail(each, new NodeStopped({ reason })))
+  const confirmed = Effect.suspend(() => {
+    const answer = Deferred.await(next)
+    wanted.openUnsafe()
+    return answer
+  })
+  yield* Effect.raceFirst(Effect.forever(confirm), Deferred.await(log.failure)).pipe(
+    Effect.catch(({ message }) => stop(message)),
+    Effect.onExit(() => stop("the log is closed")),
+    Effect.forkScoped({ startImmediately: true })
+  )
+  const watch = Effect.flatMap(log.needsCheck, (isNeeded) => (isNeeded ? confirmed : Effect.void))
+  yield* Effect.forkScoped(Effect.ignore(Effect.forever(watch)))
   return SharedLead.of({
-    confirmed: Effect.suspend(() => {
-      const answer = Deferred.await(waiting)
-      wanted.openUnsafe()
-      return Effect.raceFirst(answer, Deferred.await(log.failure))
-    }).pipe(Effect.mapError(({ message }) => new NodeStopped({ reason: message }))),
+    confirmed,
     keep: (snapshot) => Effect.flatMap(snapshot, (of) => log.keep(of)),
     failed: Deferred.await(log.failure),
     giveUp: log.giveUp

@@ -1,24 +1,30 @@
 /**
- * How `SharedLogSql` asks the database: a statement at a time, again if there was no answer, up to a bound.
+ * How `SharedLogSql` runs a statement: outside of the caller's transaction, with a deadline and retries.
  *
- * Every statement of it may be repeated. None is part of a transaction that its caller has open: what is
- * answered is committed.
+ * Every statement may be repeated. What must never happen: rows returned from a commit whose wait for the
+ * standby was cancelled. Proof: `test/layers/shared/SharedLogStandby.test.ts`.
  */
-import * as Context from "effect/Context"
 import * as Data from "effect/Data"
-import type * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
-import * as Schedule from "effect/Schedule"
-import * as SqlClient from "effect/sql/SqlClient"
+import * as Predicate from "effect/Predicate"
+import type { Connection } from "effect/sql/SqlConnection"
 import type { SqlError } from "effect/sql/SqlError"
 import { SharedLogUnavailable } from "../../domain/shared/Errors.ts"
+import * as RunningClock from "../RunningClock.ts"
+import type { Pool } from "./SharedLogPool.ts"
+import { retry } from "./SharedLogRetry.ts"
+import { needsStandby, type Statements } from "./SharedLogStatements.ts"
+import * as Warnings from "./SharedLogWarnings.ts"
 
-export interface Patience {
-  /** For the answer to one statement. */
-  readonly answerWithin: Duration.Input
-  /** Until nothing is asked again. */
-  readonly patience: Duration.Input
+export interface Options {
+  readonly log: string
+  readonly pool: Pool
+  readonly statements: Statements
+  /** For a connection, and again for the answer to one statement. */
+  readonly answerMillis: number
+  /** For all attempts together. */
+  readonly patienceMillis: number
 }
 
 /** A row, with the columns that its statement names. */
@@ -33,8 +39,95 @@ export type Ask = (
 
 class NoAnswer extends Data.TaggedError("NoAnswer")<{ readonly message: string }> {}
 
-/** These stay as they are, however often one asks. */
-const lasting: ReadonlySet<string> = new Set<SqlError["reason"]["_tag"]>([
+type Failure = SqlError | NoAnswer
+type Answer = Effect.Effect<ReadonlyArray<Row>, Failure>
+
+export const make =
+  (options: Options): Ask =>
+  (operation, statement, parameters = []) => {
+    const { log, patienceMillis, pool } = options
+    const unavailable = (error: Failure) => {
+      const cause = error._tag === "NoAnswer" ? error : (error.reason.cause ?? error)
+      return new SharedLogUnavailable({ log, operation, cause })
+    }
+    const attempt = Effect.tapError(
+      withConnection(options, (connection) => execute(options, connection, statement, parameters)),
+      (error) =>
+        isPermanent(error)
+          ? Effect.void
+          : logOnce(pool, "outage", `${unavailable(error).message}; retrying`)
+    )
+    return Effect.mapError(
+      retry(attempt, patienceMillis, (error) => !isPermanent(error)),
+      unavailable
+    )
+  }
+
+/** Runs `use` in the background, so that no caller waits while the driver cancels a statement. */
+const withConnection = (
+  { answerMillis, pool }: Options,
+  use: (connection: Connection) => Answer
+): Answer =>
+  Effect.flatMap(RunningClock.now, (now) => {
+    let sentAtMillis: number | undefined
+    const work = Effect.flatMap(pool.reserve, (connection) => {
+      sentAtMillis = now()
+      return use(connection)
+    })
+    const wait = (answer: Answer, duration: number): Answer =>
+      RunningClock.timeoutOrElse(answer, {
+        duration,
+        orElse: () => {
+          if (sentAtMillis === undefined) {
+            return noAnswer(`no connection within ${answerMillis} ms: ${pool.shortage}`)
+          }
+          // Time in the queue does not count: under load, every statement would be cancelled half-way.
+          const remainingMillis = sentAtMillis + answerMillis - now()
+          return remainingMillis >= 1
+            ? wait(answer, remainingMillis)
+            : noAnswer(`no answer within ${answerMillis} ms`)
+        }
+      })
+    return Effect.acquireUseRelease(
+      Effect.forkDetach(Effect.interruptible(Effect.scoped(work))),
+      (fiber) => wait(Fiber.join(fiber), answerMillis),
+      (fiber) => Effect.sync(() => fiber.interruptUnsafe())
+    )
+  })
+
+const execute = Effect.fnUntraced(function* (
+  { log, pool, statements }: Options,
+  connection: Connection,
+  statement: string,
+  parameters: ReadonlyArray<unknown>
+): Effect.fn.Return<ReadonlyArray<Row>, Failure> {
+  if (!needsStandby(statement)) return yield* connection.execute(statement, parameters, undefined)
+  const warnings = yield* Warnings.observe(connection, isPermanent)
+  const countBefore = warnings?.cancelledWaits
+  const rows = yield* connection.execute(statement, parameters, undefined)
+  if (warnings === undefined) {
+    yield* logOnce(pool, "driver", driverWarning)
+    yield* connection.execute(statements.confirm, [log, 0], undefined)
+  } else if (warnings.cancelledWaits !== countBefore) {
+    // The same as a lost answer: the retry ends with a commit that waits for the standby again.
+    return yield* noAnswer("the wait for the synchronous standby was cancelled")
+  }
+  pool.loggedProblems.delete("outage")
+  return rows
+})
+
+const driverWarning =
+  "SharedLogSql cannot see PostgreSQL's warnings through this SqlClient, so it confirms each commit with a second one; end a wait for a standby with pg_terminate_backend, never with pg_cancel_backend"
+
+const noAnswer = (message: string) => Effect.fail(new NoAnswer({ message }))
+
+function logOnce({ loggedProblems }: Pool, problem: "outage" | "driver", message: string) {
+  if (loggedProblems.has(problem)) return Effect.void
+  loggedProblems.add(problem)
+  return Effect.logWarning(message)
+}
+
+const permanentReasons: ReadonlySet<string> = new Set<SqlError["reason"]["_tag"]>([
   "AuthenticationError",
   "AuthorizationError",
   "SqlSyntaxError",
@@ -42,41 +135,12 @@ const lasting: ReadonlySet<string> = new Set<SqlError["reason"]["_tag"]>([
   "ConstraintError"
 ])
 
-const mayPass = (error: SqlError | NoAnswer): boolean =>
-  error._tag === "NoAnswer" || !lasting.has(error.reason._tag)
+/** SQLSTATE classes: unsupported feature, invalid data, unknown database, unknown schema. */
+const permanentCodes = /^(0A|22|3D|3F)/
 
-/** Whoever gives up a statement does not wait until the driver has taken it back from a silent server. */
-const inBackground = <A, E>(asking: Effect.Effect<A, E>): Effect.Effect<A, E> =>
-  Effect.uninterruptibleMask((restore) =>
-    Effect.flatMap(Effect.forkDetach(Effect.interruptible(asking)), (fiber) =>
-      Effect.onInterrupt(restore(Fiber.join(fiber)), () =>
-        Effect.forkDetach(Fiber.interrupt(fiber))
-      )
-    )
-  )
-
-export const make = Effect.fnUntraced(function* (
-  log: string,
-  { answerWithin, patience }: Patience
-): Effect.fn.Return<Ask, never, SqlClient.SqlClient> {
-  const sql = (yield* SqlClient.SqlClient).withoutTransforms()
-  const again = Schedule.min([Schedule.exponential("10 millis"), Schedule.spaced("1 second")]).pipe(
-    Schedule.jittered,
-    Schedule.upTo({ duration: patience })
-  )
-  return (operation, statement, parameters = []) =>
-    inBackground(sql.unsafe<Row>(statement, parameters)).pipe(
-      Effect.timeoutOrElse({
-        duration: answerWithin,
-        orElse: () => Effect.fail(new NoAnswer({ message: "there was no answer in time" }))
-      }),
-      Effect.retry({ schedule: again, while: mayPass }),
-      Effect.mapError((error) => {
-        const cause = error._tag === "NoAnswer" ? error : (error.reason.cause ?? error)
-        return new SharedLogUnavailable({ log, operation, cause })
-      }),
-      Effect.updateContext((context: Context.Context<never>) =>
-        Context.omit(sql.transactionService)(context)
-      )
-    )
-})
+function isPermanent(error: Failure): boolean {
+  if (error._tag === "NoAnswer") return false
+  const { _tag, cause } = error.reason
+  if (permanentReasons.has(_tag)) return true
+  return Predicate.hasProperty(cause, "code") && permanentCodes.test(String(cause.code))
+}

@@ -16,7 +16,14 @@ import {
   SharedLogTrimmed,
   SharedLogUnavailable
 } from "../../domain/shared/Errors.ts"
-import { type Append, type Head, type Lead, moving, SharedLog } from "../../services/SharedLog.ts"
+import {
+  type Append,
+  type Head,
+  idleMillis,
+  type Lead,
+  moving,
+  SharedLog
+} from "../../services/SharedLog.ts"
 import {
   type MemoryDatabase,
   StoredEntries,
@@ -53,8 +60,11 @@ function make({ database, log }: Options): Log {
       return Effect.succeed({ head, entries: Entry.prefixWithin(following, bytesMax) })
     })
 
+  const head = Effect.map(look("head"), (stored) => stored.head)
+
   return {
-    head: Effect.map(look("head"), ({ head }) => head),
+    head,
+    nextHead: Effect.delay(head, idleMillis),
     lead: (lead) =>
       Effect.suspend(() => {
         Rules.checkLead(lead)

@@ -29,12 +29,14 @@ export const newHead: Head = {
 export const isSameLead = (one: Lead, other: Lead): boolean =>
   one.term === other.term && one.leader === other.leader
 
-const isSamePosition = (one: Position.Position, other: Position.Position): boolean =>
+export const isSamePosition = (one: Position.Position, other: Position.Position): boolean =>
   one.term === other.term && one.index === other.index
 
+export const isName = (log: string): boolean =>
+  log.length > 0 && log.length <= sharedLogNameMax && !log.includes("\0")
+
 export function checkName(log: string): void {
-  const isName = log.length > 0 && log.length <= sharedLogNameMax && !log.includes("\0")
-  invariant(isName, `a log has a name of up to ${sharedLogNameMax} characters`)
+  invariant(isName(log), `a log has a name of up to ${sharedLogNameMax} characters`)
 }
 
 export function checkLead({ leader, term }: Lead): void {

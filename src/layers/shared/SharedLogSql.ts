@@ -1,11 +1,10 @@
 /**
- * `SharedLog` on PostgreSQL, or a database that speaks as it does, by the `SqlClient` of the application.
+ * `SharedLog` on PostgreSQL, with the `SqlClient` of the application.
  *
  * What must never happen here: an append answered that the database may still lose although it keeps its
  * promises; a statement that writes without asking who leads.
  * Proof: `test/layers/shared/SharedLogSql.test.ts`, and `SharedLogFailover.test.ts` beside it.
  */
-import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { SqlClient } from "effect/sql/SqlClient"
@@ -19,31 +18,20 @@ import {
 import { type Append, type Lead, SharedLog } from "../../services/SharedLog.ts"
 import * as Asking from "./SharedLogAsking.ts"
 import * as Following from "./SharedLogFollowing.ts"
+import * as Heads from "./SharedLogHeads.ts"
+import { check, type Options } from "./SharedLogOptions.ts"
+import * as Pool from "./SharedLogPool.ts"
 import * as Rows from "./SharedLogRows.ts"
 import * as Rules from "./SharedLogRules.ts"
 import * as Snapshots from "./SharedLogSqlSnapshots.ts"
 import * as Statements from "./SharedLogStatements.ts"
 import * as Tables from "./SharedLogTables.ts"
 
-export interface Options {
-  /** Its name; one database has as many logs as there are names. */
-  readonly log: string
-  /** What the names of the tables begin with; "sealog" if left out. */
-  readonly tablePrefix?: string | undefined
-  /** How long one statement may take; 5 seconds if left out. */
-  readonly answerWithin?: Duration.Input | undefined
-  /** How long a statement that was not answered is tried again; 10 seconds if left out. */
-  readonly patience?: Duration.Input | undefined
-  /**
-   * When `follow` looks again: after `min`, and after twice as long each time that it finds nothing, up to
-   * `max`; 20 milliseconds and 1 second if left out.
-   */
-  readonly lookAgain?: { readonly min: Duration.Input; readonly max: Duration.Input } | undefined
-}
+export type { Options }
 
 /**
- * The tables are made if they are not there. Each statement takes a connection of its own: within a
- * transaction of the application it is one more.
+ * Creates missing tables. No statement is part of a transaction of the application. An invalid
+ * option is a defect: a `SettingRefused` that names the option.
  */
 export const layer = (
   options: Options
@@ -52,25 +40,23 @@ export const layer = (
 
 type Log = SharedLog["Service"]
 
-const make = Effect.fnUntraced(function* ({
-  answerWithin = "5 seconds",
-  log,
-  lookAgain = { min: "20 millis", max: "1 second" },
-  patience = "10 seconds",
-  tablePrefix = "sealog"
-}: Options) {
-  Rules.checkName(log)
-  Tables.checkPrefix(tablePrefix)
-  const ask = yield* Asking.make(log, { answerWithin, patience })
+/** A short `patience` makes single calls fail early, but does not stop a node. */
+const nodePatienceMillisMin = 60_000
+
+const make = Effect.fnUntraced(function* (options: Options) {
+  const settings = yield* Effect.orDie(check(options))
+  const { connections, log, patienceMillis, pollMillisMax, pollMillisMin, tablePrefix } = settings
   const statements = Statements.make(tablePrefix)
-  yield* Tables.prepare(ask, statements, { patience, prefix: tablePrefix })
+  const access = { ...settings, statements, pool: yield* Pool.acquire(connections) }
+  const ask = Asking.make(access)
+  yield* Tables.prepare(ask, statements, { patienceMillis, prefix: tablePrefix })
 
   const read = makeRead(log, ask, statements)
-  const [min, max] = [lookAgain.min, lookAgain.max].map((each) =>
-    Duration.toMillis(Duration.fromInputUnsafe(each))
-  ) as [number, number]
-  const pause = (idleLooks: number) => Effect.sleep(Math.min(min * 2 ** (idleLooks - 1), max))
+  const pause = (idleLooks: number) =>
+    Effect.sleep(Math.min(pollMillisMin * 2 ** (idleLooks - 1), pollMillisMax))
   return SharedLog.of({
+    patienceMillis: Math.max(patienceMillis, nodePatienceMillisMin),
+    nextHead: Heads.next(access),
     head: Effect.map(
       ask("read the head", statements.head, [log]),
       ([row]) => Rows.storedOf(row).head

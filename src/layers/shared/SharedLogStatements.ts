@@ -1,6 +1,5 @@
 /**
- * The SQL of `SharedLogSql` (SPEC §25): for PostgreSQL, and without what YugabyteDB and CockroachDB lack, on
- * which no test runs it.
+ * The SQL of `SharedLogSql` (SPEC §25), for PostgreSQL.
  *
  * Every write is one statement, and so one commit and one round trip; no process holds a lock while it
  * thinks. What decides changes the row of the log, under conditions on that row: so the database puts such
@@ -24,6 +23,12 @@ const headColumns = `head.term, head.leader, head.commits, head.last_term, head.
 
 /** Of the row of a log: $1 is its name, $2 and $3 who leads. */
 const isLed = "head.name = $1 AND head.term = $2 AND head.leader = $3"
+
+/** A role or a session may suppress warnings. This setting lasts until the commit has ended. */
+const showWarnings = "set_config('client_min_messages', 'warning', true)"
+
+/** True if the rows of this statement count only once the synchronous standby has its commit. */
+export const needsStandby = (statement: string): boolean => statement.includes(showWarnings)
 
 export type Statements = ReturnType<typeof make>
 
@@ -59,9 +64,12 @@ export function make(prefix: string) {
     ],
     /** Last of all: whoever finds a format finds everything. $1: the format. */
     setFormat: `INSERT INTO ${formats} (id, format) VALUES (1, $1) ON CONFLICT (id) DO NOTHING`,
+    /** No row: the tables do not exist yet. */
+    findFormat: `SELECT 1 WHERE to_regclass('${formats}') IS NOT NULL`,
     format: `SELECT format FROM ${formats} WHERE id = 1`,
 
     head: `SELECT ${headColumns} FROM ${log} AS head WHERE head.name = $1`,
+    heads: `SELECT head.name, ${headColumns} FROM ${log} AS head WHERE head.name = ANY($1::text[])`,
 
     /** $2 and $3: the term and the name of who wants to lead. No row: another one does. */
     lead: `INSERT INTO ${log} AS head VALUES ($1, $2, $3, 0, 0, 0, 0, 0, '', 0, 0, 0)
@@ -70,7 +78,7 @@ export function make(prefix: string) {
         term = excluded.term, leader = excluded.leader
       WHERE head.term < excluded.term
         OR (head.term = excluded.term AND head.leader = excluded.leader)
-      RETURNING ${headColumns}`,
+      RETURNING ${headColumns}, ${showWarnings}`,
 
     /**
      * $4: which append of the lead. $5, $6: the last entry before it, $7, $8: after it. $9 to $12: entries,
@@ -92,18 +100,17 @@ export function make(prefix: string) {
         FROM written, unnest($13::text[], $14::bytea[]) AS r(name, body)
         ON CONFLICT (log, name) DO UPDATE SET body = excluded.body
       )
-      SELECT name FROM written`,
+      SELECT name, ${showWarnings} FROM written`,
 
     /**
-     * What there is, and the term of the entry at index $2. It writes the row as it was: a database with a
-     * standby answers that only when the standby has everything before it, too. A plain look would find
-     * a commit that nobody but this server has yet.
+     * The head, and the term of the entry at index $2. The row lock goes into the WAL, so the commit waits
+     * until the standby has it and everything before it. An old primary would answer a plain read. An update
+     * would leave a row version behind, and a shared lock a multixact.
      */
     confirm: `WITH head AS (
-        UPDATE ${log} AS head SET commits = head.commits WHERE head.name = $1
-        RETURNING head.name, ${headColumns}
+        SELECT head.name, ${headColumns} FROM ${log} AS head WHERE head.name = $1 FOR NO KEY UPDATE
       )
-      SELECT ${headColumns}, there.term AS term_there
+      SELECT ${headColumns}, there.term AS term_there, ${showWarnings}
       FROM head LEFT JOIN ${entry} AS there ON there.log = head.name AND there."index" = $2`,
 
     /**
@@ -143,7 +150,7 @@ export function make(prefix: string) {
         INSERT INTO ${record} (log, name, body) SELECT name, '${moving}', $6::bytea FROM emptied
         ON CONFLICT (log, name) DO UPDATE SET body = excluded.body
       )
-      SELECT name FROM emptied`,
+      SELECT name, ${showWarnings} FROM emptied`,
 
     /** $4: the id of the snapshot, $5: the number of the piece. No row: another one leads. */
     savePiece: `INSERT INTO ${piece} AS piece (log, snapshot, number, body)
@@ -156,7 +163,7 @@ export function make(prefix: string) {
         snapshot = $4, snapshot_term = $5, snapshot_index = $6, snapshot_pieces = $7
       WHERE ${isLed} AND head.snapshot_index < $6 AND head.last_index >= $6
         AND $7 = (SELECT count(*) FROM ${piece} WHERE log = $1 AND snapshot = $4)
-      RETURNING head.name`,
+      RETURNING head.name, ${showWarnings}`,
 
     /** Some pieces of snapshots that do not count. No row: none are left, or another one leads. */
     removePieces: `DELETE FROM ${piece} WHERE log = $1 AND (snapshot, number) IN (

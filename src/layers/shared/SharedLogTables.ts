@@ -1,41 +1,37 @@
 /**
- * The tables of `SharedLogSql`: made by whoever needs them first, also by several at once, and refused if a
- * later release has made them (SPEC §25).
+ * Creates the tables of `SharedLogSql`, also from several processes at once, and rejects the tables of a
+ * later release (SPEC §25).
  */
-import type * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
-import * as Schedule from "effect/Schedule"
-import { invariant } from "../../domain/Invariant.ts"
 import { SharedLogFormatUnknown, type SharedLogUnavailable } from "../../domain/shared/Errors.ts"
 import type { Ask } from "./SharedLogAsking.ts"
+import { retry } from "./SharedLogRetry.ts"
 import * as Statements from "./SharedLogStatements.ts"
 
-export function checkPrefix(prefix: string): void {
-  const isPrefix = /^[a-z_][a-z0-9_]{0,40}$/.test(prefix)
-  invariant(isPrefix, "names of tables begin with up to 41 small letters, digits and _")
-}
+/** Processes that create the same table at once can fail each other; one of them advances each time. */
+const contentionMillisMax = 10_000
 
 export const prepare = Effect.fnUntraced(function* (
   ask: Ask,
   statements: Statements.Statements,
-  { patience, prefix }: { readonly patience: Duration.Input; readonly prefix: string }
+  { patienceMillis, prefix }: { readonly patienceMillis: number; readonly prefix: string }
 ): Effect.fn.Return<void, SharedLogFormatUnknown | SharedLogUnavailable> {
   const read = Effect.map(ask("read the format", statements.format), ([row]) => row?.format)
-  // Who may not make tables can still use them: they are made only if they are not there.
-  const found = yield* Effect.catch(read, () => Effect.undefined)
-  const format = Number(found ?? (yield* Effect.andThen(create(ask, statements, patience), read)))
+  // A role that may not create tables can still use existing ones.
+  const tables = yield* ask("find the tables", statements.findFormat)
+  const storedFormat = tables.length > 0 ? yield* read : undefined
+  if (storedFormat === undefined) {
+    yield* retry(create(ask, statements), Math.min(patienceMillis, contentionMillisMax), () => true)
+  }
+  const format = Number(storedFormat ?? (yield* read))
   if (format > Statements.format) {
     return yield* new SharedLogFormatUnknown({ prefix, format, known: Statements.format })
   }
 })
 
-const create = (ask: Ask, statements: Statements.Statements, patience: Duration.Input) =>
-  Effect.gen(function* () {
-    for (const statement of statements.create) yield* ask("make the tables", statement)
-    // Not every database knows these, and none needs them.
-    for (const statement of statements.tune) yield* Effect.ignore(ask("tune the tables", statement))
-    yield* ask("set the format", statements.setFormat, [Statements.format])
-  }).pipe(
-    // Processes that make the same table at once can refuse each other; each time one gets further.
-    Effect.retry(Schedule.upTo(Schedule.spaced("10 millis"), { duration: patience }))
-  )
+const create = Effect.fnUntraced(function* (ask: Ask, statements: Statements.Statements) {
+  for (const statement of statements.create) yield* ask("make the tables", statement)
+  // The log is correct without these settings.
+  for (const statement of statements.tune) yield* Effect.ignore(ask("tune the tables", statement))
+  yield* ask("set the format", statements.setFormat, [Statements.format])
+})

@@ -76,12 +76,8 @@ const live = (told: string, body: Effect.Effect<void, unknown, Scope.Scope>): vo
     return Effect.scoped(body)
   })
 
-/** A planted bug: the statement that confirms an append reads the row, and does not write it. */
-const looking = (statement: string): string =>
-  statement.replace(
-    /UPDATE (\w+) AS head SET commits = head.commits (WHERE \S+ = \S+)\s+RETURNING ([^)]+)/,
-    (_, table, where, columns) => `SELECT ${columns} FROM ${table} AS head ${where}`
-  )
+/** A planted bug: the statement that confirms an append reads the row without locking it. */
+const looking = (statement: string): string => statement.replace("FOR NO KEY UPDATE", "")
 
 /** Appends one entry after the other, and does not care how long an answer takes. */
 const write = (writer: Writer, count: number, acknowledged: Array<string>) =>

@@ -1,0 +1,61 @@
+/**
+ * `nextHead` of `SharedLogSql`: one plain query reads the heads of all open logs (SPEC §25).
+ *
+ * Proof: `test/layers/shared/SharedLogCost.test.ts`.
+ */
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import { SharedLogUnavailable } from "../../domain/shared/Errors.ts"
+import { type Head, idleMillis } from "../../services/SharedLog.ts"
+import * as Asking from "./SharedLogAsking.ts"
+import type { Pool } from "./SharedLogPool.ts"
+import * as Rows from "./SharedLogRows.ts"
+
+/** One query and the logs that wait for it. Its fiber ends when the last waiter leaves. */
+interface Round {
+  readonly waiters: Set<{ readonly log: string }>
+  readonly fiber: Fiber.Fiber<ReadonlyMap<unknown, Asking.Row>, SharedLogUnavailable>
+}
+
+/** The rounds whose query is not sent yet, by pool and by the options that affect the query. */
+const openRounds = new WeakMap<Pool, Map<string, Round>>()
+
+export function next(
+  options: Asking.Options & { readonly tablePrefix: string }
+): Effect.Effect<Head, SharedLogUnavailable> {
+  const { answerMillis, log, patienceMillis, pool, statements, tablePrefix } = options
+  const key = `${tablePrefix} ${answerMillis} ${patienceMillis}`
+  const rounds = openRounds.get(pool) ?? new Map<string, Round>()
+  openRounds.set(pool, rounds)
+
+  const query = Effect.fnUntraced(function* (waiters: Round["waiters"]) {
+    yield* Effect.sleep(idleMillis)
+    rounds.delete(key)
+    const names = Array.from(waiters, (waiter) => waiter.log)
+    const rows = yield* Asking.make(options)("read the heads", statements.heads, [names])
+    return new Map(rows.map((row) => [row.name, row]))
+  })
+
+  const enter = Effect.map(Effect.context<never>(), (context) => {
+    const waiter = { log }
+    const waiters = (rounds.get(key)?.waiters ?? new Set()).add(waiter)
+    const round = rounds.get(key) ?? { waiters, fiber: Effect.runForkWith(context)(query(waiters)) }
+    rounds.set(key, round)
+    return { round, waiter }
+  })
+
+  return Effect.acquireUseRelease(
+    enter,
+    ({ round }) => Fiber.join(round.fiber),
+    ({ round, waiter }) =>
+      Effect.sync(() => {
+        round.waiters.delete(waiter)
+        if (round.waiters.size > 0) return
+        if (rounds.get(key) === round) rounds.delete(key)
+        round.fiber.interruptUnsafe()
+      })
+  ).pipe(
+    Effect.map((rows) => Rows.storedOf(rows.get(log)).head),
+    Effect.mapError(({ cause, operation }) => new SharedLogUnavailable({ log, operation, cause }))
+  )
+}

@@ -1,0 +1,87 @@
+/**
+ * The options of `SharedLogSql`, their defaults and their checks.
+ *
+ * Proof: `test/layers/shared/SharedLogOptions.test.ts`.
+ */
+import * as Duration from "effect/Duration"
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import { sharedLogNameMax } from "../../domain/Limits.ts"
+import { SettingRefused } from "../../domain/SettingRefused.ts"
+import { defaultPatienceMillis } from "./SharedLogRetry.ts"
+import { isName } from "./SharedLogRules.ts"
+
+export interface Options {
+  /** The name of the log. One database holds any number of logs. */
+  readonly log: string
+  /** The prefix of the table names. Default: "sealog". */
+  readonly tablePrefix?: string | undefined
+  /** How long one statement may take, and how long it may wait for a connection. Default: 5 seconds. */
+  readonly answerWithin?: Duration.Input | undefined
+  /**
+   * How long an unanswered statement is retried. Default: 5 minutes. A node stops after this time, but not
+   * before one minute.
+   */
+  readonly patience?: Duration.Input | undefined
+  /**
+   * The size of the pool that the logs of one `SqlClient` share, beside the pool of the application.
+   * Default: 4. With 0, each statement borrows a connection of the application.
+   */
+  readonly connections?: number | undefined
+  /**
+   * How often `follow` polls: after `min`, doubling up to `max` while it finds nothing. Default: 20
+   * milliseconds and 1 second.
+   */
+  readonly lookAgain?: { readonly min: Duration.Input; readonly max: Duration.Input } | undefined
+}
+
+const connectionsMax = 1_000
+
+/** Unknown options are only logged: a program may pass an object that has options of its own too. */
+export const check = Effect.fnUntraced(function* ({
+  answerWithin = "5 seconds",
+  connections = 4,
+  log,
+  lookAgain = { min: "20 millis", max: "1 second" },
+  patience = defaultPatienceMillis,
+  tablePrefix = "sealog",
+  ...others
+}: Options) {
+  if (typeof log !== "string" || !isName(log)) {
+    return yield* invalid("log", `a name of 1 to ${sharedLogNameMax} characters without NUL`)
+  }
+  if (typeof tablePrefix !== "string" || !/^[a-z_][a-z0-9_]{0,40}$/.test(tablePrefix)) {
+    const expected = "1 to 41 lowercase letters, digits or underscores, without a digit in front"
+    return yield* invalid("tablePrefix", expected)
+  }
+  if (!Number.isInteger(connections) || connections < 0 || connections > connectionsMax) {
+    return yield* invalid("connections", `a whole number from 0 to ${connectionsMax}`)
+  }
+  const unknownNames = Object.keys(others).join(", ")
+  if (unknownNames !== "") {
+    yield* Effect.logWarning(`the log ${log} ignores unknown options: ${unknownNames}`)
+  }
+  return {
+    log,
+    tablePrefix,
+    connections,
+    answerMillis: yield* millisOf("answerWithin", answerWithin, 1),
+    patienceMillis: yield* millisOf("patience", patience, 0),
+    pollMillisMin: yield* millisOf("lookAgain.min", lookAgain?.min, 0),
+    pollMillisMax: yield* millisOf("lookAgain.max", lookAgain?.max, 0)
+  }
+})
+
+const invalid = (setting: string, expected: string) =>
+  new SettingRefused({ setting, reason: "invalid", expected })
+
+function millisOf(
+  name: string,
+  input: Duration.Input,
+  millisMin: number
+): Effect.Effect<number, SettingRefused> {
+  const duration = Number.isNaN(input) ? Option.none() : Duration.fromInput(input)
+  return Option.isSome(duration) && Duration.toMillis(duration.value) >= millisMin
+    ? Effect.succeed(Duration.toMillis(duration.value))
+    : Effect.fail(invalid(name, `a duration of at least ${millisMin} ms, such as "5 seconds"`))
+}

@@ -1,0 +1,43 @@
+/**
+ * How long a node waits for its `SharedLog`: minutes while it runs, and one second once it closes (SPEC §25).
+ *
+ * Proof: `test/layers/shared/SharedLogPatience.test.ts`.
+ */
+import * as Data from "effect/Data"
+import * as Deferred from "effect/Deferred"
+import * as Effect from "effect/Effect"
+import { SharedLogUnavailable } from "../../domain/shared/Errors.ts"
+import type { SharedLog } from "../../services/SharedLog.ts"
+import * as RunningClock from "../RunningClock.ts"
+import { defaultPatienceMillis, retry } from "./SharedLogRetry.ts"
+
+const closingMillisMax = 1_000
+
+class SharedLogAbandoned extends Data.TaggedError("SharedLogAbandoned") {
+  override readonly message =
+    "it was closed before the database answered; the last write may still commit"
+}
+
+/** Every call of `SharedLog` may be repeated. */
+export const patiently = <A, E>(
+  { patienceMillis = defaultPatienceMillis }: SharedLog["Service"],
+  call: Effect.Effect<A, E>,
+  isPatient: () => boolean = () => true
+): Effect.Effect<A, E> =>
+  retry(call, patienceMillis, (error) => error instanceof SharedLogUnavailable && isPatient())
+
+/** Abandons the call shortly after `closing` completes. An abandoned write may still commit. */
+export const untilClosed = <A, E>(
+  shared: SharedLog["Service"],
+  call: Effect.Effect<A, E>,
+  closing: Deferred.Deferred<void>
+) =>
+  Effect.raceFirst(
+    patiently(shared, call, () => !Deferred.isDoneUnsafe(closing)),
+    Effect.flatMap(Deferred.await(closing), () =>
+      RunningClock.timeoutOrElse(Effect.never, {
+        duration: closingMillisMax,
+        orElse: () => Effect.fail(new SharedLogAbandoned())
+      })
+    )
+  )

@@ -1,0 +1,97 @@
+/**
+ * The connections that all logs of one `SqlClient` share (SPEC §25).
+ *
+ * An application's transactions may hold its whole pool while they wait for a write to a log. So the logs
+ * open a second pool with the same configuration. Proof: `test/layers/shared/SharedLogCost.test.ts`.
+ */
+import type { PgClient, PgPoolConfig } from "@effect/sql-pg/PgClient"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Fiber from "effect/Fiber"
+import * as Predicate from "effect/Predicate"
+import * as Reactivity from "effect/reactivity/Reactivity"
+import * as Scope from "effect/Scope"
+import { SqlClient } from "effect/sql/SqlClient"
+import * as RunningClock from "../RunningClock.ts"
+
+export interface Pool {
+  /** An exclusive connection, outside of any transaction that the caller has open. */
+  readonly reserve: SqlClient["reserve"]
+  /** Why a statement may get no connection, and what to do. */
+  readonly shortage: string
+  /** The problems that are logged already, so that a thousand logs report each once. */
+  readonly loggedProblems: Set<"outage" | "driver">
+}
+
+interface Usage {
+  logCount: number
+  readonly scope: Scope.Closeable
+  readonly pool: Effect.Effect<Pool>
+}
+
+/** By client and pool size. */
+const usages = new WeakMap<SqlClient, Map<number, Usage>>()
+
+/** A silent server delays the close of its connections, which then goes on in the background. */
+const closeMillisMax = 250
+
+/** The pool stays open until the scope of its last log closes. */
+export const acquire = Effect.fnUntraced(function* (size: number) {
+  const client = yield* SqlClient
+  const newScope = Scope.makeUnsafe()
+  const pool = yield* Effect.cached(Scope.provide(open(client, size), newScope))
+  const bySize = usages.get(client) ?? new Map<number, Usage>()
+  const usage = bySize.get(size) ?? { logCount: 0, scope: newScope, pool }
+  usages.set(client, bySize.set(size, usage))
+  usage.logCount += 1
+  yield* Effect.addFinalizer(() => {
+    usage.logCount -= 1
+    if (usage.logCount > 0) return Effect.void
+    bySize.delete(size)
+    return Effect.flatMap(Effect.forkDetach(Scope.close(usage.scope, Exit.void)), (closing) =>
+      RunningClock.timeoutOption(Fiber.await(closing), closeMillisMax)
+    )
+  })
+  return yield* usage.pool
+}, Effect.uninterruptible)
+
+const isPgClient = (client: SqlClient): client is SqlClient & PgClient =>
+  Predicate.hasProperty(client, "~@effect/sql-pg/PgClient") &&
+  Predicate.hasProperty(client, "poolStats")
+
+/** Connects to nothing yet. */
+const open = Effect.fnUntraced(function* (
+  client: SqlClient,
+  size: number
+): Effect.fn.Return<Pool, never, Scope.Scope> {
+  if (size === 0 || !isPgClient(client)) return borrow(client)
+  // A single connection may have state that a new one would lack, such as the schema of the tables.
+  if ((yield* client.poolStats).max === 1) return borrow(client)
+  const driver = yield* Effect.promise(() =>
+    import("@effect/sql-pg/PgClient").catch(() => undefined)
+  )
+  if (driver === undefined) return borrow(client)
+  const config: PgPoolConfig = client.config
+  const { reserve } = yield* driver
+    .make({
+      ...config,
+      minConnections: 0,
+      maxConnections: size,
+      multiplex: false,
+      // An old primary still answers plain reads. A new connection follows the address to its successor.
+      connectionTTL: config.connectionTTL ?? "1 minute"
+    })
+    .pipe(Effect.provide(Reactivity.layer), Effect.orDie)
+  return {
+    reserve,
+    shortage: `the database is unreachable, or all ${size} connections of the logs are busy; if it is up, raise the option connections`,
+    loggedProblems: new Set()
+  }
+})
+
+const borrow = ({ reserve }: SqlClient): Pool => ({
+  reserve,
+  shortage:
+    "the database is unreachable, or the application's pool is exhausted, for example by transactions that wait for this log; provide a separate SqlClient to SharedLogSql",
+  loggedProblems: new Set()
+})

@@ -1,0 +1,38 @@
+/**
+ * Retries a call to a database that is unavailable (SPEC §25).
+ *
+ * Proof: `test/layers/shared/SharedLogPatience.test.ts`.
+ */
+import * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import * as Random from "effect/Random"
+import * as RunningClock from "../RunningClock.ts"
+
+/** Long enough for the failover of a managed database. */
+export const defaultPatienceMillis = 5 * 60_000
+
+const pauseMillisMin = 10
+const pauseMillisMax = 1_000
+
+/**
+ * Fails with the last error once the process has run for `patienceMillis` since the first attempt began. So
+ * two nested retries take the longer of their times, not the sum.
+ */
+export const retry = <A, E>(
+  call: Effect.Effect<A, E>,
+  patienceMillis: number,
+  isRetryable: (error: E) => boolean
+): Effect.Effect<A, E> =>
+  Clock.clockWith((clock) => {
+    const deadline = RunningClock.nowMillisUnsafe(clock) + patienceMillis
+    const attempt = (pauseMillis: number): Effect.Effect<A, E> =>
+      Effect.catch(call, (error) =>
+        isRetryable(error) && RunningClock.nowMillisUnsafe(clock) < deadline
+          ? Random.next.pipe(
+              Effect.flatMap((jitter) => Effect.sleep(pauseMillis * (1 - jitter / 4))),
+              Effect.flatMap(() => attempt(Math.min(2 * pauseMillis, pauseMillisMax)))
+            )
+          : Effect.fail(error)
+      )
+    return attempt(pauseMillisMin)
+  })

@@ -1,0 +1,67 @@
+/**
+ * Detects a commit whose wait for the synchronous standby was cancelled (SPEC §25).
+ *
+ * PostgreSQL reports such a commit as successful and only sends a warning. An ordinary role cannot query
+ * the standby's position, and `@effect/sql-pg` discards warnings. So this module taps the driver's private
+ * message handler, and trusts the tap only after a test message has arrived through it.
+ * Proof: `test/layers/shared/SharedLogStandby.test.ts`.
+ */
+import * as Effect from "effect/Effect"
+import type { Connection } from "effect/sql/SqlConnection"
+import type { SqlError } from "effect/sql/SqlError"
+
+interface Message {
+  readonly _tag?: string
+  readonly fields?: { readonly routine?: string }
+}
+
+interface Session {
+  dispatch?: (message: Message) => void
+}
+
+/** The counter of one connection. */
+export interface Warnings {
+  readonly cancelledWaits: number
+}
+
+interface Tap {
+  cancelledWaits: number
+  /** `undefined` until the test message was sent. */
+  isWorking: boolean | undefined
+}
+
+const taps = new WeakMap<Session, Tap>()
+
+/** INFO reaches the client at every `client_min_messages`, and stays out of the server's log. */
+const probe = "DO $$ BEGIN RAISE INFO 'sealog'; END $$"
+
+/** Returns `undefined` if the warnings of this reserved connection cannot be observed. */
+export function observe(
+  connection: Connection,
+  isPermanent: (error: SqlError) => boolean
+): Effect.Effect<Warnings | undefined, SqlError> {
+  const session = (connection as { connection?: { base?: Session } }).connection?.base
+  if (typeof session?.dispatch !== "function") return Effect.undefined
+  const tap = taps.get(session) ?? install(session, session.dispatch)
+  if (tap.isWorking !== undefined) return Effect.succeed(tap.isWorking ? tap : undefined)
+  return connection.execute(probe, [], undefined).pipe(
+    Effect.catch((error) => (isPermanent(error) ? Effect.void : Effect.fail(error))),
+    Effect.map(() => {
+      tap.isWorking ??= false
+      return tap.isWorking ? tap : undefined
+    })
+  )
+}
+
+function install(session: Session, dispatch: (message: Message) => void): Tap {
+  const tap: Tap = { cancelledWaits: 0, isWorking: undefined }
+  session.dispatch = (message) => {
+    // The text of a warning depends on the server's language; the name of its source function does not.
+    const routine = message?._tag === "NoticeResponse" ? message.fields?.routine : undefined
+    if (routine !== undefined) tap.isWorking = true
+    if (routine?.startsWith("SyncRep")) tap.cancelledWaits += 1
+    dispatch.call(session, message)
+  }
+  taps.set(session, tap)
+  return tap
+}
