@@ -149,6 +149,23 @@ export const startPair = Effect.fnUntraced(function* (standbyIs: "synchronous" |
   return { primary, standby, promote }
 })
 
+/** With the standbys `a` and `b`, and this value of `synchronous_standby_names`. */
+export const startThree = Effect.fnUntraced(function* (standbyNames: string) {
+  const { place, primary } = yield* startAlone
+  const startStandby = (name: string) => {
+    const source = `${primary.url}?application_name=${name}`
+    const copying = ["-D", name, "--write-recovery-conf", "--checkpoint=fast", "--no-sync"]
+    return Effect.andThen(
+      primary.run("pg_basebackup", "-d", source, ...copying),
+      serve(place, name)
+    )
+  }
+  const [a, b] = [yield* startStandby("a"), yield* startStandby("b")]
+  const setting = `ALTER SYSTEM SET synchronous_standby_names = '${standbyNames}'`
+  yield* primary.query(setting, "SELECT pg_reload_conf()")
+  return { primary, a, b }
+})
+
 /** Returns where programs connect. */
 export const start = ({ hasStandby }: { readonly hasStandby: boolean }) =>
   hasStandby

@@ -1,0 +1,154 @@
+/** What logs cost a PostgreSQL and the application beside them: row versions, statements, connections. */
+import * as PgClient from "@effect/sql-pg/PgClient"
+import { afterAll, assert, beforeAll, it } from "@effect/vitest"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Fiber from "effect/Fiber"
+import * as Layer from "effect/Layer"
+import * as Redacted from "effect/Redacted"
+import * as References from "effect/References"
+import * as Reactivity from "effect/reactivity/Reactivity"
+import * as Scope from "effect/Scope"
+import * as SqlClient from "effect/sql/SqlClient"
+import * as TestClock from "effect/testing/TestClock"
+import * as SharedLogSql from "../../../src/layers/shared/SharedLogSql.ts"
+import { idleMillis, SharedLog } from "../../../src/services/SharedLog.ts"
+import { everything, lead } from "../../contracts/SharedLogWriter.ts"
+import { answered } from "../../processes/Asking.ts"
+import * as Postgres from "../../processes/Postgres.ts"
+import * as FaultySql from "../../support/FaultySql.ts"
+
+const scope = Scope.makeUnsafe()
+let url: string
+beforeAll(async () => {
+  if (Postgres.missing !== undefined) return
+  url = await Effect.runPromise(Scope.provide(Postgres.start({ hasStandby: false }), scope))
+})
+afterAll(() => Effect.runPromise(Scope.close(scope, Exit.void)))
+
+/** The test clock keeps every deadline from expiring by itself. */
+const test = (name: string, body: (log: string) => Effect.Effect<void, unknown, Scope.Scope>) =>
+  it.effect(name, (context) => {
+    context.skip(Postgres.missing !== undefined, Postgres.missing)
+    return Effect.provideService(body(name), References.MinimumLogLevel, "None")
+  })
+
+const connect = (config: PgClient.PgPoolConfig = {}) =>
+  Effect.provide(PgClient.make({ url: Redacted.make(url), ...config }), Reactivity.layer)
+
+const open = (sql: SqlClient.SqlClient, options: SharedLogSql.Options) =>
+  Layer.build(SharedLogSql.layer(options)).pipe(
+    Effect.provideService(SqlClient.SqlClient, sql),
+    Effect.map((context) => Context.get(context, SharedLog))
+  )
+
+const connectChanging = Effect.fnUntraced(function* (change: FaultySql.Faults["change"]) {
+  const faults = Object.assign(new FaultySql.Faults(), { change })
+  return Context.get(
+    yield* Layer.build(FaultySql.layer(yield* connect(), faults)),
+    SqlClient.SqlClient
+  )
+})
+
+const names = Array.from({ length: 8 }, (_, nth) => `${nth}`)
+
+test("a read writes no row version", (log) =>
+  Effect.gen(function* () {
+    const sql = yield* connect()
+    const writer = yield* lead(yield* open(sql, { log }), "one")
+    const version = sql.unsafe("SELECT ctid::text, xmin::text FROM sealog_log WHERE name = $1", [
+      log
+    ])
+    const before = yield* version
+    yield* writer.log.confirm(writer.lead, writer.last)
+    assert.deepStrictEqual(yield* version, before)
+  }))
+
+test("idle logs share one plain query, also after the first has closed", (log) =>
+  Effect.gen(function* () {
+    const statements: Array<string> = []
+    const sql = yield* connectChanging((statement) => {
+      statements.push(statement)
+      return statement
+    })
+    const writers = yield* Effect.forEach(names, (name) =>
+      Effect.flatMap(open(sql, { log: `${log} ${name}` }), (shared) => lead(shared, name))
+    )
+    for (let round = 0; round < 2; round++) {
+      statements.length = 0
+      const [first, ...others] = yield* Effect.forEach(writers, (writer) =>
+        Effect.forkChild(writer.log.nextHead!, { startImmediately: true })
+      )
+      yield* Fiber.interrupt(first!)
+      yield* TestClock.adjust(idleMillis)
+      const heads = yield* Effect.forEach(others, (fiber) => Fiber.join(fiber))
+      assert.deepStrictEqual(
+        heads.map((head) => head.lead.leader),
+        names.slice(1)
+      )
+      assert.lengthOf(statements, 1)
+      assert.notMatch(statements[0]!, /UPDATE|SHARE/)
+    }
+  }))
+
+test("logs write while the application holds its whole pool, and close their own", (log) =>
+  Effect.gen(function* () {
+    const sql = yield* connect({ maxConnections: 2, applicationName: "full" })
+    const [connection] = yield* Effect.all([sql.reserve, sql.reserve])
+    const query = "SELECT 1 FROM pg_stat_activity WHERE application_name = 'full'"
+    const extraCount = Effect.map(
+      connection.execute(query, [], undefined),
+      (rows) => rows.length - 2
+    )
+    yield* Effect.gen(function* () {
+      const logs = yield* Effect.forEach(names, (name) =>
+        open(sql, { log: `${log} ${name}`, connections: 3 })
+      )
+      yield* Effect.forEach(logs, (shared) => lead(shared, "one"), { concurrency: "unbounded" })
+      assert.oneOf(yield* extraCount, [1, 2, 3])
+    }).pipe(Effect.scoped)
+    yield* TestClock.withLive(answered(Effect.map(extraCount, (count) => count === 0 || undefined)))
+  }))
+
+test("the pool outlives the log that opened it", (log) =>
+  Effect.gen(function* () {
+    const sql = yield* connect()
+    const firstScope = yield* Scope.make()
+    yield* Scope.provide(open(sql, { log }), firstScope)
+    const second = yield* open(sql, { log })
+    yield* Scope.close(firstScope, Exit.void)
+    yield* (yield* lead(second, "one")).append("a")
+    assert.deepStrictEqual(yield* everything(second), ["1.1 noop a"])
+  }))
+
+test("the error names an exhausted pool of the application", (log) =>
+  Effect.gen(function* () {
+    const sql = yield* connect({ maxConnections: 2 })
+    const shared = yield* open(sql, { log, connections: 0, patience: 0 })
+    yield* Effect.all([sql.reserve, sql.reserve])
+    const failure = yield* Effect.forkChild(Effect.flip(shared.head), { startImmediately: true })
+    yield* TestClock.adjust("5 seconds")
+    assert.include((yield* Fiber.join(failure)).message, "the application's pool is exhausted")
+  }))
+
+test("a client with one connection keeps its schema", (log) =>
+  Effect.gen(function* () {
+    const sql = yield* connect({ maxConnections: 1 })
+    yield* sql.unsafe("CREATE SCHEMA tenant")
+    yield* sql.unsafe("SET search_path = tenant")
+    yield* lead(yield* open(sql, { log }), "one")
+    assert.lengthOf(yield* sql.unsafe("SELECT 1 FROM tenant.sealog_log"), 1)
+  }))
+
+test("an unsupported statement is not retried", (log) =>
+  Effect.gen(function* () {
+    let count = 0
+    const sql = yield* connectChanging((statement) => {
+      if (!statement.includes("SET STORAGE")) return statement
+      count += 1
+      return "DO $$ BEGIN RAISE feature_not_supported; END $$"
+    })
+    yield* open(sql, { log, tablePrefix: "untuned" })
+    assert.strictEqual(count, 2)
+  }))
