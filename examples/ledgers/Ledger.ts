@@ -8,11 +8,26 @@ import * as Schema from "effect/Schema"
 import { type KekProvider, KvStore } from "../../src/index.ts"
 import { SharedLogSql, SharedNode } from "../../src/shared.ts"
 
+/** The request failed for now, as during a failover of the database. Send it again. */
+class LedgerBusy extends Schema.TaggedError<LedgerBusy>()("LedgerBusy", {
+  message: Schema.String
+}) {}
+
 export const Ledger = Entity.make("Ledger", [
-  /** Booked twice, it is there once. */
-  Rpc.make("Book", { payload: { entry: Schema.Int } }),
-  Rpc.make("Count", { success: Schema.Int })
+  /** Booking an entry twice stores it once. */
+  Rpc.make("Book", { payload: { entry: Schema.Int }, error: LedgerBusy }),
+  Rpc.make("Count", { success: Schema.Int, error: LedgerBusy })
 ])
+
+/** A stopped node is a defect, so that the cluster restarts the entity and opens the log again. */
+const orBusy = <A>(
+  request: Effect.Effect<A, { readonly _tag: string; readonly message: string }>
+) =>
+  Effect.catch(request, (error) =>
+    error._tag === "NodeStopped"
+      ? Effect.die(error)
+      : Effect.fail(new LedgerBusy({ message: error.message }))
+  )
 
 /** How many are open in this process. */
 export const open = { count: 0 }
@@ -35,11 +50,11 @@ export const layer = (kek: Layer.Layer<KekProvider>) =>
   Ledger.toLayer(
     Effect.map(Effect.orDie(opened), (store) => ({
       Book: ({ payload }) =>
-        Effect.orDie(
+        orBusy(
           Effect.asVoid(store.put(Buffer.from(`entry/${payload.entry}`), Buffer.from("booked")))
         ),
       Count: () =>
-        Effect.orDie(
+        orBusy(
           Effect.map(
             store.range({ span: { _tag: "Prefix", prefix: entries }, limit: 1_000 }),
             (page) => page.entries.length

@@ -50,7 +50,12 @@ class Runner {
 const runners = [first, second, third].map((port) => new Runner(port))
 const [one, other, victim] = runners as [Runner, Runner, Runner]
 
-const told = async (what: string) => {
+const stop = () => {
+  for (const runner of runners) runner.process.kill("SIGTERM")
+}
+process.once("SIGTERM", stop)
+
+const report = async (what: string) => {
   const living = runners.filter((runner) => runner.process.signalCode === null)
   const answers = await Promise.all(living.map((runner) => runner.ask("open")))
   const each = answers.map((answer) => answer.replace(" ", " ledgers open, heap of ")).join(" MB; ")
@@ -62,18 +67,18 @@ try {
   const half = Math.ceil(count / 2)
   const book = (entry: number) =>
     Promise.all([one.ask(`book ${entry} 0 ${half}`), other.ask(`book ${entry} ${half} ${count}`)])
-  await told("before")
+  await report("before")
   await book(1)
-  await told(`an entry is booked in each of ${count} ledgers`)
+  await report(`an entry is booked in each of ${count} ledgers`)
   const booking = book(2)
   setTimeout(() => victim.process.kill("SIGKILL"), 1_000)
   await booking
-  await told("another one is, and a process was killed meanwhile")
+  await report("another one is, and a process was killed meanwhile")
   const found = Number(await one.ask(`count 0 ${count}`))
   const isWhole = found === 2 * count
   console.log(isWhole ? `all ${found} entries are there` : `${found} of ${2 * count} are there`)
   if (!isWhole) process.exitCode = 1
 } finally {
-  for (const runner of runners) runner.process.kill("SIGTERM")
+  stop()
   rmSync(directory, { recursive: true })
 }

@@ -37,9 +37,11 @@ const ledgers = Ledger.layer(KekProviderMemory.layer({ bytes: readFileSync(kekFi
   Layer.provide(PgClient.layer({ url: Redacted.make(database), maxConnections: 20 }))
 )
 
+const retries = Schedule.upTo(Schedule.spaced("200 millis"), { duration: "10 minutes" })
+
 const program = Effect.gen(function* () {
   const clientOf = yield* Ledger.Ledger.client
-  /** One that moves, or whose process has died, is asked again until it is somewhere else. */
+  /** Retries after defects too: a ledger may move, restart, lose its process or wait for the database. */
   const each = <A, E>(
     [from = 0, until = 0]: ReadonlyArray<number>,
     ask: (ledger: ReturnType<typeof clientOf>) => Effect.Effect<A, E>
@@ -47,7 +49,12 @@ const program = Effect.gen(function* () {
     Effect.forEach(
       Array.from({ length: until - from }, (_, at) => clientOf(String(from + at))),
       (ledger) =>
-        ask(ledger).pipe(Effect.timeout("15 seconds"), Effect.retry(Schedule.spaced("200 millis"))),
+        ask(ledger).pipe(
+          Effect.timeout("15 seconds"),
+          Effect.sandbox,
+          Effect.retry(retries),
+          Effect.catch(Effect.failCause)
+        ),
       { concurrency: 32 }
     )
   const answer = Effect.fnUntraced(function* (line: string) {

@@ -4,6 +4,7 @@ import * as Effect from "effect/Effect"
 import { keptPorts } from "../processes/KeptPort.ts"
 import * as Postgres from "../processes/Postgres.ts"
 import * as ProgramRun from "../processes/ProgramRun.ts"
+import * as LedgersFailover from "./LedgersFailover.ts"
 
 it.live("ledgers of a killed process go on in the others, with all that was booked", (context) =>
   Effect.gen(function* () {
@@ -16,5 +17,13 @@ it.live("ledgers of a killed process go on in the others, with all that was book
     const output = `${ended.stdout}${ended.stderr}`
     expect(ended.code, output).toBe(0)
     expect(ended.stdout.trim().split("\n").at(-1)).toBe("all 120 entries are there")
+  })
+)
+
+it.live("ledgers lose nothing when the database fails over to its standby", (context) =>
+  Effect.gen(function* () {
+    if (Postgres.missing !== undefined) return context.skip(Postgres.missing)
+    const result = yield* LedgersFailover.run({ count: 100, outageSeconds: 0 }, () => Effect.void)
+    expect(result).toBe("all 200 entries are there")
   })
 )
