@@ -56,8 +56,7 @@ export const acquire = Effect.fnUntraced(function* (size: number) {
 }, Effect.uninterruptible)
 
 const isPgClient = (client: SqlClient): client is SqlClient & PgClient =>
-  Predicate.hasProperty(client, "~@effect/sql-pg/PgClient") &&
-  Predicate.hasProperty(client, "poolStats")
+  Predicate.hasProperty(client, "~@effect/sql-pg/PgClient")
 
 /** Connects to nothing yet. */
 const open = Effect.fnUntraced(function* (
@@ -65,13 +64,15 @@ const open = Effect.fnUntraced(function* (
   size: number
 ): Effect.fn.Return<Pool, never, Scope.Scope> {
   if (size === 0 || !isPgClient(client)) return borrow(client)
+  const config: PgPoolConfig = client.config
+  // Version 4.0 of the driver has no `poolStats`.
+  const { max } = yield* client.poolStats ?? Effect.succeed({ max: config.maxConnections ?? 1 })
   // A single connection may have state that a new one would lack, such as the schema of the tables.
-  if ((yield* client.poolStats).max === 1) return borrow(client)
+  if (max === 1) return borrow(client)
   const driver = yield* Effect.promise(() =>
     import("@effect/sql-pg/PgClient").catch(() => undefined)
   )
   if (driver === undefined) return borrow(client)
-  const config: PgPoolConfig = client.config
   const { reserve } = yield* driver
     .make({
       ...config,
