@@ -17,6 +17,7 @@ export {
   SharedLogTrimmed,
   SharedLogUnavailable
 } from "./domain/shared/Errors.ts"
+export { SharedLogNotSealed } from "./domain/shared/SharedLogNotSealed.ts"
 /** A node that can move its log from a directory to a `SharedLog` while it is used. */
 export * as MovableNode from "./layers/node/MovableNode.ts"
 /** `layer` and `layerKv`, as in `Sealog`; each requires a `SharedLog`. */

@@ -88,7 +88,7 @@ export class SharedLogFormatUnknown extends Schema.TaggedError<SharedLogFormatUn
 
 /** Nothing was changed. */
 export class LogMoveRefused extends Schema.TaggedError<LogMoveRefused>()("LogMoveRefused", {
-  reason: Schema.Literals(["notAlone", "notReady", "overtaken", "database"]),
+  reason: Schema.Literals(["notAlone", "notReady", "notSealed", "overtaken", "database"]),
   detail: Schema.optional(Schema.String)
 }) {
   override get message() {
@@ -99,6 +99,8 @@ export class LogMoveRefused extends Schema.TaggedError<LogMoveRefused>()("LogMov
 const advice = {
   notAlone: "other members have it too; remove them from the cluster first",
   notReady: "this node does not lead yet; try again",
+  notSealed:
+    "the option sealing is set, and the log is not encrypted; encrypt it with EncryptionAdmin and Cutover first",
   overtaken: "it forgot entries that were not copied yet; try again",
   database: "the database has refused it"
 } as const

@@ -49,7 +49,8 @@ export interface Head {
   readonly origin: SnapshotProof.Origin
 }
 
-const magic = "SEALFIL"
+/** The first bytes of every file. */
+export const magic = "SEALFIL"
 const firstVersion = 0x01
 const beginBytes = 12
 const kekKind = 0x01

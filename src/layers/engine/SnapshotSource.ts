@@ -9,6 +9,7 @@ import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import * as ReplicatedState from "../../domain/apply/ReplicatedState.ts"
+import type { SidecarState } from "../../domain/encryption/SidecarState.ts"
 import type { GroupId, Revision } from "../../domain/Ids.ts"
 import type { Snapshot } from "../../domain/raft/Snapshot.ts"
 import { SnapshotChunks } from "../../domain/snapshot/SnapshotChunks.ts"
@@ -23,6 +24,8 @@ export interface SnapshotSource {
   readonly revision: Revision
   /** Of the cluster then: what a reader must know. */
   readonly level: number
+  /** The keys in this snapshot. */
+  readonly sidecar: SidecarState
   /** The header, then chunks; each is made when it is asked for. From its beginning at every run. */
   readonly bytes: Stream.Stream<Uint8Array>
 }
@@ -45,7 +48,7 @@ export const open = (
     const of = { ceiling: index, cutover: sidecar.raftEnvelopeCutoverIndex, term }
     const bytes = Stream.suspend(() => pulled(new SnapshotChunks(reader, of, options)))
     const snapshot = { index, term, membership: members.configuration }
-    return { of, snapshot, revision, level: members.level, bytes }
+    return { of, snapshot, revision, level: members.level, sidecar, bytes }
   })
 
 /** Once per chunk. */

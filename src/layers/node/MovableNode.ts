@@ -15,6 +15,7 @@ import { SharedLead } from "../../services/SharedLead.ts"
 import type { SharedLog } from "../../services/SharedLog.ts"
 import * as LogMoveLive from "../shared/LogMoveLive.ts"
 import { MovableLog } from "../shared/MovableLog.ts"
+import * as SharedSealingLive from "../shared/SharedSealingLive.ts"
 import * as NodeIdentityFile from "../storage/NodeIdentityFile.ts"
 import * as CsprngNode from "./CsprngNode.ts"
 import * as Node from "./Node.ts"
@@ -26,7 +27,10 @@ import * as SharedNode from "./SharedNode.ts"
 
 const { groupId } = Node
 
-const ofDirectory = (options: Sealog.LmdbOptions) =>
+/** With `sealing`, a directory in plaintext opens, but its log moves only after the cutover. */
+export interface Options extends Sealog.LmdbOptions, Pick<SharedNode.Options, "sealing"> {}
+
+const ofDirectory = ({ sealing, ...options }: Options) =>
   Layer.suspend(() => {
     const movable = new MovableLog(groupId)
     const { over } = movable
@@ -38,13 +42,14 @@ const ofDirectory = (options: Sealog.LmdbOptions) =>
     return LogMoveLive.layer({ groupId, movable }).pipe(
       Layer.provideMerge(NodeWithParts.ownKv(options, SharedNode.log)),
       Layer.provideMerge(NodeIdentityFile.layer(options)),
+      Layer.provide(SharedSealingLive.layer(sealing)),
       Layer.provideMerge(NodeParts.layer),
       Layer.provide(grounded),
-      Node.isolatedAs(options)
+      Node.isolatedAs({ ...options, beginSealed: sealing !== undefined || options.beginSealed })
     )
   })
 
-const ofDatabase = (options: Sealog.LmdbOptions) => {
+const ofDatabase = (options: Options) => {
   const done = Layer.succeed(LogMove, {
     isDone: () => true,
     move: Effect.succeed(Position.noIndex)
@@ -54,7 +59,7 @@ const ofDatabase = (options: Sealog.LmdbOptions) => {
 
 /** With the key-value store. `SharedLog` is where the log will be. */
 export const layerKv = (
-  options: Sealog.LmdbOptions
+  options: Options
 ): Layer.Layer<
   Sealog.Services | Sealog.Store | LogMove,
   SharedNode.StartFailure,

@@ -11,12 +11,15 @@ import * as Layer from "effect/Layer"
 import * as Predicate from "effect/Predicate"
 import { NodeName } from "../../domain/Ids.ts"
 import { unwrapFenced } from "../../domain/log/Errors.ts"
+import type { SharedLogNotSealed } from "../../domain/shared/SharedLogNotSealed.ts"
 import type { Admission } from "../../services/Admission.ts"
 import type { KekProvider } from "../../services/KekProvider.ts"
 import { LocalStore } from "../../services/LocalStore.ts"
 import type { NodeSettingsInput } from "../../services/NodeConfig.ts"
 import type { NodeIdentity } from "../../services/NodeIdentity.ts"
+import { OwnName } from "../../services/OwnName.ts"
 import type { SharedLog } from "../../services/SharedLog.ts"
+import type { Mode } from "../../services/SharedSealing.ts"
 import type { StateMachine } from "../../services/StateMachine.ts"
 import type { Transport } from "../../services/Transport.ts"
 import type * as SnapshotInstall from "../engine/SnapshotInstall.ts"
@@ -24,6 +27,7 @@ import { attempt } from "../SynchronousFailure.ts"
 import type * as LedLog from "../shared/LedLog.ts"
 import * as SharedCompaction from "../shared/SharedCompaction.ts"
 import * as SharedEngine from "../shared/SharedEngine.ts"
+import * as SharedSealingLive from "../shared/SharedSealingLive.ts"
 import * as SharedStores from "../shared/SharedStores.ts"
 import { MemoryDisk } from "../storage/MemoryDisk.ts"
 import * as NodeIdentityMemory from "../storage/NodeIdentityMemory.ts"
@@ -45,10 +49,21 @@ export interface Options {
   readonly settings?: NodeSettingsInput | undefined
   /** A new log is encrypted from its first entry on, as a new cluster of `Sealog` with this setting is. */
   readonly beginSealed?: boolean | undefined
+  /**
+   * Keeps all keys and values in the database encrypted: a new log begins sealed, and snapshots are sealed.
+   * `"required"` rejects a log that has plaintext there. `"convert"` is for one opening of a log that was
+   * encrypted without this option, and replaces its plaintext. Releases that lack the option cannot read
+   * sealed snapshots.
+   */
+  readonly sealing?: Mode | undefined
 }
 
 /** Why a log in a database is not opened. */
-export type StartFailure = Sealog.StartFailure | LedLog.OpenFailure | SnapshotInstall.ReceiveFailure
+export type StartFailure =
+  | Sealog.StartFailure
+  | LedLog.OpenFailure
+  | SharedLogNotSealed
+  | SnapshotInstall.ReceiveFailure
 
 /** Of a log that is begun in a database. */
 const newName = NodeName.make("shared-log")
@@ -68,16 +83,16 @@ const settingsOf = ({ settings = {} }: Options): NodeSettingsInput =>
     ? { tickMillis: 1_000, ...settings }
     : settings
 
-const grounded = (options: Options) =>
-  SharedStores.layer({ groupId }).pipe(
+/** The keystore comes before the stores, because it opens their snapshot. */
+const grounded = ({ sealing, ...options }: Options) => {
+  const common = { nodeName: newName, ...options, settings: settingsOf(options) }
+  return SharedStores.layer({ groupId }).pipe(
     Layer.provideMerge(stateOf(options)),
-    Layer.provideMerge(
-      Layer.mergeAll(
-        CsprngNode.layer,
-        NodeOptions.layer({ nodeName: newName, ...options, settings: settingsOf(options) })
-      )
-    )
+    Layer.provideMerge(SharedSealingLive.layer(sealing)),
+    Layer.provideMerge(Layer.provide(NodeParts.layer, Layer.succeed(OwnName, common.nodeName))),
+    Layer.provideMerge(Layer.mergeAll(CsprngNode.layer, NodeOptions.layer(common)))
   )
+}
 
 /** As who the log was begun, wherever it is opened; `node` stands on it. */
 const opened = <A, E, R>(
@@ -89,7 +104,10 @@ const opened = <A, E, R>(
     const nodeName = record?.nodeName ?? newName
     const known = NodeIdentityMemory.layer({ nodeName })
     return Layer.provide(node(nodeName), [NodeWithParts.alone, known]).pipe(
-      Node.isolatedAs({ nodeName, beginSealed: options.beginSealed })
+      Node.isolatedAs({
+        nodeName,
+        beginSealed: options.sealing !== undefined || options.beginSealed
+      })
     )
   })
   return Layer.provide(Layer.unwrap(layer), grounded(options)).pipe(
@@ -107,7 +125,7 @@ export const layer = (
   options: Options = {}
 ): Layer.Layer<Sealog.Services, StartFailure, KekProvider | SharedLog | StateMachine> =>
   opened(options, (nodeName) =>
-    Layer.provideMerge(NodeWithParts.own({ nodeName }, log), NodeParts.layer)
+    Layer.provideMerge(SharedSealingLive.guard, NodeWithParts.own({ nodeName }, log))
   )
 
 /** With the key-value store. */
@@ -115,5 +133,5 @@ export const layerKv = (
   options: Options = {}
 ): Layer.Layer<Sealog.Services | Sealog.Store, StartFailure, KekProvider | SharedLog> =>
   opened(options, (nodeName) =>
-    Layer.provideMerge(NodeWithParts.ownKv({ nodeName }, log), NodeParts.layer)
+    Layer.provideMerge(SharedSealingLive.guard, NodeWithParts.ownKv({ nodeName }, log))
   )

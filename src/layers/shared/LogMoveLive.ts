@@ -20,17 +20,22 @@ import * as Position from "../../domain/raft/Position.ts"
 import { LogMoveRefused } from "../../domain/shared/Errors.ts"
 import { movedFormat } from "../../domain/state/Errors.ts"
 import * as FormatVersion from "../../domain/state/FormatVersion.ts"
+import { LogCompaction } from "../../services/LogCompaction.ts"
 import { LogMove } from "../../services/LogMove.ts"
 import { RaftEngine } from "../../services/RaftEngine.ts"
 import { RaftLogStore } from "../../services/RaftLogStore.ts"
 import type { SharedLog } from "../../services/SharedLog.ts"
-import type { StateStore } from "../../services/StateStore.ts"
+import { PlantedBug, SharedSealing } from "../../services/SharedSealing.ts"
+import { Sidecar } from "../../services/Sidecar.ts"
+import { StateStore } from "../../services/StateStore.ts"
 import * as LogBeginning from "../storage/LogBeginning.ts"
 import type { LogTables, RecordName } from "../storage/LogEnvironment.ts"
 import * as LedLog from "./LedLog.ts"
 import type { MovableLog } from "./MovableLog.ts"
-import { snapshotOf } from "./SharedCompaction.ts"
 import * as SharedLeadLive from "./SharedLeadLive.ts"
+import * as SharedSnapshot from "./SharedSnapshot.ts"
+
+type Needs = LedLog.Needs | LogCompaction | SharedLog | SharedSnapshot.Needs | Sidecar
 
 interface Options {
   readonly groupId: GroupId
@@ -93,10 +98,22 @@ const format = (groupId: GroupId) =>
     }
   ])
 
+/** With the option `sealing`, the entries before the cutover reach the database only in the snapshot. */
+const dropPlaintext = Effect.gen(function* () {
+  const { accepted, mode } = yield* SharedSealing
+  if (mode === undefined) return
+  const bug = yield* PlantedBug
+  const cutover = (yield* Sidecar).state().raftEnvelopeCutoverIndex
+  if (cutover === 0 && bug !== "movesPlaintextLog") return yield* refused("notSealed")
+  accepted.openUnsafe()
+  yield* (yield* StateStore).flush
+  if (bug !== "movesPlaintextEntries") yield* (yield* LogCompaction).forget(cutover)
+})
+
 const make = Effect.fnUntraced(function* ({ groupId, movable }: Options) {
   const engine = yield* RaftEngine
   const store = yield* RaftLogStore
-  const context = yield* Effect.context<SharedLog | StateStore | LedLog.Needs>()
+  const context = yield* Effect.context<Needs>()
   const scope = yield* Effect.scope
   const alone = Semaphore.makeUnsafe(1).withPermits(1)
   const lastIndex = () => store.reader.lastIndex()
@@ -110,7 +127,7 @@ const make = Effect.fnUntraced(function* ({ groupId, movable }: Options) {
 
   /** Nothing is lost yet if this fails. */
   const copied = Effect.fnUntraced(function* (log: LedLog.LedLog) {
-    const snapshot = yield* snapshotOf(groupId)
+    const snapshot = yield* SharedSnapshot.take(groupId)
     yield* copy(movable.own, log, snapshot.at.index)
     yield* log.keep(snapshot)
     while (lastIndex() - log.lastIndex > restCount) yield* copy(movable.own, log, lastIndex())
@@ -131,7 +148,7 @@ const make = Effect.fnUntraced(function* ({ groupId, movable }: Options) {
 
   const move = Effect.gen(function* () {
     if (movable.leftAfter !== undefined) return movable.leftAfter
-    yield* ready
+    yield* Effect.andThen(ready, dropPlaintext)
     const { index, term } = store.snapshotPointer()
     const options = { groupId, generation: movable.generation, isOfDirectory: () => false }
     const log = yield* LedLog.beginAfter(options, { index, term })

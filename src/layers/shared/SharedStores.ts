@@ -14,31 +14,59 @@ import type { GroupId } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import * as LocalRecord from "../../domain/log/LocalRecord.ts"
 import * as Position from "../../domain/raft/Position.ts"
+import { SharedLogNotSealed } from "../../domain/shared/SharedLogNotSealed.ts"
 import { movedFormat } from "../../domain/state/Errors.ts"
 import { LocalStore } from "../../services/LocalStore.ts"
 import { RaftLogStore } from "../../services/RaftLogStore.ts"
 import { SharedLead } from "../../services/SharedLead.ts"
-import { SharedLog } from "../../services/SharedLog.ts"
+import { SharedLog, type Snapshot } from "../../services/SharedLog.ts"
+import { PlantedBug, SharedSealing } from "../../services/SharedSealing.ts"
 import { StateStore } from "../../services/StateStore.ts"
 import * as SnapshotInstall from "../engine/SnapshotInstall.ts"
 import * as LogEnvironment from "../storage/LogEnvironment.ts"
 import * as LedLog from "./LedLog.ts"
 import * as SharedLeadLive from "./SharedLeadLive.ts"
+import * as SharedSnapshot from "./SharedSnapshot.ts"
 
-/** Lets the state of this machine be that of the newest snapshot. */
-const restored = Effect.fnUntraced(function* (groupId: GroupId, { tables }: LedLog.LedLog) {
-  const snapshot = yield* (yield* SharedLog).snapshot
+/** Returns the newest snapshot, and records what the database holds. The restore uses this same snapshot. */
+const inspect = Effect.fnUntraced(function* (log: LedLog.LedLog) {
+  const shared = yield* SharedLog
+  const { mode, stored } = yield* SharedSealing
+  stored.firstIndex = log.tables.extent()?.first ?? log.lastIndex + 1
+  const snapshot = yield* log.asLeader("read the snapshot", shared.snapshot)
+  if (snapshot === undefined) return undefined
+  const peek = SharedSnapshot.isFile(snapshot.bytes).pipe(
+    Effect.catchTag("SharedLogTrimmed", (error) => Effect.succeed(error))
+  )
+  const answer = yield* log.asLeader("read the snapshot", peek)
+  if (typeof answer !== "boolean") return yield* answer
+  stored.hasSealedSnapshot = answer
+  if (mode === "required" && !answer && (yield* PlantedBug) !== "acceptsPlaintextSnapshot") {
+    return yield* new SharedLogNotSealed({ reason: "plaintextSnapshot" })
+  }
+  return snapshot
+})
+
+/** Replaces the state on this machine with the snapshot. */
+const restored = Effect.fnUntraced(function* <E>(
+  groupId: GroupId,
+  { tables }: LedLog.LedLog,
+  snapshot: Snapshot<E> | undefined
+) {
   const record = tables.record("local")
   invariant(snapshot !== undefined && record !== undefined, "a log forgets what a snapshot has")
   const { admitted } = Result.getOrThrow(LocalRecord.decode(groupId, record))
   invariant(admitted !== undefined, "a log that has entries belongs to a cluster")
   const { clusterId } = admitted
-  const received = yield* SnapshotInstall.receive({ groupId, clusterId }, snapshot.bytes)
+  const { hasSealedSnapshot } = (yield* SharedSealing).stored
+  const bytes = hasSealedSnapshot ? yield* SharedSnapshot.unseal(snapshot.bytes) : snapshot.bytes
+  const received = yield* SnapshotInstall.receive({ groupId, clusterId }, bytes)
   yield* SnapshotInstall.install(received)
 })
 
 /** The log goes on after what the state has; what the state has seen is still there. */
 const reconciled = Effect.fnUntraced(function* (groupId: GroupId, log: LedLog.LedLog) {
+  const snapshot = yield* inspect(log)
   const { durable } = yield* StateStore
   const applied = yield* Effect.fromResult(ReplicatedState.appliedOf(durable, groupId))
   const after = {
@@ -46,7 +74,7 @@ const reconciled = Effect.fnUntraced(function* (groupId: GroupId, log: LedLog.Le
     index: applied?.index ?? Position.noIndex
   }
   yield* Effect.catchTag(log.confirm(after), "SharedLogTrimmed", () =>
-    Effect.scoped(restored(groupId, log))
+    Effect.scoped(restored(groupId, log, snapshot))
   )
 })
 

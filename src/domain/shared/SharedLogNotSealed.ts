@@ -1,0 +1,21 @@
+/** The error of the option `sealing` (SPEC §25). Proof: `test/layers/node/SharedSealing.test.ts`. */
+import * as Schema from "effect/Schema"
+
+const restore = "If it was sealed before, its rows were replaced: restore the database"
+const convert = 'open it once with sealing: "convert"'
+const advice = {
+  noKek: "the program provides no KEK. Provide a KekProvider that has one",
+  notCutOver: `it is not encrypted. ${restore}. Otherwise open it without the option, encrypt it with EncryptionAdmin and Cutover, then ${convert}`,
+  plaintextEntries: `it has plaintext entries from before its cutover. ${restore}. Otherwise ${convert}`,
+  plaintextSnapshot: `its snapshot is plaintext. ${restore}. Otherwise ${convert}`
+} as const
+
+/** The node was not started: its options say that the log is sealed, and it is not. */
+export class SharedLogNotSealed extends Schema.TaggedError<SharedLogNotSealed>()(
+  "SharedLogNotSealed",
+  { reason: Schema.Literals(["noKek", "notCutOver", "plaintextEntries", "plaintextSnapshot"]) }
+) {
+  override get message() {
+    return `cannot open the log as sealed: ${advice[this.reason]}`
+  }
+}

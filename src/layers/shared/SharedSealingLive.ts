@@ -1,0 +1,69 @@
+/**
+ * Enforces the option `sealing` of a log in a database (SPEC §25).
+ *
+ * What must never happen: with the option, a program that gets a node which writes plaintext to the database.
+ * Proof: `test/layers/node/SharedSealing.test.ts`.
+ */
+import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
+import * as Layer from "effect/Layer"
+import { SettingRefused } from "../../domain/SettingRefused.ts"
+import { SharedLogNotSealed } from "../../domain/shared/SharedLogNotSealed.ts"
+import { AppliedState } from "../../services/AppliedState.ts"
+import { Keystore } from "../../services/Keystore.ts"
+import { LogCompaction } from "../../services/LogCompaction.ts"
+import { RaftEngine } from "../../services/RaftEngine.ts"
+import { type Mode, PlantedBug, SharedSealing } from "../../services/SharedSealing.ts"
+import { Sidecar } from "../../services/Sidecar.ts"
+import { StateStore } from "../../services/StateStore.ts"
+
+/** A log that begins sealed has its voter, its keys, the storage envelope and the marker: no write fits. */
+const foundingEntryCount = 4
+
+const make = Effect.fnUntraced(function* (mode: Mode | undefined) {
+  if (mode !== undefined && mode !== "required" && mode !== "convert") {
+    const expected = '"required" or "convert"'
+    return yield* new SettingRefused({ setting: "sealing", reason: "invalid", expected })
+  }
+  if (mode !== undefined && !(yield* Keystore).hasKek) {
+    return yield* new SharedLogNotSealed({ reason: "noKek" })
+  }
+  return SharedSealing.of({
+    mode,
+    accepted: Latch.makeUnsafe(mode === undefined || (yield* PlantedBug) === "compactsRejectedLog"),
+    stored: { hasSealedSnapshot: false, firstIndex: 0 }
+  })
+})
+
+/** Checks the option. Built before the log is opened, so that a mistake fences no running process. */
+export const layer = (mode: Mode | undefined) => Layer.effect(SharedSealing, make(mode))
+
+/** Replaces all applied entries, and the snapshot before them, with a new snapshot. */
+const compactAll = Effect.gen(function* () {
+  const { index } = (yield* AppliedState).position
+  yield* (yield* StateStore).flush
+  yield* (yield* LogCompaction).forget(index)
+})
+
+/** Runs after the replay, and before the program gets the node. */
+export const guard = Layer.effectDiscard(
+  Effect.gen(function* () {
+    const { accepted, mode, stored } = yield* SharedSealing
+    if (mode === undefined) return
+    const bug = yield* PlantedBug
+    const engine = yield* RaftEngine
+    // A replay that halted, as with a wrong KEK, may not have reached the cutover.
+    if (engine.halted() !== undefined) return yield* engine.stopped
+    const cutover = (yield* Sidecar).state().raftEnvelopeCutoverIndex
+    if (cutover === 0 && bug !== "acceptsPlaintextLog") {
+      return yield* new SharedLogNotSealed({ reason: "notCutOver" })
+    }
+    const hasPlaintext = stored.firstIndex <= cutover && cutover > foundingEntryCount
+    if (mode === "required" && hasPlaintext && bug !== "acceptsPlaintextEntries") {
+      return yield* new SharedLogNotSealed({ reason: "plaintextEntries" })
+    }
+    accepted.openUnsafe()
+    // Also if nothing was found: an interrupted conversion can leave pieces of the old snapshot.
+    if (mode === "convert" && bug !== "keepsPlaintext") yield* compactAll
+  })
+)

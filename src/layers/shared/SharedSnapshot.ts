@@ -1,0 +1,119 @@
+/**
+ * The bytes of a snapshot in a database: the plaintext stream, or a sealed file of it (SPEC §16, §25).
+ *
+ * A file has its own key, so retiring a DEK never affects it. What must never happen: a file that does not
+ * open with the KEKs of the state in it. Proof: `test/layers/node/SharedSealing.test.ts`.
+ */
+import * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import * as Stream from "effect/Stream"
+import type { DataKey } from "../../domain/encryption/DataKey.ts"
+import type { GroupId } from "../../domain/Ids.ts"
+import { invariant } from "../../domain/Invariant.ts"
+import { SnapshotCorrupted } from "../../domain/snapshot/Errors.ts"
+import * as SnapshotFile from "../../domain/snapshot/SnapshotFile.ts"
+import * as SnapshotProof from "../../domain/snapshot/SnapshotProof.ts"
+import { Keystore } from "../../services/Keystore.ts"
+import type { Snapshot } from "../../services/SharedLog.ts"
+import { PlantedBug, SharedSealing } from "../../services/SharedSealing.ts"
+import type { StateStore } from "../../services/StateStore.ts"
+import * as SnapshotSource from "../engine/SnapshotSource.ts"
+
+export type Needs = Keystore | SharedSealing | StateStore
+
+/** A snapshot of the durable state. A sealed snapshot is followed by sealed ones, also without the option. */
+export const take = Effect.fnUntraced(function* (groupId: GroupId) {
+  const { accepted, mode, stored } = yield* SharedSealing
+  const bug = yield* PlantedBug
+  yield* accepted.await
+  const source = yield* Effect.orDie(SnapshotSource.open(groupId))
+  invariant(source !== undefined, "a log that is compacted or moved was applied")
+  const { index, term } = source.snapshot
+  const isSealed =
+    mode === undefined
+      ? stored.hasSealedSnapshot && bug !== "unsealsWithoutOption"
+      : bug !== "writesPlaintextSnapshot"
+  const bytes = isSealed ? yield* seal(source) : source.bytes
+  return { at: { index, term }, bytes } satisfies Snapshot<never>
+})
+
+const seal = Effect.fnUntraced(function* (source: SnapshotSource.SnapshotSource) {
+  const { clusterId, keys } = source.sidecar
+  const beside = (yield* PlantedBug) === "ignoresSlots" ? undefined : keys[0]?.wrapped
+  // A sealed log does not open without a KEK.
+  const { key, wrapped } = yield* Effect.orDie((yield* Keystore).drawFileKey(clusterId, beside))
+  const head: SnapshotFile.Head = {
+    level: source.level,
+    clusterId,
+    savedAtMillis: yield* Clock.currentTimeMillis,
+    index: source.snapshot.index,
+    revision: source.revision,
+    slot: { keyId: key.id, wrapped },
+    origin: SnapshotProof.unknown
+  }
+  // A save that is retried runs the stream again, from frame 0.
+  return Stream.suspend(() => {
+    const writer = new SnapshotFile.SnapshotFileWriter(head, key)
+    return Stream.succeed<Uint8Array>(writer.begin).pipe(
+      Stream.concat(Stream.map(source.bytes, (piece) => writer.frame(piece, false))),
+      Stream.concat(Stream.sync(() => writer.frame(new Uint8Array(), true)))
+    )
+  })
+})
+
+/** Reads the first bytes only. {@link unseal} verifies the rest. */
+export const isFile = <E>(bytes: Stream.Stream<Uint8Array, E>): Effect.Effect<boolean, E> =>
+  Effect.suspend(() => {
+    const { magic } = SnapshotFile
+    let prefix = ""
+    const prefixes = Stream.map(bytes, (piece) => {
+      prefix += String.fromCharCode(...piece.subarray(0, magic.length))
+      return prefix
+    })
+    return Effect.map(
+      Stream.runHead(Stream.filter(prefixes, ({ length }) => length >= magic.length)),
+      Option.exists((text) => text.startsWith(magic))
+    )
+  })
+
+/** The stream in a sealed file. Fails for any other bytes. Run it before the keystore holds DEKs. */
+export const unseal = Effect.fnUntraced(function* <E>(bytes: Stream.Stream<Uint8Array, E>) {
+  const keystore = yield* Keystore
+  const bug = yield* PlantedBug
+  const file = new SnapshotFile.SnapshotFileReader()
+  let key: DataKey | undefined
+  const contentsOf = Effect.fnUntraced(function* (piece: Uint8Array) {
+    file.push(piece)
+    const head = key === undefined ? yield* Effect.fromResult(file.head()) : undefined
+    if (head !== undefined && (head.slot !== undefined || bug !== "acceptsFileWithoutKey")) {
+      key = yield* unwrapKey(keystore, head)
+    }
+    const contents: Array<Uint8Array> = []
+    for (;;) {
+      const content = yield* Effect.fromResult(file.next(key))
+      if (content === undefined) return contents
+      contents.push(content)
+    }
+  })
+  const end = Stream.suspend(() =>
+    file.isComplete || bug === "acceptsMissingEnd"
+      ? Stream.empty
+      : Stream.fail(new SnapshotCorrupted({ reason: "truncated" }))
+  )
+  return Stream.concat(Stream.flattenIterable(Stream.mapEffect(bytes, contentsOf)), end)
+})
+
+const unwrapKey = Effect.fnUntraced(function* (
+  keystore: Keystore["Service"],
+  { clusterId, index, slot }: SnapshotFile.Head
+) {
+  // No release stores a file without a key in a database.
+  if (slot === undefined) return yield* new SnapshotCorrupted({ reason: "altered" })
+  const { keyId: id, wrapped } = slot
+  yield* keystore.unwrap([{ id, purpose: "storage", clusterId, wrapped, createdIndex: index }])
+  const key = keystore.get(id)
+  invariant(key !== undefined, "a keystore holds the key that it has unwrapped")
+  keystore.forget?.(id)
+  return key
+})

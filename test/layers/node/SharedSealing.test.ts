@@ -1,0 +1,300 @@
+/** With the option `sealing`, the operator of the database reads no key names and cannot force plaintext. */
+import { assert, describe, it } from "@effect/vitest"
+import * as Cause from "effect/Cause"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Layer from "effect/Layer"
+import * as Option from "effect/Option"
+import * as References from "effect/References"
+import * as Result from "effect/Result"
+import type * as Scope from "effect/Scope"
+import { KeyEncryptionKey } from "../../../src/domain/encryption/DataKey.ts"
+import * as SnapshotFile from "../../../src/domain/snapshot/SnapshotFile.ts"
+import { EncryptionAdmin, NodeName } from "../../../src/index.ts"
+import * as KekProviderNone from "../../../src/layers/encryption/KekProviderNone.ts"
+import type { StoredLog } from "../../../src/layers/shared/MemoryDatabase.ts"
+import type { KekProvider } from "../../../src/services/KekProvider.ts"
+import { KeyRetirement } from "../../../src/services/KeyRetirement.ts"
+import { PlantedBug } from "../../../src/services/SharedSealing.ts"
+import {
+  LogMove,
+  MemoryDatabase,
+  MovableNode,
+  SharedLogMemory,
+  SharedNode
+} from "../../../src/shared.ts"
+import * as TemporaryDirectory from "../../processes/TemporaryDirectory.ts"
+import { kek } from "../../support/MemoryNode.ts"
+import { cutOver, enableStorage, get, put, status } from "../../support/NodeCalls.ts"
+
+const log = "orders"
+const name = "patients/jane-doe"
+const required = { sealing: "required" } as const
+const convert = { sealing: "convert" } as const
+const short = { settings: { compactionEntries: 20, compactionTailEntries: 5 } }
+
+const write = put(name, "positive")
+const encrypt = Effect.andThen(enableStorage, cutOver)
+const move = Effect.flatMap(LogMove, (service) => service.move)
+
+const bytesOf = ({ entries, head, records, snapshot }: StoredLog): Buffer => {
+  const first = (head.trimmed.index + 1) as typeof head.last.index
+  const bodies = entries.slice(first, head.last.index).map(({ data }) => data)
+  return Buffer.concat([...bodies, ...records.values(), ...(snapshot?.pieces ?? [])])
+}
+
+type Provider = Layer.Layer<KekProvider, never>
+
+class Database extends MemoryDatabase {
+  hasEverShownName = false
+  losesNextSnapshot = false
+
+  override write(logName: string, changed: StoredLog): void {
+    if (this.losesNextSnapshot && changed.snapshot !== this.read(log).snapshot) {
+      this.losesNextSnapshot = false
+      this.nextWriteFault = "writeLost"
+    }
+    this.hasEverShownName ||= bytesOf(changed).includes(name)
+    super.write(logName, changed)
+  }
+
+  get pieces(): ReadonlyArray<Uint8Array> {
+    return this.read(log).snapshot!.pieces
+  }
+
+  set pieces(pieces: ReadonlyArray<Uint8Array>) {
+    const stored = this.read(log)
+    this.write(log, { ...stored, snapshot: { at: stored.snapshot!.at, pieces } })
+  }
+
+  /** Writes until all present entries are trimmed. */
+  readonly compact = Effect.gen({ self: this }, function* () {
+    const { index } = this.read(log).head.last
+    while (this.read(log).head.trimmed.index < index) yield* put("other", "1")
+  })
+
+  open(options: SharedNode.Options, provider: Provider = kek()) {
+    const shared = SharedLogMemory.layer({ database: this, log })
+    return Layer.provide(SharedNode.layerKv(options), [shared, provider])
+  }
+
+  openMovable(options: Omit<MovableNode.Options, "nodeName">) {
+    const node = MovableNode.layerKv({ ...options, nodeName: NodeName.make("n1") })
+    return Layer.provide(node, [SharedLogMemory.layer({ database: this, log }), kek()])
+  }
+
+  /** Opens the log, and asserts the value under `name`, or the reason or tag of the error. */
+  expect(outcome: string, options: SharedNode.Options, provider?: Provider) {
+    return Effect.provide(get(name), this.open(options, provider)).pipe(
+      Effect.catch((error) => Effect.succeed("reason" in error ? error.reason : error._tag)),
+      Effect.map((actual) => assert.strictEqual(actual, outcome))
+    )
+  }
+
+  /** Writes the value into a snapshot. */
+  fill(options: SharedNode.Options) {
+    return Effect.provide(Effect.andThen(write, this.compact), this.open({ ...short, ...options }))
+  }
+}
+
+/** The scenario passes, and one of its assertions fails with each of the bugs. */
+function scenario(
+  title: string,
+  bugs: ReadonlyArray<PlantedBug>,
+  body: (database: Database) => Effect.fn.Return<void, unknown, Scope.Scope>
+) {
+  const run = Effect.gen(() => body(new Database())).pipe(
+    Effect.scoped,
+    Effect.provideService(References.MinimumLogLevel, "None")
+  )
+  it.live(title, () => run)
+  for (const bug of bugs) {
+    it.live(`notices the planted bug ${bug}`, () =>
+      Effect.map(Effect.exit(Effect.provideService(run, PlantedBug, bug)), (exit) =>
+        assert.match(String(Exit.isFailure(exit) && Cause.squash(exit.cause)), /^AssertionError/)
+      )
+    )
+  }
+}
+
+describe("snapshots in a database", () => {
+  scenario("show no key name", ["writesPlaintextSnapshot"], function* (database) {
+    yield* Effect.provide(write, database.open(required))
+    yield* database.fill(required)
+    assert.isFalse(database.hasEverShownName)
+    yield* database.expect("positive", required)
+  })
+
+  scenario("keep the released format without the option", [], function* (database) {
+    yield* database.fill({ beginSealed: true })
+    assert.strictEqual(Buffer.concat(database.pieces).toString("latin1", 0, 8), "SEALSNP2")
+  })
+
+  scenario("stay sealed if the option is dropped", ["unsealsWithoutOption"], function* (database) {
+    const directory = yield* TemporaryDirectory.make("state")
+    yield* database.fill({ ...required, directory })
+    yield* database.fill({ directory })
+    yield* database.fill({})
+    assert.isFalse(database.hasEverShownName)
+  })
+
+  scenario("open after a retried save, in pieces of any size", [], function* (database) {
+    yield* Effect.provide(write, database.open(required))
+    database.losesNextSnapshot = true
+    yield* database.expect("positive", convert)
+    assert.isFalse(database.losesNextSnapshot)
+    database.pieces = Array.from(Buffer.concat(database.pieces), (byte) => Uint8Array.of(byte))
+    yield* database.expect("positive", required)
+  })
+
+  scenario("follow a change of the KEK", ["ignoresSlots"], function* (database) {
+    yield* database.fill(required)
+    yield* database.expect("KekMismatch", required, kek(8))
+    const publicKey = new KeyEncryptionKey(Buffer.alloc(32, 8)).slotKey
+    const past = Effect.repeat(Effect.andThen(put("other", "1"), status), {
+      until: ({ kek }) => kek?.isPast === true
+    })
+    const add = EncryptionAdmin.use(({ addSlot }) =>
+      addSlot({ name: "next", kind: "node", publicKey })
+    )
+    yield* Effect.provide(Effect.andThen(add, past), database.open(required))
+    yield* database.expect("positive", required)
+    yield* database.expect("positive", required, kek(8))
+    const remove = EncryptionAdmin.use(({ removeSlots }) => removeSlots(["kek"]))
+    yield* Effect.provide(Effect.andThen(remove, past), database.open(required, kek(8)))
+    yield* database.expect("KekMismatch", required)
+    yield* database.expect("positive", required, kek(8))
+  })
+
+  scenario("open after their data keys are retired", [], function* (database) {
+    yield* database.fill(required)
+    const oldKeys = yield* Effect.gen(function* () {
+      const admin = yield* EncryptionAdmin
+      const { keys } = admin.status()
+      for (const { purpose } of keys) yield* admin.rotateDek({ purpose })
+      yield* admin.rewrite
+      while (admin.status().rewrite?.endedIndex === 0) yield* get(name)
+      return keys
+    }).pipe(Effect.provide(database.open(required)))
+    yield* Effect.gen(function* () {
+      yield* write
+      const { retire } = Option.getOrThrow(yield* Effect.serviceOption(KeyRetirement))
+      for (const { id } of oldKeys) yield* retire(id)
+      assert.lengthOf((yield* status).keys, 2)
+    }).pipe(Effect.provide(database.open(convert)))
+    // From the snapshot before the retirement, and at last from a later one.
+    for (const options of [required, convert, required]) yield* database.expect("positive", options)
+  })
+})
+
+describe("a log that was written without the option", () => {
+  scenario("has its snapshot converted", ["keepsPlaintext"], function* (database) {
+    yield* database.fill({ beginSealed: true })
+    yield* database.expect("plaintextSnapshot", required)
+    yield* database.expect("positive", convert)
+    assert.isFalse(bytesOf(database.read(log)).includes(name))
+    yield* database.expect("positive", required)
+  })
+
+  scenario("has its entries converted", ["acceptsPlaintextEntries"], function* (database) {
+    yield* Effect.provide(Effect.andThen(write, encrypt), database.open({}))
+    yield* database.expect("plaintextEntries", required)
+    yield* database.expect("positive", convert)
+    assert.isFalse(bytesOf(database.read(log)).includes(name))
+    yield* database.expect("positive", required)
+  })
+
+  scenario("gets no snapshot when it is rejected", ["compactsRejectedLog"], function* (database) {
+    yield* Effect.provide(Effect.replicateEffect(write, 300), database.open({}))
+    const settings = { ...short.settings, applyBytesMax: 1 }
+    yield* database.expect("notCutOver", { ...required, settings })
+    assert.isUndefined(database.read(log).snapshot)
+  })
+
+  const bugs = ["movesPlaintextLog", "movesPlaintextEntries"] as const
+  scenario("moves from a directory without its plaintext", bugs, function* (database) {
+    const directory = yield* TemporaryDirectory.make("movable")
+    yield* Effect.provide(write, database.openMovable({ directory }))
+    const node = database.openMovable({ ...required, ...short, directory })
+    yield* Effect.gen(function* () {
+      const refusal = yield* Effect.catch(move, ({ reason }) => Effect.succeed(reason))
+      assert.strictEqual(refusal, "notSealed")
+      yield* Effect.all([encrypt, move, database.compact])
+    }).pipe(Effect.provide(node))
+    assert.isFalse(database.hasEverShownName)
+    assert.strictEqual(yield* Effect.provide(get(name), node), "positive")
+    yield* database.expect("positive", required)
+  })
+})
+
+describe("rows that are put back", () => {
+  scenario("from before the cutover are rejected", ["acceptsPlaintextLog"], function* (database) {
+    yield* Effect.provide(write, database.open({}))
+    const phase0 = database.moment()
+    yield* Effect.provide(enableStorage, database.open({}))
+    const phase1 = database.moment()
+    yield* Effect.provide(cutOver, database.open({}))
+    yield* database.expect("positive", convert)
+    for (const moment of [phase0, phase1]) {
+      database.returnTo(moment)
+      for (const options of [required, convert]) yield* database.expect("notCutOver", options)
+    }
+    database.returnTo(new Map())
+    yield* Effect.provide(write, database.open(required))
+    assert.isFalse(bytesOf(database.read(log)).includes(name), "an empty log begins sealed")
+  })
+
+  const bugs = ["acceptsPlaintextSnapshot", "acceptsFileWithoutKey"] as const
+  scenario("with a plaintext snapshot are rejected", bugs, function* (database) {
+    yield* database.fill({ beginSealed: true })
+    const before = database.moment()
+    yield* database.expect("positive", convert)
+    const reader = new SnapshotFile.SnapshotFileReader()
+    reader.push(Buffer.concat(database.pieces))
+    const head = { ...Result.getOrThrow(reader.head())!, slot: undefined }
+    database.returnTo(before)
+    yield* database.expect("plaintextSnapshot", required)
+    const writer = new SnapshotFile.SnapshotFileWriter(head, undefined)
+    database.pieces = [
+      Buffer.concat([writer.begin, writer.frame(Buffer.concat(database.pieces), true)])
+    ]
+    yield* database.expect("altered", required)
+  })
+
+  scenario(
+    "with a wrong sealed snapshot are rejected",
+    ["acceptsMissingEnd"],
+    function* (database) {
+      const other = new Database()
+      yield* Effect.all([other.fill(required), database.fill(required)])
+      const older = database.pieces
+      yield* database.fill(required)
+      const { pieces } = database
+      for (const [outcome, replacement] of [
+        ["truncated", pieces.slice(0, -1)],
+        ["altered", pieces.with(2, older[2]!)],
+        ["cluster", other.pieces],
+        ["AppliedIndexOutsideLog", older],
+        ["positive", pieces]
+      ] as const) {
+        database.pieces = replacement
+        yield* database.expect(outcome, required)
+      }
+    }
+  )
+})
+
+describe("the option sealing", () => {
+  scenario("is checked before a running process is fenced", [], function* (database) {
+    const running = yield* Layer.build(database.open(required))
+    yield* database.expect("noKek", required, KekProviderNone.layer)
+    yield* database.expect("invalid", { sealing: true as never })
+    yield* Effect.provideContext(write, running)
+  })
+
+  scenario("does not report a wrong KEK as plaintext", [], function* (database) {
+    yield* Effect.provide(write, database.open(required))
+    const error = yield* Effect.flip(Effect.provide(Effect.void, database.open(required, kek(8))))
+    assert.strictEqual(error._tag, "EncryptionApplyFailed")
+  })
+})
