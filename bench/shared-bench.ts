@@ -33,7 +33,7 @@ const flags = {
 const writers = 3
 
 /** To a line with callers, or to `memory`. */
-type Answer = Stretch & { readonly heapBytes: number }
+type Answer = Stretch & { readonly cpuMillis: number; readonly heapBytes: number }
 
 const command = Command.make(
   "shared-bench",
@@ -57,6 +57,7 @@ const command = Command.make(
         (all) => ({
           perSecond: all.reduce((sum, { perSecond }) => sum + perSecond, 0),
           p50Millis: summaryOf(all.map(({ p50Millis }) => p50Millis)).median,
+          cpuMillis: summaryOf(all.map(({ cpuMillis }) => cpuMillis)).median,
           errors: all.reduce((sum, { errors }) => sum + errors, 0)
         })
       )
@@ -80,13 +81,17 @@ const command = Command.make(
       name,
       perSecond: summaryOf(rounds.map(({ perSecond }) => perSecond)).median,
       p50Millis: summaryOf(rounds.map(({ p50Millis }) => p50Millis)).median,
+      cpuMillis: summaryOf(rounds.map(({ cpuMillis }) => cpuMillis)).median,
       errors: rounds.reduce((sum, { errors }) => sum + errors, 0)
     }))
     if (json) return console.log(JSON.stringify({ found, openLogKibibytes: kibibytes }))
     console.log(`an open log: ${kibibytes.toFixed(0)} KiB of heap`)
-    for (const { errors, name, p50Millis, perSecond } of found) {
+    for (const { cpuMillis, errors, name, p50Millis, perSecond } of found) {
+      const cpu = `CPU ${cpuMillis.toFixed(2)} ms a call`
       const failed = errors === 0 ? "" : `, ${errors} errors`
-      console.log(`${name}: ${perSecond.toFixed(0)}/s, p50 ${p50Millis.toFixed(1)} ms${failed}`)
+      console.log(
+        `${name}: ${perSecond.toFixed(0)}/s, p50 ${p50Millis.toFixed(1)} ms, ${cpu}${failed}`
+      )
     }
   }, Effect.scoped)
 )

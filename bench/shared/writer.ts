@@ -45,6 +45,14 @@ const openLog = (log: string) =>
     return Context.get(node, KvStore)
   })
 
+/** Adds the CPU time of this process for each call. */
+const measure = Effect.fnUntraced(function* (...given: Parameters<typeof Callers.runFor>) {
+  const before = process.cpuUsage()
+  const stretch = yield* Callers.runFor(...given)
+  const { system, user } = process.cpuUsage(before)
+  return { ...stretch, cpuMillis: (system + user) / 1_000 / Math.max(1, stretch.calls) }
+})
+
 const program = Effect.gen(function* () {
   const sql = yield* SqlClient.SqlClient
   const numbers = seededNumbers(1)
@@ -57,13 +65,13 @@ const program = Effect.gen(function* () {
     const [what, ...given] = line.split(" ")
     const [first = 0, second = 0, third = 0] = given.map(Number)
     if (what === "memory") return { openCount: stores.length, heapBytes: livingBytes() }
-    if (what === "plain") return yield* Callers.runFor(second, { callers: first, call: insert })
+    if (what === "plain") return yield* measure(second, { callers: first, call: insert })
     const missing = Array.from({ length: Math.max(0, first - stores.length) }, (_, at) =>
       openLog(`${name}/${stores.length + at}`)
     )
     stores.push(...(yield* Effect.forEach(missing, (open) => open, { concurrency: 16 })))
     const call = Effect.suspend(() => Callers.puttingTo(stores[numbers.below(first)]!))
-    return yield* Callers.runFor(third, { callers: second, call })
+    return yield* measure(third, { callers: second, call })
   })
   yield* Stream.fromAsyncIterable(createInterface(process.stdin), String).pipe(
     Stream.runForEach((line) =>
