@@ -26,6 +26,7 @@ import * as SnapshotInstall from "../engine/SnapshotInstall.ts"
 import * as LogEnvironment from "../storage/LogEnvironment.ts"
 import * as LedLog from "./LedLog.ts"
 import * as SharedLeadLive from "./SharedLeadLive.ts"
+import { patiently } from "./SharedLogPatience.ts"
 import * as SharedSnapshot from "./SharedSnapshot.ts"
 
 /** Returns the newest snapshot, and records what the database holds. The restore uses this same snapshot. */
@@ -33,15 +34,11 @@ const inspect = Effect.fnUntraced(function* (log: LedLog.LedLog) {
   const shared = yield* SharedLog
   const { mode, stored } = yield* SharedSealing
   stored.firstIndex = log.tables.extent()?.first ?? log.lastIndex + 1
-  const snapshot = yield* log.asLeader("read the snapshot", shared.snapshot)
+  const snapshot = yield* patiently(shared, shared.snapshot)
   if (snapshot === undefined) return undefined
-  const peek = SharedSnapshot.isFile(snapshot.bytes).pipe(
-    Effect.catchTag("SharedLogTrimmed", (error) => Effect.succeed(error))
-  )
-  const answer = yield* log.asLeader("read the snapshot", peek)
-  if (typeof answer !== "boolean") return yield* answer
-  stored.hasSealedSnapshot = answer
-  if (mode === "required" && !answer && (yield* PlantedBug) !== "acceptsPlaintextSnapshot") {
+  const isSealed = yield* patiently(shared, SharedSnapshot.isFile(snapshot.bytes))
+  stored.hasSealedSnapshot = isSealed
+  if (mode === "required" && !isSealed && (yield* PlantedBug) !== "acceptsPlaintextSnapshot") {
     return yield* new SharedLogNotSealed({ reason: "plaintextSnapshot" })
   }
   return snapshot
