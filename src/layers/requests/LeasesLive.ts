@@ -14,6 +14,8 @@ import * as Limits from "../../domain/Limits.ts"
 import { LeaseTimeOutOfRange, LeaseUnknown, TooManyLeases } from "../../domain/lease/Errors.ts"
 import * as LeaseTable from "../../domain/lease/LeaseTable.ts"
 import { LeaseTimes } from "../../domain/lease/LeaseTimes.ts"
+import * as Level from "../../domain/level/Level.ts"
+import { AppliedState } from "../../services/AppliedState.ts"
 import { Coordinator } from "../../services/Coordinator.ts"
 import { Leases } from "../../services/Leases.ts"
 import { Opening } from "../../services/Opening.ts"
@@ -182,6 +184,10 @@ const keepLooking = Effect.fnUntraced(function* (
 ) {
   const engine = yield* RaftEngine
   const nowMillis = yield* MonotonicClock.now
+  const applied = yield* AppliedState
+  // A lower level has no leases. Most logs in a database stay there, and a process has many of them.
+  while (applied.members.level < Level.watchable)
+    yield* engine.appliedBeyond(applied.position.index)
   for (;;) {
     yield* Effect.sleep(lookMillis)
     yield* look
