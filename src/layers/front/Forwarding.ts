@@ -40,25 +40,30 @@ const lookMillis = 250
 /** One that was deposed, and is there, answers within this time what becomes of its requests. */
 const deposedMillisMax = 500
 
+/** The only sign that a leader was cut off is that another member leads. */
+const lost = Effect.fnUntraced(function* (
+  node: NodeStatus["Service"],
+  leader: MemberId,
+  boundMillis: number
+) {
+  let deposedMillis = 0
+  for (let waited = 0; waited < boundMillis; waited += lookMillis) {
+    yield* Effect.sleep(Math.min(lookMillis, boundMillis - waited))
+    const successor = node.read().leader
+    const isDeposed = successor !== undefined && successor !== leader
+    deposedMillis = isDeposed ? deposedMillis + lookMillis : 0
+    if (deposedMillis > deposedMillisMax) {
+      return yield* new LeaderLost({ leader, cause: `member ${successor} leads by now` })
+    }
+  }
+  return yield* new LeaderLost({ leader, cause: `no answer within ${boundMillis} ms` })
+})
+
 /** `boundMillis`: how long an answer of the leader is waited for, who has bounds of its own. */
 export const make = Effect.fnUntraced(function* (boundMillis: number) {
   const connection = yield* LeaderConnection
   const node = yield* NodeStatus
   const unlessRemoved = yield* makeUnlessRemoved
-  /** Nothing tells that a host was cut off, but that another one leads. */
-  const lost = Effect.fnUntraced(function* (leader: MemberId) {
-    let deposedMillis = 0
-    for (let waited = 0; waited < boundMillis; waited += lookMillis) {
-      yield* Effect.sleep(Math.min(lookMillis, boundMillis - waited))
-      const successor = node.read().leader
-      const isDeposed = successor !== undefined && successor !== leader
-      deposedMillis = isDeposed ? deposedMillis + lookMillis : 0
-      if (deposedMillis > deposedMillisMax) {
-        return yield* new LeaderLost({ leader, cause: `member ${successor} leads by now` })
-      }
-    }
-    return yield* new LeaderLost({ leader, cause: `no answer within ${boundMillis} ms` })
-  })
   return <A, E, F>(
     here: Effect.Effect<A, E>,
     atLeader: (leader: Leader) => Effect.Effect<A, F | RpcClientError>
@@ -76,7 +81,7 @@ export const make = Effect.fnUntraced(function* (boundMillis: number) {
         return Effect.flatMap(ForwardedRequest, (isForwarded) =>
           isForwarded
             ? Effect.fail(refusal)
-            : Effect.raceFirst(connection.ask(leader, atLeader), lost(leader))
+            : Effect.raceFirst(connection.ask(leader, atLeader), lost(node, leader, boundMillis))
         )
       }
     )

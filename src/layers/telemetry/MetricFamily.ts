@@ -88,49 +88,62 @@ export const register = (
   families: ReadonlyArray<Family>,
   labels: Labels
 ): Effect.Effect<void, never, Scope.Scope> =>
-  Effect.asVoid(
-    Effect.acquireRelease(
-      Effect.contextWith((context) =>
-        Effect.sync(() => {
-          // A name of another node is one of them.
-          const printable = PrintableText.within(labels) as Labels
-          return families.flatMap((family) => registrations(family, printable)(context))
-        })
-      ),
-      (registered) =>
-        Effect.sync(() => {
-          for (const { remove } of registered) remove()
-        })
-    )
+  Effect.contextWith((context: MetricContext) => {
+    // A label can be the name of another node.
+    const printable = PrintableText.within(labels) as Labels
+    return removeOnClose(families.flatMap((family) => registrations(family, printable)(context)))
+  }).pipe(Effect.uninterruptible)
+
+type Registered = WeakRef<Metric.Registration>
+
+/** A function of its own, so that the finalizer does not keep the families in memory. */
+const removeOnClose = (all: ReadonlyArray<Registered>) =>
+  Effect.addFinalizer(() =>
+    Effect.sync(() => {
+      for (const registered of all) registered.deref()?.remove()
+    })
   )
+
+/**
+ * Keeps a registration alive for as long as a registry has its hook. Logs in a database have equal labels, so
+ * each replaces the series of the previous log, and those must not stay in memory.
+ */
+const byHook = new WeakMap<object, Metric.Registration>()
+
+const registerWeakly = <Input, State>(
+  metric: Metric.Metric<Input, State>,
+  context: MetricContext,
+  read: () => State
+): Registered => {
+  const hooks = { get: () => read(), update: ignore, modify: ignore }
+  const registration = Metric.registerUnsafe(metric, context, hooks)
+  byHook.set(hooks.get, registration)
+  return new WeakRef(registration)
+}
 
 type MetricContext = Parameters<typeof Metric.snapshotUnsafe>[0]
 
 const registrations =
   ({ help: description, name, series, type }: Family, labels: Labels) =>
-  (context: MetricContext): ReadonlyArray<Metric.Registration> => {
-    const writes = { update: ignore, modify: ignore }
+  (context: MetricContext): ReadonlyArray<Registered> => {
     switch (type) {
       case "counter":
         return series.map(({ labels: own, read }) => {
           const metric = Metric.counter(name, { description, attributes: { ...labels, ...own } })
           const get = () => ({ count: read(), incremental: true })
-          return Metric.registerUnsafe(metric, context, { get, ...writes })
+          return registerWeakly(metric, context, get)
         })
       case "gauge":
         return series.map(({ labels: own, read }) => {
           const metric = Metric.gauge(name, { description, attributes: { ...labels, ...own } })
-          return Metric.registerUnsafe(metric, context, {
-            get: () => ({ value: read() }),
-            ...writes
-          })
+          return registerWeakly(metric, context, () => ({ value: read() }))
         })
       case "histogram":
         return series.map(({ labels: own, read }) => {
           const boundaries = read().buckets.map(([bound]) => bound)
           const attributes = { ...labels, ...own }
           const metric = Metric.histogram(name, { description, attributes, boundaries })
-          return Metric.registerUnsafe(metric, context, { get: read, ...writes })
+          return registerWeakly(metric, context, read)
         })
     }
   }
