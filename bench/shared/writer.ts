@@ -82,7 +82,8 @@ const program = Effect.gen(function* () {
 
 program.pipe(
   Effect.scoped,
-  Effect.provide(PgClient.layer({ url: Redacted.make(url), maxConnections: 32 })),
+  // With the 4 connections of the logs, three processes stay below the server's limit of 100.
+  Effect.provide(PgClient.layer({ url: Redacted.make(url), maxConnections: 28 })),
   Effect.provideService(References.MinimumLogLevel, "Error"),
   NodeRuntime.runMain
 )
