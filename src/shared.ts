@@ -1,6 +1,6 @@
 /**
  * Sealog for those who have many logs, or a database that others keep alive: a node whose log is in
- * PostgreSQL, or in what speaks as it does.
+ * PostgreSQL.
  *
  * The node has the services of `sealog`, and runs wherever the log is opened. Proof:
  * `test/layers/node/SharedNode.test.ts`, `test/layers/node/MovableNode.test.ts`,

@@ -112,7 +112,7 @@ const opened = <A, E, R>(
       })
     )
   })
-  return Layer.provide(Layer.unwrap(layer), grounded(options)).pipe(
+  return Layer.provide(SharedEngine.closingPromptly(Layer.unwrap(layer)), grounded(options)).pipe(
     Layer.catchCause((cause) =>
       Layer.unwrap<A, never, never, StartFailure | E, never>(
         Effect.failCause(Cause.map(cause, unwrapFenced))
