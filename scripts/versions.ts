@@ -12,8 +12,10 @@ import { delimiter, join, relative } from "node:path"
 
 const root = join(import.meta.dirname, "..")
 const { engines, peerDependencies } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"))
-/** Without what only those install who have a token for it. */
-const peers = Object.entries<string>(peerDependencies).filter(([name]) => name !== "pkcs11js")
+/** Without the optional packages for a token and a database. */
+const peers = Object.entries<string>(peerDependencies).filter(
+  ([name]) => name !== "pkcs11js" && name !== "@effect/sql-pg"
+)
 const lowestOf = (range: string) => range.replace(/^(\^|>=)/, "").replace(/^\d+\.\d+$/, "$&.0")
 
 /** `@effect/vitest` and `@effect/sql-pg` are for tests and benches; newer ones want a newer `effect`. */

@@ -23,14 +23,8 @@ const usual: ReadonlyArray<string> = [
   "test/e2e/{OpenLevel,Recover,Report,RotateKek,Serve,Snapshot}.test.ts"
 ]
 
-/**
- * They measure time or memory, or fill a disk: nothing runs beside them. The example of the ledgers fails if
- * one of its requests times out, as on a busy machine.
- */
-const alone: ReadonlyArray<string> = [
-  "test/e2e/{FullDisk,Progress}.test.ts",
-  "test/examples/Ledgers.test.ts"
-]
+/** They measure time or memory, or fill a disk: nothing runs beside them. */
+const alone: ReadonlyArray<string> = ["test/e2e/{FullDisk,Progress}.test.ts"]
 
 /** They begin first, in this order. `.ci/run` prints how long the slowest files take. */
 const slowest: ReadonlyArray<string> = [
@@ -43,7 +37,7 @@ const slowest: ReadonlyArray<string> = [
   "test/bench/ClusterBench.test.ts",
   "test/disaster/Disaster.test.ts",
   "test/simulation/SecondLine.test.ts",
-  "test/examples/Programs.test.ts",
+  "test/examples/{Ledgers,Programs}.test.ts",
   "test/nemesis/Cutover.test.ts",
   "test/e2e/{DeadPath,ServePeers,EffectClusterKilled,HttpGateway}.test.ts",
   "test/simulation/{PlantedBugs,SomeSeeds}.test.ts",

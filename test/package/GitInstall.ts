@@ -16,7 +16,7 @@ const notOfTheRepository = /^(node_modules|dist|data|coverage|\.git|\.setup-lock
  * have `node` on their path.
  */
 const notForBuilding = [
-  ...["@biomejs/biome", "@effect/sql-pg", "@effect/vitest", "@noble/ciphers", "kubernetes-models"],
+  ...["@biomejs/biome", "@effect/vitest", "@noble/ciphers", "kubernetes-models"],
   ...["node", "playwright-core", "vitest", "yaml"]
 ]
 

@@ -104,8 +104,8 @@ beforeAll(async () => {
   expect((await run(folder, "tar", ...unpacking)).code).toBe(0)
   const { dependencies, peerDependencies } = manifestOf(installed)
   needed = Object.keys({ ...dependencies, ...peerDependencies }).filter(
-    // Whoever has no token does not install it.
-    (name) => name !== "pkcs11js"
+    // Only programs with a token or a database install these.
+    (name) => name !== "pkcs11js" && name !== "@effect/sql-pg"
   )
   for (const name of needed) link(name)
   writeFileSync(join(consumer, "package.json"), JSON.stringify({ type: "module" }))
