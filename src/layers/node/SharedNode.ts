@@ -32,7 +32,6 @@ import * as SharedStores from "../shared/SharedStores.ts"
 import { MemoryDisk } from "../storage/MemoryDisk.ts"
 import * as NodeIdentityMemory from "../storage/NodeIdentityMemory.ts"
 import * as CsprngNode from "./CsprngNode.ts"
-import * as FlatLayer from "./FlatLayer.ts"
 import * as Node from "./Node.ts"
 import * as NodeMemory from "./NodeMemory.ts"
 import * as NodeOptions from "./NodeOptions.ts"
@@ -105,7 +104,6 @@ const opened = <A, E, R>(
     const nodeName = record?.nodeName ?? newName
     const known = NodeIdentityMemory.layer({ nodeName })
     return Layer.provide(node(nodeName), [NodeWithParts.alone, known]).pipe(
-      FlatLayer.make,
       Node.isolatedAs({
         nodeName,
         beginSealed: options.sealing !== undefined || options.beginSealed
