@@ -58,6 +58,11 @@ const patienceMillis = 500
 /** With another node to turn to, the one in use is asked this often whether it is there. */
 const pingMillis = 1_000
 
+const clientClosed = new EndpointUnreachable({
+  endpoint: "the cluster",
+  cause: "this client was closed"
+})
+
 /** A connection that is being opened, or was; it closes with its scope. */
 interface Opened {
   readonly scope: Scope.Closeable
@@ -102,6 +107,7 @@ const makeConnections = Effect.fnUntraced(function* (
     if (open !== undefined) return open
     const ended = opened.get(place)
     if (ended !== undefined) yield* Scope.close(ended.scope, Exit.void)
+    if (own.state._tag === "Closed") return yield* clientClosed
     const entry: Opened = { scope: yield* Scope.fork(own), connection: undefined }
     opened.set(place, entry)
     const target = endpoints[place]!

@@ -11,6 +11,7 @@ import * as Redacted from "effect/Redacted"
 import * as Tracer from "effect/Tracer"
 import * as SealogClient from "../../../src/layers/client/SealogClient.ts"
 import { KvStore } from "../../../src/services/KvStore.ts"
+import { Leases } from "../../../src/services/Leases.ts"
 import { servedNode } from "../../support/ServedNode.ts"
 
 const failureOf = (options: SealogClient.Options) =>
@@ -105,5 +106,14 @@ it.live("each call of a client is a span", () =>
       Effect.withTracer(tracer)
     )
     expect(names).toContain("KvStore.put")
+  })
+)
+
+it.live("a closed client fails with a typed error", () =>
+  Effect.gen(function* () {
+    const { address } = yield* servedNode
+    const client = SealogClient.layer({ endpoints: [address], deadline: "2 seconds" })
+    const { list } = yield* Effect.provide(Leases, client)
+    expect((yield* Effect.flip(list)).message).toContain("this client was closed")
   })
 )
