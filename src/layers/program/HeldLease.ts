@@ -58,7 +58,7 @@ export const make = Effect.fnUntraced(function* (
   const nowMillis = yield* MonotonicClock.now
   const lifeMillis = ttlMillis - graceMillis
   let untilMillis = nowMillis() + lifeMillis
-  const { leaseId } = yield* leases.grant({ leaseId: drawn, ttlMillis })
+  const { leaseId } = yield* leases.grant({ leaseId: drawn, ttlMillis: Math.ceil(ttlMillis) })
   const lost = Deferred.makeUnsafe<void>()
   const ended = Deferred.makeUnsafe<void>()
   const markLost = () => {

@@ -10,6 +10,7 @@
  */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
 import * as Schedule from "effect/Schedule"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
@@ -23,14 +24,17 @@ import { KvStore } from "../../services/KvStore.ts"
 import type { Held, LockFailure } from "../../services/Locks.ts"
 import { Watch, type WatchFailure } from "../../services/Watch.ts"
 import * as Outage from "../Outage.ts"
+import * as DoubtfulPlaces from "./DoubtfulPlaces.ts"
 import * as HeldLease from "./HeldLease.ts"
+
+type Lease = HeldLease.HeldLease
 
 /** A place in a line. */
 interface Place extends Pick<Held, "fencing"> {
   readonly key: Uint8Array
   /** What its key has behind the name. */
   readonly id: string
-  readonly lease: HeldLease.HeldLease
+  readonly lease: Lease
   /** Whoever had it needs it no more: was it at the front? */
   readonly left: Deferred.Deferred<boolean>
   isFirst: boolean
@@ -56,7 +60,14 @@ export const make = Effect.fnUntraced(function* (
   drawId = HeldLease.drawId
 ) {
   const store = yield* KvStore
-  const places = yield* makePlaces(times, drawId)
+  const leaseNow = yield* HeldLease.makeRenewed(times, drawId)
+  const places = yield* makePlaces(drawId)
+  let isOpen = true
+  yield* Effect.addFinalizer(() =>
+    Effect.sync(() => {
+      isOpen = false
+    })
+  )
 
   /** At the front, until the scope closes. Once it has stood in line, it waits through outages too. */
   const front = (
@@ -65,9 +76,11 @@ export const make = Effect.fnUntraced(function* (
     isAgain = false
   ): Effect.Effect<Place, LockFailure, Scope.Scope> =>
     Effect.gen(function* () {
-      const entered = Effect.acquireRelease(places.enter(name, value), places.leave)
-      const place = yield* Outage.outlasting(entered, () => isAgain)
-      const next = Outage.outlasting(places.moveUp(name, place))
+      const entered = Effect.flatMap(leaseNow, (lease) =>
+        acquireInBackground(places.enter(name, value, lease), places.leave)
+      )
+      const place = yield* Outage.outlasting(entered, () => isAgain && isOpen)
+      const next = Outage.outlasting(places.moveUp(name, place), () => isOpen)
       const first = Effect.repeat(next, { until: (isFirst) => isFirst })
       place.isFirst = yield* Effect.raceFirst(first, Effect.as(place.lease.lost, false))
       if (place.isFirst && !place.lease.isLost()) return place
@@ -106,29 +119,44 @@ export const make = Effect.fnUntraced(function* (
   }
 })
 
+/** Like `acquireRelease`, but an interrupted caller returns at once. A late place is released. */
+const acquireInBackground = <E>(
+  enter: Effect.Effect<Place, E>,
+  leave: (place: Place) => Effect.Effect<unknown>
+): Effect.Effect<Place, E, Scope.Scope> =>
+  Effect.uninterruptibleMask((restore) =>
+    Effect.flatMap(Effect.forkDetach(enter, { startImmediately: true }), (fiber) =>
+      restore(Fiber.join(fiber)).pipe(
+        Effect.onInterrupt(() => Effect.forkDetach(Effect.flatMap(Fiber.join(fiber), leave))),
+        Effect.tap((place) => Effect.addFinalizer(() => leave(place)))
+      )
+    )
+  )
+
 const pauseMillis = 100
 
 /** How a program comes into a line, moves up in it, and leaves it. */
-const makePlaces = Effect.fnUntraced(function* (times: HeldLease.Times, drawId: () => LeaseId) {
+const makePlaces = Effect.fnUntraced(function* (drawId: () => LeaseId) {
   const store = yield* KvStore
   const watch = yield* Watch
   const own = yield* Effect.scope
-  const leaseNow = yield* HeldLease.makeRenewed(times, drawId)
   /** The places of this program, until they are removed. */
   const here = new Map<Revision, Place>()
   const ahead = yield* makeAhead(here)
+  const addDoubtful = yield* DoubtfulPlaces.make((lease) =>
+    [...here.values()].some((place) => place.lease === lease)
+  )
   /** To be used again: a node reads past every key that was removed of late. */
   const free: Array<string> = []
 
-  const enter = Effect.fnUntraced(function* (name: string, value: Uint8Array) {
-    const lease = yield* leaseNow
+  const enter = Effect.fnUntraced(function* (name: string, value: Uint8Array, lease: Lease) {
     const id = free.pop() ?? drawId()
     const key = text.encode(`${name}/${id}`)
     const put = store.put(key, value, { lease: lease.leaseId })
-    // One that may come to be applied later would stand in line for nobody.
-    const { revision: fencing } = yield* Effect.tapError(put, (failure) =>
-      FailureMeaning.isOpen(failure) || failure instanceof LeaseUnknown ? lease.giveUp : Effect.void
-    )
+    const { revision: fencing } = yield* Effect.tapError(put, (failure) => {
+      if (failure instanceof LeaseUnknown) return lease.giveUp
+      return FailureMeaning.isOpen(failure) ? addDoubtful(key, lease) : Effect.void
+    })
     const place: Place = { key, id, lease, fencing, left: Deferred.makeUnsafe(), isFirst: false }
     here.set(fencing, place)
     return place

@@ -1,0 +1,66 @@
+/** SPEC §23: a caller that enters a line during an outage can leave, and harms no other lock. */
+import { expect, it } from "@effect/vitest"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as Layer from "effect/Layer"
+import * as TestClock from "effect/testing/TestClock"
+import { ProposalTimedOut } from "../../../src/domain/engine/Errors.ts"
+import * as LocksLive from "../../../src/layers/program/LocksLive.ts"
+import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
+import { KvStore } from "../../../src/services/KvStore.ts"
+import { Locks } from "../../../src/services/Locks.ts"
+import { memoryNode } from "../../support/MemoryNode.ts"
+import { ready } from "../../support/NodeCalls.ts"
+
+type Put = ReturnType<KvStore["Service"]["put"]>
+
+/** `disturb` decides the fate of each attempt to enter the line `b`. */
+const setUp = Effect.fnUntraced(function* (disturb: (put: Put) => Put) {
+  const node = yield* Layer.build(memoryNode({ disk: new MemoryDisk() }))
+  yield* Effect.provideContext(ready, node)
+  const store = Context.get(node, KvStore)
+  const put: typeof store.put = (key, ...rest) =>
+    Buffer.from(key).toString().startsWith("b/")
+      ? disturb(store.put(key, ...rest))
+      : store.put(key, ...rest)
+  // A fraction of a millisecond is rounded up.
+  const locks = yield* Layer.build(LocksLive.layer({ ttl: 60_000.5 })).pipe(
+    Effect.provideContext(Context.add(node, KvStore, { ...store, put }))
+  )
+  const line = store.range({ span: { _tag: "Prefix", prefix: Buffer.from("b/") }, limit: 10 })
+  const { withLock } = Context.get(locks, Locks)
+  const holding = yield* Effect.forkScoped(withLock("a", () => Effect.never))
+  const isHeld = store.range({ span: { _tag: "Prefix", prefix: Buffer.from("a/") }, limit: 1 })
+  while ((yield* isHeld).entries.length === 0 && !holding.pollUnsafe()) yield* Effect.yieldNow
+  yield* TestClock.adjust("1 second")
+  return { enter: withLock("b", () => Effect.void), holding, line }
+})
+
+it.effect("a time-out ends the call, and a place that arrives later is removed", () =>
+  Effect.gen(function* () {
+    const { enter, line } = yield* setUp(Effect.delay("30 seconds"))
+    const entering = yield* Effect.forkDetach(Effect.flip(Effect.timeout(enter, 500)))
+    yield* TestClock.adjust("1 second")
+    expect(entering.pollUnsafe()).toMatchObject({ value: { _tag: "TimeoutError" } })
+    yield* TestClock.adjust("30 seconds")
+    // The place of `a`, the place of `b`, and its removal.
+    expect(yield* line).toMatchObject({ entries: [], revision: 3 })
+  })
+)
+
+it.effect("an unanswered attempt leaves other locks held, and its late place is removed", () =>
+  Effect.gen(function* () {
+    const timedOut = Effect.fail(new ProposalTimedOut({ timeoutMillis: 1 }))
+    const { enter, holding, line } = yield* setUp((put) =>
+      Effect.andThen(Effect.forkDetach(Effect.delay(put, "30 seconds")), timedOut)
+    )
+    expect(yield* Effect.flip(enter)).toBeInstanceOf(ProposalTimedOut)
+    yield* TestClock.adjust("35 seconds")
+    expect(holding.pollUnsafe()).toBeUndefined()
+    expect(yield* line).toMatchObject({ entries: [], revision: 3 })
+    // Too many doubtful places cost the lease.
+    for (let count = 0; count < 64; count++) yield* Effect.ignore(enter)
+    expect(yield* Effect.flip(Fiber.join(holding))).toMatchObject({ _tag: "LockLost" })
+  })
+)
