@@ -41,7 +41,7 @@ const opened = Effect.gen(function* () {
     Effect.sync(() => void open.count++),
     () => Effect.sync(() => void open.count--)
   )
-  const node = yield* Layer.build(Layer.provide(SharedNode.layerKv({ beginSealed: true }), log))
+  const node = yield* Layer.build(Layer.provide(SharedNode.layerKv({ sealing: "required" }), log))
   return Context.get(node, KvStore)
 })
 
