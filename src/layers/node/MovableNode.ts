@@ -16,6 +16,8 @@ import type { SharedLog } from "../../services/SharedLog.ts"
 import * as LogMoveLive from "../shared/LogMoveLive.ts"
 import { MovableLog } from "../shared/MovableLog.ts"
 import * as SharedSealingLive from "../shared/SharedSealingLive.ts"
+import * as SharedSlots from "../shared/SharedSlots.ts"
+import * as UnmovedDirectory from "../shared/UnmovedDirectory.ts"
 import * as NodeIdentityFile from "../storage/NodeIdentityFile.ts"
 import * as CsprngNode from "./CsprngNode.ts"
 import * as Node from "./Node.ts"
@@ -40,10 +42,12 @@ const ofDirectory = ({ sealing, ...options }: Options) =>
       Layer.provideMerge(Layer.mergeAll(CsprngNode.layer, NodeOptions.layer(options)))
     )
     return LogMoveLive.layer({ groupId, movable }).pipe(
+      Layer.provideMerge(SharedSlots.layer),
       Layer.provideMerge(NodeWithParts.ownKv(options, SharedNode.log)),
       Layer.provideMerge(NodeIdentityFile.layer(options)),
       Layer.provide(SharedSealingLive.layer(sealing)),
       Layer.provideMerge(NodeParts.layer),
+      Layer.provide(UnmovedDirectory.guard(groupId)),
       Layer.provide(grounded),
       Node.isolatedAs({ ...options, beginSealed: sealing !== undefined || options.beginSealed })
     )

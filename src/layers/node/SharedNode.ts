@@ -28,6 +28,7 @@ import type * as LedLog from "../shared/LedLog.ts"
 import * as SharedCompaction from "../shared/SharedCompaction.ts"
 import * as SharedEngine from "../shared/SharedEngine.ts"
 import * as SharedSealingLive from "../shared/SharedSealingLive.ts"
+import * as SharedSlots from "../shared/SharedSlots.ts"
 import * as SharedStores from "../shared/SharedStores.ts"
 import { MemoryDisk } from "../storage/MemoryDisk.ts"
 import * as NodeIdentityMemory from "../storage/NodeIdentityMemory.ts"
@@ -120,18 +121,16 @@ const opened = <A, E, R>(
   )
 }
 
+const guards = Layer.merge(SharedSealingLive.guard, SharedSlots.layer)
+
 /** With your own state machine. */
 export const layer = (
   options: Options = {}
 ): Layer.Layer<Sealog.Services, StartFailure, KekProvider | SharedLog | StateMachine> =>
-  opened(options, (nodeName) =>
-    Layer.provideMerge(SharedSealingLive.guard, NodeWithParts.own({ nodeName }, log))
-  )
+  opened(options, (nodeName) => Layer.provideMerge(guards, NodeWithParts.own({ nodeName }, log)))
 
 /** With the key-value store. */
 export const layerKv = (
   options: Options = {}
 ): Layer.Layer<Sealog.Services | Sealog.Store, StartFailure, KekProvider | SharedLog> =>
-  opened(options, (nodeName) =>
-    Layer.provideMerge(SharedSealingLive.guard, NodeWithParts.ownKv({ nodeName }, log))
-  )
+  opened(options, (nodeName) => Layer.provideMerge(guards, NodeWithParts.ownKv({ nodeName }, log)))

@@ -12,7 +12,7 @@ import type { Connection } from "effect/sql/SqlConnection"
 import type { SqlError } from "effect/sql/SqlError"
 import { SharedLogUnavailable } from "../../domain/shared/Errors.ts"
 import * as RunningClock from "../RunningClock.ts"
-import type { Pool } from "./SharedLogPool.ts"
+import type { Pool, Problem } from "./SharedLogPool.ts"
 import { retry } from "./SharedLogRetry.ts"
 import { needsStandby, type Statements } from "./SharedLogStatements.ts"
 import * as Warnings from "./SharedLogWarnings.ts"
@@ -52,10 +52,14 @@ export const make =
     }
     const attempt = Effect.tapError(
       withConnection(options, (connection) => execute(options, connection, statement, parameters)),
-      (error) =>
-        isPermanent(error)
-          ? Effect.void
-          : logOnce(pool, "outage", `${unavailable(error).message}; retrying`)
+      (error) => {
+        // The node retries this for minutes, and a compaction has no caller that would see it.
+        if (error._tag !== "NoAnswer" && error.reason._tag === "AuthorizationError") {
+          return logOnce(pool, "privilege", `cannot ${operation}: ${privilegeWarning}`)
+        }
+        if (isPermanent(error)) return Effect.void
+        return logOnce(pool, "outage", `${unavailable(error).message}; retrying`)
+      }
     )
     return Effect.mapError(
       retry(attempt, patienceMillis, (error) => !isPermanent(error)),
@@ -119,9 +123,12 @@ const execute = Effect.fnUntraced(function* (
 const driverWarning =
   "SharedLogSql cannot see PostgreSQL's warnings through this SqlClient, so it confirms each commit with a second one; end a wait for a standby with pg_terminate_backend, never with pg_cancel_backend"
 
+const privilegeWarning =
+  "the database denies it; grant SELECT, INSERT, UPDATE and DELETE on the tables of the logs"
+
 const noAnswer = (message: string) => Effect.fail(new NoAnswer({ message }))
 
-function logOnce({ loggedProblems }: Pool, problem: "outage" | "driver", message: string) {
+function logOnce({ loggedProblems }: Pool, problem: Problem, message: string) {
   if (loggedProblems.has(problem)) return Effect.void
   loggedProblems.add(problem)
   return Effect.logWarning(message)

@@ -48,7 +48,10 @@ export const check = Effect.fnUntraced(function* ({
   ...others
 }: Options) {
   if (typeof log !== "string" || !isName(log)) {
-    return yield* invalid("log", `a name of 1 to ${sharedLogNameMax} characters without NUL`)
+    return yield* invalid(
+      "log",
+      `a name of 1 to ${sharedLogNameMax} characters without NUL or a lone surrogate`
+    )
   }
   if (typeof tablePrefix !== "string" || !/^[a-z_][a-z0-9_]{0,40}$/.test(tablePrefix)) {
     const expected = "1 to 41 lowercase letters, digits or underscores, without a digit in front"

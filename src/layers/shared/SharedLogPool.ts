@@ -14,13 +14,15 @@ import * as Scope from "effect/Scope"
 import { SqlClient } from "effect/sql/SqlClient"
 import * as RunningClock from "../RunningClock.ts"
 
+export type Problem = "outage" | "driver" | "privilege"
+
 export interface Pool {
   /** An exclusive connection, outside of any transaction that the caller has open. */
   readonly reserve: SqlClient["reserve"]
   /** Why a statement may get no connection, and what to do. */
   readonly shortage: string
   /** The problems that are logged already, so that a thousand logs report each once. */
-  readonly loggedProblems: Set<"outage" | "driver">
+  readonly loggedProblems: Set<Problem>
 }
 
 interface Usage {

@@ -33,7 +33,7 @@ export const isSamePosition = (one: Position.Position, other: Position.Position)
   one.term === other.term && one.index === other.index
 
 export const isName = (log: string): boolean =>
-  log.length > 0 && log.length <= sharedLogNameMax && !log.includes("\0")
+  log.length > 0 && log.length <= sharedLogNameMax && !log.includes("\0") && log.isWellFormed()
 
 export function checkName(log: string): void {
   invariant(isName(log), `a log has a name of up to ${sharedLogNameMax} characters`)

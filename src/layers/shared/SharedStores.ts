@@ -14,6 +14,7 @@ import type { GroupId } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import * as LocalRecord from "../../domain/log/LocalRecord.ts"
 import * as Position from "../../domain/raft/Position.ts"
+import { SettingRefused } from "../../domain/SettingRefused.ts"
 import { SharedLogNotSealed } from "../../domain/shared/SharedLogNotSealed.ts"
 import { movedFormat } from "../../domain/state/Errors.ts"
 import { LocalStore } from "../../services/LocalStore.ts"
@@ -23,6 +24,7 @@ import { SharedLog, type Snapshot } from "../../services/SharedLog.ts"
 import { PlantedBug, SharedSealing } from "../../services/SharedSealing.ts"
 import { StateStore } from "../../services/StateStore.ts"
 import * as SnapshotInstall from "../engine/SnapshotInstall.ts"
+import { attempt } from "../SynchronousFailure.ts"
 import * as LogEnvironment from "../storage/LogEnvironment.ts"
 import * as LedLog from "./LedLog.ts"
 import * as SharedLeadLive from "./SharedLeadLive.ts"
@@ -85,6 +87,12 @@ const makeIsOfDirectory = (groupId: GroupId, local: RaftLogStore["Service"]) =>
 const opened = Effect.fnUntraced(function* (groupId: GroupId) {
   /** Has no entries: it says which state on this machine counts. */
   const local = yield* RaftLogStore
+  // A snapshot from the database would replace the only state of that other log.
+  if (local.format() !== movedFormat && (yield* attempt((yield* LocalStore).read)) !== undefined) {
+    const expected =
+      "a directory without a log of its own; choose an empty one, or open this one with MovableNode"
+    return yield* new SettingRefused({ setting: "directory", reason: "invalid", expected })
+  }
   const generation = () => local.snapshotPointer().generation
   const isOfDirectory = yield* makeIsOfDirectory(groupId, local)
   const log = yield* LedLog.open({ groupId, generation, isOfDirectory })

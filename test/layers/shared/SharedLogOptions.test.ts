@@ -8,7 +8,7 @@ import { check } from "../../../src/layers/shared/SharedLogOptions.ts"
 import * as SharedLogSql from "../../../src/layers/shared/SharedLogSql.ts"
 
 const badValues = {
-  log: [undefined, "", "a\0", "a".repeat(10_000), 1],
+  log: [undefined, "", "a\0", "a\ud83d", "a".repeat(10_000), 1],
   tablePrefix: ["", "Upper", "a; b", null],
   answerWithin: [0, "soon", null],
   patience: [-1, Number.NaN, "5 minuts"],

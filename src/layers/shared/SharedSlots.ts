@@ -1,0 +1,45 @@
+/**
+ * Makes a change of the KEKs wait for the snapshot that contains it (SPEC §25).
+ *
+ * The next process has no state, and replays the log with one KEK. What must never happen: a log whose
+ * beginning needs the old KEK and whose end needs the new KEK. Proof:
+ * `test/layers/node/SharedMistakes.test.ts`.
+ */
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Semaphore from "effect/Semaphore"
+import { NodeStopped, ProposalTimedOut } from "../../domain/engine/Errors.ts"
+import { EncryptionAdmin } from "../../services/EncryptionAdmin.ts"
+import { LogCompaction } from "../../services/LogCompaction.ts"
+import { NodeConfig } from "../../services/NodeConfig.ts"
+import { Sidecar } from "../../services/Sidecar.ts"
+import { StateStore } from "../../services/StateStore.ts"
+import * as RunningClock from "../RunningClock.ts"
+
+const make = Effect.gen(function* () {
+  const admin = yield* EncryptionAdmin
+  const { forget } = yield* LogCompaction
+  const { proposalTimeoutMillis: timeoutMillis } = yield* NodeConfig
+  const sidecar = yield* Sidecar
+  const { flush } = yield* StateStore
+  const trim = Effect.suspend(() => {
+    const { rewrappedIndex } = sidecar.state()
+    return rewrappedIndex === 0 ? Effect.void : Effect.andThen(flush, forget(rewrappedIndex))
+  }).pipe(Effect.mapError(({ message }) => new NodeStopped({ reason: message })))
+  const awaitSnapshot = RunningClock.timeoutOrElse(trim, {
+    duration: timeoutMillis,
+    orElse: () => Effect.fail(new ProposalTimedOut({ timeoutMillis }))
+  })
+  const oneAtATime = Semaphore.makeUnsafe(1).withPermits(1)
+  /** Also waits first, because the previous change may have timed out. */
+  const change = <A, E>(call: Effect.Effect<A, E>) =>
+    oneAtATime(Effect.andThen(awaitSnapshot, Effect.tap(call, awaitSnapshot)))
+  return EncryptionAdmin.of({
+    ...admin,
+    addSlot: (slot) => change(admin.addSlot(slot)),
+    removeSlots: (names) => change(admin.removeSlots(names))
+  })
+})
+
+/** Stands in front of the `EncryptionAdmin` that it requires. */
+export const layer = Layer.effect(EncryptionAdmin, make)

@@ -1,0 +1,44 @@
+/**
+ * Checks a directory that has a log of its own against the database to which that log may move (SPEC §25).
+ *
+ * Such a node does not depend on the database yet, so it starts without an answer too. Proof:
+ * `test/layers/node/SharedMistakes.test.ts`.
+ */
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Option from "effect/Option"
+import * as Result from "effect/Result"
+import type { GroupId } from "../../domain/Ids.ts"
+import * as LocalRecord from "../../domain/log/LocalRecord.ts"
+import { SettingRefused } from "../../domain/SettingRefused.ts"
+import { LocalStore } from "../../services/LocalStore.ts"
+import { moving, SharedLog } from "../../services/SharedLog.ts"
+import * as RunningClock from "../RunningClock.ts"
+import { attempt } from "../SynchronousFailure.ts"
+
+const answerMillisMax = 5_000
+
+const check = Effect.fnUntraced(function* (groupId: GroupId) {
+  const shared = yield* SharedLog
+  const records = yield* shared.records.pipe(RunningClock.timeout(answerMillisMax), Effect.option)
+  if (Option.isNone(records)) {
+    return yield* Effect.logWarning(
+      "cannot check whether this log has moved: the database does not answer; using the log in the directory"
+    )
+  }
+  const stored = records.value.get("local")
+  const isUnfinished = (records.value.get(moving)?.length ?? 0) > 0
+  if (stored === undefined || isUnfinished) return
+  const own = yield* attempt((yield* LocalStore).read)
+  const other = Result.getOrUndefined(LocalRecord.decode(groupId, stored))
+  if (own !== undefined && own.incarnation === other?.incarnation) {
+    const expected =
+      "the directory from which the log has moved, and not an earlier copy; or open the log with SharedNode and an empty directory"
+    return yield* new SettingRefused({ setting: "directory", reason: "invalid", expected })
+  }
+  yield* Effect.logError(
+    "the database already has another log of this name; this node serves the log in its directory, which can never move there; to use the log in the database, open it with SharedNode"
+  )
+})
+
+export const guard = (groupId: GroupId) => Layer.effectDiscard(check(groupId))

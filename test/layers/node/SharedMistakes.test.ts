@@ -1,0 +1,112 @@
+/** SPEC §25: a quick change of the KEK, or a wrong directory, loses no log. */
+import { expect, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Logger from "effect/Logger"
+import { EncryptionAdmin, KekProvider, KeyEncryptionKey, NodeName } from "../../../src/index.ts"
+import {
+  LogMove,
+  MemoryDatabase,
+  MovableNode,
+  SharedLog,
+  SharedLogMemory,
+  SharedNode
+} from "../../../src/shared.ts"
+import * as TemporaryDirectory from "../../processes/TemporaryDirectory.ts"
+import { copied } from "../../support/CopiedDirectory.ts"
+import { get, put } from "../../support/NodeCalls.ts"
+
+const keyOf = (byte: number) => new KeyEncryptionKey(Buffer.alloc(32, byte))
+const move = LogMove.use((service) => service.move)
+
+function setUp() {
+  const state = { kek: 7, losesSnapshots: false, lines: [] as Array<string> }
+  /** A snapshot takes longer than the entries that follow it. */
+  const slow = Effect.map(SharedLog, (log) =>
+    SharedLog.of({
+      ...log,
+      saveSnapshot: (lead, snapshot) =>
+        state.losesSnapshots ? Effect.never : Effect.delay(log.saveSnapshot(lead, snapshot), 200)
+    })
+  )
+  const parts = Layer.mergeAll(
+    Layer.provide(
+      Layer.effect(SharedLog, slow),
+      SharedLogMemory.layer({ database: new MemoryDatabase(), log: "orders" })
+    ),
+    Layer.succeed(KekProvider, { source: "a test", load: Effect.sync(() => keyOf(state.kek)) }),
+    Logger.layer([Logger.make(({ message }) => state.lines.push(String(message)))])
+  )
+  const shared = (options: SharedNode.Options = {}) =>
+    Effect.provide(Layer.provide(SharedNode.layerKv({ beginSealed: true, ...options }), parts))
+  const movable = (directory: string) =>
+    Effect.provide(
+      Layer.provide(
+        MovableNode.layerKv({ beginSealed: true, directory, nodeName: NodeName.make("n1") }),
+        parts
+      )
+    )
+  const addSlot = EncryptionAdmin.use((admin) =>
+    admin.addSlot({ name: "next", kind: "node", publicKey: keyOf(8).slotKey })
+  )
+  const removeSlot = EncryptionAdmin.use((admin) => {
+    state.kek = 8
+    return admin.removeSlots(["kek"])
+  })
+  return { addSlot, movable, removeSlot, shared, state }
+}
+
+it.live.each(["begun", "moved"])("a log that was %s there opens with its new KEK at once", (way) =>
+  Effect.gen(function* () {
+    const { addSlot, movable, removeSlot, shared } = setUp()
+    const change = Effect.all([put("a", "1"), addSlot, removeSlot])
+    if (way === "begun") yield* shared()(change)
+    else yield* movable(yield* TemporaryDirectory.make("kek"))(Effect.andThen(move, change))
+    expect(yield* shared()(get("a"))).toBe("1")
+  })
+)
+
+it.live("the old KEK stays until a snapshot has the new one", () =>
+  Effect.gen(function* () {
+    const { addSlot, removeSlot, shared, state } = setUp()
+    yield* shared()(put("a", "1"))
+    state.losesSnapshots = true
+    const change = Effect.all([Effect.flip(addSlot), Effect.flip(removeSlot)])
+    const failures = yield* shared({ settings: { proposalTimeoutMillis: 1_500 } })(change)
+    expect(failures.map(({ _tag }) => _tag)).toEqual(["ProposalTimedOut", "ProposalTimedOut"])
+    Object.assign(state, { kek: 7, losesSnapshots: false })
+    expect(yield* shared()(get("a"))).toBe("1")
+  })
+)
+
+it.live("a directory with a log of its own is not overwritten", () =>
+  Effect.gen(function* () {
+    const [one, other] = [setUp(), setUp()]
+    const directory = yield* TemporaryDirectory.make("own")
+    yield* one.movable(directory)(put("a", "mine"))
+    yield* other.shared()(Effect.forEach([..."abcdef"], (key) => put(key, "theirs")))
+    yield* other.shared({ sealing: "convert" })(get("a"))
+    expect(yield* Effect.flip(other.shared({ directory })(get("a")))).toMatchObject({
+      setting: "directory"
+    })
+    expect(yield* one.movable(directory)(get("a"))).toBe("mine")
+  })
+)
+
+it.live("after a move, an earlier copy is rejected and a new directory is reported", () =>
+  Effect.gen(function* () {
+    const { movable, shared, state } = setUp()
+    const folder = yield* TemporaryDirectory.make("moved")
+    const hasReport = () => state.lines.some((line) => line.includes("already has another log"))
+    yield* movable(`${folder}/node`)(put("a", "1"))
+    copied(`${folder}/node`, `${folder}/copy`)
+    yield* movable(`${folder}/node`)(move)
+    yield* shared()(put("a", "2"))
+    expect(yield* Effect.flip(movable(`${folder}/copy`)(get("a")))).toMatchObject({
+      setting: "directory"
+    })
+    expect(hasReport()).toBe(false)
+    yield* movable(`${folder}/new`)(get("a"))
+    expect(hasReport()).toBe(true)
+  })
+)
