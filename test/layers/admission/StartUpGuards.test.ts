@@ -245,7 +245,7 @@ describe("a directory of another node (SPEC §3)", () => {
         const journaled = disk.journal.length
         const error = yield* Effect.flip(open({ disk, seed: 2 }))
         expect(error).toMatchObject({ _tag: "DataDirectoryLocked" })
-        expect(error.message).toContain("stop it first")
+        expect(error.message).toContain("provide it once")
         expect(disk.journal).toHaveLength(journaled)
         expect(yield* get("b"), "the first goes on").toBe("2")
       }).pipe(Effect.provide(memoryNode({ disk })))
