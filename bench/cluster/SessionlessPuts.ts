@@ -5,8 +5,8 @@ import type { Endpoint } from "../../src/domain/Endpoint.ts"
 import * as Outbox from "../../src/layers/client/Outbox.ts"
 import { WriteCall } from "../../src/layers/client/WriteCall.ts"
 import type { WriteFailure } from "../../src/layers/client/Writes.ts"
-import * as FramedCalls from "../../src/layers/rpc/FramedCalls.ts"
 import * as RpcEndpoints from "../../src/layers/rpc/RpcEndpoints.ts"
+import * as FramedCalls from "../../src/layers/wire/FramedCalls.ts"
 
 const unanswered = new RequestDied({ endpoint: "the cluster", cause: "it was not answered" })
 

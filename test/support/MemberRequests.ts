@@ -5,7 +5,7 @@ import * as Endpoint from "../../src/domain/Endpoint.ts"
 import * as Handshake from "../../src/domain/peer/Handshake.ts"
 import * as PeerDial from "../../src/layers/peer/PeerDial.ts"
 import * as PeerTls from "../../src/layers/peer/PeerTls.ts"
-import * as RpcConnection from "../../src/layers/rpc/RpcConnection.ts"
+import * as RpcConnection from "../../src/layers/wire/Connection.ts"
 import type { Place } from "./ProcessCluster.ts"
 import { json, sealog } from "./ProcessSealog.ts"
 

@@ -1,7 +1,7 @@
 /** The way of a client to a node that is a few functions of a test: nothing is sent, and nothing repeated. */
 import * as Effect from "effect/Effect"
 import type { Way } from "../../src/layers/client/ClientWay.ts"
-import type { Rpc } from "../../src/layers/rpc/RpcConnection.ts"
+import type { Rpc } from "../../src/layers/wire/Connection.ts"
 
 type Request = (given: never) => Effect.Effect<unknown, unknown>
 

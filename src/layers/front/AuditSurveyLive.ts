@@ -15,7 +15,7 @@ import { AuditSurvey } from "../../services/AuditSurvey.ts"
 import { ClusterAdmin, type MemberStatus } from "../../services/ClusterAdmin.ts"
 import { type AskFailure, MemberConnection } from "../../services/MemberConnection.ts"
 import { NodeStatus } from "../../services/NodeStatus.ts"
-import * as RpcConnection from "../rpc/RpcConnection.ts"
+import * as RpcConnection from "../wire/Connection.ts"
 
 type Answer = Pick<AuditedMember, "audit" | "unanswered">
 

@@ -21,7 +21,7 @@ import { NodeStatus } from "../../services/NodeStatus.ts"
 import type { QuiescenceBarrier } from "../../services/QuiescenceBarrier.ts"
 import { Scrub } from "../../services/Scrub.ts"
 import * as RunningClock from "../RunningClock.ts"
-import * as RpcConnection from "../rpc/RpcConnection.ts"
+import * as RpcConnection from "../wire/Connection.ts"
 import * as Routes from "./Routes.ts"
 
 /** Why a member gives no answer, in the words of the refusal that names it. */

@@ -43,12 +43,12 @@ import * as KvHandlers from "../rpc/KvHandlers.ts"
 import * as LeaseHandlers from "../rpc/LeaseHandlers.ts"
 import * as MemberHandlers from "../rpc/MemberHandlers.ts"
 import * as ReplicaHandlers from "../rpc/ReplicaHandlers.ts"
-import * as RpcConnection from "../rpc/RpcConnection.ts"
 import * as RpcDrain from "../rpc/RpcDrain.ts"
 import * as RpcJudged from "../rpc/RpcJudged.ts"
 import * as ScrubHandlers from "../rpc/ScrubHandlers.ts"
 import * as SnapshotHandlers from "../rpc/SnapshotHandlers.ts"
 import * as WatchHandlers from "../rpc/WatchHandlers.ts"
+import * as RpcConnection from "../wire/Connection.ts"
 import type { MemoryMembers } from "./MemoryMembers.ts"
 
 export interface Options {

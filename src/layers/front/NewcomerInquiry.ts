@@ -11,7 +11,7 @@ import { RequestDied } from "../../domain/api/Errors.ts"
 import type { Standing } from "../../domain/members/Standing.ts"
 import { MemberConnection } from "../../services/MemberConnection.ts"
 import { type Ask, Newcomers } from "../../services/Newcomers.ts"
-import * as RpcConnection from "../rpc/RpcConnection.ts"
+import * as RpcConnection from "../wire/Connection.ts"
 
 const make = Effect.gen(function* () {
   const connection = yield* MemberConnection

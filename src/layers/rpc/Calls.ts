@@ -6,7 +6,7 @@
 import type * as Effect from "effect/Effect"
 import type { RpcClientError } from "effect/rpc/RpcClientError"
 import * as Operations from "../../domain/api/Operations.ts"
-import type * as RpcConnection from "./RpcConnection.ts"
+import type * as RpcConnection from "../wire/Connection.ts"
 import type * as RpcEndpoints from "./RpcEndpoints.ts"
 
 /** Operations with one answer. */

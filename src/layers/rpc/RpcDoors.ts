@@ -3,7 +3,7 @@
  * data directory for whoever runs the node, and the peer port for members that hand on.
  *
  * What must never happen: a connection that is served as somebody it has not proven to be. Proof:
- * `test/layers/rpc/ClientTls.test.ts`, `test/e2e/Access.test.ts`.
+ * `test/layers/wire/ClientTls.test.ts`, `test/e2e/Access.test.ts`.
  */
 import type { Socket as NetSocket } from "node:net"
 import { TLSSocket } from "node:tls"
@@ -32,8 +32,8 @@ import * as LocalSocket from "../socket/LocalSocket.ts"
 import * as NameLookup from "../socket/NameLookup.ts"
 import { PeerRequests } from "../socket/PeerRequests.ts"
 import { ServerKeys } from "../socket/ServerKeys.ts"
+import * as ClientTls from "../wire/ClientTls.ts"
 import { ClientConnections, type Door } from "./ClientConnections.ts"
-import * as ClientTls from "./ClientTls.ts"
 import { ConnectionKind } from "./ConnectionKind.ts"
 import * as FrameRoom from "./FrameRoom.ts"
 import * as SeenClients from "./SeenClients.ts"

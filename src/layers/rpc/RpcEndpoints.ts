@@ -21,9 +21,9 @@ import * as Target from "../../domain/api/Target.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import * as LocalSocket from "../socket/LocalSocket.ts"
 import * as SocketDial from "../socket/SocketDial.ts"
-import * as ClientTls from "./ClientTls.ts"
+import * as ClientTls from "../wire/ClientTls.ts"
+import * as RpcConnection from "../wire/Connection.ts"
 import * as Pauses from "./Pauses.ts"
-import * as RpcConnection from "./RpcConnection.ts"
 
 export interface Options {
   /** Of an access file: what this client shows, and knows the cluster by. */

@@ -2,7 +2,7 @@
  * What a node shows to those who come in behind a handshake (SPEC §21): the key of the cluster to whoever
  * asks for it by its name, and to anybody else the certificate of its operator, if there is one.
  *
- * Proof: `test/layers/rpc/ClientTls.test.ts`, `test/e2e/Certificate.test.ts`.
+ * Proof: `test/layers/wire/ClientTls.test.ts`, `test/e2e/Certificate.test.ts`.
  */
 import * as tls from "node:tls"
 import * as NodeKey from "../../domain/peer/NodeKey.ts"

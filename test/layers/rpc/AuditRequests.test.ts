@@ -5,9 +5,9 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Scope from "effect/Scope"
-import * as RpcConnection from "../../../src/layers/rpc/RpcConnection.ts"
 import * as Silence from "../../../src/layers/socket/Silence.ts"
 import * as SocketDial from "../../../src/layers/socket/SocketDial.ts"
+import * as RpcConnection from "../../../src/layers/wire/Connection.ts"
 import { serve } from "../../support/StubNode.ts"
 
 describe("a request for an audit", () => {

@@ -26,7 +26,7 @@ import { RequestCaller } from "../../services/RequestCaller.ts"
 import * as RunningClock from "../RunningClock.ts"
 import * as Silence from "../socket/Silence.ts"
 import * as SocketDial from "../socket/SocketDial.ts"
-import { RpcPulse } from "./RpcPulse.ts"
+import { RpcPulse } from "./Pulse.ts"
 
 /** How long a connection may take to open. */
 const connectMillisMax = 3_000

@@ -2,7 +2,7 @@
  * The handshakes of clients: they know the cluster by its fingerprint, and are known by their keys (SPEC
  * §21).
  *
- * Proof: `test/layers/rpc/ClientTls.test.ts`.
+ * Proof: `test/layers/wire/ClientTls.test.ts`.
  */
 import type { X509Certificate } from "node:crypto"
 import type { Socket } from "node:net"

@@ -3,13 +3,13 @@
  * one by one.
  *
  * Such a node answers `Unknown request tag`, and has begun nothing then. What must never happen: a write sent
- * again one by one that a node has taken in. Proof: `test/layers/rpc/FramedCalls.test.ts`.
+ * again one by one that a node has taken in. Proof: `test/layers/wire/FramedCalls.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import type { RpcClientError } from "effect/rpc/RpcClientError"
 import * as KvFrame from "../../domain/api/KvFrame.ts"
 import * as KvResult from "../../domain/kv/Result.ts"
-import * as RpcConnection from "./RpcConnection.ts"
+import * as RpcConnection from "./Connection.ts"
 
 /** Connections to nodes that know no frames. One that is opened later is asked again. */
 const withoutFrames = new WeakSet<RpcConnection.Rpc>()

@@ -6,9 +6,9 @@ import { NotLeader, SpaceLow } from "../../../src/domain/engine/Errors.ts"
 import type { Revision } from "../../../src/domain/Ids.ts"
 import * as Command from "../../../src/domain/kv/Command.ts"
 import * as KvResult from "../../../src/domain/kv/Result.ts"
-import * as FramedCalls from "../../../src/layers/rpc/FramedCalls.ts"
-import type { Rpc } from "../../../src/layers/rpc/RpcConnection.ts"
 import * as RpcEndpoints from "../../../src/layers/rpc/RpcEndpoints.ts"
+import type { Rpc } from "../../../src/layers/wire/Connection.ts"
+import * as FramedCalls from "../../../src/layers/wire/FramedCalls.ts"
 import { serve } from "../../support/StubNode.ts"
 
 const bytes = (text: string) => Buffer.from(text)
