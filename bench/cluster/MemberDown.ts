@@ -1,6 +1,6 @@
 /** One follower of three is killed while callers write, and comes back: what they notice of it. */
 import * as Effect from "effect/Effect"
-import * as RpcClientSocket from "../../src/layers/rpc/RpcClientSocket.ts"
+import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as Cluster from "../../test/processes/Cluster.ts"
 import { electionMillis } from "../../test/processes/ElectionTimeouts.ts"
 import * as Callers from "./Callers.ts"

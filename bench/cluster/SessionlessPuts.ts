@@ -2,10 +2,10 @@
 import * as Effect from "effect/Effect"
 import { RequestDied } from "../../src/domain/api/Errors.ts"
 import type { Endpoint } from "../../src/domain/Endpoint.ts"
+import * as RpcEndpoints from "../../src/layers/client/Endpoints.ts"
 import * as Outbox from "../../src/layers/client/Outbox.ts"
 import { WriteCall } from "../../src/layers/client/WriteCall.ts"
 import type { WriteFailure } from "../../src/layers/client/Writes.ts"
-import * as RpcEndpoints from "../../src/layers/rpc/RpcEndpoints.ts"
 import * as FramedCalls from "../../src/layers/wire/FramedCalls.ts"
 
 const unanswered = new RequestDied({ endpoint: "the cluster", cause: "it was not answered" })

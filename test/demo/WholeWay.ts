@@ -7,7 +7,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
-import * as RpcClientSocket from "../../src/layers/rpc/RpcClientSocket.ts"
+import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as DiskScan from "../processes/DiskScan.ts"
 import * as NodeProcess from "../processes/NodeProcess.ts"
 import type * as Report from "./Report.ts"

@@ -12,8 +12,8 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as FailureMeaning from "../../src/domain/api/FailureMeaning.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
+import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as SealogClient from "../../src/layers/client/SealogClient.ts"
-import * as RpcClientSocket from "../../src/layers/rpc/RpcClientSocket.ts"
 import { KvStore } from "../../src/services/KvStore.ts"
 
 export interface Acknowledged {

@@ -1,7 +1,7 @@
 /** `sealog kv …` against a real node, and what every command does with a bad line or no node. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as RpcClientSocket from "../../src/layers/rpc/RpcClientSocket.ts"
+import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
 const { assertRefused, json, sealog } = Process

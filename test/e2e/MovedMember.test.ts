@@ -1,7 +1,7 @@
 /** SPEC §15: a member comes back at another address, and a copy of one that runs does not take its place. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as RpcClientSocket from "../../src/layers/rpc/RpcClientSocket.ts"
+import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import { answered } from "../processes/Asking.ts"
 import { keptPorts } from "../processes/KeptPort.ts"
 import * as SessionWriters from "../processes/SessionWriters.ts"

@@ -6,7 +6,7 @@
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
-import * as RpcClientSocket from "../../src/layers/rpc/RpcClientSocket.ts"
+import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import { answered } from "../processes/Asking.ts"
 import * as BuiltPrograms from "../processes/BuiltPrograms.ts"
 import * as ReleasedPrograms from "../processes/ReleasedPrograms.ts"

@@ -5,7 +5,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Limits from "../../src/domain/Limits.ts"
-import * as RpcClientSocket from "../../src/layers/rpc/RpcClientSocket.ts"
+import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import { memoryOf } from "../support/HostileSockets.ts"
 import * as Process from "../support/ProcessSealog.ts"
 import * as UnreadingClient from "../support/UnreadingClient.ts"

@@ -8,7 +8,7 @@ import * as Effect from "effect/Effect"
 import * as Random from "effect/Random"
 import * as FailureMeaning from "../../src/domain/api/FailureMeaning.ts"
 import type { Endpoint } from "../../src/domain/Endpoint.ts"
-import * as RpcClientSocket from "../../src/layers/rpc/RpcClientSocket.ts"
+import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import type { Ledger, Value } from "./Ledger.ts"
 
 export interface LoadOptions {

@@ -9,12 +9,12 @@ import * as TestClock from "effect/testing/TestClock"
 import { NotLeader } from "../../src/domain/engine/Errors.ts"
 import { KekProviderNone, KvStore, MemoryDisk, NodeName, Sealog } from "../../src/index.ts"
 import * as Gets from "../../src/layers/client/Gets.ts"
+import * as Pauses from "../../src/layers/client/Pauses.ts"
 import * as Writes from "../../src/layers/client/Writes.ts"
 import * as QuiescenceBarrierLive from "../../src/layers/cutover/QuiescenceBarrierLive.ts"
 import * as Patience from "../../src/layers/front/Patience.ts"
 import * as NodeConfigLive from "../../src/layers/node/NodeConfigLive.ts"
 import * as RunningClock from "../../src/layers/RunningClock.ts"
-import * as Pauses from "../../src/layers/rpc/Pauses.ts"
 
 /** Blocks the thread: as under SIGSTOP, time passes and no timer fires. */
 const pause = (millis: number) =>

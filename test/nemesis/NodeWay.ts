@@ -11,7 +11,7 @@ import * as Scope from "effect/Scope"
 import { ConnectionLost } from "../../src/domain/api/Errors.ts"
 import * as FailureMeaning from "../../src/domain/api/FailureMeaning.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
-import * as RpcClientSocket from "../../src/layers/rpc/RpcClientSocket.ts"
+import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 
 export interface Options {
   readonly endpoints: () => ReadonlyArray<Endpoint.Endpoint>

@@ -6,7 +6,7 @@
 import * as Effect from "effect/Effect"
 import type { NodeStatus } from "../../src/domain/api/AdminApi.ts"
 import type { NodeName } from "../../src/domain/Ids.ts"
-import type { Client } from "../../src/layers/rpc/RpcClientSocket.ts"
+import type { Client } from "../../src/layers/client/RpcClientSocket.ts"
 import { answered } from "../processes/Asking.ts"
 import type { SeededNumbers } from "../support/SeededNumbers.ts"
 import type { Nodes } from "./Nodes.ts"

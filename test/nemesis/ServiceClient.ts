@@ -5,8 +5,8 @@ import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import * as References from "effect/References"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
+import * as Pauses from "../../src/layers/client/Pauses.ts"
 import * as SealogClient from "../../src/layers/client/SealogClient.ts"
-import * as Pauses from "../../src/layers/rpc/Pauses.ts"
 
 export const make = (endpoints: ReadonlyArray<Endpoint.Endpoint>, deadline: Duration.Input) =>
   Layer.build(SealogClient.layer({ endpoints: endpoints.map(Endpoint.format), deadline }))

@@ -1,7 +1,7 @@
 /** Three real nodes of which the one that leads is killed, again and again, while the scope is open. */
 import * as Effect from "effect/Effect"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
-import * as RpcClientSocket from "../../src/layers/rpc/RpcClientSocket.ts"
+import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as Cluster from "../processes/Cluster.ts"
 import * as TemporaryDirectory from "../processes/TemporaryDirectory.ts"
 

@@ -9,7 +9,7 @@ import { spawnSync } from "node:child_process"
 import { connect, createServer, type Socket } from "node:net"
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import * as Effect from "effect/Effect"
-import * as RpcClientSocket from "../../src/layers/rpc/RpcClientSocket.ts"
+import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as OperatedCluster from "./ProcessOperatedCluster.ts"
 
 /**

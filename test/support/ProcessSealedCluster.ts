@@ -2,7 +2,7 @@
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type { NodeName } from "../../src/domain/Ids.ts"
-import * as RpcClientSocket from "../../src/layers/rpc/RpcClientSocket.ts"
+import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import { answered } from "../processes/Asking.ts"
 import type { Launch } from "../processes/NodeProcess.ts"
 import * as OperatedCluster from "./ProcessOperatedCluster.ts"

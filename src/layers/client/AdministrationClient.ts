@@ -27,10 +27,10 @@ import { ClusterAdmin, type MemberStatus } from "../../services/ClusterAdmin.ts"
 import { Cutover } from "../../services/Cutover.ts"
 import { EncryptionAdmin, type EncryptionStatus } from "../../services/EncryptionAdmin.ts"
 import type { ReadRejection } from "../../services/RaftEngine.ts"
-import * as Calls from "../rpc/Calls.ts"
-import * as RpcIdempotent from "../rpc/RpcIdempotent.ts"
+import * as Calls from "./Calls.ts"
 import * as ClientFailure from "./ClientFailure.ts"
 import { ClientWay } from "./ClientWay.ts"
+import * as RpcIdempotent from "./Idempotent.ts"
 
 /** What was heard last, and the effect that hears it anew. */
 const heard = <A, E>(first: A, asked: Effect.Effect<A, E>) => {

@@ -4,7 +4,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { EndpointUnreachable } from "../../domain/api/Errors.ts"
 import type * as Target from "../../domain/api/Target.ts"
-import * as RpcEndpoints from "../rpc/RpcEndpoints.ts"
+import * as RpcEndpoints from "./Endpoints.ts"
 
 export type Way = Effect.Success<ReturnType<typeof RpcEndpoints.make>>
 

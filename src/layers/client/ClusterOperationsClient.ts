@@ -16,10 +16,10 @@ import {
   type Methods,
   type Tag
 } from "../../services/ClusterOperations.ts"
-import * as Calls from "../rpc/Calls.ts"
-import * as RpcIdempotent from "../rpc/RpcIdempotent.ts"
+import * as Calls from "./Calls.ts"
 import * as ClientFailure from "./ClientFailure.ts"
 import { ClientWay } from "./ClientWay.ts"
+import * as RpcIdempotent from "./Idempotent.ts"
 
 /** Pieces of a snapshot that wait for the program. */
 const piecesMax = 2

@@ -14,7 +14,7 @@ import * as Txn from "../../domain/kv/Txn.ts"
 import * as Limits from "../../domain/Limits.ts"
 import * as LeaseErrors from "../../domain/lease/Errors.ts"
 import type { PutOptions, TxnOptions, WriteOptions } from "../../services/KvStore.ts"
-import * as Calls from "../rpc/Calls.ts"
+import * as Calls from "./Calls.ts"
 import type { Way } from "./ClientWay.ts"
 import * as Writes from "./Writes.ts"
 

@@ -13,11 +13,11 @@ import * as Txn from "../../domain/kv/Txn.ts"
 import * as Limits from "../../domain/Limits.ts"
 import type { StoredValue } from "../../domain/machine/ValueStore.ts"
 import { KvStore, type Room } from "../../services/KvStore.ts"
-import * as Calls from "../rpc/Calls.ts"
-import * as RpcIdempotent from "../rpc/RpcIdempotent.ts"
+import * as Calls from "./Calls.ts"
 import * as ClientFailure from "./ClientFailure.ts"
 import { ClientWay } from "./ClientWay.ts"
 import * as Gets from "./Gets.ts"
+import * as RpcIdempotent from "./Idempotent.ts"
 import * as KeyWrites from "./KeyWrites.ts"
 
 const make = Effect.gen(function* () {

@@ -6,10 +6,10 @@
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { Leases } from "../../services/Leases.ts"
-import * as Calls from "../rpc/Calls.ts"
-import * as RpcIdempotent from "../rpc/RpcIdempotent.ts"
+import * as Calls from "./Calls.ts"
 import * as ClientFailure from "./ClientFailure.ts"
 import { ClientWay } from "./ClientWay.ts"
+import * as RpcIdempotent from "./Idempotent.ts"
 
 const make = Effect.gen(function* () {
   const { deadlineMillis, way } = yield* ClientWay

@@ -14,8 +14,8 @@ import { ConnectionLost, EndpointUnreachable, RequestDied } from "../../domain/a
 import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import type * as KvFrame from "../../domain/api/KvFrame.ts"
 import { TooManyProposals } from "../../domain/engine/Errors.ts"
-import * as Pauses from "../rpc/Pauses.ts"
 import { CallQueue, type QueuedCall } from "./CallQueue.ts"
+import * as Pauses from "./Pauses.ts"
 
 /** Frames of one kind that are under way. */
 const framesMax = 4

@@ -12,7 +12,7 @@ import * as Effect from "effect/Effect"
 import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import { SessionId } from "../../domain/log/Request.ts"
 import * as MonotonicClock from "../MonotonicClock.ts"
-import * as Pauses from "../rpc/Pauses.ts"
+import * as Pauses from "./Pauses.ts"
 import { openMax, SessionWindow } from "./SessionWindow.ts"
 import type { Failed } from "./WriteCall.ts"
 

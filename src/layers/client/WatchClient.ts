@@ -13,12 +13,12 @@ import type { Revision } from "../../domain/Ids.ts"
 import type { ChangeSet } from "../../domain/watch/Change.ts"
 import { Watch, type WatchFailure, type WatchOptions } from "../../services/Watch.ts"
 import * as Outage from "../Outage.ts"
-import * as Calls from "../rpc/Calls.ts"
-import * as Pauses from "../rpc/Pauses.ts"
-import * as RpcIdempotent from "../rpc/RpcIdempotent.ts"
+import * as Calls from "./Calls.ts"
 import * as ClientFailure from "./ClientFailure.ts"
 import { ClientWay } from "./ClientWay.ts"
 import { Handover } from "./Handover.ts"
+import * as RpcIdempotent from "./Idempotent.ts"
+import * as Pauses from "./Pauses.ts"
 
 /** Messages that wait to be taken; the node sends no more until then. */
 const messagesMax = 2

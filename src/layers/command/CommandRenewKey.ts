@@ -7,7 +7,7 @@
  */
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
-import type * as RpcClientSocket from "../rpc/RpcClientSocket.ts"
+import type * as RpcClientSocket from "../client/RpcClientSocket.ts"
 import * as CommandClient from "./CommandClient.ts"
 import * as CommandOutput from "./CommandOutput.ts"
 

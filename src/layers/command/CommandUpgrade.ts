@@ -4,7 +4,7 @@
  */
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
-import * as RpcIdempotent from "../rpc/RpcIdempotent.ts"
+import * as RpcIdempotent from "../client/Idempotent.ts"
 import * as CommandClient from "./CommandClient.ts"
 import * as CommandOutput from "./CommandOutput.ts"
 import * as Progress from "./Progress.ts"

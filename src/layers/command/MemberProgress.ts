@@ -6,7 +6,7 @@
 import * as Effect from "effect/Effect"
 import type { NodeStatus } from "../../domain/api/AdminApi.ts"
 import type { NodeName } from "../../domain/Ids.ts"
-import type * as RpcClientSocket from "../rpc/RpcClientSocket.ts"
+import type * as RpcClientSocket from "../client/RpcClientSocket.ts"
 import type * as Progress from "./Progress.ts"
 
 type Look = Progress.Seen | undefined

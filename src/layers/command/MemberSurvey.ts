@@ -10,7 +10,7 @@ import * as Option from "effect/Option"
 import type { NodeStatus } from "../../domain/api/AdminApi.ts"
 import type { MemberStatus } from "../../domain/api/MemberApi.ts"
 import * as Endpoint from "../../domain/Endpoint.ts"
-import * as RpcClientSocket from "../rpc/RpcClientSocket.ts"
+import * as RpcClientSocket from "../client/RpcClientSocket.ts"
 import * as CommandOutput from "./CommandOutput.ts"
 
 /** How long one member may take to answer. */

@@ -10,8 +10,8 @@ import * as Option from "effect/Option"
 import * as PubSub from "effect/PubSub"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
+import type * as RpcClientSocket from "../client/RpcClientSocket.ts"
 import * as MonotonicClock from "../MonotonicClock.ts"
-import type * as RpcClientSocket from "../rpc/RpcClientSocket.ts"
 import * as ClusterView from "./ClusterView.ts"
 
 /** Between two looks. */

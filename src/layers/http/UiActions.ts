@@ -8,8 +8,8 @@ import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { sentenceOf } from "../../domain/capability/Reason.ts"
 import { KeyId, NodeName } from "../../domain/Ids.ts"
-import type * as RpcClientSocket from "../rpc/RpcClientSocket.ts"
-import * as RpcIdempotent from "../rpc/RpcIdempotent.ts"
+import * as RpcIdempotent from "../client/Idempotent.ts"
+import type * as RpcClientSocket from "../client/RpcClientSocket.ts"
 
 export const Action = Schema.Union([
   Schema.TaggedStruct("Rehearse", {}),

@@ -4,7 +4,7 @@
  * connections, and bytes.
  *
  * What must never happen: a node taken for one that answers because it can be connected to.
- * Proof: `test/layers/rpc/RpcEndpoints.test.ts`.
+ * Proof: `test/layers/client/Endpoints.test.ts`.
  */
 import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"

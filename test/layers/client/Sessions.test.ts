@@ -22,7 +22,7 @@ import {
   TooManySessions
 } from "../../../src/domain/session/Errors.ts"
 import * as KeyWrites from "../../../src/layers/client/KeyWrites.ts"
-import * as Pauses from "../../../src/layers/rpc/Pauses.ts"
+import * as Pauses from "../../../src/layers/client/Pauses.ts"
 import { seededNumbers } from "../../support/SeededNumbers.ts"
 import { wayTo } from "../../support/WayToNode.ts"
 

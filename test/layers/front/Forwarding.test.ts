@@ -19,7 +19,7 @@ import {
   ProposalTimedOut
 } from "../../../src/domain/engine/Errors.ts"
 import type { KeyId, LogIndex } from "../../../src/domain/Ids.ts"
-import * as RpcClientSocket from "../../../src/layers/rpc/RpcClientSocket.ts"
+import * as RpcClientSocket from "../../../src/layers/client/RpcClientSocket.ts"
 import type {
   DekRotated,
   EncryptionAdmin,

@@ -3,7 +3,7 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { NotLeader } from "../../../src/domain/engine/Errors.ts"
-import * as RpcClientSocket from "../../../src/layers/rpc/RpcClientSocket.ts"
+import * as RpcClientSocket from "../../../src/layers/client/RpcClientSocket.ts"
 import { following, proxy, serve } from "../../support/StubNode.ts"
 
 describe("a node that does not lead", () => {

@@ -4,7 +4,7 @@ import * as Effect from "effect/Effect"
 import { type Access, none } from "../../../src/domain/access/Access.ts"
 import { LeaderNotReady } from "../../../src/domain/engine/Errors.ts"
 import * as NodeKey from "../../../src/domain/peer/NodeKey.ts"
-import * as RpcClientSocket from "../../../src/layers/rpc/RpcClientSocket.ts"
+import * as RpcClientSocket from "../../../src/layers/client/RpcClientSocket.ts"
 import { serve } from "../../support/StubNode.ts"
 
 /** From now on nobody may ask in clear. */

@@ -1,7 +1,7 @@
 /**
  * When a client asks again: after pauses that double, and never after its deadline. It has asked once then,
  * however late that was. Each repetition is logged at the level Debug, with the failure before it. Proof:
- * `test/layers/rpc/RpcIdempotent.test.ts`, `test/layers/client/Sessions.test.ts`.
+ * `test/layers/client/Idempotent.test.ts`, `test/layers/client/Sessions.test.ts`.
  */
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"

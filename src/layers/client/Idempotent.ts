@@ -3,7 +3,7 @@
  * the two enables (SPEC §12). Asked until it is known, as an operator would, and with a bound.
  *
  * What must never happen: a write without a session asked again here; a definite refusal hidden behind
- * another attempt. Proof: `test/layers/rpc/RpcIdempotent.test.ts`.
+ * another attempt. Proof: `test/layers/client/Idempotent.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"

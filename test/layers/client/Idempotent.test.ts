@@ -11,7 +11,7 @@ import {
   StorageEnvelopeNotEnabled
 } from "../../../src/domain/encryption/Errors.ts"
 import { LeaderNotReady, NodeStopped, NotLeader } from "../../../src/domain/engine/Errors.ts"
-import * as RpcIdempotent from "../../../src/layers/rpc/RpcIdempotent.ts"
+import * as RpcIdempotent from "../../../src/layers/client/Idempotent.ts"
 import { start } from "../../support/Fibers.ts"
 
 type Refusal =

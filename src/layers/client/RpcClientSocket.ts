@@ -5,7 +5,7 @@
  * A frame above the server's limit spoils a connection for every later call, so nothing that large may
  * be sent. A write is never sent again once it may have been applied: after `ConnectionLost` only the
  * caller knows whether a repeat is safe. `SealogClient` repeats writes safely. Proof:
- * `test/layers/rpc/RpcSocket.test.ts`, `test/layers/rpc/RpcEndpoints.test.ts`.
+ * `test/layers/rpc/RpcSocket.test.ts`, `test/layers/client/Endpoints.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
@@ -22,9 +22,9 @@ import type { RotateRequest } from "../../services/EncryptionAdmin.ts"
 import type { RetireOptions } from "../../services/KeyRetirement.ts"
 import type { RangeOptions, TxnOptions, WriteOptions } from "../../services/KvStore.ts"
 import * as Calls from "./Calls.ts"
-import * as RpcEndpoints from "./RpcEndpoints.ts"
+import * as RpcEndpoints from "./Endpoints.ts"
 
-export type { CallFailure } from "./RpcEndpoints.ts"
+export type { CallFailure } from "./Endpoints.ts"
 
 /**
  * Connects to the first node that answers, within three seconds each, or fails; what it opens closes

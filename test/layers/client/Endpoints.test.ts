@@ -9,7 +9,7 @@ import * as TestClock from "effect/testing/TestClock"
 import { ConnectionLost, EndpointUnreachable } from "../../../src/domain/api/Errors.ts"
 import { CutoverInFlight } from "../../../src/domain/encryption/Errors.ts"
 import { NotLeader, ProposalTimedOut } from "../../../src/domain/engine/Errors.ts"
-import * as RpcClientSocket from "../../../src/layers/rpc/RpcClientSocket.ts"
+import * as RpcClientSocket from "../../../src/layers/client/RpcClientSocket.ts"
 import type * as Stub from "../../support/ProcessStubServices.ts"
 import { proxy, serve } from "../../support/StubNode.ts"
 

@@ -1,13 +1,13 @@
 /**
  * Sends operations to a cluster, and repeats them as their rows in `Operations` allow (SPEC §7).
  *
- * Proof: `test/layers/client/ClusterOperations.test.ts`, `test/layers/rpc/RpcEndpoints.test.ts`.
+ * Proof: `test/layers/client/ClusterOperations.test.ts`, `test/layers/client/Endpoints.test.ts`.
  */
 import type * as Effect from "effect/Effect"
 import type { RpcClientError } from "effect/rpc/RpcClientError"
 import * as Operations from "../../domain/api/Operations.ts"
 import type * as RpcConnection from "../wire/Connection.ts"
-import type * as RpcEndpoints from "./RpcEndpoints.ts"
+import type * as RpcEndpoints from "./Endpoints.ts"
 
 /** Operations with one answer. */
 export type Tag = Exclude<Operations.ClientTag, "SnapshotSave" | "Watch">

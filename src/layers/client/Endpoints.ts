@@ -5,7 +5,7 @@
  * What must never happen: a request sent again that may have been applied, unless it changes nothing; one
  * sent to a node that has not answered yet.
  * The caller of a write is told then that its outcome is open. With one endpoint nothing is repeated:
- * what that node says is the answer. Proof: `test/layers/rpc/RpcEndpoints.test.ts`.
+ * what that node says is the answer. Proof: `test/layers/client/Endpoints.test.ts`.
  */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
