@@ -9,7 +9,7 @@ import type { Endpoint } from "../../src/domain/Endpoint.ts"
 import * as Endpoints from "../../src/domain/Endpoint.ts"
 import { NotLeader } from "../../src/domain/engine/Errors.ts"
 import * as NodeFront from "../../src/layers/front/NodeFront.ts"
-import * as RpcServerSocket from "../../src/layers/rpc/RpcServerSocket.ts"
+import * as RpcServerSocket from "../../src/layers/rpc/ServerSocket.ts"
 import * as Stub from "./ProcessStubServices.ts"
 
 export interface Options {

@@ -24,7 +24,7 @@ import * as SpaceHandOver from "../administration/SpaceHandOver.ts"
 import * as InvitedMembers from "../front/InvitedMembers.ts"
 import * as MemberConnectionSocket from "../front/MemberConnectionSocket.ts"
 import * as NewcomerInquiry from "../front/NewcomerInquiry.ts"
-import * as RpcServerSocket from "../rpc/RpcServerSocket.ts"
+import * as RpcServerSocket from "../rpc/ServerSocket.ts"
 import * as LocalSocket from "../socket/LocalSocket.ts"
 import * as BoundedRelease from "./BoundedRelease.ts"
 

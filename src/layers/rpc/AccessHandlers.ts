@@ -2,7 +2,7 @@
 import * as Effect from "effect/Effect"
 import { AccessApi } from "../../domain/api/AccessApi.ts"
 import { AccessAdmin } from "../../services/AccessAdmin.ts"
-import * as RpcRequests from "./RpcRequests.ts"
+import * as RpcRequests from "./Requests.ts"
 
 export const layer = AccessApi.toLayer(
   Effect.gen(function* () {

@@ -13,7 +13,7 @@ import { EncryptionAdmin } from "../../services/EncryptionAdmin.ts"
 import { EncryptionSurvey } from "../../services/EncryptionSurvey.ts"
 import { FaultReport } from "../../services/FaultReport.ts"
 import { NodeStatus } from "../../services/NodeStatus.ts"
-import * as RpcRequests from "./RpcRequests.ts"
+import * as RpcRequests from "./Requests.ts"
 
 export const layer = AdminApi.toLayer(
   Effect.gen(function* () {

@@ -10,8 +10,8 @@ import { NodeStopped } from "../../domain/engine/Errors.ts"
 import { Audit } from "../../services/Audit.ts"
 import { AuditSurvey } from "../../services/AuditSurvey.ts"
 import { KeyRetirement } from "../../services/KeyRetirement.ts"
-import { RpcDrain } from "./RpcDrain.ts"
-import * as RpcRequests from "./RpcRequests.ts"
+import { RpcDrain } from "./Drain.ts"
+import * as RpcRequests from "./Requests.ts"
 
 /** How often it is looked whether the node is to stop. */
 const pauseMillis = 250

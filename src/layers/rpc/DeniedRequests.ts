@@ -1,7 +1,7 @@
 /**
  * Says in the log who may not do what he has asked for: seldom enough that nobody can fill it.
  *
- * Proof: `test/layers/rpc/RpcJudged.test.ts`, `test/e2e/Certificate.test.ts`.
+ * Proof: `test/layers/rpc/Authorization.test.ts`, `test/e2e/Certificate.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import type { AccessDenied } from "../../domain/access/Errors.ts"

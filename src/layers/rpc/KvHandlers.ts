@@ -17,7 +17,7 @@ import { RequestCaller } from "../../services/RequestCaller.ts"
 import { AnswerRoom } from "./AnswerRoom.ts"
 import { ConnectionKind } from "./ConnectionKind.ts"
 import * as KvFrames from "./KvFrames.ts"
-import * as RpcRequests from "./RpcRequests.ts"
+import * as RpcRequests from "./Requests.ts"
 
 export const layer = KvApi.toLayer(
   Effect.gen(function* () {

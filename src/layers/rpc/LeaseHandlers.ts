@@ -13,7 +13,7 @@ import { AccessAdmin } from "../../services/AccessAdmin.ts"
 import { Leases } from "../../services/Leases.ts"
 import { RequestCaller } from "../../services/RequestCaller.ts"
 import { ConnectionKind } from "./ConnectionKind.ts"
-import * as RpcRequests from "./RpcRequests.ts"
+import * as RpcRequests from "./Requests.ts"
 
 export const layer = LeaseApi.toLayer(
   Effect.gen(function* () {

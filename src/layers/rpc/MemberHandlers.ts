@@ -24,7 +24,7 @@ import { NodeConfig } from "../../services/NodeConfig.ts"
 import { NodeStatus } from "../../services/NodeStatus.ts"
 import { Replica } from "../../services/Replica.ts"
 import { ConnectionKind } from "./ConnectionKind.ts"
-import * as RpcRequests from "./RpcRequests.ts"
+import * as RpcRequests from "./Requests.ts"
 
 export const layer = MemberApi.toLayer(
   Effect.gen(function* () {

@@ -2,7 +2,7 @@
  * Does what somebody has asked for as long as that may be done for it (SPEC §21).
  *
  * What must never happen: work that waits and goes on for somebody whose access has ended meanwhile. Proof:
- * `test/layers/rpc/RpcJudged.test.ts`.
+ * `test/layers/rpc/Authorization.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import type { Access } from "../../domain/access/Access.ts"

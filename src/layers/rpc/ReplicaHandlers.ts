@@ -19,7 +19,7 @@ import { NodeStatus } from "../../services/NodeStatus.ts"
 import { Replica } from "../../services/Replica.ts"
 import { UnprovenRequest } from "../../services/UnprovenRequest.ts"
 import { ConnectionKind } from "./ConnectionKind.ts"
-import * as RpcRequests from "./RpcRequests.ts"
+import * as RpcRequests from "./Requests.ts"
 
 /** `RpcJudged` turns it into a failure. */
 const clientsRefused = Effect.die(new AccessDenied({ reason: "members" }))

@@ -2,7 +2,7 @@
 import * as Effect from "effect/Effect"
 import { ScrubApi } from "../../domain/api/ScrubApi.ts"
 import { ClusterScrub } from "../../services/ClusterScrub.ts"
-import * as RpcRequests from "./RpcRequests.ts"
+import * as RpcRequests from "./Requests.ts"
 
 export const layer = ScrubApi.toLayer(
   Effect.gen(function* () {

@@ -10,7 +10,7 @@ import { SnapshotApi } from "../../domain/api/SnapshotApi.ts"
 import { NodeConfig } from "../../services/NodeConfig.ts"
 import { SnapshotSaver } from "../../services/SnapshotSaver.ts"
 import * as RunningClock from "../RunningClock.ts"
-import * as RpcRequests from "./RpcRequests.ts"
+import * as RpcRequests from "./Requests.ts"
 
 export const layer = SnapshotApi.toLayer(
   Effect.gen(function* () {

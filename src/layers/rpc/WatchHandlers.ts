@@ -14,8 +14,8 @@ import { AccessAdmin } from "../../services/AccessAdmin.ts"
 import { NodeStatus } from "../../services/NodeStatus.ts"
 import { stillAllowed } from "../../services/RequestCaller.ts"
 import { Watch } from "../../services/Watch.ts"
-import { RpcDrain } from "./RpcDrain.ts"
-import * as RpcRequests from "./RpcRequests.ts"
+import { RpcDrain } from "./Drain.ts"
+import * as RpcRequests from "./Requests.ts"
 
 export const layer = WatchApi.toLayer(
   Effect.gen(function* () {

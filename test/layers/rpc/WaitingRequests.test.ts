@@ -11,7 +11,7 @@ import * as Limits from "../../../src/domain/Limits.ts"
 import * as RpcClientSocket from "../../../src/layers/client/RpcClientSocket.ts"
 import * as NodeFront from "../../../src/layers/front/NodeFront.ts"
 import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
-import * as RpcServerSocket from "../../../src/layers/rpc/RpcServerSocket.ts"
+import * as RpcServerSocket from "../../../src/layers/rpc/ServerSocket.ts"
 import type { NodeConfig } from "../../../src/services/NodeConfig.ts"
 import * as Stub from "../../support/ProcessStubServices.ts"
 

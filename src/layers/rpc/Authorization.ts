@@ -4,7 +4,7 @@
  * A request that another member hands on brings its caller with it, and is judged again by what this node
  * has applied: so a member that lags lets nobody write who was removed. What must never happen: a header
  * believed that did not come from a member. Proof: `test/layers/wire/ClientTls.test.ts`,
- * `test/layers/rpc/RpcJudged.test.ts`, `test/e2e/Access.test.ts`.
+ * `test/layers/rpc/Authorization.test.ts`, `test/e2e/Access.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"

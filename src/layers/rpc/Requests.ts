@@ -16,7 +16,7 @@ import { NodeStatus } from "../../services/NodeStatus.ts"
 import { RequestCaller } from "../../services/RequestCaller.ts"
 import * as MonotonicClock from "../MonotonicClock.ts"
 import { ConnectionKind } from "./ConnectionKind.ts"
-import { RpcDrain } from "./RpcDrain.ts"
+import { RpcDrain } from "./Drain.ts"
 
 interface Received {
   readonly headers: Headers.Headers

@@ -6,7 +6,7 @@ import * as Layer from "effect/Layer"
 import * as Queue from "effect/Queue"
 import type { FromClientEncoded, ResponseChunkEncoded } from "effect/rpc/RpcMessage"
 import * as RpcServer from "effect/rpc/RpcServer"
-import * as RpcAhead from "../../../src/layers/rpc/RpcAhead.ts"
+import * as RpcAhead from "../../../src/layers/rpc/AnswersAhead.ts"
 import { seededNumbers } from "../../support/SeededNumbers.ts"
 
 const client = 7

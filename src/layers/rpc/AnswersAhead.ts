@@ -3,7 +3,7 @@
  *
  * A server waits for the confirmation of each answer, so what is told as it happens would be late by the way
  * there and back. What must never happen: a client that takes nothing and costs more than {@link aheadMax}
- * small answers and one other. Proof: `test/layers/rpc/RpcAhead.test.ts`.
+ * small answers and one other. Proof: `test/layers/rpc/AnswersAhead.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
