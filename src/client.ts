@@ -22,10 +22,10 @@ export {
 } from "./layers/client/PromiseClient.ts"
 /** `layer` and `layerConfig`, what they take and fail with. */
 export * as SealogClient from "./layers/client/SealogClient.ts"
+/** `layer` of `Locks`, and `elections`. */
+export * as SealogLocks from "./layers/locks/LocksLive.ts"
 /** `KvStore` in values of a schema. */
 export * as KvValues from "./layers/program/KvValues.ts"
-/** `layer` of `Locks`, and `elections`. */
-export * as SealogLocks from "./layers/program/LocksLive.ts"
 /** Effect's `KeyValueStore` on `KvStore`. */
 export * as SealogKeyValueStore from "./layers/program/SealogKeyValueStore.ts"
 /** `subscribe`: a watch that is in place when the call returns. */

@@ -47,10 +47,10 @@ export type { KeyResult as KvKeyResult, TxnDone as KvTxnDone } from "./domain/kv
 export type { Span as KvSpan } from "./domain/kv/Span.ts"
 export type { Compare as KvCompare, Operation as KvOperation } from "./domain/kv/Txn.ts"
 export type { Change as KvChange, ChangeSet as KvChangeSet } from "./domain/watch/Change.ts"
+/** `layer` of {@link Locks}, and `elections`. */
+export * as SealogLocks from "./layers/locks/LocksLive.ts"
 /** Values under a prefix of {@link KvStore}, by their schema. */
 export * as KvValues from "./layers/program/KvValues.ts"
-/** `layer` of {@link Locks}, and `elections`. */
-export * as SealogLocks from "./layers/program/LocksLive.ts"
 /** Effect's `KeyValueStore`, and with it `Persistence` and `PersistedCache`, on {@link KvStore}. */
 export * as SealogKeyValueStore from "./layers/program/SealogKeyValueStore.ts"
 /** `subscribe`: a watch that is in place when the call returns. */

@@ -9,20 +9,21 @@ import { importsOf, type Rule } from "./ImportRules.ts"
 export const rooms: Readonly<Record<string, ReadonlyArray<string>>> = {
   administration: [],
   cutover: [],
-  program: [],
+  locks: [],
   socket: [],
   storage: [],
+  program: ["locks"],
   requests: ["administration"],
   telemetry: ["socket"],
   wire: ["socket"],
-  client: ["program", "socket", "wire"],
+  client: ["locks", "socket", "program", "wire"],
   encryption: ["administration", "telemetry"],
   peer: ["socket", "telemetry"],
   rpc: ["socket", "wire"],
   admission: ["client", "encryption", "peer"],
   engine: ["encryption"],
   front: ["socket", "wire", "rpc"],
-  http: ["program", "socket", "client", "encryption"],
+  http: ["locks", "socket", "client", "encryption"],
   shared: ["storage", "engine"],
   node: [
     "administration",
@@ -40,7 +41,7 @@ export const rooms: Readonly<Record<string, ReadonlyArray<string>>> = {
     "shared"
   ],
   command: [
-    "program",
+    "locks",
     "socket",
     "storage",
     "telemetry",

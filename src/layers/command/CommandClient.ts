@@ -26,7 +26,7 @@ import * as LeasesClient from "../client/LeasesClient.ts"
 import * as RpcClientSocket from "../client/RpcClientSocket.ts"
 import * as WatchClient from "../client/WatchClient.ts"
 import * as SecretFile from "../encryption/SecretFile.ts"
-import * as LocksLive from "../program/LocksLive.ts"
+import * as LocksLive from "../locks/LocksLive.ts"
 import * as CommandFlags from "./CommandFlags.ts"
 import * as CommandOutput from "./CommandOutput.ts"
 

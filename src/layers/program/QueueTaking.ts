@@ -14,8 +14,8 @@ import * as Limits from "../../domain/Limits.ts"
 import { LeaseUnknown } from "../../domain/lease/Errors.ts"
 import { keyText } from "../../domain/state/Changes.ts"
 import { KvStore } from "../../services/KvStore.ts"
+import * as HeldLease from "../locks/HeldLease.ts"
 import { decodeJson, encodeJson, exists, makeEntries, putJson, remove } from "./ClusterRecords.ts"
-import * as HeldLease from "./HeldLease.ts"
 import type { Item, Keys, Place } from "./QueueRecords.ts"
 
 /** What was taken, and by which lease. */

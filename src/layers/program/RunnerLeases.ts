@@ -10,8 +10,8 @@ import * as Effect from "effect/Effect"
 import type { LeaseId } from "../../domain/Ids.ts"
 import * as Limits from "../../domain/Limits.ts"
 import { Leases } from "../../services/Leases.ts"
+import * as HeldLease from "../locks/HeldLease.ts"
 import * as MonotonicClock from "../MonotonicClock.ts"
-import * as HeldLease from "./HeldLease.ts"
 
 export interface Lease {
   readonly leaseId: LeaseId

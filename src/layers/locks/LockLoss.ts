@@ -2,7 +2,7 @@
  * Reports the loss of a lock that is held for a scope, also after its taker has ended (SPEC §23).
  *
  * What must never happen: a scope that ends well although its lock was lost and no fiber was notified. Proof:
- * `test/layers/program/LockLoss.test.ts`.
+ * `test/layers/locks/LockLoss.test.ts`.
  */
 import * as Cause from "effect/Cause"
 import * as Context from "effect/Context"

@@ -4,7 +4,7 @@
  * Nothing is remembered here between two calls: the place is a key named by the lease, so whoever asks again
  * has the one that he had, through whatever program. Those who hold a lock by `Locks` stand in the same line.
  * What must never happen: a lock given by a lease that may have ended; a place kept for who is gone. Proof:
- * `test/layers/program/LeasedPlace.test.ts`.
+ * `test/layers/locks/LeasedPlace.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"

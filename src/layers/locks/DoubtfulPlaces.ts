@@ -3,7 +3,7 @@
  * block the line for as long as its lease lives (SPEC §23).
  *
  * Giving up the lease settles that, but would lose the other locks of the program. So the key is removed
- * whenever it appears, until the lease is unused. Proof: `test/layers/program/LockEntry.test.ts`.
+ * whenever it appears, until the lease is unused. Proof: `test/layers/locks/LockEntry.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import { KvStore } from "../../services/KvStore.ts"

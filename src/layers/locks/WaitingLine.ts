@@ -6,7 +6,7 @@
  * state will do that has its own key, and nobody comes between two who stand side by side.
  *
  * What must never happen: two at the front; one that waits behind nobody. Proof:
- * `test/layers/program/Locks.test.ts`, the simulator.
+ * `test/layers/locks/Locks.test.ts`, the simulator.
  */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"

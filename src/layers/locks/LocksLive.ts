@@ -1,7 +1,7 @@
 /**
  * Locks and elections on the key-value store, in a program with a node inside it or a client (SPEC §23).
  *
- * Proof: `test/layers/program/Locks.test.ts`.
+ * Proof: `test/layers/locks/Locks.test.ts`.
  */
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"

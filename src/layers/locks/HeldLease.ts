@@ -2,7 +2,7 @@
  * A lease that a program keeps alive for as long as it needs it (SPEC §23).
  *
  * It counts from when it has asked, so it gives up before the cluster does. What must never happen: a program
- * that goes on as if it had a lease that may have ended. Proof: `test/layers/program/HeldLease.test.ts`.
+ * that goes on as if it had a lease that may have ended. Proof: `test/layers/locks/HeldLease.test.ts`.
  */
 import { randomBytes } from "node:crypto"
 import * as Deferred from "effect/Deferred"
