@@ -8,8 +8,8 @@
  */
 
 /** `MessageStorage`: messages to entities, and with them workflows, until they are answered. */
-export * as SealogMessageStorage from "./layers/program/SealogMessageStorage.ts"
+export * as SealogMessageStorage from "./layers/effect-cluster/SealogMessageStorage.ts"
 /** The store of `PersistedQueue`. */
-export * as SealogPersistedQueue from "./layers/program/SealogPersistedQueue.ts"
+export * as SealogPersistedQueue from "./layers/effect-cluster/SealogPersistedQueue.ts"
 /** `RunnerStorage`: who runs in the cluster, and which shards each of them has. */
-export * as SealogRunnerStorage from "./layers/program/SealogRunnerStorage.ts"
+export * as SealogRunnerStorage from "./layers/effect-cluster/SealogRunnerStorage.ts"

@@ -2,7 +2,7 @@
  * Logs the failures of a storage. Effect drops many of them, or logs them only at debug level.
  *
  * An outage fails every call, so each kind of failure is logged once per operation and interval. Proof:
- * `test/layers/program/MessageReplies.test.ts`.
+ * `test/layers/effect-cluster/MessageReplies.test.ts`.
  */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"

@@ -1,0 +1,122 @@
+/**
+ * Splits a reply that is larger than a value into pieces, and joins them again.
+ *
+ * The pieces are written first. The reply exists once its head is written, which requires that no piece has
+ * changed. Every attempt at a reply uses the same keys, so crashes do not pile up pieces.
+ *
+ * Pieces are stored among the chunks of their request, as JSON with an `id` and without a `requestId`.
+ * Releases that do not know pieces therefore skip them, and remove them with the request. Proof:
+ * `test/layers/effect-cluster/MessageReplies.test.ts`.
+ */
+import { createHash } from "node:crypto"
+import type * as Reply from "effect/cluster/Reply"
+import * as Data from "effect/Data"
+import * as Effect from "effect/Effect"
+import type { Compare } from "../../domain/kv/Txn.ts"
+import * as Limits from "../../domain/Limits.ts"
+import { KvStore } from "../../services/KvStore.ts"
+import type { Keys } from "./MessageRecords.ts"
+import { decodeJson, encodeJson, putJson } from "./Records.ts"
+import * as ClusterWrites from "./Writes.ts"
+
+/** Bytes of JSON. By default, Effect's runners accept frames of 16 MiB from each other. */
+export const replyBytesMax = 15 * Limits.mebibyte
+/** Fits in a value as base64. */
+const pieceBytes = 750 * Limits.kibibyte
+export const piecesMax = Math.ceil(replyBytesMax / pieceBytes)
+
+/** Stored instead of a large reply. */
+interface Head {
+  readonly id: string
+  /** Only for a chunk: a release that cannot read the chunk must fail the stream, not skip a part of it. */
+  readonly requestId?: string
+  readonly sequence?: number
+  readonly pieces: { readonly count: number; readonly digest: string }
+}
+
+interface Piece {
+  readonly id: string
+  readonly base64: string
+}
+
+/** A reply, ready to be written. */
+export interface Split {
+  /** The reply itself if there are no pieces, otherwise its head. */
+  readonly value: Uint8Array
+  readonly pieces: ReadonlyArray<Uint8Array>
+}
+
+export interface StoredReply extends ClusterWrites.Found {
+  readonly key: Uint8Array
+}
+
+export class ReplyDamaged extends Data.TaggedError("ReplyDamaged")<{ readonly requestId: string }> {
+  override get message(): string {
+    return `a piece of the reply to request ${this.requestId} is missing or was changed; restore it from a backup, or reset the request`
+  }
+}
+
+const hash = (bytes: Uint8Array): string => createHash("sha256").update(bytes).digest("base64url")
+
+export function split(reply: Reply.Encoded, json: Uint8Array): Split {
+  if (json.length <= Limits.valueBytesMax) return { value: json, pieces: [] }
+  const count = Math.ceil(json.length / pieceBytes)
+  const head: Head = {
+    id: reply.id,
+    ...(reply._tag === "Chunk" && { requestId: reply.requestId, sequence: reply.sequence }),
+    pieces: { count, digest: hash(json) }
+  }
+  const pieces = Array.from({ length: count }, (_, index) =>
+    json.subarray(index * pieceBytes, (index + 1) * pieceBytes)
+  )
+  return { value: encodeJson(head), pieces }
+}
+
+/**
+ * Writes pieces while `guards` hold, outside any open transaction, which could not hold them. Returns the
+ * compares for the write of the head, or `undefined` if a guard has failed.
+ */
+export const makeWrite = Effect.fnUntraced(function* (keys: Keys) {
+  const store = yield* KvStore
+  return Effect.fnUntraced(function* (
+    reply: Reply.Encoded,
+    { pieces }: Split,
+    guards: ReadonlyArray<Compare>
+  ) {
+    const compares = [...guards]
+    const sequence = reply._tag === "Chunk" ? reply.sequence : undefined
+    for (const [index, bytes] of pieces.entries()) {
+      const key = keys.piece(reply.requestId, { sequence, index })
+      const piece: Piece = { id: reply.id, base64: Buffer.from(bytes).toString("base64") }
+      // Of two concurrent writers, the one whose pieces were overwritten stops here.
+      const { revision, succeeded } = yield* store.txn({
+        compares: [...compares],
+        onSuccess: [putJson(key, piece)],
+        onFailure: []
+      })
+      if (!succeeded) return undefined
+      compares.push({ _tag: "Revision", key, operator: "equal", revision })
+    }
+    return compares
+  })
+})
+
+/** Decodes a stored reply of any size. Returns `undefined` if it was removed during the read. */
+export const makeRead = Effect.fnUntraced(function* (keys: Keys) {
+  const { get } = yield* ClusterWrites.make
+  return Effect.fnUntraced(function* (requestId: string, stored: StoredReply) {
+    const record = decodeJson<Reply.Encoded | Head>(stored)
+    if (!("pieces" in record)) return record
+    const pieces: Array<Uint8Array> = []
+    for (let index = 0; index < record.pieces.count; index++) {
+      const piece = yield* get(keys.piece(requestId, { sequence: record.sequence, index }))
+      if (piece === undefined) break
+      pieces.push(Buffer.from(decodeJson<Piece>(piece).base64, "base64"))
+    }
+    const value = Buffer.concat(pieces)
+    if (hash(value) === record.pieces.digest) return decodeJson<Reply.Encoded>({ value })
+    const head = yield* get(stored.key)
+    if (head === undefined || head.revision !== stored.revision) return undefined
+    return yield* new ReplyDamaged({ requestId })
+  })
+})

@@ -1,0 +1,152 @@
+/**
+ * Stores the replies of an Effect cluster.
+ *
+ * Effect delivers a reply when its save succeeds, so the save fails if another reply was stored first. A
+ * reply to a removed request is dropped without an error, as in Effect's own storages. Proof:
+ * `test/layers/effect-cluster/MessageReplies.test.ts`.
+ */
+import * as Reply from "effect/cluster/Reply"
+import * as Snowflake from "effect/cluster/Snowflake"
+import * as Data from "effect/Data"
+import * as Effect from "effect/Effect"
+import type * as RpcSerialization from "effect/rpc/RpcSerialization"
+import * as Schema from "effect/Schema"
+import type { Compare, Operation } from "../../domain/kv/Txn.ts"
+import * as MessagePieces from "./MessagePieces.ts"
+import type { Parts } from "./MessageReads.ts"
+import type { Chunk, Keys } from "./MessageRecords.ts"
+import { makePlaceOf, untilDone } from "./MessageWrites.ts"
+import {
+  decodeJson,
+  encodeJson,
+  exists,
+  putText,
+  remove,
+  repeated,
+  TooLarge,
+  textOf
+} from "./Records.ts"
+import * as ClusterWrites from "./Writes.ts"
+
+export class AlreadyAnswered extends Data.TaggedError("AlreadyAnswered")<{
+  readonly requestId: string
+}> {
+  override get message(): string {
+    return `another reply to request ${this.requestId} was stored first; callers receive that reply`
+  }
+}
+
+/** The exit that is stored instead of a reply beyond the limit. */
+export const defectFor = (
+  { id, requestId }: { readonly id: string | bigint; readonly requestId: string | bigint },
+  defect: TooLarge
+) =>
+  Reply.ReplyWithContext.fromDefect({
+    id: Snowflake.Snowflake(id),
+    requestId: Snowflake.Snowflake(requestId),
+    defect
+  })
+
+/** A save fails with `TooLarge` after it has stored {@link defectFor}. */
+export const makeSave = Effect.fnUntraced(function* (keys: Keys, parts: Parts) {
+  const saveExit = yield* makeSaveExit(keys, parts)
+  const saveChunk = yield* makeSaveChunk(keys, parts)
+  const save = (reply: Reply.Encoded, json: Uint8Array) => {
+    const split = MessagePieces.split(reply, json)
+    return repeated(reply._tag === "Chunk" ? saveChunk(reply, split) : saveExit(reply, split))
+  }
+  return Effect.fnUntraced(function* (reply: Reply.Encoded) {
+    const json = encodeJson(reply)
+    const bytesMax = MessagePieces.replyBytesMax
+    if (json.length <= bytesMax) return yield* save(reply, json)
+    const subject = `the reply to request ${reply.requestId}`
+    const refusal = new TooLarge({ subject, bytes: json.length, bytesMax })
+    const codecFor = Schema.toCodecJson as RpcSerialization.CodecFor
+    const exit = yield* Reply.serialize(defectFor(reply, refusal), codecFor)
+    yield* save(exit, encodeJson(exit))
+    return yield* refusal
+  })
+})
+
+const finished = { done: undefined }
+
+/** Equal bytes mean that an earlier attempt was applied and its response was lost. */
+const acceptIfEqual = (
+  requestId: string,
+  stored: ClusterWrites.Found,
+  split: MessagePieces.Split
+) =>
+  Buffer.compare(stored.value, split.value) === 0
+    ? Effect.succeed(finished)
+    : Effect.fail(new AlreadyAnswered({ requestId }))
+
+const makeSaveExit = Effect.fnUntraced(function* (keys: Keys, parts: Parts) {
+  const { claims, replies, requestOf } = parts
+  const { write } = yield* ClusterWrites.make
+  const writePieces = yield* MessagePieces.makeWrite(keys)
+  const placeOf = yield* makePlaceOf(keys, parts)
+  return Effect.fnUntraced(function* (exit: Reply.WithExitEncoded, split: MessagePieces.Split) {
+    const id = exit.requestId
+    const place = yield* placeOf(id)
+    if (place === undefined) return
+    const isSmall = split.pieces.length === 0
+    const guards: ReadonlyArray<Compare> = [
+      exists(keys.request(id)),
+      exists(keys.exit(id), false),
+      exists(keys.largeExit(id), false)
+    ]
+    const operations: ReadonlyArray<Operation> = [
+      { _tag: "Put", key: isSmall ? keys.exit(id) : keys.largeExit(id), value: split.value },
+      putText(keys.done(place.pending.address[1], exit.id, id), ""),
+      remove(place.key)
+    ]
+    const noPieces = exists(keys.piece(id, { index: 0 }), false)
+    if (isSmall && (yield* write({ compares: [...guards, noPieces], operations }))) {
+      return claims.end(id)
+    }
+    // An attempt that crashed may have written more pieces than this reply has.
+    const leftovers = Array.from({ length: MessagePieces.piecesMax }, (_, index) =>
+      remove(keys.piece(id, { index }))
+    ).slice(split.pieces.length)
+    const attempt = Effect.gen(function* () {
+      const [stored] = (yield* replies.exitsOf(id)).exits
+      if (stored !== undefined) return yield* acceptIfEqual(id, stored, split)
+      if ((yield* requestOf(id)) === undefined) return finished
+      const compares = yield* writePieces(exit, split, guards)
+      if (compares === undefined) return undefined
+      const isStored = yield* write({ compares, operations: [...operations, ...leftovers] })
+      return isStored ? finished : undefined
+    })
+    const endClaim = Effect.sync(() => claims.end(id))
+    yield* Effect.tapErrorTag(untilDone(attempt), "AlreadyAnswered", () => endClaim)
+    yield* endClaim
+  })
+})
+
+/** Each position of a stream is stored once. */
+const makeSaveChunk = Effect.fnUntraced(function* (keys: Keys, { requestOf }: Parts) {
+  const { get, write } = yield* ClusterWrites.make
+  const writePieces = yield* MessagePieces.makeWrite(keys)
+  return Effect.fnUntraced(
+    function* (chunk: Chunk, split: MessagePieces.Split) {
+      const id = chunk.requestId
+      const sent = yield* get(keys.lastChunk(id))
+      const last = sent && (yield* get(keys.chunk(id, textOf(sent.value))))
+      if (last !== undefined && decodeJson<Chunk>(last).sequence >= chunk.sequence) {
+        return yield* acceptIfEqual(id, last, split)
+      }
+      const guards = [
+        exists(keys.request(id)),
+        ...ClusterWrites.unchanged(keys.lastChunk(id), sent)
+      ]
+      const compares = yield* writePieces(chunk, split, guards)
+      const operations: ReadonlyArray<Operation> = [
+        { _tag: "Put", key: keys.chunk(id, chunk.id), value: split.value },
+        putText(keys.lastChunk(id), chunk.id)
+      ]
+      if (compares !== undefined && (yield* write({ compares, operations }))) return finished
+      return (yield* requestOf(id)) === undefined ? finished : undefined
+    },
+    (attempt) => untilDone(attempt)
+  )
+})

@@ -1,0 +1,109 @@
+/**
+ * Stores the requests of an Effect cluster, and finds them by their primary keys.
+ *
+ * Effect joins entity type, entity id, tag and key with slashes, so different requests can have the same
+ * primary key. The first is indexed by that key, which every release reads. The others are indexed by an
+ * unambiguous key. Proof: `test/layers/effect-cluster/MessageRequests.test.ts`.
+ */
+import { type SaveResult, SaveResultEncoded } from "effect/cluster/MessageStorage"
+import * as Snowflake from "effect/cluster/Snowflake"
+import * as Data from "effect/Data"
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import type { Compare } from "../../domain/kv/Txn.ts"
+import * as Limits from "../../domain/Limits.ts"
+import type { Parts } from "./MessageReads.ts"
+import type { Keys, Request } from "./MessageRecords.ts"
+import * as MessageRecords from "./MessageRecords.ts"
+import { untilDone } from "./MessageWrites.ts"
+import { digestOf, encodeJson, exists, putJson, putText, TooLarge, textOf } from "./Records.ts"
+import * as ClusterWrites from "./Writes.ts"
+
+interface Target {
+  readonly address: { readonly entityType: string; readonly entityId: string }
+  readonly tag: string
+}
+
+export class RequestIdTaken extends Data.TaggedError("RequestIdTaken")<{
+  readonly requestId: string
+}> {
+  override get message(): string {
+    return `another request has the id ${this.requestId}; this request was not stored, send it again`
+  }
+}
+
+/** Has no slash, so it differs from every primary key of Effect. */
+const unambiguousKey = ({ address, tag }: Target, primaryKey: string): string =>
+  digestOf(address.entityType, address.entityId, tag, primaryKey)
+
+export const makeLookup = Effect.fnUntraced(function* (keys: Keys) {
+  const { get } = yield* ClusterWrites.make
+  const textAt = (key: Uint8Array) => Effect.map(get(key), (entry) => entry && textOf(entry.value))
+  const isFor = (id: string, { address, tag }: Target) =>
+    Effect.map(textAt(keys.ofEntity(address, id)), (storedTag) => storedTag === tag)
+  /** `takenBy`: the request for another target that has this primary key. */
+  const find = Effect.fnUntraced(function* (target: Target, primaryKey: string) {
+    const first = yield* textAt(keys.primary(primaryKey))
+    if (first !== undefined && (yield* isFor(first, target)))
+      return { id: first, takenBy: undefined }
+    const id = yield* textAt(keys.primary(unambiguousKey(target, primaryKey)))
+    return { id, takenBy: first }
+  })
+  return { find, isFor }
+})
+
+export const makeSave = Effect.fnUntraced(function* (keys: Keys, { replies, requestOf }: Parts) {
+  const { write } = yield* ClusterWrites.make
+  const { find, isFor } = yield* makeLookup(keys)
+
+  const insert = Effect.fnUntraced(function* (request: Request, guards: ReadonlyArray<Compare>) {
+    const { deliverAt, envelope, primaryKey } = request
+    const id = envelope.requestId
+    const value = encodeJson(request)
+    const bytesMax = Limits.valueBytesMax
+    if (value.length > bytesMax) {
+      return yield* new TooLarge({ subject: "the request", bytes: value.length, bytesMax })
+    }
+    const primary = primaryKey === null ? [] : [keys.primary(primaryKey)]
+    return yield* write({
+      compares: [...[keys.request(id), ...primary].map((key) => exists(key, false)), ...guards],
+      operations: [
+        { _tag: "Put", key: keys.request(id), value },
+        putJson(keys.pending(id, deliverAt), MessageRecords.pendingOf(request)),
+        putText(keys.ofEntity(envelope.address, id), envelope.tag),
+        ...primary.map((key) => putText(key, id))
+      ]
+    })
+  })
+  const success: { readonly done: SaveResult.Encoded } = { done: SaveResultEncoded.Success() }
+  const duplicateOf = (id: string) =>
+    Effect.map(replies.lastOf(id), (reply): typeof success => ({
+      done: SaveResultEncoded.Duplicate({
+        originalId: Snowflake.Snowflake(id),
+        lastReceivedReply: Option.fromUndefinedOr(reply)
+      })
+    }))
+
+  const attempt = Effect.fnUntraced(function* (request: Request) {
+    const { envelope, primaryKey } = request
+    const { requestId } = envelope
+    if (primaryKey === null) {
+      if (yield* insert(request, [])) return success
+    } else {
+      const ownKey = unambiguousKey(envelope, primaryKey)
+      if (yield* insert(request, [exists(keys.primary(ownKey), false)])) return success
+      const { id, takenBy } = yield* find(envelope, primaryKey)
+      if (id !== undefined) return yield* duplicateOf(id)
+      if (takenBy !== undefined) {
+        const stillTaken = exists(keys.request(takenBy))
+        if (yield* insert({ ...request, primaryKey: ownKey }, [stillTaken])) return success
+      }
+    }
+    if (primaryKey === null && (yield* isFor(requestId, envelope)))
+      return yield* duplicateOf(requestId)
+    // The request that was in the way has been removed since.
+    if ((yield* requestOf(requestId)) === undefined) return undefined
+    return yield* new RequestIdTaken({ requestId })
+  })
+  return (request: Request) => untilDone(attempt(request))
+})

@@ -1,0 +1,45 @@
+/**
+ * Limits how long a stopping runner waits for its message storage. Effect stores replies uninterruptibly and
+ * retries them, which would hold a stop for more than a minute if the store is gone.
+ *
+ * What must never happen: a later call succeeds after one was given up. Effect may turn the failure into a
+ * defect, and would store that as the result of a workflow. So the store sees a crash, and the next owner of
+ * the shard runs the request again. Proof: `test/layers/effect-cluster/MessageShutdown.test.ts`.
+ */
+import { PersistenceError } from "effect/cluster/ClusterError"
+import { Sharding } from "effect/cluster/Sharding"
+import * as Data from "effect/Data"
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+
+/** Long enough for an election. */
+const waitMillisMax = 2_000
+const stepMillis = 250
+
+class StoreAbandoned extends Data.TaggedError("StoreAbandoned") {
+  override get message(): string {
+    return `the runner is stopping, and the store did not answer within ${waitMillisMax} ms; another runner will continue the stored requests`
+  }
+}
+
+/** Wraps one call of the storage. */
+export type Limit = <A, E>(call: Effect.Effect<A, E>) => Effect.Effect<A, E | PersistenceError>
+
+export function make(): Limit {
+  const abandoned = new WeakSet<Sharding["Service"]>()
+  const giveUp = Effect.fnUntraced(function* (runner: Sharding["Service"]) {
+    for (let waitedMillis = 0; waitedMillis < waitMillisMax && !abandoned.has(runner); ) {
+      yield* Effect.sleep(stepMillis)
+      if (yield* runner.isShutdown) waitedMillis += stepMillis
+    }
+    abandoned.add(runner)
+    return yield* new PersistenceError({ cause: new StoreAbandoned() })
+  })
+  // The storage is built before the runner, so it finds the runner in the context of each call.
+  return (call) =>
+    Effect.flatMap(Effect.serviceOption(Sharding), (runner) => {
+      if (Option.isNone(runner)) return call
+      const failure = giveUp(runner.value)
+      return abandoned.has(runner.value) ? failure : Effect.raceFirst(call, failure)
+    })
+}

@@ -1,0 +1,255 @@
+/**
+ * Changes the stored requests of an Effect cluster: acknowledges, interrupts, reopens and removes them.
+ *
+ * A stored request is always either pending or answered. Proof:
+ * `test/layers/effect-cluster/SealogMessageStorage.test.ts`.
+ */
+import type { EntityAddress } from "effect/cluster/EntityAddress"
+import type * as Envelope from "effect/cluster/Envelope"
+import type * as MessageStorage from "effect/cluster/MessageStorage"
+import * as Snowflake from "effect/cluster/Snowflake"
+import * as Effect from "effect/Effect"
+import type { Compare } from "../../domain/kv/Txn.ts"
+import * as Limits from "../../domain/Limits.ts"
+import { KvStore } from "../../services/KvStore.ts"
+import { makePendingKeyOf, type Parts } from "./MessageReads.ts"
+import type { Exit, Keys, Pending, Request } from "./MessageRecords.ts"
+import * as MessageRecords from "./MessageRecords.ts"
+import {
+  attemptsMax,
+  Contended,
+  decodeJson,
+  exists,
+  failing,
+  makeEntries,
+  putJson,
+  putText,
+  remove,
+  textOf
+} from "./Records.ts"
+import * as ClusterWrites from "./Writes.ts"
+
+type Encoded = MessageStorage.Encoded
+type Control = Exclude<Envelope.Encoded, Envelope.PartialRequestEncoded>
+
+/** Tries until nobody else has written the same meanwhile. */
+export const untilDone = <A, E>(attempt: Effect.Effect<{ readonly done: A } | undefined, E>) =>
+  Effect.gen(function* () {
+    for (let count = 0; count < attemptsMax; count++) {
+      const answer = yield* attempt
+      if (answer !== undefined) return answer.done
+    }
+    return yield* new Contended({ what: "a message" })
+  })
+
+/** Where a request stands, if it is there. */
+export const makePlaceOf = (keys: Keys, { claims, requestOf }: Parts) =>
+  Effect.map(makePendingKeyOf(keys), (pendingKeyOf) =>
+    Effect.fnUntraced(function* (id: string) {
+      const place = claims.placeOf(id)
+      if (place !== undefined) return place
+      const request = yield* requestOf(id)
+      return (
+        request && { key: yield* pendingKeyOf(request), pending: MessageRecords.pendingOf(request) }
+      )
+    })
+  )
+
+/** Adds what came for a request; nothing where that is answered, or not there any more. */
+export const makeSaveControl = Effect.fnUntraced(function* (keys: Keys, parts: Parts) {
+  const { get, write } = yield* ClusterWrites.make
+  const placeOf = yield* makePlaceOf(keys, parts)
+  return (control: Control) =>
+    untilDone(
+      Effect.gen(function* () {
+        const { requestId } = control
+        const place = yield* placeOf(requestId)
+        if (place === undefined) return { done: undefined }
+        const { key } = place
+        const found = yield* get(key)
+        const acked =
+          control._tag === "AckChunk" ? [putText(keys.acked(requestId), control.replyId)] : []
+        const compares = [exists(keys.request(requestId)), ...ClusterWrites.unchanged(key, found)]
+        if (found === undefined) {
+          const isStored = yield* write({ compares, operations: acked })
+          return isStored || (yield* parts.requestOf(requestId)) === undefined
+            ? { done: undefined }
+            : undefined
+        }
+        const pending = decodeJson<Pending>(found)
+        // An earlier part of the answer has arrived too; and it may be there already, if nobody knew of that.
+        const others = pending.controls.filter(
+          ({ _tag, id }) =>
+            id !== control.id && (_tag !== "AckChunk" || control._tag !== "AckChunk")
+        )
+        const next: Pending = { ...pending, controls: [...others, control] }
+        const isDone = yield* write({ compares, operations: [putJson(key, next), ...acked] })
+        return isDone ? { done: undefined } : undefined
+      })
+    )
+})
+
+type Exits = Effect.Success<ReturnType<Parts["replies"]["exitsOf"]>>
+
+const makeReplyRemoval = Effect.fnUntraced(function* (keys: Keys) {
+  const { write } = yield* ClusterWrites.make
+  const store = yield* KvStore
+  /** Removes chunks and pieces page by page while `compares` hold. Returns the keys that it has spared. */
+  const removeChunks = Effect.fnUntraced(function* (
+    id: string,
+    compares: ReadonlyArray<Compare>,
+    isSpared: (key: Uint8Array) => boolean = () => false
+  ) {
+    const query = { span: { _tag: "Prefix", prefix: keys.chunks(id) }, limit: removalsMax } as const
+    const spared: Array<Uint8Array> = []
+    let continuation: Uint8Array | undefined
+    do {
+      const page = yield* store.range({ ...query, continuation })
+      const pageKeys = page.entries.map(({ key }) => key)
+      spared.push(...pageKeys.filter(isSpared))
+      const operations = pageKeys.filter((key) => !isSpared(key)).map(remove)
+      if (operations.length > 0 && !(yield* write({ compares, operations }))) break
+      continuation = page.continuation
+    } while (continuation !== undefined)
+    return spared
+  })
+  /** Removes the chunks, and returns the operations that remove the exit with all its pieces. */
+  const removingReplies = Effect.fnUntraced(function* (
+    { envelope }: Request,
+    { compares, exits }: Exits
+  ) {
+    const id = envelope.requestId
+    const exitPrefix = textOf(keys.largeExit(id))
+    const exitKeys = yield* removeChunks(id, compares, (key) => textOf(key).startsWith(exitPrefix))
+    const replyIds = new Set(exits.map((exit) => decodeJson<Exit>(exit).id))
+    const doneKeys = [...replyIds].map((replyId) =>
+      keys.done(envelope.address.entityType, replyId, id)
+    )
+    return [...exitKeys, ...doneKeys, keys.exit(id), keys.lastChunk(id), keys.acked(id)].map(remove)
+  })
+  return { removeChunks, removingReplies }
+})
+
+/** Takes the replies to a request away, so that it is done once more. */
+export const makeReopening = Effect.fnUntraced(function* (keys: Keys, parts: Parts) {
+  const { get, write } = yield* ClusterWrites.make
+  const { claims, replies, requestOf } = parts
+  const pendingKeyOf = yield* makePendingKeyOf(keys)
+  const { removingReplies } = yield* makeReplyRemoval(keys)
+  return {
+    clearReplies: (requestId, options) =>
+      failing(
+        untilDone(
+          Effect.gen(function* () {
+            const id = String(requestId)
+            const request = yield* requestOf(id)
+            if (request === undefined) return { done: undefined }
+            const stored = yield* replies.exitsOf(id)
+            const [exit] = stored.exits
+            const sent = exit ? undefined : yield* get(keys.lastChunk(id))
+            const lastId = exit ? decodeJson<Exit>(exit).id : sent && textOf(sent.value)
+            const expected = options?.expectedReplyId
+            if (expected !== undefined && lastId !== String(expected)) return { done: undefined }
+            const operations = [
+              ...(yield* removingReplies(request, stored)),
+              putJson(yield* pendingKeyOf(request), MessageRecords.pendingOf(request))
+            ]
+            const compares = [exists(keys.request(id)), ...stored.compares]
+            if (!(yield* write({ compares, operations }))) return undefined
+            claims.reopen(id)
+            return { done: undefined }
+          })
+        )
+      )
+  } satisfies Partial<Encoded>
+})
+
+/** By the id of the reply, of a key that {@link Keys.done} has made. */
+const repliedAt = (key: Uint8Array): number =>
+  Snowflake.timestamp(Snowflake.Snowflake(MessageRecords.idIn(key, 1)))
+
+/** Removes a request with its replies. With `doneKey`, only if it still has the exit that this key names. */
+const makeRemoveRequest = Effect.fnUntraced(function* (keys: Keys, parts: Parts) {
+  const { write } = yield* ClusterWrites.make
+  const { claims, replies, requestOf } = parts
+  const { removeChunks, removingReplies } = yield* makeReplyRemoval(keys)
+  const attempt = Effect.fnUntraced(function* (id: string, doneKey?: Uint8Array) {
+    const request = yield* requestOf(id)
+    const stored = yield* replies.exitsOf(id)
+    const { compares, exits } = stored
+    const replyIds = exits.map((exit) => decodeJson<Exit>(exit).id)
+    if (doneKey !== undefined && !replyIds.includes(MessageRecords.idIn(doneKey, 1))) {
+      // A release that does not know large exits leaves this key behind.
+      return (yield* write({ compares, operations: [remove(doneKey)] }))
+        ? { done: false }
+        : undefined
+    }
+    if (request === undefined) return { done: false }
+    const { deliverAt, envelope, primaryKey } = request
+    const operations = [
+      ...(yield* removingReplies(request, stored)),
+      remove(keys.request(id)),
+      ...keys.everyPending(id, deliverAt).map(remove),
+      remove(keys.ofEntity(envelope.address, id)),
+      ...(primaryKey === null ? [] : [remove(keys.primary(primaryKey))])
+    ]
+    if (!(yield* write({ compares: [exists(keys.request(id)), ...compares], operations })))
+      return undefined
+    claims.end(id)
+    // The handler was still running, and may have written more in the meantime.
+    if (exits.length === 0) yield* removeChunks(id, [exists(keys.request(id), false)])
+    return { done: true }
+  })
+  return (id: string, doneKey?: Uint8Array) => untilDone(attempt(id, doneKey))
+})
+
+/** Removes the requests of an entity, or those that were answered long ago. */
+export const makeRemovals = Effect.fnUntraced(function* (keys: Keys, parts: Parts) {
+  const entries = yield* makeEntries
+  const store = yield* KvStore
+  const removeRequest = yield* makeRemoveRequest(keys, parts)
+  return {
+    clearAddress: (address: EntityAddress) =>
+      failing(
+        Effect.gen(function* () {
+          const found = yield* entries({ _tag: "Prefix", prefix: keys.allOfEntity(address) })
+          yield* Effect.forEach(
+            found.entries,
+            ({ key }) => removeRequest(MessageRecords.idIn(key)),
+            {
+              concurrency: removalsAtOnce,
+              discard: true
+            }
+          )
+        })
+      ),
+    deleteProcessed: ({
+      completedBefore,
+      entityType,
+      limit
+    }: {
+      readonly completedBefore: number
+      readonly entityType: string
+      readonly limit: number
+    }) =>
+      failing(
+        Effect.gen(function* () {
+          const prefix = keys.allDone(entityType)
+          const most = Math.min(Math.floor(limit), Limits.rangeEntriesMax)
+          if (most < 1) return 0
+          const found = yield* store.range({ span: { _tag: "Prefix", prefix }, limit: most })
+          const old = found.entries.filter(({ key }) => repliedAt(key) < completedBefore)
+          const removed = yield* Effect.forEach(
+            old,
+            ({ key }) => removeRequest(MessageRecords.idIn(key), key),
+            { concurrency: removalsAtOnce }
+          )
+          return removed.filter((isRemoved) => isRemoved).length
+        })
+      )
+  }
+})
+
+/** Operations of one transaction, beside those of the request. */
+const removalsMax = 100
+const removalsAtOnce = 16

@@ -1,0 +1,56 @@
+/**
+ * Leases of the runners in this process. They last for `shardLockExpiration`, and only calls of the runner
+ * renew them, so a runner that hangs loses them too.
+ *
+ * Proof: `test/layers/effect-cluster/RunnerTable.test.ts`.
+ */
+import { ShardingConfig } from "effect/cluster/ShardingConfig"
+import * as Duration from "effect/Duration"
+import * as Effect from "effect/Effect"
+import type { LeaseId } from "../../domain/Ids.ts"
+import * as Limits from "../../domain/Limits.ts"
+import { Leases } from "../../services/Leases.ts"
+import * as HeldLease from "../locks/HeldLease.ts"
+import * as MonotonicClock from "../MonotonicClock.ts"
+
+export interface Lease {
+  readonly leaseId: LeaseId
+  /** When the last successful request was sent. */
+  renewedAtMillis: number
+}
+
+/** Effect refreshes before each reply. Only this many refreshes in the life of a lease reach the store. */
+const renewalsPerLife = 6
+
+export const make = Effect.gen(function* () {
+  const leases = yield* Leases
+  const { shardLockExpiration } = yield* ShardingConfig
+  const nowMillis = yield* MonotonicClock.now
+  const ttlMillis = Math.max(
+    Limits.leaseMillisMin,
+    Math.ceil(Duration.toMillis(Duration.fromInputUnsafe(shardLockExpiration)))
+  )
+  const freshMillis = ttlMillis / renewalsPerLife
+  return {
+    nowMillis,
+    ttlMillis,
+    freshMillis,
+    grant: Effect.gen(function* () {
+      const renewedAtMillis = nowMillis()
+      const { leaseId } = yield* leases.grant({ leaseId: HeldLease.drawId(), ttlMillis })
+      return { leaseId, renewedAtMillis }
+    }),
+    /** Returns false if the lease has ended. */
+    renew: Effect.fnUntraced(
+      function* (lease: Lease) {
+        const sentAtMillis = nowMillis()
+        if (sentAtMillis - lease.renewedAtMillis < freshMillis) return true
+        yield* leases.keepAlive(lease.leaseId)
+        lease.renewedAtMillis = sentAtMillis
+        return true
+      },
+      Effect.catchTag("LeaseUnknown", () => Effect.succeed(false))
+    ),
+    revoke: ({ leaseId }: Lease) => leases.revoke(leaseId)
+  }
+})

@@ -1,0 +1,188 @@
+/**
+ * The stored records of runners and of their machine numbers (SPEC §24).
+ *
+ * Both keys are written under the runner's lease. A client cannot use another client's lease, so a change
+ * of health detaches the record. The machine key stays attached and shows whether the runner is alive.
+ * Proof: `test/layers/effect-cluster/RunnerTable.test.ts`.
+ */
+import * as Data from "effect/Data"
+import * as Effect from "effect/Effect"
+import type { LeaseId } from "../../domain/Ids.ts"
+import { KvStore } from "../../services/KvStore.ts"
+import * as MachineNumbers from "./MachineNumbers.ts"
+import {
+  attemptsMax,
+  bytesOf,
+  Contended,
+  decodeJson,
+  encodeJson,
+  exists,
+  makeEntries,
+  makeValuesOf,
+  putJson,
+  remove,
+  repeated,
+  textOf
+} from "./Records.ts"
+import { unchanged, type Write } from "./Writes.ts"
+
+interface RunnerRecord {
+  readonly runner: string
+  readonly isHealthy: boolean
+  readonly machineId: number
+  /** Absent if an earlier release registered the runner. Such a record does not expire. */
+  readonly lease?: LeaseId
+}
+
+const keysUnder = (prefix: string) => ({
+  runner: (address: string) => bytesOf(`${prefix}runner/${address}`),
+  machine: (machineId: number | "") => bytesOf(`${prefix}machine/${machineId}`),
+  history: bytesOf(`${prefix}machine-history`)
+})
+type Keys = ReturnType<typeof keysUnder>
+
+const nothing: Write = { compares: [], operations: [] }
+
+export const make = Effect.fnUntraced(function* (prefix: string) {
+  const store = yield* KvStore
+  const keys = keysUnder(prefix)
+  const { allocate, list } = yield* makeListing(keys)
+  const update = yield* makeUpdate(keys)
+
+  /** The number of an expired record may belong to another runner by now. */
+  const freeNumber = Effect.fnUntraced(function* (address: string, record?: RunnerRecord) {
+    if (record === undefined) return nothing
+    const key = keys.machine(record.machineId)
+    const entry = yield* store.get(key)
+    if (entry === undefined || textOf(entry.value) !== address) return nothing
+    return { compares: unchanged(key, entry), operations: [remove(key)] }
+  })
+
+  return {
+    list,
+    /** Returns the machine number, which stays the same only under the same lease. */
+    put: (address: string, fields: Required<Omit<RunnerRecord, "machineId">>) =>
+      update(
+        address,
+        Effect.fnUntraced(function* (record) {
+          const { lease } = fields
+          const isRepeated = record?.lease === lease
+          const { machineId, ...allocation } = isRepeated
+            ? { ...nothing, machineId: record.machineId }
+            : yield* allocate
+          const freeing = isRepeated ? nothing : yield* freeNumber(address, record)
+          const value = encodeJson({ ...fields, machineId })
+          return {
+            compares: [...allocation.compares, ...freeing.compares],
+            operations: [
+              ...allocation.operations,
+              ...freeing.operations,
+              { _tag: "Put", key: keys.runner(address), value, lease },
+              { _tag: "Put", key: keys.machine(machineId), value: bytesOf(address), lease }
+            ] as const,
+            result: machineId
+          }
+        })
+      ),
+    remove: (address: string) =>
+      update(address, (record) =>
+        Effect.map(freeNumber(address, record), ({ compares, operations }) => ({
+          compares,
+          operations: record === undefined ? [] : [remove(keys.runner(address)), ...operations],
+          result: undefined
+        }))
+      ),
+    setHealth: (address: string, isHealthy: boolean) =>
+      update(address, (record) =>
+        Effect.succeed({
+          compares: [],
+          operations:
+            record === undefined || record.isHealthy === isHealthy
+              ? []
+              : [putJson(keys.runner(address), { ...record, isHealthy })],
+          result: undefined
+        })
+      )
+  }
+})
+
+/** Changes a record, and starts again if another process has written first. */
+const makeUpdate = (keys: Keys) =>
+  Effect.map(KvStore, (store) =>
+    Effect.fnUntraced(function* <A, E>(
+      address: string,
+      plan: (record: RunnerRecord | undefined) => Effect.Effect<Write & { readonly result: A }, E>
+    ) {
+      const key = keys.runner(address)
+      for (let attempt = 0; attempt < attemptsMax; attempt++) {
+        const entry = yield* store.get(key)
+        const { compares, operations, result } = yield* plan(entry && recordOf(entry))
+        if (operations.length === 0) return result
+        const { succeeded } = yield* store.txn({
+          compares: [...unchanged(key, entry), ...compares],
+          onSuccess: operations,
+          onFailure: []
+        })
+        if (succeeded) return result
+      }
+      return yield* new Contended({ what: address })
+    })
+  )
+
+const recordOf = decodeJson<RunnerRecord>
+
+const makeListing = Effect.fnUntraced(function* (keys: Keys) {
+  const store = yield* KvStore
+  const entriesOf = yield* makeEntries
+  const valuesOf = yield* makeValuesOf
+  const scan = (prefix: Uint8Array) =>
+    Effect.map(entriesOf({ _tag: "Prefix", prefix }), ({ entries }) =>
+      entries.map((entry) => ({ entry, name: textOf(entry.key.subarray(prefix.length)) }))
+    )
+
+  /** The living runners. Removes expired records, because earlier releases would list them. */
+  const list = Effect.gen(function* () {
+    const rows = yield* scan(keys.runner(""))
+    const records = rows.map(({ entry, name }) => ({ ...recordOf(entry), address: name, entry }))
+    const machines = yield* repeated(valuesOf(records.map((each) => keys.machine(each.machineId))))
+    const holders = machines.map((machine) => machine && textOf(machine.value))
+    const living: Array<RunnerRecord & { readonly address: string }> = []
+    for (const [at, { entry, ...record }] of records.entries()) {
+      if (record.lease === undefined || holders[at] === record.address) living.push(record)
+      else {
+        const removal = { compares: unchanged(entry.key, entry), onSuccess: [remove(entry.key)] }
+        // The list is right without the removal, and the next call tries again.
+        yield* Effect.ignore(store.txn({ ...removal, onFailure: [] }))
+      }
+    }
+    return living
+  })
+
+  /** The next machine number, and the write that records its use. */
+  const allocate = Effect.gen(function* () {
+    const [history, machines, runners] = yield* Effect.all(
+      [store.get(keys.history), scan(keys.machine("")), scan(keys.runner(""))],
+      { concurrency: 3 }
+    )
+    // An earlier release that restarts at an address keeps its number, even after the machine key expires.
+    const taken = new Set([
+      ...machines.map(({ name }) => Number(name)),
+      ...runners.map(({ entry }) => recordOf(entry).machineId)
+    ])
+    const next = MachineNumbers.next(history ? decodeJson<Array<number>>(history) : [], taken)
+    if (next === undefined) return yield* new TooManyRunners()
+    return {
+      machineId: next.machineId,
+      compares: [...unchanged(keys.history, history), exists(keys.machine(next.machineId), false)],
+      operations: [putJson(keys.history, next.history)]
+    }
+  })
+
+  return { allocate, list }
+})
+
+class TooManyRunners extends Data.TaggedError("TooManyRunners") {
+  override get message(): string {
+    return `cannot register the runner: all ${MachineNumbers.countMax} machine numbers are taken; stop or unregister some runners`
+  }
+}

@@ -1,0 +1,149 @@
+/**
+ * The messages of a cluster of Effect, and so its workflows, kept in Sealog instead of a database beside it.
+ *
+ * It needs `KvStore`, of a node in this program or of a client; whatever is stored is sealed like any value.
+ * Proof: `test/layers/effect-cluster/SealogMessageStorage.test.ts`.
+ */
+import { MalformedMessage } from "effect/cluster/ClusterError"
+import * as ClusterSchema from "effect/cluster/ClusterSchema"
+import * as Envelope from "effect/cluster/Envelope"
+import * as MessageStorage from "effect/cluster/MessageStorage"
+import type { ShardingConfig } from "effect/cluster/ShardingConfig"
+import * as Snowflake from "effect/cluster/Snowflake"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Option from "effect/Option"
+import type { KvStore } from "../../services/KvStore.ts"
+import * as MonotonicClock from "../MonotonicClock.ts"
+import * as FailureLog from "../program/FailureLog.ts"
+import { MessageClaims } from "./MessageClaims.ts"
+import * as MessageReads from "./MessageReads.ts"
+import * as MessageRecords from "./MessageRecords.ts"
+import * as MessageReplies from "./MessageReplies.ts"
+import * as MessageRequests from "./MessageRequests.ts"
+import { MessageScan } from "./MessageScan.ts"
+import * as MessageShutdown from "./MessageShutdown.ts"
+import * as MessageWrites from "./MessageWrites.ts"
+import { failing, repeated, TooLarge } from "./Records.ts"
+import * as ClusterWrites from "./Writes.ts"
+
+export interface Options {
+  /** What its keys begin with in `KvStore`; "cluster/" if left out. */
+  readonly prefix?: string | undefined
+}
+
+const keysOf = ({ prefix = "cluster/" }: Options) => MessageRecords.keysUnder(`${prefix}message/`)
+
+/** Runs one call of the storage: limits it during a stop, and logs its failure. */
+const makeRun = Effect.map(FailureLog.make, (logged) => {
+  const limit = MessageShutdown.make()
+  return <A, E>(operation: string, call: Effect.Effect<A, E>) => logged(operation, limit(call))
+})
+
+export const makeEncoded = (
+  options: Options
+): Effect.Effect<MessageStorage.Encoded, never, KvStore> =>
+  Effect.flatMap(makeRun, (run) => makeMethods(options, run))
+
+const makeMethods = Effect.fnUntraced(function* (
+  options: Options,
+  run: Effect.Success<typeof makeRun>
+) {
+  const keys = keysOf(options)
+  const scan = new MessageScan(keys, yield* MonotonicClock.now)
+  const claims = new MessageClaims(() => scan.restart())
+  const replies = yield* MessageReads.makeReplies(keys)
+  const requestOf = yield* MessageReads.makeRequestOf(keys)
+  const parts = { claims, replies, requestOf, scan }
+  const messages = yield* MessageReads.makeMessages(keys, parts)
+  const answers = yield* MessageReads.makeAnswers(keys, parts)
+  const { requestsForAddress } = yield* MessageReads.makeOfAddress(keys)
+  const saveRequest = yield* MessageRequests.makeSave(keys, parts)
+  const saveControl = yield* MessageWrites.makeSaveControl(keys, parts)
+  const saveReply = yield* MessageReplies.makeSave(keys, parts)
+  const { clearReplies } = yield* MessageWrites.makeReopening(keys, parts)
+  const { clearAddress, deleteProcessed } = yield* MessageWrites.makeRemovals(keys, parts)
+  const saveEnvelope: MessageStorage.Encoded["saveEnvelope"] = ({
+    deliverAt,
+    envelope,
+    primaryKey
+  }) =>
+    envelope._tag === "Request"
+      ? failing(repeated(saveRequest({ envelope, primaryKey, deliverAt })))
+      : Effect.as(
+          failing(repeated(saveControl(envelope))),
+          MessageStorage.SaveResultEncoded.Success()
+        )
+  const logging =
+    <Args extends ReadonlyArray<unknown>, A, E>(
+      operation: string,
+      method: (...args: Args) => Effect.Effect<A, E>
+    ) =>
+    (...args: Args) =>
+      run(operation, method(...args))
+  // The oldest supported `effect` does not have these methods.
+  const newerMethods = {
+    requestsForAddress: logging("read messages", requestsForAddress),
+    deleteProcessed: logging("remove messages", deleteProcessed)
+  }
+  const encoded: MessageStorage.Encoded = {
+    ...newerMethods,
+    saveEnvelope: logging("store a message", saveEnvelope),
+    saveReply: (reply) => run("store a reply", failing(saveReply(reply))),
+    unprocessedMessages: logging("read messages", messages.unprocessedMessages),
+    unprocessedMessagesById: logging("read messages", messages.unprocessedMessagesById),
+    requestIdForPrimaryKey: logging("find a request", answers.requestIdForPrimaryKey),
+    repliesFor: logging("read replies", answers.repliesFor),
+    repliesForUnfiltered: logging("read replies", answers.repliesForUnfiltered),
+    clearReplies: logging("reset a request", clearReplies),
+    clearAddress: logging("remove messages", clearAddress),
+    withTransaction: (yield* ClusterWrites.make).transaction,
+    resetRequests: (requestIds) => Effect.sync(() => claims.forget(requestIds.map(String))),
+    resetAddresses: (addresses) => Effect.sync(() => claims.forgetAddresses(addresses)),
+    resetShards: (shardIds) => Effect.sync(() => claims.forgetShards(shardIds))
+  }
+  return encoded
+})
+
+/** Adds what the encoded interface cannot express: a final refusal, a replaced reply, a lookup by address. */
+const make = Effect.fnUntraced(function* (options: Options) {
+  const run = yield* makeRun
+  const storage = yield* MessageStorage.makeEncoded(yield* makeMethods(options, run))
+  const { find } = yield* MessageRequests.makeLookup(keysOf(options))
+  return MessageStorage.MessageStorage.of({
+    ...storage,
+    // The workflow engine retries a `PersistenceError` without end, and this request will never fit.
+    saveRequest: (request) =>
+      Effect.mapError(storage.saveRequest(request), (error) =>
+        error.cause instanceof TooLarge &&
+        request.envelope.address.entityType.startsWith("Workflow/")
+          ? new MalformedMessage({ cause: error.cause })
+          : error
+      ),
+    saveReply: (original) =>
+      Effect.catchTag(storage.saveReply(original), "PersistenceError", (error) => {
+        if (!(error.cause instanceof TooLarge)) return Effect.fail(error)
+        const { reply, rpc } = original
+        // The defect is already stored. Saving it again delivers it to the callers that wait here.
+        const deliver = storage.saveReply(MessageReplies.defectFor(reply, error.cause))
+        // The handler of a stream would wait for an acknowledgement for ever, and block its entity.
+        // Effect would restart an uninterruptible handler without end.
+        const mustStop =
+          reply._tag === "Chunk" && !ClusterSchema.isUninterruptibleForServer(rpc.annotations)
+        return mustStop ? Effect.andThen(deliver, Effect.interrupt) : deliver
+      }),
+    requestIdForPrimaryKey: (target) =>
+      run(
+        "find a request",
+        failing(repeated(find(target, Envelope.primaryKeyByAddress(target))))
+      ).pipe(Effect.map(({ id }) => Option.map(Option.fromUndefinedOr(id), Snowflake.Snowflake)))
+  })
+})
+
+/** `withTransaction` gathers what is written here, and nothing else: it becomes one entry of the log. */
+export const layer = (
+  options: Options = {}
+): Layer.Layer<MessageStorage.MessageStorage, never, KvStore | ShardingConfig> =>
+  Layer.fresh(Layer.effect(MessageStorage.MessageStorage, make(options))).pipe(
+    Layer.provide(Snowflake.layerGenerator)
+  )

@@ -1,0 +1,74 @@
+/**
+ * Who runs what in a cluster of Effect, kept in Sealog instead of a database beside it.
+ *
+ * It needs `KvStore` and `Leases`, of a node in this program or of a client. Proof:
+ * `test/layers/effect-cluster/SealogRunnerStorage.test.ts`.
+ */
+import * as Cause from "effect/Cause"
+import * as RunnerStorage from "effect/cluster/RunnerStorage"
+import type { ShardingConfig } from "effect/cluster/ShardingConfig"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import type { KvStore } from "../../services/KvStore.ts"
+import type { Leases } from "../../services/Leases.ts"
+import { failing } from "./Records.ts"
+import { RunnerDeparture } from "./RunnerDeparture.ts"
+import * as RunnerTable from "./RunnerTable.ts"
+import * as ShardLocks from "./ShardLocks.ts"
+
+export interface Options {
+  /** What its keys begin with in `KvStore`; "cluster/" if left out. */
+  readonly prefix?: string | undefined
+}
+
+/**
+ * The record and the locks of a runner expire when it has been silent for `shardLockExpiration`. A runner
+ * that restarts after a crash also waits that long for its locks.
+ */
+export const layer = ({
+  prefix = "cluster/"
+}: Options = {}): Layer.Layer<
+  RunnerStorage.RunnerStorage,
+  never,
+  KvStore | Leases | ShardingConfig
+> => Layer.fresh(Layer.effect(RunnerStorage.RunnerStorage, make(prefix)))
+
+const make = Effect.fnUntraced(function* (prefix: string) {
+  const runners = yield* RunnerTable.make(prefix)
+  const locks = yield* ShardLocks.make(prefix)
+  const departures = new Map<string, RunnerDeparture>()
+  const departureOf = (address: string) => {
+    const departure = departures.get(address) ?? new RunnerDeparture()
+    departures.set(address, departure)
+    return departure
+  }
+  return RunnerStorage.makeEncoded({
+    getRunners: runners.getRunners,
+    setRunnerHealth: runners.setRunnerHealth,
+    register: (address, runner, isHealthy) =>
+      Effect.andThen(departureOf(address).cancel, runners.register(address, runner, isHealthy)),
+    unregister: (address) => {
+      const departure = departureOf(address)
+      return Effect.andThen(departure.begin, departure.limit(runners.unregister(address), timedOut))
+    },
+    refresh: (address, shardIds) =>
+      Effect.andThen(runners.keepAlive(address), locks.refresh(address, shardIds)),
+    acquire: (address, shardIds) =>
+      departureOf(address).attempt(locks.acquire(address, shardIds), Effect.succeed([])),
+    release: (address, shardId) =>
+      departureOf(address).attempt(
+        locks.release(address, shardId),
+        locks.releaseLater(address, shardId)
+      ),
+    releaseAll: (address) => departureOf(address).attempt(locks.releaseAll(address), Effect.void)
+  })
+})
+
+const timedOut = failing(
+  Effect.failSync(
+    () =>
+      new Cause.TimeoutError(
+        "the runner may still be registered: the store did not answer in time; try again, or let the record expire"
+      )
+  )
+)

@@ -1,0 +1,163 @@
+/** Replies of any size are stored whole and once, and leave nothing behind. */
+import { assert, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Logger from "effect/Logger"
+import * as Option from "effect/Option"
+import * as TestClock from "effect/testing/TestClock"
+import { ValueTooLarge } from "../../../src/domain/kv/Errors.ts"
+import { replyBytesMax } from "../../../src/layers/effect-cluster/MessagePieces.ts"
+import * as SealogMessageStorage from "../../../src/layers/effect-cluster/SealogMessageStorage.ts"
+import {
+  chunk,
+  exit,
+  flake,
+  fullAddress,
+  given,
+  idAt,
+  now,
+  request,
+  save
+} from "../../contracts/MessageStorage.ts"
+import { interceptedStore } from "../../support/InterceptedStore.ts"
+
+/** Two pieces, with characters of several bytes at the cut. */
+const large = "€ü".repeat(220_000)
+const retention = { entityType: "Order/ü", completedBefore: now + 1, limit: 10 }
+const chunkPrefix = "cluster/message/chunk/"
+
+const setUp = Effect.gen(function* () {
+  const node = yield* interceptedStore
+  const storage = yield* Effect.provideContext(SealogMessageStorage.makeEncoded({}), node.context)
+  yield* save(storage, request(1), { primaryKey: "k" })
+  return { ...node, storage, replies: storage.repliesFor([idAt(1)]) }
+})
+
+it.effect("stores large chunks and exits, and retention removes every piece", () =>
+  Effect.gen(function* () {
+    const { keysUnder, replies, storage } = yield* setUp
+    const all = [chunk(5, 1, 0, large), chunk(6, 1, 1), exit(7, 1, large)]
+    for (const reply of all) yield* Effect.repeat(storage.saveReply(reply), { times: 1 })
+    assert.deepStrictEqual(yield* replies, all)
+    const duplicate = yield* save(storage, request(2), { primaryKey: "k" })
+    assert(duplicate._tag === "Duplicate")
+    assert.deepStrictEqual(duplicate.lastReceivedReply, Option.some(all[2]!))
+    assert.strictEqual(yield* storage.deleteProcessed(retention), 1)
+    assert.deepStrictEqual(yield* keysUnder("cluster/"), [])
+  })
+)
+
+it.effect("stores a reply at the limit in a transaction, and a defect for one byte more", () =>
+  Effect.gen(function* () {
+    const { keysUnder, replies, storage } = yield* setUp
+    const text = "x".repeat(replyBytesMax - JSON.stringify(exit(7, 1, "")).length)
+    yield* storage.withTransaction(storage.saveReply(exit(7, 1, text)))
+    assert.isTrue(JSON.stringify(yield* replies) === JSON.stringify([exit(7, 1, text)]))
+    yield* storage.clearReplies(flake(idAt(1)), { expectedReplyId: flake(idAt(7)) })
+    assert.deepStrictEqual(yield* keysUnder(chunkPrefix), [])
+    yield* Effect.flip(storage.saveReply(exit(8, 1, text.concat("x"))))
+    assert.match(JSON.stringify(yield* replies), /"Die".*the limit is 15728640 bytes/)
+    assert.deepStrictEqual(yield* given(storage), [])
+  })
+)
+
+it.effect("crashes between pieces store no reply, and the next reply removes their pieces", () =>
+  Effect.gen(function* () {
+    const { beforeTxn, keysUnder, replies, storage } = yield* setUp
+    for (const number of [2, 3]) {
+      beforeTxn(number, Effect.die("crash"))
+      assert.isTrue(Exit.isFailure(yield* Effect.exit(storage.saveReply(exit(number, 1, large)))))
+      assert.deepStrictEqual(yield* replies, [])
+      assert.lengthOf(yield* keysUnder(chunkPrefix), number - 1)
+    }
+    assert.deepStrictEqual(yield* given(storage), [1])
+    yield* storage.saveReply(exit(9, 1))
+    assert.deepStrictEqual(yield* keysUnder(chunkPrefix), [])
+  })
+)
+
+it.effect.each([1, 2, 3])(
+  "refuses a large reply that another overtakes before write %i",
+  (number) =>
+    Effect.gen(function* () {
+      const { beforeTxn, replies, storage } = yield* setUp
+      const winner = exit(8, 1, "y".repeat(1_100_000))
+      beforeTxn(number, storage.saveReply(winner))
+      yield* Effect.flip(storage.saveReply(exit(7, 1, large)))
+      yield* Effect.flip(storage.saveReply(exit(9, 1)))
+      assert.deepStrictEqual(yield* replies, [winner])
+    })
+)
+
+it.effect("writes its pieces again if another attempt has overwritten them", () =>
+  Effect.gen(function* () {
+    const { beforeTxn, replies, storage } = yield* setUp
+    const rival = Effect.andThen(storage.saveReply(exit(8, 1, large)), Effect.fail("rollback"))
+    beforeTxn(3, Effect.flip(storage.withTransaction(rival)))
+    yield* storage.saveReply(exit(7, 1, large))
+    assert.deepStrictEqual(yield* replies, [exit(7, 1, large)])
+  })
+)
+
+it.effect("refuses a second chunk for the same position", () =>
+  Effect.gen(function* () {
+    const { replies, storage } = yield* setUp
+    yield* storage.saveReply(chunk(5, 1, 0))
+    yield* Effect.flip(storage.saveReply(chunk(6, 1, 0)))
+    assert.deepStrictEqual(yield* replies, [chunk(5, 1, 0)])
+  })
+)
+
+it.effect("removes a chunk that is stored while its request is being removed", () =>
+  Effect.gen(function* () {
+    const { beforeTxn, keysUnder, storage } = yield* setUp
+    beforeTxn(1, storage.saveReply(chunk(5, 1, 0)))
+    yield* storage.clearAddress(fullAddress("a"))
+    assert.deepStrictEqual(yield* keysUnder("cluster/"), [])
+  })
+)
+
+it.effect("retention keeps a request that is reset in the meantime", () =>
+  Effect.gen(function* () {
+    const { beforeTxn, storage } = yield* setUp
+    yield* storage.saveReply(exit(7, 1))
+    beforeTxn(1, storage.clearReplies(flake(idAt(1))))
+    assert.strictEqual(yield* storage.deleteProcessed(retention), 0)
+    assert.deepStrictEqual(yield* given(storage), [1])
+  })
+)
+
+it.effect("keeps a large exit where earlier releases skip it, and reports a missing piece", () =>
+  Effect.gen(function* () {
+    const { keysUnder, replies, storage, store } = yield* setUp
+    yield* storage.saveReply(exit(7, 1, large))
+    assert.deepStrictEqual(yield* keysUnder("cluster/message/exit/"), [])
+    const keys = (yield* keysUnder(chunkPrefix)).map((key) => Buffer.from(key))
+    assert.lengthOf(keys, 3)
+    for (const key of keys) {
+      const { id, requestId } = JSON.parse(Buffer.from((yield* store.get(key))!.value).toString())
+      assert.deepStrictEqual([id, requestId], [idAt(7), undefined])
+    }
+    yield* store.delete(keys[2]!)
+    assert.propertyVal((yield* Effect.flip(replies)).cause, "_tag", "ReplyDamaged")
+  })
+)
+
+it.effect("logs a failure once per operation and interval", () => {
+  const lines: Array<string> = []
+  const logger = Logger.make(({ message }) => lines.push(String(message)))
+  return Effect.gen(function* () {
+    const { hooks, replies, storage } = yield* setUp
+    const failure = new ValueTooLarge({ bytes: 2, bytesMax: 1 })
+    hooks.txn = () => Effect.fail(failure)
+    yield* Effect.repeat(Effect.flip(replies), { times: 3 })
+    yield* Effect.flip(storage.saveReply(exit(7, 1)))
+    yield* TestClock.adjust("10 seconds")
+    yield* Effect.flip(replies)
+    const operations = ["read replies", "store a reply", "read replies"]
+    assert.deepStrictEqual(
+      lines,
+      operations.map((name) => `cannot ${name}: ${failure.message}`)
+    )
+  }).pipe(Effect.provide(Logger.layer([logger])))
+})

@@ -1,0 +1,91 @@
+/** What a look at a long list costs, and that nothing is left out of it. */
+import { assert, describe, it } from "@effect/vitest"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as MessageRecords from "../../../src/layers/effect-cluster/MessageRecords.ts"
+import { MessageScan } from "../../../src/layers/effect-cluster/MessageScan.ts"
+import * as SealogMessageStorage from "../../../src/layers/effect-cluster/SealogMessageStorage.ts"
+import { KvStore } from "../../../src/services/KvStore.ts"
+import { given, now, request, save } from "../../contracts/MessageStorage.ts"
+import { servedNode } from "../../support/ServedNode.ts"
+
+describe("MessageScan", () => {
+  const keys = MessageRecords.keysUnder("message/")
+  const began = () => {
+    const clock = { millis: 0 }
+    return { clock, scan: new MessageScan(keys, () => clock.millis) }
+  }
+  const fromOf = (scan: MessageScan) =>
+    scan.begin(now).spans.map((span) => (span._tag === "Between" ? span.from : undefined))
+
+  it("sees all of a short list each time", () => {
+    const { scan } = began()
+    for (let look = 0; look < 3; look++) {
+      assert.deepStrictEqual(fromOf(scan), [keys.allPending])
+      scan.passed(100, undefined)
+    }
+  })
+
+  it("sees only what is new for a while, once it has seen all of a long one", () => {
+    const { clock, scan } = began()
+    assert.isTrue(scan.begin(now).isPass)
+    scan.passed(10_000, undefined)
+    clock.millis = 999
+    assert.isFalse(scan.begin(now).isPass)
+    assert.notDeepInclude(fromOf(scan), keys.allPending)
+    clock.millis = 1_000
+    assert.deepStrictEqual(fromOf(scan), [keys.allPending])
+    scan.passed(10_000, undefined)
+    scan.restart()
+    assert.deepStrictEqual(fromOf(scan), [keys.allPending])
+  })
+
+  it("begins anew after a look during which something old became new", () => {
+    const { scan } = began()
+    scan.begin(now)
+    scan.restart()
+    scan.passed(10_000, undefined)
+    assert.deepStrictEqual(fromOf(scan), [keys.allPending])
+  })
+
+  it("goes on where it had found enough, and then sees what is new", () => {
+    const { scan } = began()
+    scan.begin(now)
+    const next = keys.pending("77", null)
+    scan.passed(1_024, next)
+    const [first, ...recent] = fromOf(scan)
+    assert.deepStrictEqual(first, next)
+    assert.lengthOf(recent, 2)
+  })
+
+  it.live("reads each row of a long list about once while that is worked off", () =>
+    Effect.gen(function* () {
+      const { node } = yield* servedNode
+      const store = Context.get(node, KvStore)
+      let rows = 0
+      const range: typeof store.range = (options) =>
+        Effect.tap(store.range(options), ({ entries }) =>
+          Effect.sync(() => {
+            rows += entries.length
+          })
+        )
+      const storage = yield* Effect.provideService(
+        SealogMessageStorage.makeEncoded({ prefix: "cluster/" }),
+        KvStore,
+        { ...store, range }
+      )
+      const count = 4_000
+      const all = Array.from({ length: count }, (_, at) => save(storage, request(at)))
+      yield* Effect.all(all, { concurrency: 256, discard: true })
+      const seen = new Set<unknown>()
+      // All of them were made long ago.
+      const look = given(storage, [1], { limit: 250 }, now + 60_000)
+      for (let found = yield* look; found.length > 0; found = yield* look) {
+        for (const one of found) seen.add(one)
+      }
+      assert.strictEqual(seen.size, count)
+      // A page has more than is asked for, and is read again for the rest.
+      assert.isBelow(rows, 6 * count)
+    }).pipe(Effect.scoped)
+  )
+})

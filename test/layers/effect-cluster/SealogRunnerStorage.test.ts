@@ -1,0 +1,30 @@
+/** The runners of an Effect cluster in Sealog, by the suite of every such storage. */
+
+import * as Context from "effect/Context"
+import * as RunnerStorage from "effect/cluster/RunnerStorage"
+import * as ShardingConfig from "effect/cluster/ShardingConfig"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as SealogClient from "../../../src/layers/client/SealogClient.ts"
+import * as SealogRunnerStorage from "../../../src/layers/effect-cluster/SealogRunnerStorage.ts"
+import { describeRunnerStorage } from "../../contracts/RunnerStorage.ts"
+import { servedNode } from "../../support/ServedNode.ts"
+
+describeRunnerStorage(
+  "RunnerStorage in Sealog, each runner with a client",
+  Effect.map(servedNode, ({ address }) => (shardLockExpiration: number) => {
+    const storage = SealogRunnerStorage.layer({ prefix: "cluster/" }).pipe(
+      Layer.provide(ShardingConfig.layer({ shardLockExpiration })),
+      Layer.provide(Layer.fresh(SealogClient.layer({ endpoints: [address] })))
+    )
+    return Effect.map(Effect.orDie(Layer.build(storage)), (context) =>
+      Context.get(context, RunnerStorage.RunnerStorage)
+    )
+  })
+)
+
+describeRunnerStorage(
+  "RunnerStorage of Effect in memory",
+  Effect.map(RunnerStorage.makeMemory, (storage) => () => Effect.succeed(storage)),
+  1
+)
