@@ -64,8 +64,6 @@ export { SessionId, type SessionSequence } from "./domain/log/Request.ts"
 
 // ── Why it did not work ──────────────────────────────────────────────────────────────────────────
 
-/** By the cluster, of what this client may not do. */
-export { AccessDenied } from "./domain/access/Errors.ts"
 export { EndpointUnreachable } from "./domain/api/Errors.ts"
 /** Families of them: what is open, what may be repeated. `Effect.catchIf(Failure.isOpen, …)`. */
 export * as Failure from "./domain/api/Failure.ts"
@@ -95,6 +93,8 @@ export {
   SpaceLow,
   TooManyProposals
 } from "./domain/engine/Errors.ts"
+/** By the cluster, of what this client may not do. */
+export { AccessDenied } from "./domain/grants/Errors.ts"
 export {
   KeyEmpty,
   KeyRepeated,

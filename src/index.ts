@@ -173,8 +173,6 @@ export { SessionId, type SessionSequence } from "./domain/log/Request.ts"
 
 // ── Why it did not work: rejections, after which you can act ─────────────────────────────────────
 
-/** By a member, of what a program's request may not do: the reason says which. */
-export { AccessDenied } from "./domain/access/Errors.ts"
 /** Families of them: what is open, what may be repeated. `Effect.catchIf(Failure.isOpen, …)`. */
 export * as Failure from "./domain/api/Failure.ts"
 export { CapabilityCheckFailed, SlotNeeded } from "./domain/capability/Errors.ts"
@@ -207,6 +205,8 @@ export {
 } from "./domain/engine/Errors.ts"
 /** Of sessions, by which a repeated write is applied once. */
 export type { SessionRefusal } from "./domain/engine/Outcome.ts"
+/** By a member, of what a program's request may not do: the reason says which. */
+export { AccessDenied } from "./domain/grants/Errors.ts"
 /** Of what is asked of the store; nothing was proposed. */
 export {
   KeyEmpty,

@@ -7,7 +7,6 @@
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
-import type { AccessDenied } from "../domain/access/Errors.ts"
 import type { CapabilityCheckFailed } from "../domain/capability/Errors.ts"
 import type { Endpoint } from "../domain/Endpoint.ts"
 import type { CutoverInFlight } from "../domain/encryption/Errors.ts"
@@ -20,6 +19,7 @@ import type {
   ProposalTimedOut,
   TooManyProposals
 } from "../domain/engine/Errors.ts"
+import type { AccessDenied } from "../domain/grants/Errors.ts"
 import type { Incarnation, LogIndex, MemberId, NodeName } from "../domain/Ids.ts"
 import type * as Administration from "../domain/members/Administration.ts"
 import type {

@@ -5,12 +5,12 @@
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
-import type { AccessCommand, AccessOutcome } from "../domain/access/Access.ts"
 import type { DateKeys } from "../domain/encryption/KeyDates.ts"
 import type { ResealCommand, ResealOutcome } from "../domain/encryption/ResealCommand.ts"
 import type { SidecarOutcome } from "../domain/encryption/SidecarState.ts"
 import type { ProposalSuperseded, ProposalTimedOut, SpaceLow } from "../domain/engine/Errors.ts"
 import type { RequestOutcome, SessionRefusal } from "../domain/engine/Outcome.ts"
+import type { AccessCommand, AccessOutcome } from "../domain/grants/Access.ts"
 import type { LeaseId, Term } from "../domain/Ids.ts"
 import type { TooManyLeases } from "../domain/lease/Errors.ts"
 import type { GrantLease, LeaseTime } from "../domain/lease/LeaseCommand.ts"

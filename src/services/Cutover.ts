@@ -5,7 +5,6 @@
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
-import type { AccessDenied } from "../domain/access/Errors.ts"
 import type { CapabilityCheckFailed } from "../domain/capability/Errors.ts"
 import type { CutoverState } from "../domain/cutover/CutoverMachine.ts"
 import type { CutoverTimings } from "../domain/cutover/CutoverTimings.ts"
@@ -24,6 +23,7 @@ import type {
   NotLeader,
   SpaceLow
 } from "../domain/engine/Errors.ts"
+import type { AccessDenied } from "../domain/grants/Errors.ts"
 import type { LogIndex } from "../domain/Ids.ts"
 import type { MembershipChangeInProgress } from "../domain/members/Errors.ts"
 import type { Surveyed } from "./CapabilityGate.ts"

@@ -1,10 +1,10 @@
 /** The key-value store as its users call it, in process or behind RPC (SPEC §7). */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
-import type { AccessDenied } from "../domain/access/Errors.ts"
 import type * as KvFrame from "../domain/api/KvFrame.ts"
 import type { LeaderLost, NodeStopped } from "../domain/engine/Errors.ts"
 import type { SessionRefusal } from "../domain/engine/Outcome.ts"
+import type { AccessDenied } from "../domain/grants/Errors.ts"
 import type { LeaseId, Revision } from "../domain/Ids.ts"
 import type * as KvErrors from "../domain/kv/Errors.ts"
 import type * as KvResult from "../domain/kv/Result.ts"

@@ -7,8 +7,8 @@
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
 import type { RpcClientError } from "effect/rpc/RpcClientError"
-import type { AccessDenied } from "../domain/access/Errors.ts"
 import type { LeaderLost, NotLeader } from "../domain/engine/Errors.ts"
+import type { AccessDenied } from "../domain/grants/Errors.ts"
 import type { MemberId } from "../domain/Ids.ts"
 import type { Member } from "./MemberConnection.ts"
 

@@ -1,8 +1,8 @@
 /** Leases: keys that go with whoever has put them (SPEC §23). */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
-import type { AccessDenied } from "../domain/access/Errors.ts"
 import type { LeaderLost } from "../domain/engine/Errors.ts"
+import type { AccessDenied } from "../domain/grants/Errors.ts"
 import type { LeaseId } from "../domain/Ids.ts"
 import type { LeaseTimeOutOfRange, LeaseUnknown, TooManyLeases } from "../domain/lease/Errors.ts"
 import type { UpgradeUnfinished } from "../domain/watch/Errors.ts"

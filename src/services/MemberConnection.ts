@@ -8,7 +8,6 @@ import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
 import type * as RpcClient from "effect/rpc/RpcClient"
 import type { RpcClientError } from "effect/rpc/RpcClientError"
-import type { AccessDenied } from "../domain/access/Errors.ts"
 import type {
   ConnectionLost,
   EndpointUnknown,
@@ -16,6 +15,7 @@ import type {
   RequestDied
 } from "../domain/api/Errors.ts"
 import type { SealogApi } from "../domain/api/SealogApi.ts"
+import type { AccessDenied } from "../domain/grants/Errors.ts"
 import type { MemberId } from "../domain/Ids.ts"
 
 /** What that member serves; what is called through it is marked as forwarded, and as meant for it. */

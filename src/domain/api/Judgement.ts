@@ -5,8 +5,8 @@
  * client taken for one of this machine. Proof: `Judgement.test.ts`.
  */
 
-import { type Access, type Grant, grantOf, includes } from "../access/Access.ts"
-import { AccessDenied } from "../access/Errors.ts"
+import { type Access, type Grant, grantOf, includes } from "../grants/Access.ts"
+import { AccessDenied } from "../grants/Errors.ts"
 import type { LeaseId, Pin } from "../Ids.ts"
 import * as Span from "../kv/Span.ts"
 import * as Txn from "../kv/Txn.ts"

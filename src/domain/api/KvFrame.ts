@@ -15,9 +15,9 @@
  */
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
-import { AccessDenied } from "../access/Errors.ts"
 import { ByteReader, type Decoded } from "../bytes/ByteReader.ts"
 import { ByteWriter } from "../bytes/ByteWriter.ts"
+import { AccessDenied } from "../grants/Errors.ts"
 import { invariant } from "../Invariant.ts"
 import * as Command from "../kv/Command.ts"
 import { ValueCorrupted } from "../kv/Errors.ts"

@@ -8,7 +8,7 @@
  */
 import type * as Rpc from "effect/rpc/Rpc"
 import type * as RpcGroup from "effect/rpc/RpcGroup"
-import type { Role } from "../access/Access.ts"
+import type { Role } from "../grants/Access.ts"
 import * as Span from "../kv/Span.ts"
 import * as Txn from "../kv/Txn.ts"
 import * as Limits from "../Limits.ts"

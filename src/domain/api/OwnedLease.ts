@@ -2,7 +2,7 @@
  * Maps the lease id that a client draws to an id that only this client can use: nobody else can renew the
  * lease, revoke it, or put keys under it (SPEC §21, §23). Proof: `Judgement.test.ts`.
  */
-import * as Owner from "../access/Owner.ts"
+import * as Owner from "../grants/Owner.ts"
 import { LeaseId } from "../Ids.ts"
 import type { Caller } from "./Judgement.ts"
 

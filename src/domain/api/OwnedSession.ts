@@ -4,7 +4,7 @@
  * Otherwise a client that learns a session id could read the results of that session's writes. Proof:
  * `Judgement.test.ts`.
  */
-import * as Owner from "../access/Owner.ts"
+import * as Owner from "../grants/Owner.ts"
 import { SessionId } from "../log/Request.ts"
 import type { Caller } from "./Judgement.ts"
 

@@ -5,14 +5,14 @@
  * Proof: `Applier.test.ts`, `test/domain/members/Members.test.ts`.
  */
 import * as Result from "effect/Result"
-import type { AccessCommand } from "../access/Access.ts"
-import * as SeenKeys from "../access/SeenKeys.ts"
 import type { Command } from "../encryption/Command.ts"
 import type { KeyLookup } from "../encryption/Envelope.ts"
 import * as Registration from "../encryption/Registration.ts"
 import * as Sidecar from "../encryption/SidecarState.ts"
 import * as WriterRegistry from "../encryption/WriterRegistry.ts"
 import type { AppliedOutcome } from "../engine/Outcome.ts"
+import type { AccessCommand } from "../grants/Access.ts"
+import * as SeenKeys from "../grants/SeenKeys.ts"
 import type { GroupId } from "../Ids.ts"
 import * as Limits from "../Limits.ts"
 import * as LeaseTable from "../lease/LeaseTable.ts"

@@ -1,8 +1,9 @@
 /** What applying one entry did, as its proposer is told. Refusals are outcomes (SPEC §11). */
-import type { AccessOutcome } from "../access/Access.ts"
+
 import type { ResealOutcome } from "../encryption/ResealCommand.ts"
 import type { SidecarOutcome } from "../encryption/SidecarState.ts"
 import type { RegisterOutcome } from "../encryption/WriterRegistry.ts"
+import type { AccessOutcome } from "../grants/Access.ts"
 import type * as LeaseTable from "../lease/LeaseTable.ts"
 import type { LevelOutcome } from "../level/Level.ts"
 import type { MembershipOutcome } from "../members/Members.ts"

@@ -6,8 +6,8 @@
  * Proof: `LeaseTable.test.ts`, against a map.
  */
 import * as Result from "effect/Result"
-import * as Owner from "../access/Owner.ts"
 import type { RecordCorrupted } from "../bytes/Errors.ts"
+import * as Owner from "../grants/Owner.ts"
 import type { GroupId, LeaseId, Pin } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
 import * as Limits from "../Limits.ts"

@@ -6,7 +6,7 @@
  * never happen: a lease that ends before the time is over that its holder was told. Proof:
  * `LeaseTimes.test.ts`.
  */
-import * as Owner from "../access/Owner.ts"
+import * as Owner from "../grants/Owner.ts"
 import type { LeaseId } from "../Ids.ts"
 import type { LeaseTime } from "./LeaseCommand.ts"
 import type { KnownLease } from "./LeaseTable.ts"

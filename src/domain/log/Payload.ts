@@ -10,7 +10,7 @@
  *   lastIndex(8)` each, expire
  * - `0x07` the level of the cluster: `level/Level`
  * - `0x09` sealing the state anew: `encryption/ResealCommand`
- * - `0x08` who may use the cluster: `access/AccessCommand`
+ * - `0x08` who may use the cluster: `grants/AccessCommand`
  * - `0x0a` changes kept for watchers: `watch/HistoryCommand`; `0x0b` leases: `lease/LeaseCommand`
  * - `0x0c` when data keys were created: `encryption/KeyDates`
  *
@@ -19,8 +19,6 @@
  * payload; only the index says what a body is. Proof: `Payload.test.ts`.
  */
 import * as Result from "effect/Result"
-import type { AccessCommand } from "../access/Access.ts"
-import * as AccessCommands from "../access/AccessCommand.ts"
 import { ByteReader, type Decoded } from "../bytes/ByteReader.ts"
 import { ByteWriter } from "../bytes/ByteWriter.ts"
 import type { Malformed } from "../bytes/Errors.ts"
@@ -28,6 +26,8 @@ import { UnknownOpcode } from "../bytes/Errors.ts"
 import * as Command from "../encryption/Command.ts"
 import * as KeyDates from "../encryption/KeyDates.ts"
 import * as ResealCommand from "../encryption/ResealCommand.ts"
+import type { AccessCommand } from "../grants/Access.ts"
+import * as AccessCommands from "../grants/AccessCommand.ts"
 import type { LogIndex } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
 import * as LeaseCommands from "../lease/LeaseCommand.ts"

@@ -4,8 +4,8 @@
  * Proof: `ClusterKeyId.test.ts`.
  */
 
-import * as SeenKeys from "../access/SeenKeys.ts"
 import type { SidecarState, WrappedKey } from "../encryption/SidecarState.ts"
+import * as SeenKeys from "../grants/SeenKeys.ts"
 import type { KeyId } from "../Ids.ts"
 import type { Members } from "./Members.ts"
 

@@ -7,8 +7,8 @@
  * configuration other than the one the Raft core computes from the same entry.
  * Proof: `test/domain/members/Members.test.ts`.
  */
-import * as Access from "../access/Access.ts"
-import * as SeenKeys from "../access/SeenKeys.ts"
+import * as Access from "../grants/Access.ts"
+import * as SeenKeys from "../grants/SeenKeys.ts"
 import type { KeyId, MemberId, NodeName } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
 import * as Level from "../level/Level.ts"

@@ -15,12 +15,12 @@
  * Each is a {@link Record}, checksummed together with its key.
  */
 import * as Result from "effect/Result"
-import type * as Access from "../access/Access.ts"
-import * as AccessCommand from "../access/AccessCommand.ts"
 import { asBuffer, ByteReader, type Decoded } from "../bytes/ByteReader.ts"
 import { ByteWriter } from "../bytes/ByteWriter.ts"
 import type { RecordCorrupted } from "../bytes/Errors.ts"
 import * as Record from "../bytes/Record.ts"
+import type * as Access from "../grants/Access.ts"
+import * as AccessCommand from "../grants/AccessCommand.ts"
 import type { GroupId, KeyId, MemberId } from "../Ids.ts"
 import * as Limits from "../Limits.ts"
 import * as Level from "../level/Level.ts"

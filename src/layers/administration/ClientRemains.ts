@@ -5,7 +5,7 @@
  * Proof: `test/layers/administration/AccessAdmin.test.ts`, `test/security/OneClient.test.ts`.
  */
 import * as Effect from "effect/Effect"
-import * as Owner from "../../domain/access/Owner.ts"
+import * as Owner from "../../domain/grants/Owner.ts"
 import type { Pin } from "../../domain/Ids.ts"
 import * as Limits from "../../domain/Limits.ts"
 import * as LeaseTable from "../../domain/lease/LeaseTable.ts"

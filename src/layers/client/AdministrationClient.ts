@@ -7,7 +7,6 @@
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { AccessDenied } from "../../domain/access/Errors.ts"
 import * as CutoverMachine from "../../domain/cutover/CutoverMachine.ts"
 import type { CutoverTimings } from "../../domain/cutover/CutoverTimings.ts"
 import * as Endpoint from "../../domain/Endpoint.ts"
@@ -23,6 +22,7 @@ import {
   NotLeader,
   TooManyProposals
 } from "../../domain/engine/Errors.ts"
+import { AccessDenied } from "../../domain/grants/Errors.ts"
 import { ClusterAdmin, type MemberStatus } from "../../services/ClusterAdmin.ts"
 import { Cutover } from "../../services/Cutover.ts"
 import { EncryptionAdmin, type EncryptionStatus } from "../../services/EncryptionAdmin.ts"

@@ -9,10 +9,10 @@
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
-import type { Grant } from "../../domain/access/Access.ts"
 import type * as Target from "../../domain/api/Target.ts"
 import * as Endpoint from "../../domain/Endpoint.ts"
 import type { KeySlot } from "../../domain/encryption/KeySlot.ts"
+import type { Grant } from "../../domain/grants/Access.ts"
 import type { KeyId, MemberId, NodeName } from "../../domain/Ids.ts"
 import * as Command from "../../domain/kv/Command.ts"
 import * as Txn from "../../domain/kv/Txn.ts"

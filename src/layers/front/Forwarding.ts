@@ -7,8 +7,8 @@
  */
 import * as Effect from "effect/Effect"
 import type { RpcClientError } from "effect/rpc/RpcClientError"
-import type { AccessDenied } from "../../domain/access/Errors.ts"
 import { LeaderLost, NotLeader } from "../../domain/engine/Errors.ts"
+import type { AccessDenied } from "../../domain/grants/Errors.ts"
 import type { MemberId } from "../../domain/Ids.ts"
 import { ForwardedRequest } from "../../services/ForwardedRequest.ts"
 import { type Leader, LeaderConnection } from "../../services/LeaderConnection.ts"

@@ -6,7 +6,6 @@
  */
 import * as Effect from "effect/Effect"
 import type { RpcClientError } from "effect/rpc/RpcClientError"
-import type { AccessDenied } from "../../domain/access/Errors.ts"
 import {
   type FailureOf,
   type Operation,
@@ -16,6 +15,7 @@ import {
   type Tag
 } from "../../domain/api/Operations.ts"
 import type { LeaderLost, NotLeader } from "../../domain/engine/Errors.ts"
+import type { AccessDenied } from "../../domain/grants/Errors.ts"
 import type { Leader } from "../../services/LeaderConnection.ts"
 import { NodeConfig, type NodeSettings } from "../../services/NodeConfig.ts"
 import * as Forwarding from "./Forwarding.ts"

@@ -8,7 +8,7 @@
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Stream from "effect/Stream"
-import { AccessDenied } from "../../domain/access/Errors.ts"
+import { AccessDenied } from "../../domain/grants/Errors.ts"
 import { KvStore } from "../../services/KvStore.ts"
 import { Leases } from "../../services/Leases.ts"
 import { Watch } from "../../services/Watch.ts"

@@ -5,8 +5,8 @@
  * `test/layers/rpc/KvFrames.test.ts`.
  */
 import * as Context from "effect/Context"
-import type { AccessDenied } from "../../domain/access/Errors.ts"
 import type * as Judgement from "../../domain/api/Judgement.ts"
+import type { AccessDenied } from "../../domain/grants/Errors.ts"
 
 export interface CallJudging {
   /** By what is applied at this moment. */

@@ -4,7 +4,7 @@
  * Proof: `test/layers/rpc/Authorization.test.ts`, `test/e2e/Certificate.test.ts`.
  */
 import * as Effect from "effect/Effect"
-import type { AccessDenied } from "../../domain/access/Errors.ts"
+import type { AccessDenied } from "../../domain/grants/Errors.ts"
 import { Pace } from "../../domain/telemetry/Pace.ts"
 import { Telemetry } from "../../services/Telemetry.ts"
 import * as MonotonicClock from "../MonotonicClock.ts"

@@ -5,10 +5,10 @@
  * Proof: `test/e2e/Leases.test.ts`, `test/security/OneClient.test.ts`, `test/domain/api/Judgement.test.ts`.
  */
 import * as Effect from "effect/Effect"
-import * as Access from "../../domain/access/Access.ts"
 import type { Caller } from "../../domain/api/Judgement.ts"
 import { LeaseApi } from "../../domain/api/LeaseApi.ts"
 import * as OwnedLease from "../../domain/api/OwnedLease.ts"
+import * as Access from "../../domain/grants/Access.ts"
 import { AccessAdmin } from "../../services/AccessAdmin.ts"
 import { Leases } from "../../services/Leases.ts"
 import { RequestCaller } from "../../services/RequestCaller.ts"

@@ -4,10 +4,10 @@
  */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import { AccessDenied } from "../../domain/access/Errors.ts"
 import { type MemberStatus as Answer, MemberApi } from "../../domain/api/MemberApi.ts"
 import * as Endpoint from "../../domain/Endpoint.ts"
 import { isAmple } from "../../domain/engine/SpaceBudget.ts"
+import { AccessDenied } from "../../domain/grants/Errors.ts"
 import {
   InvitationRefused,
   NewcomerUnknown,

@@ -5,9 +5,9 @@
  * `test/layers/rpc/Authorization.test.ts`.
  */
 import * as Effect from "effect/Effect"
-import type { Access } from "../../domain/access/Access.ts"
-import { AccessDenied } from "../../domain/access/Errors.ts"
 import * as Judgement from "../../domain/api/Judgement.ts"
+import type { Access } from "../../domain/grants/Access.ts"
+import { AccessDenied } from "../../domain/grants/Errors.ts"
 import { stillAllowed } from "../../services/RequestCaller.ts"
 
 export interface Asked {

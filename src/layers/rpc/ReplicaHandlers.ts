@@ -9,10 +9,10 @@
  * `test/e2e/EmbeddedCluster.test.ts`.
  */
 import * as Effect from "effect/Effect"
-import { AccessDenied } from "../../domain/access/Errors.ts"
 import * as ForwardedHeader from "../../domain/api/ForwardedHeader.ts"
 import { ReplicaApi } from "../../domain/api/ReplicaApi.ts"
 import { NotLeader } from "../../domain/engine/Errors.ts"
+import { AccessDenied } from "../../domain/grants/Errors.ts"
 import * as Limits from "../../domain/Limits.ts"
 import * as Level from "../../domain/level/Level.ts"
 import { NodeStatus } from "../../services/NodeStatus.ts"

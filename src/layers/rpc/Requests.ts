@@ -8,9 +8,9 @@
  */
 import * as Effect from "effect/Effect"
 import type * as Headers from "effect/http/Headers"
-import { AccessDenied } from "../../domain/access/Errors.ts"
 import * as ForwardedHeader from "../../domain/api/ForwardedHeader.ts"
 import { NodeStopped, NotLeader } from "../../domain/engine/Errors.ts"
+import { AccessDenied } from "../../domain/grants/Errors.ts"
 import { ForwardedRequest } from "../../services/ForwardedRequest.ts"
 import { NodeStatus } from "../../services/NodeStatus.ts"
 import { RequestCaller } from "../../services/RequestCaller.ts"

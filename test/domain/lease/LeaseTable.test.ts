@@ -2,9 +2,9 @@
 
 import * as Result from "effect/Result"
 import { describe, expect, it } from "vitest"
-import * as Owner from "../../../src/domain/access/Owner.ts"
 import * as ReplicatedState from "../../../src/domain/apply/ReplicatedState.ts"
 import * as StoreChanges from "../../../src/domain/apply/StoreChanges.ts"
+import * as Owner from "../../../src/domain/grants/Owner.ts"
 import type { LeaseId, LogIndex, Pin, Revision } from "../../../src/domain/Ids.ts"
 import * as Command from "../../../src/domain/kv/Command.ts"
 import * as KvMachine from "../../../src/domain/kv/KvMachine.ts"

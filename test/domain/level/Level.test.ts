@@ -2,7 +2,7 @@
 
 import * as Result from "effect/Result"
 import { describe, expect, it } from "vitest"
-import type { AccessCommand } from "../../../src/domain/access/Access.ts"
+import type { AccessCommand } from "../../../src/domain/grants/Access.ts"
 import type { Incarnation, KeyId, MemberId, NodeName, Pin } from "../../../src/domain/Ids.ts"
 import * as Level from "../../../src/domain/level/Level.ts"
 import * as Payload from "../../../src/domain/log/Payload.ts"

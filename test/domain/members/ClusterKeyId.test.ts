@@ -1,7 +1,7 @@
 import { expect, it } from "@effect/vitest"
-import type { Grant } from "../../../src/domain/access/Access.ts"
 import type { KeyPurpose } from "../../../src/domain/encryption/DataKey.ts"
 import * as SidecarState from "../../../src/domain/encryption/SidecarState.ts"
+import type { Grant } from "../../../src/domain/grants/Access.ts"
 import type { ClusterId, KeyId, LogIndex, Pin } from "../../../src/domain/Ids.ts"
 import { clusterKeyIdOf, lockedWithout } from "../../../src/domain/members/ClusterKeyId.ts"
 

@@ -1,7 +1,5 @@
 /** The tables of the state, changes of the members, and what is sealed (SPEC §4, §5, §8, §15). */
 import * as Result from "effect/Result"
-import type { Grant } from "../../../src/domain/access/Access.ts"
-import * as AccessCommand from "../../../src/domain/access/AccessCommand.ts"
 import * as Command from "../../../src/domain/encryption/Command.ts"
 import { DataKey, KeyEncryptionKey } from "../../../src/domain/encryption/DataKey.ts"
 import * as RaftEnvelope from "../../../src/domain/encryption/RaftEnvelope.ts"
@@ -11,6 +9,8 @@ import * as StorageEnvelope from "../../../src/domain/encryption/StorageEnvelope
 import * as WrappedDek from "../../../src/domain/encryption/WrappedDek.ts"
 import * as WriterRecord from "../../../src/domain/encryption/WriterRecord.ts"
 import * as WriterRegistry from "../../../src/domain/encryption/WriterRegistry.ts"
+import type { Grant } from "../../../src/domain/grants/Access.ts"
+import * as AccessCommand from "../../../src/domain/grants/AccessCommand.ts"
 import type {
   ClusterId,
   KeyId,
@@ -287,7 +287,7 @@ const entries: ReadonlyArray<Decoder> = [
   }),
   codec({
     name: "access-command",
-    modules: ["domain/access/AccessCommand.ts"],
+    modules: ["domain/grants/AccessCommand.ts"],
     seeds: [
       AccessCommand.encode({ _tag: "GrantAccess", grant }),
       AccessCommand.encode({ _tag: "RenewClusterKey", keyId: key(5) }),

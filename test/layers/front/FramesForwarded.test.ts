@@ -5,7 +5,6 @@
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { AccessDenied } from "../../../src/domain/access/Errors.ts"
 import type * as KvFrame from "../../../src/domain/api/KvFrame.ts"
 import {
   LeaderLost,
@@ -14,6 +13,7 @@ import {
   NotLeader,
   SpaceLow
 } from "../../../src/domain/engine/Errors.ts"
+import { AccessDenied } from "../../../src/domain/grants/Errors.ts"
 import type { Revision } from "../../../src/domain/Ids.ts"
 import * as Command from "../../../src/domain/kv/Command.ts"
 import * as KvResult from "../../../src/domain/kv/Result.ts"

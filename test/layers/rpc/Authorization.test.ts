@@ -1,8 +1,8 @@
 /** SPEC §21: who may ask is decided again when the answer is there, and before each attempt. */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { type Access, none } from "../../../src/domain/access/Access.ts"
 import { LeaderNotReady } from "../../../src/domain/engine/Errors.ts"
+import { type Access, none } from "../../../src/domain/grants/Access.ts"
 import * as NodeKey from "../../../src/domain/peer/NodeKey.ts"
 import * as RpcClientSocket from "../../../src/layers/client/RpcClientSocket.ts"
 import { serve } from "../../support/StubNode.ts"

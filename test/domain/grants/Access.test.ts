@@ -1,8 +1,8 @@
 /** SPEC §21: who has access, as a command and as state. */
 import * as Result from "effect/Result"
 import { describe, expect, it } from "vitest"
-import * as Access from "../../../src/domain/access/Access.ts"
-import * as AccessCommand from "../../../src/domain/access/AccessCommand.ts"
+import * as Access from "../../../src/domain/grants/Access.ts"
+import * as AccessCommand from "../../../src/domain/grants/AccessCommand.ts"
 import type { KeyId, Pin } from "../../../src/domain/Ids.ts"
 import * as Limits from "../../../src/domain/Limits.ts"
 import { seededNumbers } from "../../support/SeededNumbers.ts"

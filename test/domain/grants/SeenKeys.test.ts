@@ -1,6 +1,6 @@
 /** SPEC §21: which key of the cluster a client needs is known, and costs few entries of the log. */
 import { describe, expect, it } from "vitest"
-import * as SeenKeys from "../../../src/domain/access/SeenKeys.ts"
+import * as SeenKeys from "../../../src/domain/grants/SeenKeys.ts"
 import type { KeyId } from "../../../src/domain/Ids.ts"
 
 const key = (id: number) => id as KeyId
