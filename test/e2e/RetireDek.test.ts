@@ -2,7 +2,7 @@
 import { readFileSync, writeFileSync } from "node:fs"
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as AccessFile from "../../src/domain/api/AccessFile.ts"
+import * as AccessFile from "../../src/domain/access/AccessFile.ts"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import * as SealedCluster from "../support/ProcessSealedCluster.ts"

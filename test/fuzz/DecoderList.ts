@@ -30,6 +30,6 @@ export const decoders: ReadonlyArray<Decoder> = [
 /** Modules that look like decoders to the rule, and why nothing is fed to them here. */
 export const others: Readonly<Record<string, string>> = {
   "domain/bytes/ByteReader.ts": "the cursor of all decoders, run by each of them",
-  "domain/api/CallerHeader.ts": "takes any text: what it cannot read is nobody in particular",
+  "domain/access/CallerHeader.ts": "takes any text: what it cannot read is nobody in particular",
   "domain/kv/KvMachine.ts": "hands a query to `kv/Command` and decodes nothing itself"
 }

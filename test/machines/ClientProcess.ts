@@ -5,7 +5,7 @@
 import { readFileSync } from "node:fs"
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import * as Effect from "effect/Effect"
-import * as AccessFile from "../../src/domain/api/AccessFile.ts"
+import * as AccessFile from "../../src/domain/access/AccessFile.ts"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 
 const [path, prefix] = process.argv.slice(2) as [string, string]

@@ -12,8 +12,8 @@ import type { Role } from "../grants/Access.ts"
 import * as Span from "../kv/Span.ts"
 import * as Txn from "../kv/Txn.ts"
 import * as Limits from "../Limits.ts"
+import type { Load } from "../shares/Shares.ts"
 import type { SealogApi } from "./SealogApi.ts"
-import type { Load } from "./Shares.ts"
 
 type Rpcs = RpcGroup.Rpcs<typeof SealogApi>
 export type Tag = Rpcs["_tag"]

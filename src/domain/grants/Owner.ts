@@ -2,7 +2,7 @@
  * The ids of sessions and leases that belong to a client begin alike (SPEC §21), so that they can be found
  * and counted, and no other client can use them.
  *
- * Proof: `test/domain/api/Judgement.test.ts`.
+ * Proof: `test/domain/access/Judgement.test.ts`.
  */
 import { createHash } from "node:crypto"
 import type { Pin } from "../Ids.ts"

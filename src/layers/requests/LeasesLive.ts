@@ -7,7 +7,6 @@
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { shareOf } from "../../domain/api/Shares.ts"
 import { NotLeader } from "../../domain/engine/Errors.ts"
 import type { LeaseId, LogIndex, Term } from "../../domain/Ids.ts"
 import * as Limits from "../../domain/Limits.ts"
@@ -15,6 +14,7 @@ import { LeaseTimeOutOfRange, LeaseUnknown, TooManyLeases } from "../../domain/l
 import * as LeaseTable from "../../domain/lease/LeaseTable.ts"
 import { LeaseTimes } from "../../domain/lease/LeaseTimes.ts"
 import * as Level from "../../domain/level/Level.ts"
+import { shareOf } from "../../domain/shares/Shares.ts"
 import { AppliedState } from "../../services/AppliedState.ts"
 import { Coordinator } from "../../services/Coordinator.ts"
 import { Leases } from "../../services/Leases.ts"

@@ -7,7 +7,7 @@
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
-import { ByteBudget, ConnectionBudget } from "../../domain/api/ByteBudget.ts"
+import { ByteBudget, ConnectionBudget } from "../../domain/shares/ByteBudget.ts"
 import type { Room } from "../../services/KvStore.ts"
 import { NodeConfig } from "../../services/NodeConfig.ts"
 import { RequestCaller } from "../../services/RequestCaller.ts"

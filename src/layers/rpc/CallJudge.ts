@@ -5,7 +5,7 @@
  * `test/layers/rpc/KvFrames.test.ts`.
  */
 import * as Context from "effect/Context"
-import type * as Judgement from "../../domain/api/Judgement.ts"
+import type * as Judgement from "../../domain/access/Judgement.ts"
 import type { AccessDenied } from "../../domain/grants/Errors.ts"
 
 export interface CallJudging {

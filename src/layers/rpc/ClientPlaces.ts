@@ -7,8 +7,8 @@
  * `test/security/Strangers.test.ts`.
  */
 import type { Socket } from "node:net"
-import type { Caller } from "../../domain/api/Judgement.ts"
-import { type Holder, type Shares, shareOf, strangersShareOf } from "../../domain/api/Shares.ts"
+import type { Caller } from "../../domain/access/Judgement.ts"
+import { type Holder, type Shares, shareOf, strangersShareOf } from "../../domain/shares/Shares.ts"
 
 export interface Options {
   readonly shares: Shares

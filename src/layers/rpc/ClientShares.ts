@@ -6,9 +6,9 @@
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import type { Caller } from "../../domain/api/Judgement.ts"
-import { type Holder, Shares } from "../../domain/api/Shares.ts"
+import type { Caller } from "../../domain/access/Judgement.ts"
 import { grantOf } from "../../domain/grants/Access.ts"
+import { type Holder, Shares } from "../../domain/shares/Shares.ts"
 import { AccessAdmin } from "../../services/AccessAdmin.ts"
 import { NodeConfig } from "../../services/NodeConfig.ts"
 

@@ -6,9 +6,9 @@
  * other calls from being done. Proof: `test/layers/rpc/KvFrames.test.ts`, `test/e2e/Access.test.ts`.
  */
 import * as Effect from "effect/Effect"
-import * as Judgement from "../../domain/api/Judgement.ts"
+import * as Judgement from "../../domain/access/Judgement.ts"
+import * as OwnedSession from "../../domain/access/OwnedSession.ts"
 import type * as KvFrame from "../../domain/api/KvFrame.ts"
-import * as OwnedSession from "../../domain/api/OwnedSession.ts"
 import { AccessDenied } from "../../domain/grants/Errors.ts"
 import type { SessionId } from "../../domain/log/Request.ts"
 import type { KvStore } from "../../services/KvStore.ts"

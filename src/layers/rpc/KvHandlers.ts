@@ -6,8 +6,8 @@
  * `test/layers/rpc/RpcSocket.test.ts`.
  */
 import * as Effect from "effect/Effect"
+import * as OwnedSession from "../../domain/access/OwnedSession.ts"
 import { KvApi } from "../../domain/api/KvApi.ts"
-import * as OwnedSession from "../../domain/api/OwnedSession.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import * as Txn from "../../domain/kv/Txn.ts"
 import type { SessionId, SessionSequence } from "../../domain/log/Request.ts"

@@ -2,12 +2,12 @@
  * Leases behind RPC: a client has those that it was granted, and sees no others unless it is an administrator
  * (SPEC §21, §23).
  *
- * Proof: `test/e2e/Leases.test.ts`, `test/security/OneClient.test.ts`, `test/domain/api/Judgement.test.ts`.
+ * Proof: `test/e2e/Leases.test.ts`, `test/security/OneClient.test.ts`, `test/domain/access/Judgement.test.ts`.
  */
 import * as Effect from "effect/Effect"
-import type { Caller } from "../../domain/api/Judgement.ts"
+import type { Caller } from "../../domain/access/Judgement.ts"
+import * as OwnedLease from "../../domain/access/OwnedLease.ts"
 import { LeaseApi } from "../../domain/api/LeaseApi.ts"
-import * as OwnedLease from "../../domain/api/OwnedLease.ts"
 import * as Access from "../../domain/grants/Access.ts"
 import { AccessAdmin } from "../../services/AccessAdmin.ts"
 import { Leases } from "../../services/Leases.ts"

@@ -5,7 +5,7 @@
  * `test/layers/rpc/Authorization.test.ts`.
  */
 import * as Effect from "effect/Effect"
-import * as Judgement from "../../domain/api/Judgement.ts"
+import * as Judgement from "../../domain/access/Judgement.ts"
 import type { Access } from "../../domain/grants/Access.ts"
 import { AccessDenied } from "../../domain/grants/Errors.ts"
 import { stillAllowed } from "../../services/RequestCaller.ts"

@@ -7,8 +7,8 @@
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
 import * as Operations from "../../domain/api/Operations.ts"
-import type { Full } from "../../domain/api/Shares.ts"
 import { TooManyProposals } from "../../domain/engine/Errors.ts"
+import type { Full } from "../../domain/shares/Shares.ts"
 import { ClientShares } from "./ClientShares.ts"
 import type { Asked } from "./OnBehalf.ts"
 

@@ -1,6 +1,6 @@
 /** Text that people saved, whatever they saved it with, and their keys and values in it. */
 import * as Result from "effect/Result"
-import * as AccessFile from "../../../src/domain/api/AccessFile.ts"
+import * as AccessFile from "../../../src/domain/access/AccessFile.ts"
 import * as Target from "../../../src/domain/api/Target.ts"
 import * as SavedText from "../../../src/domain/bytes/SavedText.ts"
 import type { Pin } from "../../../src/domain/Ids.ts"
@@ -96,7 +96,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   },
   {
     name: "access-file",
-    modules: ["domain/api/AccessFile.ts"],
+    modules: ["domain/access/AccessFile.ts"],
     seeds: [Buffer.from(accessFile), Buffer.from(`\u{feff}${accessFile}`, "utf16le")],
     extremes: () => [Buffer.from("[".repeat(60_000)), Buffer.from('{"version":'.repeat(5_000))],
     refusals: ["undefined"],

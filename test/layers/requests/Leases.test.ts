@@ -2,7 +2,7 @@
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
-import * as OwnedLease from "../../../src/domain/api/OwnedLease.ts"
+import * as OwnedLease from "../../../src/domain/access/OwnedLease.ts"
 import { LeaseId, type Pin } from "../../../src/domain/Ids.ts"
 import * as Limits from "../../../src/domain/Limits.ts"
 import * as Level from "../../../src/domain/level/Level.ts"

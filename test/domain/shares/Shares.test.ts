@@ -3,8 +3,8 @@
  */
 import { describe, expect, it } from "vitest"
 import * as Operations from "../../../src/domain/api/Operations.ts"
-import { type Held, type Holder, type Load, Shares } from "../../../src/domain/api/Shares.ts"
 import type { Pin } from "../../../src/domain/Ids.ts"
+import { type Held, type Holder, type Load, Shares } from "../../../src/domain/shares/Shares.ts"
 import { seededNumbers } from "../../support/SeededNumbers.ts"
 
 const pins = ["aa", "bb", "cc"].map((byte) => byte.repeat(32) as Pin)

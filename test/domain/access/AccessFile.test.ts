@@ -1,7 +1,7 @@
 /** SPEC §21: the file of a client, however people save it. */
 import { inspect } from "node:util"
 import { describe, expect, it } from "vitest"
-import * as AccessFile from "../../../src/domain/api/AccessFile.ts"
+import * as AccessFile from "../../../src/domain/access/AccessFile.ts"
 import type { Pin } from "../../../src/domain/Ids.ts"
 import * as JoinSecret from "../../../src/domain/peer/JoinSecret.ts"
 import * as NodeKey from "../../../src/domain/peer/NodeKey.ts"

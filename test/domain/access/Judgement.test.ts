@@ -1,9 +1,9 @@
 /** SPEC §21: what each role may ask for, on which keys, and how a caller travels between members. */
 import { describe, expect, it } from "vitest"
-import * as CallerHeader from "../../../src/domain/api/CallerHeader.ts"
-import * as Judgement from "../../../src/domain/api/Judgement.ts"
-import * as OwnedLease from "../../../src/domain/api/OwnedLease.ts"
-import * as OwnedSession from "../../../src/domain/api/OwnedSession.ts"
+import * as CallerHeader from "../../../src/domain/access/CallerHeader.ts"
+import * as Judgement from "../../../src/domain/access/Judgement.ts"
+import * as OwnedLease from "../../../src/domain/access/OwnedLease.ts"
+import * as OwnedSession from "../../../src/domain/access/OwnedSession.ts"
 import { SealogApi } from "../../../src/domain/api/SealogApi.ts"
 import { type Role, roles } from "../../../src/domain/grants/Access.ts"
 import type { LeaseId, Pin } from "../../../src/domain/Ids.ts"

@@ -5,12 +5,12 @@
  * client taken for one of this machine. Proof: `Judgement.test.ts`.
  */
 
+import * as Operations from "../api/Operations.ts"
 import { type Access, type Grant, grantOf, includes } from "../grants/Access.ts"
 import { AccessDenied } from "../grants/Errors.ts"
 import type { LeaseId, Pin } from "../Ids.ts"
 import * as Span from "../kv/Span.ts"
 import * as Txn from "../kv/Txn.ts"
-import * as Operations from "./Operations.ts"
 import * as OwnedLease from "./OwnedLease.ts"
 
 /** Who asks, as its connection has proven. */

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest"
-import { ByteBudget, ConnectionBudget } from "../../../src/domain/api/ByteBudget.ts"
 import type { Pin } from "../../../src/domain/Ids.ts"
+import { ByteBudget, ConnectionBudget } from "../../../src/domain/shares/ByteBudget.ts"
 import { seededNumbers } from "../../support/SeededNumbers.ts"
 
 const limits = { connection: 10, node: 25 }
