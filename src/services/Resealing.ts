@@ -2,7 +2,7 @@
  * Sealing anew what the state has in clear or under an old storage DEK (SPEC §18): begun by an operator,
  * gone on with by whoever leads.
  *
- * Proof: `test/layers/encryption/Resealing.test.ts`.
+ * Proof: `test/layers/cleanup/Resealing.test.ts`.
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"

@@ -2,7 +2,7 @@
  * Writes the two files of this node anew, so that they hold nothing that is gone (SPEC §8, §18).
  *
  * LMDB keeps old bytes in the pages that it has freed: of entries from before the cutover, and of values that
- * were sealed since. The node serves meanwhile. Proof: `test/layers/engine/Scrub.test.ts`,
+ * were sealed since. The node serves meanwhile. Proof: `test/layers/cleanup/Scrub.test.ts`,
  * `test/e2e/Scrub.test.ts`.
  */
 import * as Context from "effect/Context"

@@ -2,7 +2,7 @@
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { GroupId } from "../../src/domain/Ids.ts"
-import * as StateRenewal from "../../src/layers/engine/StateRenewal.ts"
+import * as StateRenewal from "../../src/layers/cleanup/StateRenewal.ts"
 import { RaftEngine } from "../../src/services/RaftEngine.ts"
 import { RaftLogStore } from "../../src/services/RaftLogStore.ts"
 

@@ -1,7 +1,7 @@
 /**
  * The key of a lone node in memory: the same in each opening, and a secret to nobody, since it has no peers.
  *
- * Proof: `test/layers/encryption/Resealing.test.ts`.
+ * Proof: `test/layers/cleanup/Resealing.test.ts`.
  */
 import { createHash } from "node:crypto"
 import * as Effect from "effect/Effect"

@@ -4,7 +4,7 @@
  * What changes meanwhile is copied again, until so little is left that the engine can wait for it: then the
  * rest is copied between two rounds, and one commit of the log says that the new state counts. What must
  * never happen: a reader or an entry that sees an older state; a copy that lacks a change; memory that grows
- * with the state. Proof: `test/layers/engine/StateRenewal.test.ts`.
+ * with the state. Proof: `test/layers/cleanup/StateRenewal.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"

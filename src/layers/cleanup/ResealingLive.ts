@@ -4,7 +4,7 @@
  *
  * Where it is stands in the replicated state, so the next leader goes on. What must never happen: a rewrite
  * that holds up users, or a cutover; a node that stops because a step was refused. Proof:
- * `test/layers/encryption/Resealing.test.ts`.
+ * `test/layers/cleanup/Resealing.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"

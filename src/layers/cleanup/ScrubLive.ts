@@ -3,7 +3,7 @@
  *
  * The log comes last and is short by then, because its writes wait for it. What must never happen: an entry
  * forgotten that a member needs, which the leader has seen to; a leader that pauses though another one could
- * lead. Proof: `test/layers/engine/Scrub.test.ts`, `test/e2e/Scrub.test.ts`.
+ * lead. Proof: `test/layers/cleanup/Scrub.test.ts`, `test/e2e/Scrub.test.ts`.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
