@@ -266,6 +266,7 @@ export { ListenFailure, ListenRefused } from "./domain/api/Errors.ts"
 export { ApplyFailed, type ApplyFailure } from "./domain/apply/Errors.ts"
 /** For your own decoders: thrown by a state machine it halts the node, typed, at that entry. */
 export { Malformed, RecordCorrupted } from "./domain/bytes/Errors.ts"
+export { SharedLogFenced } from "./domain/database-log/Errors.ts"
 export {
   EncryptionApplyFailed,
   EnvelopeCutoverDivergence,
@@ -283,7 +284,6 @@ export {
   PeerListenRefused
 } from "./domain/peer/Errors.ts"
 export { SettingRefused } from "./domain/SettingRefused.ts"
-export { SharedLogFenced } from "./domain/shared/Errors.ts"
 export {
   AppliedIndexOutsideLog,
   DataDirectoryFailure,

@@ -5,9 +5,9 @@
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
+import type { LogMoveRefused } from "../domain/database-log/Errors.ts"
 import type { NodeStopped } from "../domain/engine/Errors.ts"
 import type { LogIndex } from "../domain/Ids.ts"
-import type { LogMoveRefused } from "../domain/shared/Errors.ts"
 
 export class LogMove extends Context.Service<
   LogMove,

@@ -9,16 +9,16 @@
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
 import type * as Stream from "effect/Stream"
-import type { LogIndex, Term } from "../domain/Ids.ts"
-import type { Entry } from "../domain/raft/Entry.ts"
-import type { Position } from "../domain/raft/Position.ts"
 import type {
   SharedLogFenced,
   SharedLogInUse,
   SharedLogRolledBack,
   SharedLogTrimmed,
   SharedLogUnavailable
-} from "../domain/shared/Errors.ts"
+} from "../domain/database-log/Errors.ts"
+import type { LogIndex, Term } from "../domain/Ids.ts"
+import type { Entry } from "../domain/raft/Entry.ts"
+import type { Position } from "../domain/raft/Position.ts"
 
 /** Who leads: one opening of the log, in one term. */
 export interface Lead {

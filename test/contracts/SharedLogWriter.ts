@@ -1,10 +1,10 @@
 /** What the tests of `SharedLog` do it with: a database, and processes that lead a log and append to it. */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
+import type { SharedLogUnavailable } from "../../src/domain/database-log/Errors.ts"
 import type { LogIndex, Term } from "../../src/domain/Ids.ts"
 import type { Entry, EntryKind } from "../../src/domain/raft/Entry.ts"
 import type { Position } from "../../src/domain/raft/Position.ts"
-import type { SharedLogUnavailable } from "../../src/domain/shared/Errors.ts"
 import type { Append, Lead, SharedLog } from "../../src/services/SharedLog.ts"
 
 export type Log = SharedLog["Service"]

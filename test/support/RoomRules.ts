@@ -26,7 +26,7 @@ export const rooms: Readonly<Record<string, ReadonlyArray<string>>> = {
   engine: ["encryption"],
   front: ["socket", "wire", "rpc"],
   http: ["locks", "socket", "client", "encryption"],
-  shared: ["storage", "engine"],
+  "database-log": ["storage", "engine"],
   node: [
     "administration",
     "cutover",
@@ -41,7 +41,7 @@ export const rooms: Readonly<Record<string, ReadonlyArray<string>>> = {
     "admission",
     "engine",
     "front",
-    "shared"
+    "database-log"
   ],
   command: [
     "locks",

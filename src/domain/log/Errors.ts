@@ -1,6 +1,6 @@
 /** What can go wrong with the log environment. All of it stops the node (SPEC §8, §11). */
 import * as Schema from "effect/Schema"
-import { SharedLogFenced } from "../shared/Errors.ts"
+import { SharedLogFenced } from "../database-log/Errors.ts"
 
 /** A record of the log environment does not have the checksum of what it should be. */
 export class LogCorrupted extends Schema.TaggedError<LogCorrupted>()("LogCorrupted", {

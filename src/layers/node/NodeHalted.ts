@@ -7,9 +7,9 @@
 import * as Predicate from "effect/Predicate"
 import * as Runtime from "effect/Runtime"
 import * as Schema from "effect/Schema"
+import type { SharedLogFenced } from "../../domain/database-log/Errors.ts"
 import { exitCode } from "../../domain/engine/Halt.ts"
 import { unwrapFenced } from "../../domain/log/Errors.ts"
-import type { SharedLogFenced } from "../../domain/shared/Errors.ts"
 import type { EngineFailure } from "../../services/EngineFailure.ts"
 
 /** Something that is none of the known failures: a bug, of the node or of what was put into it. */

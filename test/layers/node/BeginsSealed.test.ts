@@ -13,13 +13,13 @@ import {
   NodeStatus,
   Sealog
 } from "../../../src/index.ts"
+import { MemoryDatabase } from "../../../src/layers/database-log/MemoryDatabase.ts"
+import * as SharedLogMemory from "../../../src/layers/database-log/SharedLogMemory.ts"
 import * as CsprngNode from "../../../src/layers/node/CsprngNode.ts"
 import * as MovableNode from "../../../src/layers/node/MovableNode.ts"
 import * as NodeParts from "../../../src/layers/node/NodeParts.ts"
 import * as NodeWithParts from "../../../src/layers/node/NodeWithParts.ts"
 import * as SharedNode from "../../../src/layers/node/SharedNode.ts"
-import { MemoryDatabase } from "../../../src/layers/shared/MemoryDatabase.ts"
-import * as SharedLogMemory from "../../../src/layers/shared/SharedLogMemory.ts"
 import * as TemporaryDirectory from "../../processes/TemporaryDirectory.ts"
 import { kek } from "../../support/MemoryNode.ts"
 

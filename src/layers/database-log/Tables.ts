@@ -3,10 +3,13 @@
  * later release (SPEC §25).
  */
 import * as Effect from "effect/Effect"
-import { SharedLogFormatUnknown, type SharedLogUnavailable } from "../../domain/shared/Errors.ts"
-import type { Ask } from "./SharedLogAsking.ts"
-import { retry } from "./SharedLogRetry.ts"
-import * as Statements from "./SharedLogStatements.ts"
+import {
+  SharedLogFormatUnknown,
+  type SharedLogUnavailable
+} from "../../domain/database-log/Errors.ts"
+import type { Ask } from "./Asking.ts"
+import { retry } from "./Retry.ts"
+import * as Statements from "./Statements.ts"
 
 /** Processes that create the same table at once can fail each other; one of them advances each time. */
 const contentionMillisMax = 10_000

@@ -9,14 +9,14 @@ import * as References from "effect/References"
 import * as Scope from "effect/Scope"
 import * as SqlClient from "effect/sql/SqlClient"
 import type { Term } from "../../../src/domain/Ids.ts"
-import * as SharedLogSql from "../../../src/layers/shared/SharedLogSql.ts"
+import * as SharedLogSql from "../../../src/layers/database-log/SharedLogSql.ts"
 import { SharedLog } from "../../../src/services/SharedLog.ts"
 import { everything, type Log, lead, start } from "../../contracts/SharedLogWriter.ts"
 import { answered } from "../../processes/Asking.ts"
 import { hangMillis } from "../../processes/HangGuard.ts"
 import * as Postgres from "../../processes/Postgres.ts"
 import * as FaultySql from "../../support/FaultySql.ts"
-import { standbyBugs } from "./PlantedSharedLogBugs.ts"
+import { standbyBugs } from "./PlantedBugs.ts"
 
 const open = (log: string, sql: Layer.Layer<SqlClient.SqlClient>) =>
   SharedLogSql.layer({ log, answerWithin: hangMillis }).pipe(

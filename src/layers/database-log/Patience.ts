@@ -1,15 +1,15 @@
 /**
  * How long a node waits for its `SharedLog`: minutes while it runs, and one second once it closes (SPEC §25).
  *
- * Proof: `test/layers/shared/SharedLogPatience.test.ts`.
+ * Proof: `test/layers/database-log/Patience.test.ts`.
  */
 import * as Data from "effect/Data"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
-import { SharedLogUnavailable } from "../../domain/shared/Errors.ts"
+import { SharedLogUnavailable } from "../../domain/database-log/Errors.ts"
 import type { SharedLog } from "../../services/SharedLog.ts"
 import * as RunningClock from "../RunningClock.ts"
-import { defaultPatienceMillis, retry } from "./SharedLogRetry.ts"
+import { defaultPatienceMillis, retry } from "./Retry.ts"
 
 const closingMillisMax = 1_000
 

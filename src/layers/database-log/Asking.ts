@@ -2,7 +2,7 @@
  * How `SharedLogSql` runs a statement: outside of the caller's transaction, with a deadline and retries.
  *
  * Every statement may be repeated. What must never happen: rows returned from a commit whose wait for the
- * standby was cancelled. Proof: `test/layers/shared/SharedLogStandby.test.ts`.
+ * standby was cancelled. Proof: `test/layers/database-log/Standby.test.ts`.
  */
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
@@ -10,12 +10,12 @@ import * as Fiber from "effect/Fiber"
 import * as Predicate from "effect/Predicate"
 import type { Connection } from "effect/sql/SqlConnection"
 import type { SqlError } from "effect/sql/SqlError"
-import { SharedLogUnavailable } from "../../domain/shared/Errors.ts"
+import { SharedLogUnavailable } from "../../domain/database-log/Errors.ts"
 import * as RunningClock from "../RunningClock.ts"
-import type { Pool, Problem } from "./SharedLogPool.ts"
-import { retry } from "./SharedLogRetry.ts"
-import { needsStandby, type Statements } from "./SharedLogStatements.ts"
-import * as Warnings from "./SharedLogWarnings.ts"
+import type { Pool, Problem } from "./Pool.ts"
+import { retry } from "./Retry.ts"
+import { needsStandby, type Statements } from "./Statements.ts"
+import * as Warnings from "./Warnings.ts"
 
 export interface Options {
   readonly log: string

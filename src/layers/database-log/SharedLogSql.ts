@@ -3,29 +3,29 @@
  *
  * What must never happen here: an append answered that the database may still lose although it keeps its
  * promises; a statement that writes without asking who leads.
- * Proof: `test/layers/shared/SharedLogSql.test.ts`, and `SharedLogFailover.test.ts` beside it.
+ * Proof: `test/layers/database-log/SharedLogSql.test.ts`, and `Failover.test.ts` beside it.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { SqlClient } from "effect/sql/SqlClient"
-import * as Entry from "../../domain/raft/Entry.ts"
-import type * as Position from "../../domain/raft/Position.ts"
 import {
   type SharedLogFormatUnknown,
   SharedLogInUse,
   type SharedLogUnavailable
-} from "../../domain/shared/Errors.ts"
+} from "../../domain/database-log/Errors.ts"
+import * as Entry from "../../domain/raft/Entry.ts"
+import type * as Position from "../../domain/raft/Position.ts"
 import { type Append, type Lead, SharedLog } from "../../services/SharedLog.ts"
-import * as Asking from "./SharedLogAsking.ts"
-import * as Following from "./SharedLogFollowing.ts"
-import * as Heads from "./SharedLogHeads.ts"
-import { check, type Options } from "./SharedLogOptions.ts"
-import * as Pool from "./SharedLogPool.ts"
-import * as Rows from "./SharedLogRows.ts"
-import * as Rules from "./SharedLogRules.ts"
-import * as Snapshots from "./SharedLogSqlSnapshots.ts"
-import * as Statements from "./SharedLogStatements.ts"
-import * as Tables from "./SharedLogTables.ts"
+import * as Asking from "./Asking.ts"
+import * as Following from "./Following.ts"
+import * as Heads from "./Heads.ts"
+import { check, type Options } from "./Options.ts"
+import * as Pool from "./Pool.ts"
+import * as Rows from "./Rows.ts"
+import * as Rules from "./Rules.ts"
+import * as Snapshots from "./SqlSnapshots.ts"
+import * as Statements from "./Statements.ts"
+import * as Tables from "./Tables.ts"
 
 export type { Options }
 

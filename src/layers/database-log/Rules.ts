@@ -7,16 +7,16 @@
  * Proof: `test/contracts/SharedLog.ts`.
  */
 
+import {
+  SharedLogFenced,
+  SharedLogRolledBack,
+  SharedLogTrimmed
+} from "../../domain/database-log/Errors.ts"
 import { namePattern, type Term } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import { sharedCommitBytesMax, sharedLogNameMax } from "../../domain/Limits.ts"
 import * as Entry from "../../domain/raft/Entry.ts"
 import * as Position from "../../domain/raft/Position.ts"
-import {
-  SharedLogFenced,
-  SharedLogRolledBack,
-  SharedLogTrimmed
-} from "../../domain/shared/Errors.ts"
 import type { Append, Head, Lead } from "../../services/SharedLog.ts"
 
 /** Of a log that nobody has led yet. */

@@ -6,13 +6,13 @@ import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
 import type { Term } from "../../../src/domain/Ids.ts"
 import * as Position from "../../../src/domain/raft/Position.ts"
-import { MemoryDatabase } from "../../../src/layers/shared/MemoryDatabase.ts"
-import * as SharedLogMemory from "../../../src/layers/shared/SharedLogMemory.ts"
+import { MemoryDatabase } from "../../../src/layers/database-log/MemoryDatabase.ts"
+import * as SharedLogMemory from "../../../src/layers/database-log/SharedLogMemory.ts"
 import { SharedLog } from "../../../src/services/SharedLog.ts"
 import { cases, describeSharedLog } from "../../contracts/SharedLog.ts"
 import { runModel } from "../../contracts/SharedLogModel.ts"
 import type { Database } from "../../contracts/SharedLogWriter.ts"
-import { logBugs } from "./PlantedSharedLogBugs.ts"
+import { logBugs } from "./PlantedBugs.ts"
 
 const make = Effect.sync((): Database => {
   const database = new MemoryDatabase()

@@ -16,7 +16,7 @@ import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import * as SqlClient from "effect/sql/SqlClient"
 import type { TestContext } from "vitest"
-import * as SharedLogSql from "../../../src/layers/shared/SharedLogSql.ts"
+import * as SharedLogSql from "../../../src/layers/database-log/SharedLogSql.ts"
 import { SharedLog } from "../../../src/services/SharedLog.ts"
 import {
   answered,

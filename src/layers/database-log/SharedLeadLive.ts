@@ -3,7 +3,7 @@
  * replaced process stops without a request.
  *
  * What must never happen: a reader accepts a confirmation that began before it asked, or a plain read of the
- * head. Proof: `test/layers/node/SharedNode.test.ts`, `test/layers/shared/SharedLogPatience.test.ts`.
+ * head. Proof: `test/layers/node/SharedNode.test.ts`, `test/layers/database-log/Patience.test.ts`.
  */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"

@@ -4,8 +4,8 @@ import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { SqlClient } from "effect/sql/SqlClient"
-import { check } from "../../../src/layers/shared/SharedLogOptions.ts"
-import * as SharedLogSql from "../../../src/layers/shared/SharedLogSql.ts"
+import { check } from "../../../src/layers/database-log/Options.ts"
+import * as SharedLogSql from "../../../src/layers/database-log/SharedLogSql.ts"
 
 const badValues = {
   log: [undefined, "", "a\0", "a\ud83d", "a".repeat(10_000), 1],

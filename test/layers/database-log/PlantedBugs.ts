@@ -77,7 +77,7 @@ export const statementBugs: ReadonlyArray<StatementBug> = [
   }
 ]
 
-/** Each lets an old primary confirm a lead. Noticed by `SharedLogStandby.test.ts`. */
+/** Each lets an old primary confirm a lead. Noticed by `Standby.test.ts`. */
 export const standbyBugs: ReadonlyArray<Omit<StatementBug, "noticedBy">> = [
   { rule: "a confirmation locks the row", text: "FOR NO KEY UPDATE", instead: "" },
   { rule: "the warning of a cancelled wait arrives", text: "'warning'", instead: "'error'" }

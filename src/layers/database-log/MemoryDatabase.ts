@@ -5,13 +5,13 @@
  * writes or its answer (`nextWriteFault`), lets the database be silent (`fallSilent`, `answerAgain`), and
  * takes it back to an earlier moment (`moment`, `returnTo`), as a backup or a standby that was behind does.
  * Deterministic: no time and no chance of its own. The other methods are the layer's.
- * Proof: `test/layers/shared/SharedLogMemory.test.ts`.
+ * Proof: `test/layers/database-log/SharedLogMemory.test.ts`.
  */
 import type { LogIndex } from "../../domain/Ids.ts"
 import type { Entry } from "../../domain/raft/Entry.ts"
 import type * as Position from "../../domain/raft/Position.ts"
 import type { Head } from "../../services/SharedLog.ts"
-import { newHead } from "./SharedLogRules.ts"
+import { newHead } from "./Rules.ts"
 
 /** One log as it is between two commits; none of it ever changes. */
 export interface StoredLog {

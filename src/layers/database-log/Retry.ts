@@ -1,7 +1,7 @@
 /**
  * Retries a call to a database that is unavailable (SPEC §25).
  *
- * Proof: `test/layers/shared/SharedLogPatience.test.ts`.
+ * Proof: `test/layers/database-log/Patience.test.ts`.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"

@@ -9,7 +9,7 @@ import * as Layer from "effect/Layer"
 import { LogCompaction } from "../../services/LogCompaction.ts"
 import { SharedLead } from "../../services/SharedLead.ts"
 import * as LogCompactionLive from "../engine/LogCompactionLive.ts"
-import * as SharedSnapshot from "./SharedSnapshot.ts"
+import * as SharedSnapshot from "./Snapshot.ts"
 
 /** Also fails when this process leads no more, so that the node stops at once. */
 const stopping = Layer.effect(

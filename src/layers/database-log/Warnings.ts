@@ -4,7 +4,7 @@
  * PostgreSQL reports such a commit as successful and only sends a warning. An ordinary role cannot query
  * the standby's position, and `@effect/sql-pg` discards warnings. So this module taps the driver's private
  * message handler, and trusts the tap only after a test message has arrived through it.
- * Proof: `test/layers/shared/SharedLogStandby.test.ts`.
+ * Proof: `test/layers/database-log/Standby.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import type { Connection } from "effect/sql/SqlConnection"

@@ -10,7 +10,7 @@ import * as Stream from "effect/Stream"
 import * as SqlClient from "effect/sql/SqlClient"
 import type { TestContext } from "vitest"
 import type { Term } from "../../../src/domain/Ids.ts"
-import * as SharedLogSql from "../../../src/layers/shared/SharedLogSql.ts"
+import * as SharedLogSql from "../../../src/layers/database-log/SharedLogSql.ts"
 import { SharedLog } from "../../../src/services/SharedLog.ts"
 import { cases, describeSharedLog } from "../../contracts/SharedLog.ts"
 import { at, begin, everything } from "../../contracts/SharedLogWriter.ts"
@@ -18,7 +18,7 @@ import { answered } from "../../processes/Asking.ts"
 import * as Postgres from "../../processes/Postgres.ts"
 import * as FaultySql from "../../support/FaultySql.ts"
 import * as SqlDatabase from "../../support/SqlDatabase.ts"
-import { statementBugs } from "./PlantedSharedLogBugs.ts"
+import { statementBugs } from "./PlantedBugs.ts"
 
 const scope = Scope.makeUnsafe()
 let client: SqlClient.SqlClient

@@ -2,7 +2,7 @@
  * The connections that all logs of one `SqlClient` share (SPEC §25).
  *
  * An application's transactions may hold its whole pool while they wait for a write to a log. So the logs
- * open a second pool with the same configuration. Proof: `test/layers/shared/SharedLogCost.test.ts`.
+ * open a second pool with the same configuration. Proof: `test/layers/database-log/Cost.test.ts`.
  */
 import type { PgClient, PgPoolConfig } from "@effect/sql-pg/PgClient"
 import * as Effect from "effect/Effect"

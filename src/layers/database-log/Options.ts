@@ -1,15 +1,15 @@
 /**
  * The options of `SharedLogSql`, their defaults and their checks.
  *
- * Proof: `test/layers/shared/SharedLogOptions.test.ts`.
+ * Proof: `test/layers/database-log/Options.test.ts`.
  */
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { sharedLogNameMax } from "../../domain/Limits.ts"
 import { SettingRefused } from "../../domain/SettingRefused.ts"
-import { defaultPatienceMillis } from "./SharedLogRetry.ts"
-import { isName } from "./SharedLogRules.ts"
+import { defaultPatienceMillis } from "./Retry.ts"
+import { isName } from "./Rules.ts"
 
 export interface Options {
   /** The name of the log. One database holds any number of logs. */

@@ -2,20 +2,20 @@
  * `SharedLog` in memory, for tests: of embedders too.
  *
  * It tries nothing again by itself: whoever is not answered learns it at once, and has to repeat.
- * Proof: `test/layers/shared/SharedLogMemory.test.ts`.
+ * Proof: `test/layers/database-log/SharedLogMemory.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Stream from "effect/Stream"
-import * as Entry from "../../domain/raft/Entry.ts"
-import * as Position from "../../domain/raft/Position.ts"
 import {
   type SharedLogFenced,
   SharedLogInUse,
   type SharedLogRolledBack,
   SharedLogTrimmed,
   SharedLogUnavailable
-} from "../../domain/shared/Errors.ts"
+} from "../../domain/database-log/Errors.ts"
+import * as Entry from "../../domain/raft/Entry.ts"
+import * as Position from "../../domain/raft/Position.ts"
 import {
   type Append,
   type Head,
@@ -24,14 +24,14 @@ import {
   moving,
   SharedLog
 } from "../../services/SharedLog.ts"
+import * as Following from "./Following.ts"
 import {
   type MemoryDatabase,
   StoredEntries,
   type StoredLog,
   type StoredSnapshot
 } from "./MemoryDatabase.ts"
-import * as Following from "./SharedLogFollowing.ts"
-import * as Rules from "./SharedLogRules.ts"
+import * as Rules from "./Rules.ts"
 
 export interface Options {
   /** Shared by all processes of a test. */

@@ -10,6 +10,14 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import * as Semaphore from "effect/Semaphore"
+import {
+  type SharedLogFenced,
+  SharedLogMoving,
+  type SharedLogRolledBack,
+  type SharedLogTrimmed,
+  type SharedLogUnavailable
+} from "../../domain/database-log/Errors.ts"
+import { nextTerm, nextTermBytes } from "../../domain/database-log/NextTerm.ts"
 import type { GroupId, LogIndex, StateGeneration, Term } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import * as Limits from "../../domain/Limits.ts"
@@ -19,14 +27,6 @@ import * as HardStateRecord from "../../domain/log/HardStateRecord.ts"
 import * as SnapshotPointerRecord from "../../domain/log/SnapshotPointerRecord.ts"
 import * as Entry from "../../domain/raft/Entry.ts"
 import * as Position from "../../domain/raft/Position.ts"
-import {
-  type SharedLogFenced,
-  SharedLogMoving,
-  type SharedLogRolledBack,
-  type SharedLogTrimmed,
-  type SharedLogUnavailable
-} from "../../domain/shared/Errors.ts"
-import { nextTerm, nextTermBytes } from "../../domain/shared/NextTerm.ts"
 import { Csprng } from "../../services/Csprng.ts"
 import {
   type Head,
@@ -38,8 +38,8 @@ import {
 } from "../../services/SharedLog.ts"
 import * as LogBeginning from "../storage/LogBeginning.ts"
 import type { LogChanges, LogTables, RecordName } from "../storage/LogEnvironment.ts"
-import { patiently, untilClosed } from "./SharedLogPatience.ts"
-import { isSameLead, isSamePosition } from "./SharedLogRules.ts"
+import { patiently, untilClosed } from "./Patience.ts"
+import { isSameLead, isSamePosition } from "./Rules.ts"
 
 /** Why a log in a database is not opened. */
 export type OpenFailure =

@@ -4,7 +4,7 @@
  * Every write is one statement, and so one commit and one round trip; no process holds a lock while it
  * thinks. What decides changes the row of the log, under conditions on that row: so the database puts such
  * writes in order, and looks at the conditions anew for one that had to wait.
- * Proof: `test/layers/shared/SharedLogSql.test.ts`, where each condition is taken away once.
+ * Proof: `test/layers/database-log/SharedLogSql.test.ts`, where each condition is taken away once.
  */
 
 import { moving } from "../../services/SharedLog.ts"

@@ -1,15 +1,15 @@
 /**
  * `nextHead` of `SharedLogSql`: one plain query reads the heads of all open logs (SPEC §25).
  *
- * Proof: `test/layers/shared/SharedLogCost.test.ts`.
+ * Proof: `test/layers/database-log/Cost.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
-import { SharedLogUnavailable } from "../../domain/shared/Errors.ts"
+import { SharedLogUnavailable } from "../../domain/database-log/Errors.ts"
 import { type Head, idleMillis } from "../../services/SharedLog.ts"
-import * as Asking from "./SharedLogAsking.ts"
-import type { Pool } from "./SharedLogPool.ts"
-import * as Rows from "./SharedLogRows.ts"
+import * as Asking from "./Asking.ts"
+import type { Pool } from "./Pool.ts"
+import * as Rows from "./Rows.ts"
 
 /** One query and the logs that wait for it. Its fiber ends when the last waiter leaves. */
 interface Round {
