@@ -7,7 +7,7 @@
 import { SealedValueStore } from "../../src/domain/apply/SealedValueStore.ts"
 import { DataKey } from "../../src/domain/encryption/DataKey.ts"
 import * as WriterRegistry from "../../src/domain/encryption/WriterRegistry.ts"
-import { type Parts, RaftEngineWriter } from "../../src/layers/engine/RaftEngineWriter.ts"
+import { type Parts, RaftEngineWriter } from "../../src/layers/engine/Writer.ts"
 import type * as Planted from "./Planted.ts"
 import * as PlantedPrograms from "./PlantedPrograms.ts"
 import { both, type Method, patched } from "./PlantedServices.ts"

@@ -4,7 +4,7 @@
  *
  * The next round comes with the next tick at the latest. What must never happen:
  * work that is begun and nobody is told how it ended; a round after one that has failed.
- * Proof: `test/layers/engine/RaftEngineMoments.test.ts`.
+ * Proof: `test/layers/engine/Moments.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import { NodeStopped } from "../../domain/engine/Errors.ts"

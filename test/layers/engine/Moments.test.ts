@@ -3,7 +3,7 @@ import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { StateWriteFailure } from "../../../src/domain/state/Errors.ts"
-import { RaftEngineMoments } from "../../../src/layers/engine/RaftEngineMoments.ts"
+import { RaftEngineMoments } from "../../../src/layers/engine/Moments.ts"
 import { settled, start } from "../../support/Fibers.ts"
 
 describe("RaftEngineMoments", () => {

@@ -11,7 +11,7 @@ import * as Latch from "effect/Latch"
 import * as Membership from "../../domain/raft/Membership.ts"
 import type { Raft } from "../../domain/raft/Raft.ts"
 import type { Applier } from "../../services/Applier.ts"
-import type { RaftEngineDriver } from "./RaftEngineDriver.ts"
+import type { RaftEngineDriver } from "./Driver.ts"
 
 export interface Parts {
   readonly raft: Raft

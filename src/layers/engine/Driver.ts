@@ -32,16 +32,12 @@ import type { NodeSettings } from "../../services/NodeConfig.ts"
 import type { QuiescenceBarrier } from "../../services/QuiescenceBarrier.ts"
 import type { Intake, Proposal, ProposeRejection } from "../../services/RaftEngine.ts"
 import { EncryptionReport } from "./EncryptionReport.ts"
-import type { AppendResume, Input, SealingResume, TransferResume } from "./RaftEngineInput.ts"
-import { changeAnswer, type Parts as MembersParts, RaftEngineMembers } from "./RaftEngineMembers.ts"
-import { RaftEngineReceived } from "./RaftEngineReceived.ts"
-import { RaftEngineTransfer } from "./RaftEngineTransfer.ts"
-import {
-  RaftEngineWriter,
-  registrationAnswer,
-  type Parts as WriterParts
-} from "./RaftEngineWriter.ts"
+import type { AppendResume, Input, SealingResume, TransferResume } from "./Input.ts"
+import { changeAnswer, type Parts as MembersParts, RaftEngineMembers } from "./Members.ts"
+import { RaftEngineReceived } from "./Received.ts"
 import type { Received } from "./SnapshotInstall.ts"
+import { RaftEngineTransfer } from "./Transfer.ts"
+import { RaftEngineWriter, registrationAnswer, type Parts as WriterParts } from "./Writer.ts"
 
 export interface Parts extends Omit<WriterParts, "leadership">, MembersParts {
   readonly barrier: QuiescenceBarrier["Service"]

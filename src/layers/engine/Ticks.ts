@@ -14,7 +14,7 @@ import { NodeConfig } from "../../services/NodeConfig.ts"
 import { Telemetry } from "../../services/Telemetry.ts"
 import * as MonotonicClock from "../MonotonicClock.ts"
 import * as RunningClock from "../RunningClock.ts"
-import type { Input } from "./RaftEngineInput.ts"
+import type { Input } from "./Input.ts"
 
 export interface Ticks {
   readonly held: HeldThread

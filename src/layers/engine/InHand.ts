@@ -4,10 +4,10 @@
  * An input is here until it is accepted in full; from then on the driver knows who waits for it. What
  * must never happen: an input that is neither in the inbox, nor here, nor known to the driver, because
  * a step threw or the loop was interrupted; one that is told twice how it ended.
- * Proof: `test/layers/engine/RaftEngineInHand.test.ts`.
+ * Proof: `test/layers/engine/InHand.test.ts`.
  */
-import type { RaftEngineDriver } from "./RaftEngineDriver.ts"
-import type { Input } from "./RaftEngineInput.ts"
+import type { RaftEngineDriver } from "./Driver.ts"
+import type { Input } from "./Input.ts"
 
 const nothing: ReadonlyArray<Input> = []
 

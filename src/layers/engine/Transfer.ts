@@ -9,7 +9,7 @@ import { PendingTransfer } from "../../domain/engine/PendingTransfer.ts"
 import type { MemberId } from "../../domain/Ids.ts"
 import * as Membership from "../../domain/raft/Membership.ts"
 import type { Raft } from "../../domain/raft/Raft.ts"
-import type { TransferResume } from "./RaftEngineInput.ts"
+import type { TransferResume } from "./Input.ts"
 
 interface Parts {
   readonly raft: Pick<Raft, "status" | "transferLeadership">

@@ -11,7 +11,7 @@ import type { KeyId } from "../../domain/Ids.ts"
 import { Telemetry } from "../../services/Telemetry.ts"
 import * as DekRotation from "../encryption/DekRotation.ts"
 import { attempt } from "../SynchronousFailure.ts"
-import type { RaftEngineDriver } from "./RaftEngineDriver.ts"
+import type { RaftEngineDriver } from "./Driver.ts"
 
 export const makeRotate = Effect.fnUntraced(function* (driver: RaftEngineDriver) {
   const drawn = yield* DekRotation.makeDrawn
