@@ -26,8 +26,8 @@ import * as Limits from "../src/domain/Limits.ts"
 import * as PeerMessages from "../src/domain/peer/PeerMessages.ts"
 import type { Append, AppendResponse } from "../src/domain/raft/Message.ts"
 import * as NodeConfigLive from "../src/layers/node/NodeConfigLive.ts"
-import * as PeerListener from "../src/layers/peer/PeerListener.ts"
-import { PeerSocket } from "../src/layers/peer/PeerSocket.ts"
+import * as PeerListener from "../src/layers/peer/Listener.ts"
+import { PeerSocket } from "../src/layers/peer/Socket.ts"
 
 const sizes = [1, 16, 64].map((kibibytes) => kibibytes * Limits.kibibyte)
 const inFlight = 16

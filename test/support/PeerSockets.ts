@@ -1,7 +1,7 @@
 /** A connection between two members, as two sockets with frames. */
 import { connect, createServer, type Server, type Socket } from "node:net"
 import * as Effect from "effect/Effect"
-import { PeerSocket } from "../../src/layers/peer/PeerSocket.ts"
+import { PeerSocket } from "../../src/layers/peer/Socket.ts"
 
 /** Both ends of one connection, the second of which does nothing by itself. */
 export const peerSockets = Effect.gen(function* () {

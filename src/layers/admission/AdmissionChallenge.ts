@@ -14,8 +14,8 @@ import type { Endpoint } from "../../domain/Endpoint.ts"
 import type { WriterIdentity } from "../../domain/encryption/WriterIdentity.ts"
 import { NodeConfig } from "../../services/NodeConfig.ts"
 import * as CapabilityLive from "../encryption/CapabilityLive.ts"
-import * as PeerListener from "../peer/PeerListener.ts"
-import type { PeerSocket } from "../peer/PeerSocket.ts"
+import * as PeerListener from "../peer/Listener.ts"
+import type { PeerSocket } from "../peer/Socket.ts"
 
 /** Listens until the scope closes. */
 export const listen = Effect.fnUntraced(function* (address: Endpoint, node: WriterIdentity) {

@@ -21,8 +21,8 @@ import * as Proven from "../../domain/peer/Proven.ts"
 import { NodeConfig } from "../../services/NodeConfig.ts"
 import { NodeIdentity } from "../../services/NodeIdentity.ts"
 import * as RpcClientSocket from "../client/RpcClientSocket.ts"
-import * as PeerDial from "../peer/PeerDial.ts"
-import * as PeerTls from "../peer/PeerTls.ts"
+import * as PeerDial from "../peer/Dial.ts"
+import * as PeerTls from "../peer/Tls.ts"
 
 /** Fails if there is no answer. In clear, on this machine, unless there is a secret to be proven. */
 export const introduce = Effect.fnUntraced(function* (

@@ -15,8 +15,8 @@ import type * as Endpoint from "../../domain/Endpoint.ts"
 import type { Pin } from "../../domain/Ids.ts"
 import * as Handshake from "../../domain/peer/Handshake.ts"
 import { MemberChallenge } from "../../services/MemberChallenge.ts"
-import * as PeerDial from "./PeerDial.ts"
-import * as PeerTls from "./PeerTls.ts"
+import * as PeerDial from "./Dial.ts"
+import * as PeerTls from "./Tls.ts"
 
 const asked = (
   { address, pin }: { readonly address: Endpoint.Endpoint; readonly pin?: Pin | undefined },

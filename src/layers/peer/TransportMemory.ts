@@ -18,7 +18,7 @@ import { NodeIdentity } from "../../services/NodeIdentity.ts"
 import { Opening } from "../../services/Opening.ts"
 import { type Known, type Peer, type Receiver, Transport } from "../../services/Transport.ts"
 import type { Caller, MemoryNetwork, Proof, Station } from "./MemoryNetwork.ts"
-import { TransferSlots } from "./PeerTransfer.ts"
+import { TransferSlots } from "./Transfer.ts"
 
 const make = Effect.fnUntraced(function* ({ network }: { readonly network: MemoryNetwork }) {
   const opening = yield* Opening

@@ -4,7 +4,7 @@
  * Both ends show a certificate and neither asks an authority: what a connection is worth is judged by the
  * pin of the key that it has proven. Sessions are not resumed, since a resumed one shows no certificate;
  * the protocol (ALPN) keeps ports apart. What must never happen: a connection taken for secret that is not.
- * Proof: `test/layers/peer/PeerTls.test.ts`, `test/layers/wire/ClientTls.test.ts`.
+ * Proof: `test/layers/peer/Tls.test.ts`, `test/layers/wire/ClientTls.test.ts`.
  */
 import { constants, type X509Certificate } from "node:crypto"
 import type { Socket } from "node:net"

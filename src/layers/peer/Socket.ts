@@ -17,7 +17,7 @@ import * as Frame from "../../domain/peer/Frame.ts"
 import * as Handshake from "../../domain/peer/Handshake.ts"
 import * as Introduction from "../../domain/peer/Introduction.ts"
 import * as Signature from "../../domain/peer/Signature.ts"
-import * as PeerTls from "./PeerTls.ts"
+import * as PeerTls from "./Tls.ts"
 
 const keepAliveMillis = 5_000
 

@@ -16,8 +16,8 @@ import type { Frame } from "../../domain/peer/Frame.ts"
 import * as Handshake from "../../domain/peer/Handshake.ts"
 import type { Signature } from "../../domain/peer/Signature.ts"
 import type { Peer } from "../../services/Transport.ts"
-import { PeerSocket } from "./PeerSocket.ts"
-import * as PeerTls from "./PeerTls.ts"
+import { PeerSocket } from "./Socket.ts"
+import * as PeerTls from "./Tls.ts"
 
 /** How this node greets, and whom it believes. */
 export interface Manners {

@@ -23,11 +23,11 @@ import { Invitations } from "../../services/Invitations.ts"
 import { NodeConfig } from "../../services/NodeConfig.ts"
 import { NodeIdentity } from "../../services/NodeIdentity.ts"
 import { PeerRequests } from "../socket/PeerRequests.ts"
-import type { PeerIdentity } from "./PeerIdentity.ts"
-import * as PeerIntroduced from "./PeerIntroduced.ts"
-import type { PeerSocket } from "./PeerSocket.ts"
-import type { PeerTable } from "./PeerTable.ts"
-import * as PeerTransfer from "./PeerTransfer.ts"
+import type { PeerIdentity } from "./Identity.ts"
+import * as PeerIntroduced from "./Introduced.ts"
+import type { PeerSocket } from "./Socket.ts"
+import type { PeerTable } from "./Table.ts"
+import * as PeerTransfer from "./Transfer.ts"
 
 export const make = Effect.fnUntraced(function* (table: PeerTable, identity: PeerIdentity) {
   const { peerConnectTimeoutMillis, peerStallMillis, snapshotTransfersMax } = yield* NodeConfig

@@ -15,8 +15,8 @@ import * as Endpoint from "../../domain/Endpoint.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import { NodeConfig } from "../../services/NodeConfig.ts"
 import * as NameLookup from "../socket/NameLookup.ts"
-import { PeerSocket } from "./PeerSocket.ts"
-import * as PeerTls from "./PeerTls.ts"
+import { PeerSocket } from "./Socket.ts"
+import * as PeerTls from "./Tls.ts"
 
 /** Listens until the scope closes; returns the address that was bound. */
 export const listen = Effect.fnUntraced(function* (

@@ -20,8 +20,8 @@ import type { NodeSettings } from "../../services/NodeConfig.ts"
 import type { Connection, Peer } from "../../services/Transport.ts"
 import * as MonotonicClock from "../MonotonicClock.ts"
 import * as Silence from "../socket/Silence.ts"
-import * as PeerDial from "./PeerDial.ts"
-import type { PeerSocket } from "./PeerSocket.ts"
+import * as PeerDial from "./Dial.ts"
+import type { PeerSocket } from "./Socket.ts"
 
 const noMessages = PeerMessages.encode([])
 

@@ -13,8 +13,8 @@ import type { MemberId, OpeningId, Pin } from "../../domain/Ids.ts"
 import type { PeerRefused } from "../../domain/peer/Errors.ts"
 import type * as Handshake from "../../domain/peer/Handshake.ts"
 import type { Connection, Known, Peer, Receiver } from "../../services/Transport.ts"
-import type { PeerSender } from "./PeerSender.ts"
-import type { PeerSocket } from "./PeerSocket.ts"
+import type { PeerSender } from "./Sender.ts"
+import type { PeerSocket } from "./Socket.ts"
 
 /** A fibre that dials one peer. */
 export interface RunningSender {

@@ -20,7 +20,7 @@ import * as PeerMessages from "../../domain/peer/PeerMessages.ts"
 import type { InstallSnapshot } from "../../domain/raft/Message.ts"
 import type { Receiver } from "../../services/Transport.ts"
 import * as Silence from "../socket/Silence.ts"
-import type { PeerSocket } from "./PeerSocket.ts"
+import type { PeerSocket } from "./Socket.ts"
 
 /** Pieces that have come and are not taken yet; from here on the socket is not read. */
 const waitingBytesMax = Limits.mebibyte

@@ -3,7 +3,7 @@
  *
  * What must never happen: a newcomer accepted without a signature of a member that this node knows now, or
  * although a member says that it was removed; a signature for a node that only others know. Proof:
- * `test/layers/peer/PeerTrust.test.ts`, `test/security/RemovedMember.test.ts`.
+ * `test/layers/peer/Trust.test.ts`, `test/security/RemovedMember.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -17,7 +17,7 @@ import { NodeIdentity } from "../../services/NodeIdentity.ts"
 import { Opening } from "../../services/Opening.ts"
 import { PeerKeys } from "../../services/PeerKeys.ts"
 import type { Peer } from "../../services/Transport.ts"
-import type { PeerTable } from "./PeerTable.ts"
+import type { PeerTable } from "./Table.ts"
 
 type Vouchers = ReadonlyArray<Signature.Signature>
 

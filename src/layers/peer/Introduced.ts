@@ -12,7 +12,7 @@ import * as Introduction from "../../domain/peer/Introduction.ts"
 import type { JoinKey } from "../../domain/peer/JoinSecret.ts"
 import * as Proven from "../../domain/peer/Proven.ts"
 import type { NodeIdentity } from "../../services/NodeIdentity.ts"
-import type { PeerSocket } from "./PeerSocket.ts"
+import type { PeerSocket } from "./Socket.ts"
 
 /** How a node answers; what it leaves out it does not answer at all. */
 export interface Door {

@@ -2,7 +2,7 @@
  * Who this node is to its peers, and how it judges who they say they are (SPEC §3, §9).
  *
  * What must never happen here: a peer let in before its opening is kept durably, or beside another
- * opening of the same directory. Proof: `test/layers/peer/PeerIdentity.test.ts`.
+ * opening of the same directory. Proof: `test/layers/peer/Identity.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Endpoint from "../../domain/Endpoint.ts"
@@ -14,11 +14,11 @@ import { Opening } from "../../services/Opening.ts"
 import { PeerOpenings } from "../../services/PeerOpenings.ts"
 import { Telemetry } from "../../services/Telemetry.ts"
 import * as MonotonicClock from "../MonotonicClock.ts"
-import type { Manners } from "./PeerDial.ts"
-import type { PeerSocket } from "./PeerSocket.ts"
-import type { PeerTable } from "./PeerTable.ts"
-import * as PeerTls from "./PeerTls.ts"
-import * as PeerTrust from "./PeerTrust.ts"
+import type { Manners } from "./Dial.ts"
+import type { PeerSocket } from "./Socket.ts"
+import type { PeerTable } from "./Table.ts"
+import * as PeerTls from "./Tls.ts"
+import * as PeerTrust from "./Trust.ts"
 
 export interface PeerIdentity extends Manners {
   readonly memberId: MemberId

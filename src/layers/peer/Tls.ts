@@ -1,7 +1,7 @@
 /**
  * What members say behind their handshakes, each shown by the key that its row has the pin of (SPEC §9).
  *
- * Proof: `test/layers/peer/PeerTls.test.ts`.
+ * Proof: `test/layers/peer/Tls.test.ts`.
  */
 import type { Socket } from "node:net"
 import * as tls from "node:tls"
