@@ -38,8 +38,8 @@ import { Telemetry } from "../../services/Telemetry.ts"
 import * as PeerIntroduced from "../peer/Introduced.ts"
 import * as PeerListener from "../peer/Listener.ts"
 import type { PeerSocket } from "../peer/Socket.ts"
-import * as AdmissionWait from "./AdmissionWait.ts"
 import * as IntroductionDial from "./IntroductionDial.ts"
+import * as AdmissionWait from "./Wait.ts"
 
 export interface Options {
   readonly list: BootstrapList.BootstrapList

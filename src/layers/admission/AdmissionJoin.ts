@@ -19,9 +19,9 @@ import type { Keystore } from "../../services/Keystore.ts"
 import type { NodeConfig } from "../../services/NodeConfig.ts"
 import type { Telemetry } from "../../services/Telemetry.ts"
 import * as MonotonicClock from "../MonotonicClock.ts"
-import * as AdmissionChallenge from "./AdmissionChallenge.ts"
-import * as AdmissionWait from "./AdmissionWait.ts"
+import * as AdmissionChallenge from "./Challenge.ts"
 import * as IntroductionDial from "./IntroductionDial.ts"
+import * as AdmissionWait from "./Wait.ts"
 
 export interface Options {
   /** The peer address of any member. */

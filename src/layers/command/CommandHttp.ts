@@ -34,7 +34,7 @@ export const command = Command.make(
   },
   Effect.fnUntraced(function* ({ hostNames, listen, tokens: path, ...given }) {
     const [HttpTokens, KvHttpServer] = yield* Effect.promise(() =>
-      Promise.all([import("../http/HttpTokens.ts"), import("../http/KvHttpServer.ts")])
+      Promise.all([import("../http/Tokens.ts"), import("../http/KvHttpServer.ts")])
     )
     const drawn = HttpTokens.draw()
     const tokens =

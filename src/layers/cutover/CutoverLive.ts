@@ -27,9 +27,9 @@ import { RaftEngine } from "../../services/RaftEngine.ts"
 import { Telemetry } from "../../services/Telemetry.ts"
 import { WrapFlag } from "../../services/WrapFlag.ts"
 import * as RunningClock from "../RunningClock.ts"
-import * as CutoverPreflight from "./CutoverPreflight.ts"
-import { CutoverReport } from "./CutoverReport.ts"
-import { CutoverRun, CutoverRuns } from "./CutoverRuns.ts"
+import * as CutoverPreflight from "./Preflight.ts"
+import { CutoverReport } from "./Report.ts"
+import { CutoverRun, CutoverRuns } from "./Runs.ts"
 
 const make = Effect.gen(function* () {
   const barrier = yield* QuiescenceBarrier

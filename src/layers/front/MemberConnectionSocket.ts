@@ -22,8 +22,8 @@ import { type Ask, type Asked, MemberConnection } from "../../services/MemberCon
 import { NodeStatus } from "../../services/NodeStatus.ts"
 import { Transport } from "../../services/Transport.ts"
 import * as RunningClock from "../RunningClock.ts"
+import * as SocketDial from "../socket/Dial.ts"
 import * as PeerRequests from "../socket/PeerRequests.ts"
-import * as SocketDial from "../socket/SocketDial.ts"
 import * as RpcConnection from "../wire/Connection.ts"
 
 /** Members that are asked at a time; more at once means that something else is wrong. */

@@ -22,7 +22,7 @@ import * as DescribedBytes from "../../domain/kv/DescribedBytes.ts"
 import * as TxnDescription from "../../domain/kv/TxnDescription.ts"
 import { version } from "../../domain/Version.ts"
 import type * as HttpMethods from "../socket/HttpMethods.ts"
-import type { Token } from "./HttpTokens.ts"
+import type { Token } from "./Tokens.ts"
 
 /** `error` is a name that docs/REFERENCE.md has a row for. */
 const told = { error: Schema.String, message: Schema.String }

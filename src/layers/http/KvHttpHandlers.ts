@@ -25,8 +25,8 @@ import { Leases } from "../../services/Leases.ts"
 import { Watch } from "../../services/Watch.ts"
 import * as HeldLease from "../locks/HeldLease.ts"
 import * as LeasedPlace from "../locks/LeasedPlace.ts"
-import { HttpTickets } from "./HttpTickets.ts"
 import * as KvHttpApi from "./KvHttpApi.ts"
+import { HttpTickets } from "./Tickets.ts"
 
 interface Failed {
   readonly _tag: string

@@ -20,11 +20,11 @@ import * as Access from "../../domain/grants/Access.ts"
 import * as DescribedBytes from "../../domain/kv/DescribedBytes.ts"
 import { shareOf } from "../../domain/shares/Shares.ts"
 import * as HttpMethods from "../socket/HttpMethods.ts"
-import * as HttpTickets from "./HttpTickets.ts"
-import * as HttpTokens from "./HttpTokens.ts"
 import * as KvHttpApi from "./KvHttpApi.ts"
 import * as KvHttpHandlers from "./KvHttpHandlers.ts"
 import * as LoopbackServer from "./LoopbackServer.ts"
+import * as HttpTickets from "./Tickets.ts"
+import * as HttpTokens from "./Tokens.ts"
 
 /** Of one token; a watch is under way until its client leaves. */
 const requestsMax = shareOf(LoopbackServer.connectionsMax)

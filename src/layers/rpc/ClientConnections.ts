@@ -15,7 +15,7 @@ import { Pace } from "../../domain/telemetry/Pace.ts"
 import { NodeConfig } from "../../services/NodeConfig.ts"
 import { Telemetry } from "../../services/Telemetry.ts"
 import * as RunningClock from "../RunningClock.ts"
-import { SocketWriter } from "../socket/SocketWriter.ts"
+import { SocketWriter } from "../socket/Writer.ts"
 import { ClientPlaces } from "./ClientPlaces.ts"
 import { ClientShares } from "./ClientShares.ts"
 

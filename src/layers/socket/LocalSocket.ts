@@ -10,7 +10,7 @@ import { basename, dirname, join } from "node:path"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import { ListenFailure } from "../../domain/api/Errors.ts"
-import * as SocketDial from "./SocketDial.ts"
+import * as SocketDial from "./Dial.ts"
 
 export const fileName = "SOCKET"
 /** Less than the 107 that there may be: it is made at a longer one. */

@@ -13,7 +13,7 @@ import * as Layer from "effect/Layer"
 import type * as Scope from "effect/Scope"
 import * as Endpoint from "../../domain/Endpoint.ts"
 import type { MemberId, Pin } from "../../domain/Ids.ts"
-import type * as SocketDial from "./SocketDial.ts"
+import type * as SocketDial from "./Dial.ts"
 
 /** A way to the services of another member; the connection closes with the scope. */
 export interface Way {

@@ -12,9 +12,9 @@ import type { Credentials } from "../../domain/access/AccessFile.ts"
 import { otherFingerprint } from "../../domain/api/Errors.ts"
 import type * as Endpoint from "../../domain/Endpoint.ts"
 import * as NodeKey from "../../domain/peer/NodeKey.ts"
+import * as SocketDial from "../socket/Dial.ts"
 import * as NodeTls from "../socket/NodeTls.ts"
 import type { ServerKeys } from "../socket/ServerKeys.ts"
-import * as SocketDial from "../socket/SocketDial.ts"
 
 const protocols = ["sealog/1"]
 

@@ -24,8 +24,8 @@ import { frameBytesMax, SealogApi } from "../../domain/api/SealogApi.ts"
 import { AccessDenied } from "../../domain/grants/Errors.ts"
 import { RequestCaller } from "../../services/RequestCaller.ts"
 import * as RunningClock from "../RunningClock.ts"
+import * as SocketDial from "../socket/Dial.ts"
 import * as Silence from "../socket/Silence.ts"
-import * as SocketDial from "../socket/SocketDial.ts"
 import { RpcPulse } from "./Pulse.ts"
 
 /** How long a connection may take to open. */

@@ -3,7 +3,7 @@
  *
  * The writer of `NodeSocket` waits for `drain` on a connection that has closed, where no interruption
  * reaches it. What must never happen here: a wait that outlasts the connection; a frame that is dropped,
- * or that another one breaks into. Proof: `test/layers/socket/SocketWriter.test.ts`.
+ * or that another one breaks into. Proof: `test/layers/socket/Writer.test.ts`.
  */
 import type { Socket as NetSocket } from "node:net"
 import * as Effect from "effect/Effect"

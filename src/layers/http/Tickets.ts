@@ -4,13 +4,13 @@
  *
  * A ticket is for watching alone, with the rights of the token that has asked for it, and begins no watch
  * after its minute. What must never happen: one that outlives that, or more of them than there may be. Proof:
- * `test/layers/http/HttpTickets.test.ts`, `test/e2e/HttpGateway.test.ts`.
+ * `test/layers/http/Tickets.test.ts`, `test/e2e/HttpGateway.test.ts`.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as MonotonicClock from "../MonotonicClock.ts"
-import * as HttpTokens from "./HttpTokens.ts"
+import * as HttpTokens from "./Tokens.ts"
 
 export const lifeSeconds = 60
 /** Of one token; then the oldest goes. */

@@ -2,8 +2,8 @@
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
-import * as HttpTickets from "../../../src/layers/http/HttpTickets.ts"
-import * as HttpTokens from "../../../src/layers/http/HttpTokens.ts"
+import * as HttpTickets from "../../../src/layers/http/Tickets.ts"
+import * as HttpTokens from "../../../src/layers/http/Tokens.ts"
 
 it.effect(
   "a ticket is its token's for a minute, and the oldest goes where there are too many",

@@ -15,7 +15,7 @@ import { invariant } from "../../domain/Invariant.ts"
 import type { Turn } from "../../services/AdministrationTurn.ts"
 import type { QuiescenceBarrier } from "../../services/QuiescenceBarrier.ts"
 import type { WrapFlag } from "../../services/WrapFlag.ts"
-import type { CutoverReport } from "./CutoverReport.ts"
+import type { CutoverReport } from "./Report.ts"
 
 /** One run, for who takes part in it. */
 export class CutoverRun {

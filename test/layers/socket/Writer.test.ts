@@ -4,7 +4,7 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Limits from "../../../src/domain/Limits.ts"
 import * as MonotonicClock from "../../../src/layers/MonotonicClock.ts"
-import { SocketWriter } from "../../../src/layers/socket/SocketWriter.ts"
+import { SocketWriter } from "../../../src/layers/socket/Writer.ts"
 import * as Sockets from "../../support/Sockets.ts"
 
 const large = 16 * Limits.mebibyte

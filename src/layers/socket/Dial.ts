@@ -2,7 +2,7 @@
  * One connection as a socket of the RPC protocol. It is dialled once.
  *
  * What must never happen here: a call that waits for a connection that has ended, or a program kept alive
- * by one that nobody reads. Proof: `test/layers/socket/SocketWriter.test.ts`,
+ * by one that nobody reads. Proof: `test/layers/socket/Writer.test.ts`,
  * `test/layers/rpc/RpcSocket.test.ts`.
  */
 import { createConnection, type NetConnectOpts, type Socket as NetSocket } from "node:net"
@@ -14,7 +14,7 @@ import * as Socket from "effect/socket/Socket"
 import * as MonotonicClock from "../MonotonicClock.ts"
 import * as RunningClock from "../RunningClock.ts"
 import * as Silence from "./Silence.ts"
-import * as SocketWriter from "./SocketWriter.ts"
+import * as SocketWriter from "./Writer.ts"
 
 /** Returns what is connected, which belongs to whoever has asked; leaves nothing behind if it fails. */
 export type Connect = Effect.Effect<NetSocket, unknown, Scope.Scope>

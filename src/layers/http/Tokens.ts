@@ -4,7 +4,7 @@
  *
  * They are kept as their hashes, and compared in a time that tells nothing. What must never happen: a token
  * that is accepted by a part of it, or a line that is silently left out. Proof:
- * `test/layers/http/HttpTokens.test.ts`.
+ * `test/layers/http/Tokens.test.ts`.
  */
 import { createHash, randomBytes, timingSafeEqual } from "node:crypto"
 import * as Data from "effect/Data"

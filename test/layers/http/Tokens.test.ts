@@ -1,6 +1,6 @@
 /** The file of tokens: every line counts, or the file is refused with that line. */
 import { describe, expect, it } from "vitest"
-import * as HttpTokens from "../../../src/layers/http/HttpTokens.ts"
+import * as HttpTokens from "../../../src/layers/http/Tokens.ts"
 
 const [one, other] = ["one-token-of-enough-letters", "other-token-of-enough-letters"]
 const parsed = (text: string) => {
