@@ -7,8 +7,8 @@
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import * as NodeServices from "@effect/platform-node/NodeServices"
 import * as Effect from "effect/Effect"
-import * as CommandFailure from "./layers/command/CommandFailure.ts"
 import * as CommandLine from "./layers/command/CommandLine.ts"
+import * as CommandFailure from "./layers/command/Failure.ts"
 
 // Else Node opens a debugger, which could read keys.
 process.on("SIGUSR1", () => {})

@@ -1,7 +1,7 @@
 /** Run by a test: a program that nobody can interrupt, with a last bound to its stop. */
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import * as Effect from "effect/Effect"
-import * as StopDeadline from "../../src/layers/command/StopDeadline.ts"
+import * as StopDeadline from "../../src/layers/command/serve/StopDeadline.ts"
 
 const stuck = Effect.andThen(
   Effect.sync(() => console.log("runs")),

@@ -9,8 +9,8 @@ import { createInterface } from "node:readline"
 import * as Flag from "effect/cli/Flag"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
-import * as CommandOutput from "./CommandOutput.ts"
-import { CommandProcess } from "./CommandProcess.ts"
+import * as CommandOutput from "./Output.ts"
+import { CommandProcess } from "./Process.ts"
 
 export const isGiven = Flag.Boolean("yes").pipe(
   Flag.withDescription("Do not ask for a confirmation; needed without a terminal and with --json"),

@@ -13,9 +13,9 @@ import * as KekProviderEnvironment from "../encryption/KekProviderEnvironment.ts
 import * as KekProviderFile from "../encryption/KekProviderFile.ts"
 import * as KekProviderNone from "../encryption/KekProviderNone.ts"
 import * as KekProviderPkcs11 from "../encryption/KekProviderPkcs11.ts"
-import { TwoKekSources } from "./CommandFailure.ts"
-import * as CommandFlags from "./CommandFlags.ts"
-import { CommandProcess } from "./CommandProcess.ts"
+import { TwoKekSources } from "./Failure.ts"
+import * as CommandFlags from "./Flags.ts"
+import { CommandProcess } from "./Process.ts"
 
 /** What the flags say. */
 export interface Given {

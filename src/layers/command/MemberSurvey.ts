@@ -11,7 +11,7 @@ import type { NodeStatus } from "../../domain/api/AdminApi.ts"
 import type { MemberStatus } from "../../domain/api/MemberApi.ts"
 import * as Endpoint from "../../domain/Endpoint.ts"
 import * as RpcClientSocket from "../client/RpcClientSocket.ts"
-import * as CommandOutput from "./CommandOutput.ts"
+import * as CommandOutput from "./Output.ts"
 
 /** How long one member may take to answer. */
 const answerMillisMax = 2_000

@@ -10,8 +10,8 @@ import * as Option from "effect/Option"
 import type * as Scope from "effect/Scope"
 import * as PrintableText from "../../domain/PrintableText.ts"
 import * as MonotonicClock from "../MonotonicClock.ts"
-import * as CommandOutput from "./CommandOutput.ts"
-import { CommandProcess } from "./CommandProcess.ts"
+import * as CommandOutput from "./Output.ts"
+import { CommandProcess } from "./Process.ts"
 
 const quietMillis = 2_000
 const betweenMillis = 250

@@ -6,7 +6,7 @@ import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as TestClock from "effect/testing/TestClock"
 import { ListenFailure } from "../../../src/domain/api/Errors.ts"
-import * as CommandFailure from "../../../src/layers/command/CommandFailure.ts"
+import * as CommandFailure from "../../../src/layers/command/Failure.ts"
 import * as NameLookup from "../../../src/layers/socket/NameLookup.ts"
 
 const failureOf = (cause: string) => new ListenFailure({ listen: "n3.example:7170", cause })

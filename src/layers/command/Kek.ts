@@ -1,0 +1,105 @@
+/**
+ * `sealog kek generate`: a fresh key-encryption key in a file of its own (SPEC §4).
+ *
+ * The file is created exclusively and only for its owner: an existing file, which may hold the only
+ * key to somebody's data, must never be overwritten. Key bytes stay in one unpooled buffer, zeroed
+ * afterwards. Proof: `test/e2e/Kek.test.ts`.
+ */
+import { randomFillSync } from "node:crypto"
+import { open, unlink } from "node:fs/promises"
+import { dirname } from "node:path"
+import * as Command from "effect/cli/Command"
+import * as Flag from "effect/cli/Flag"
+import * as Data from "effect/Data"
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import { keyBytes } from "../../domain/encryption/DataKey.ts"
+import type { Pkcs11Key } from "../../domain/encryption/Pkcs11Uri.ts"
+import * as Pkcs11Token from "../encryption/Pkcs11Token.ts"
+import * as LmdbFile from "../storage/LmdbFile.ts"
+import * as CommandFlags from "./Flags.ts"
+import * as CommandOutput from "./Output.ts"
+
+const ownerOnly = 0o600
+
+class KekFileExists extends Data.TaggedError("KekFileExists")<{ readonly path: string }> {
+  override get message() {
+    return `${this.path} exists already, and a KEK file is never overwritten; choose another path`
+  }
+}
+
+class KekFileFailure extends Data.TaggedError("KekFileFailure")<{
+  readonly path: string
+  readonly cause: unknown
+}> {
+  override get message() {
+    return `the KEK file ${this.path} could not be written: ${String(this.cause)}`
+  }
+}
+
+/** Durable when it returns. What it could not write whole is removed: it is nobody's key yet. */
+const create = async (path: string) => {
+  const file = await open(path, "wx", ownerOnly)
+  const kek = Buffer.allocUnsafeSlow(keyBytes)
+  try {
+    await file.writeFile(randomFillSync(kek))
+    await file.sync()
+    LmdbFile.syncDirectory(dirname(path))
+  } catch (cause) {
+    await unlink(path).catch(() => {})
+    throw cause
+  } finally {
+    kek.fill(0)
+    await file.close()
+  }
+}
+
+const hasCode = (cause: unknown, code: string) =>
+  cause instanceof Error && "code" in cause && cause.code === code
+
+class KekPlaceMissing extends Data.TaggedError("KekPlaceMissing") {
+  override get message() {
+    return "say where the KEK is to be: --out with a file, or --kek-pkcs11 with a token"
+  }
+}
+
+const generate = Command.make(
+  "generate",
+  {
+    out: Flag.optional(CommandFlags.newFile),
+    kekPkcs11: CommandFlags.kekPkcs11
+  },
+  Effect.fnUntraced(function* (given) {
+    const path = Option.getOrUndefined(given.out)
+    const key = Option.getOrUndefined(given.kekPkcs11)
+    if ((path === undefined) === (key === undefined)) return yield* new KekPlaceMissing()
+    return yield* key === undefined ? inFile(path!) : inToken(key)
+  })
+).pipe(
+  Command.withDescription("Create a KEK: 32 random bytes in a file, or a key that a token keeps")
+)
+
+const inToken = Effect.fnUntraced(function* (key: Pkcs11Key) {
+  yield* Effect.mapError(Pkcs11Token.generate(key), Pkcs11Token.failure(key))
+  yield* CommandOutput.answer({
+    json: { token: key.token ?? null, object: key.object },
+    text: `the ${Pkcs11Token.sourceOf(key)} is new, and cannot be copied: give the cluster a recovery key too, or nothing can be read without that token`
+  })
+})
+
+const inFile = Effect.fnUntraced(function* (path: string) {
+  yield* Effect.tryPromise({
+    try: () => create(path),
+    catch: (cause) =>
+      hasCode(cause, "EEXIST") ? new KekFileExists({ path }) : new KekFileFailure({ path, cause })
+  })
+  yield* CommandOutput.answer({
+    json: { out: path, bytes: keyBytes },
+    text: `wrote a new KEK to ${path}; keep a copy apart from the data, nothing can be read without it`
+  })
+})
+
+export const command = Command.make("kek").pipe(
+  Command.withDescription("Manage key-encryption keys"),
+  Command.withSubcommands([generate])
+)

@@ -1,0 +1,55 @@
+/**
+ * `sealog recover`: goes on from the one member that is left of a lost majority (SPEC §16). Proof:
+ * `test/e2e/Recover.test.ts`.
+ */
+import * as Command from "effect/cli/Command"
+import * as Flag from "effect/cli/Flag"
+import * as Effect from "effect/Effect"
+import { AnswerTellsFailure, jsonOf } from "./Failure.ts"
+import * as CommandFlags from "./Flags.ts"
+import * as KekSource from "./KekSource.ts"
+import * as CommandOutput from "./Output.ts"
+import * as CommandSnapshot from "./Snapshot.ts"
+
+export const command = Command.make(
+  "recover",
+  {
+    directory: CommandFlags.dataDirectory.pipe(
+      Flag.withDescription("Of the member that is left, which is stopped; it stays as it is")
+    ),
+    into: Flag.String("into").pipe(
+      Flag.withMetavar("DIRECTORY"),
+      Flag.withDescription("Directory to create for the new cluster")
+    ),
+    ...KekSource.flags,
+    keepsAccess: CommandSnapshot.keepsAccess
+  },
+  Effect.fnUntraced(function* ({ directory, into, keepsAccess, ...given }) {
+    const { recover } = yield* Effect.promise(() => import("./Recovery.ts"))
+    const made = yield* Effect.provide(
+      Effect.scoped(recover({ directory, into, keepsAccess })),
+      yield* KekSource.layerOf(given)
+    )
+    const { clusterId, head, incomplete, kept, keyCount, survivor } = made
+    const { commitIndex, nodeName } = survivor
+    // Operators compare members by these two: they say what the new cluster has.
+    const { index: lastIndex, term: lastTerm } = kept
+    const missing =
+      "what only the lost members had is missing: writes of their last moments, if this one lagged"
+    const open =
+      lastIndex > commitIndex
+        ? `; entries ${commitIndex + 1} to ${lastIndex} are kept too, though nobody can tell any more whether they were acknowledged`
+        : ""
+    yield* CommandOutput.answer({
+      json: {
+        ...{ directory: into, keyCount, clusterId, revision: head.revision },
+        ...{ nodeName, lastTerm, lastIndex, commitIndex },
+        ...(incomplete && { ...jsonOf(incomplete), missingTo: incomplete.missingTo })
+      },
+      text: `${into} has ${keyCount} keys, complete up to entry ${lastIndex} of ${nodeName}${open}\n${missing}\nit is a cluster of its own now: start ${nodeName} on it, then let others join, empty; never start the old members again${CommandSnapshot.accessNote(keepsAccess)}`
+    })
+    if (incomplete !== undefined) return yield* new AnswerTellsFailure({ cause: incomplete })
+  })
+).pipe(
+  Command.withDescription("After a lost majority: make a new cluster from a member that is left")
+)

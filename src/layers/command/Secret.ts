@@ -1,0 +1,45 @@
+/**
+ * `sealog secret generate`: the secret by which nodes on several machines found a cluster (SPEC §15).
+ *
+ * Proof: `test/e2e/Invited.test.ts`.
+ */
+import { randomBytes } from "node:crypto"
+import * as Command from "effect/cli/Command"
+import * as Data from "effect/Data"
+import * as Effect from "effect/Effect"
+import * as JoinSecret from "../../domain/peer/JoinSecret.ts"
+import * as NodeKey from "../../domain/peer/NodeKey.ts"
+import * as CommandFlags from "./Flags.ts"
+import * as NewFile from "./NewFile.ts"
+import * as CommandOutput from "./Output.ts"
+import * as SystemReason from "./SystemReason.ts"
+
+class SecretFileFailure extends Data.TaggedError("SecretFileFailure")<{
+  readonly path: string
+  readonly cause: Error
+}> {
+  override get message() {
+    return `the secret could not be written to ${this.path}, which must not exist: ${SystemReason.of(this.cause)}`
+  }
+}
+
+const generate = Command.make(
+  "generate",
+  { out: CommandFlags.newFile },
+  Effect.fnUntraced(function* ({ out: path }) {
+    const { text } = JoinSecret.make(randomBytes(NodeKey.seedBytes))
+    yield* Effect.mapError(
+      NewFile.write(path, (write) => write(Buffer.from(`${text}\n`))),
+      (cause) => new SecretFileFailure({ path, cause })
+    )
+    yield* CommandOutput.answer({
+      json: { out: path },
+      text: `wrote a new secret to ${path}; start every node of the list with --bootstrap-secret and a copy of it`
+    })
+  })
+).pipe(Command.withDescription("Create the secret by which nodes found a cluster together"))
+
+export const command = Command.make("secret").pipe(
+  Command.withDescription("Manage the secrets of a founding"),
+  Command.withSubcommands([generate])
+)

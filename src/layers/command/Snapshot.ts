@@ -1,0 +1,258 @@
+/**
+ * `sealog snapshot save|inspect|verify|restore`: a copy of the whole cluster at one moment, and a new
+ * cluster from it (SPEC §16). Proof: `test/e2e/Snapshot.test.ts`.
+ */
+import * as Argument from "effect/cli/Argument"
+import * as Command from "effect/cli/Command"
+import * as Flag from "effect/cli/Flag"
+import * as Data from "effect/Data"
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import { EncryptionNotBootstrapped } from "../../domain/encryption/Errors.ts"
+import { type Head, SnapshotFileReader } from "../../domain/snapshot/SnapshotFile.ts"
+import * as SnapshotProof from "../../domain/snapshot/SnapshotProof.ts"
+import type * as RpcClientSocket from "../client/RpcClientSocket.ts"
+import * as RpcConnection from "../wire/Connection.ts"
+import * as CommandClient from "./Client.ts"
+import * as CommandFlags from "./Flags.ts"
+import * as KekSource from "./KekSource.ts"
+import * as NewFile from "./NewFile.ts"
+import * as CommandOutput from "./Output.ts"
+import * as Progress from "./Progress.ts"
+import * as SnapshotReading from "./SnapshotReading.ts"
+import * as SystemReason from "./SystemReason.ts"
+
+/** What is there of it is removed, but for a pipe. */
+export class SnapshotNotWritten extends Data.TaggedError("SnapshotNotWritten")<{
+  readonly to: string
+  readonly cause: Error
+}> {
+  override get message() {
+    if (SystemReason.isReaderGone(this.cause)) {
+      return "the snapshot is not whole: the program that reads it has stopped before the end"
+    }
+    const condition = this.to === "stdout" ? "" : ", which must not exist"
+    return `the snapshot could not be written to ${this.to}${condition}: ${SystemReason.of(this.cause)}`
+  }
+}
+
+const file = Argument.String("FILE").pipe(
+  Argument.withDescription("What `snapshot save` has written; - is stdin")
+)
+
+const momentOf = ({ savedAtMillis }: Head): string => new Date(savedAtMillis).toISOString()
+
+const jsonOf = (head: Head) => ({
+  savedAt: momentOf(head),
+  clusterId: head.clusterId,
+  index: head.index,
+  revision: head.revision,
+  sealed: head.slot !== undefined
+})
+
+const textOf = (head: Head): string =>
+  `revision ${head.revision} of cluster ${head.clusterId}, as it was on ${momentOf(head)}`
+
+/** Takes the bytes as they come, and knows what the file says of itself. */
+const saved = Effect.fnUntraced(function* <E>(
+  client: RpcClientSocket.Client,
+  write: (bytes: Uint8Array) => Effect.Effect<void, E>
+) {
+  const reader = new SnapshotFileReader()
+  const progress = yield* Progress.make(
+    { unit: "bytes", totalIs: "at most" },
+    Effect.map(client.status, ({ stateBytes }) => stateBytes)
+  )
+  let head: Head | undefined
+  let bytes = 0
+  yield* client.saveSnapshot((piece) =>
+    Effect.gen(function* () {
+      if (head === undefined) {
+        reader.push(piece)
+        head = yield* Effect.fromResult(reader.head())
+      }
+      bytes += piece.length
+      progress.add(piece.length)
+      yield* write(piece)
+    })
+  )
+  return { head: head!, bytes }
+}, Effect.scoped)
+
+const notWritten = (to: string) => (cause: Error) => new SnapshotNotWritten({ to, cause })
+
+const toStdout = (client: RpcClientSocket.Client) =>
+  saved(client, (bytes) => Effect.mapError(CommandOutput.part(bytes), notWritten("stdout")))
+
+/** Durable when it returns; removed if it fails. */
+const toFile = (client: RpcClientSocket.Client, path: string) =>
+  NewFile.write(path, (write) =>
+    saved(client, (bytes) => Effect.mapError(write(bytes), notWritten(path)))
+  ).pipe(Effect.catchTag("PlatformError", (cause) => Effect.fail(notWritten(path)(cause))))
+
+/** The answer of `snapshot save`. */
+const answerOf = (out: string, { bytes, head }: Effect.Success<ReturnType<typeof toFile>>) => {
+  const clear = head.slot === undefined ? "; it is in clear, since the nodes have no KEK" : ""
+  return {
+    json: { out, bytes, ...jsonOf(head) },
+    text: `saved ${textOf(head)}, ${bytes} bytes${clear}`
+  }
+}
+
+/** Saves it into a new file. */
+export const backup = (client: RpcClientSocket.Client, path: string) =>
+  Effect.map(toFile(client, path), (copy) => {
+    const { json, text } = answerOf(path, copy)
+    return { json, text: `${text}, to ${path}` }
+  })
+
+const save = Command.make(
+  "save",
+  {
+    ...CommandClient.flags,
+    out: Flag.String("out").pipe(
+      Flag.withMetavar("FILE"),
+      Flag.withDescription("File to create; must not exist. - is stdout")
+    )
+  },
+  Effect.fnUntraced(function* ({ out, ...given }) {
+    const client = yield* CommandClient.connect(given)
+    if (out !== "-") return yield* CommandOutput.answer(yield* backup(client, out))
+    yield* CommandOutput.complain(answerOf(out, yield* toStdout(client)).text)
+  }, Effect.scoped)
+).pipe(
+  Command.withDescription("Save the whole cluster as it is now, from any member, while it runs")
+)
+
+export const fingerprint: Flag.Flag<string | undefined> = CommandClient.given(
+  Flag.String("fingerprint").pipe(
+    Flag.filterMap(
+      Option.liftPredicate((digits) => /^[0-9a-f]{32,64}$/.test(digits)),
+      () => "Expected the fingerprint of a cluster, or its first 32 digits"
+    ),
+    Flag.withMetavar("DIGITS"),
+    Flag.withDescription(
+      "Of the cluster that must have signed the snapshot, as in its access files; the first 32 digits are enough"
+    )
+  )
+)
+
+const authenticationFlags = {
+  allowsUnauthenticated: Flag.Boolean("allow-unauthenticated").pipe(
+    Flag.withDescription(
+      "Accept a snapshot although nothing shows who made it: one of an earlier release, or one that is not encrypted"
+    ),
+    Flag.withDefault(false)
+  ),
+  fingerprint
+}
+
+export const unauthenticatedNote = "nothing shows who made that snapshot"
+
+const inspect = Command.make(
+  "inspect",
+  { file },
+  Effect.fnUntraced(function* ({ file: path }) {
+    const head = yield* SnapshotReading.headOf(path)
+    const how = head.slot === undefined ? "in clear" : "sealed; its KEK opens it"
+    yield* CommandOutput.answer({ json: jsonOf(head), text: `${textOf(head)}; ${how}` })
+  })
+).pipe(Command.withDescription("Say what a snapshot is of, without opening it"))
+
+const verify = Command.make(
+  "verify",
+  { file, ...authenticationFlags, ...KekSource.flags },
+  Effect.fnUntraced(function* ({ file: path, ...given }) {
+    const { verify } = yield* Effect.promise(() => import("./SnapshotVerify.ts"))
+    const found = yield* Effect.provide(verify(path, given), yield* KekSource.layerOf(given))
+    const who = found.authenticated ? "; its cluster made it" : `; ${unauthenticatedNote}`
+    yield* CommandOutput.answer({
+      json: found,
+      text: `${path} is whole: ${found.keyCount} keys, ${found.sealedCount} values sealed, all open${who}`
+    })
+  })
+).pipe(Command.withDescription("Open everything in a snapshot, and count it"))
+
+export const keepsAccess: Flag.Flag<boolean> = Flag.Boolean("keep-access").pipe(
+  Flag.withDescription(
+    "The machines of the old cluster are destroyed: clients go on with the access files they have"
+  ),
+  Flag.withDefault(false)
+)
+
+/** Nobody is in the way of whoever uses the machine then. */
+export const accessNote = (keepsAccess: boolean): string =>
+  keepsAccess
+    ? ""
+    : "\nnobody has an access file for it: until you give one, whoever uses the machine of a node is served there"
+
+const restore = Command.make(
+  "restore",
+  {
+    file,
+    directory: CommandFlags.dataDirectory,
+    nodeName: CommandFlags.nodeName,
+    ...KekSource.flags,
+    keepsAccess,
+    ...authenticationFlags
+  },
+  Effect.fnUntraced(function* ({ file: path, ...given }) {
+    const { directory, keepsAccess, nodeName } = given
+    const { restore } = yield* Effect.promise(() => import("./SnapshotRestore.ts"))
+    const input = yield* SnapshotReading.opened(path)
+    const made = yield* Effect.provide(
+      restore({ input, directory, nodeName, keepsAccess, authentication: given }),
+      yield* KekSource.layerOf(given)
+    )
+    const { clusterId, head, isAuthenticated: authenticated, keyCount } = made
+    const kek = head.slot === undefined ? "" : " and the KEK"
+    yield* CommandOutput.answer({
+      json: { directory, keyCount, clusterId, authenticated, from: jsonOf(head) },
+      text: `${directory} has ${keyCount} keys, ${textOf(head)}${authenticated ? "" : `; ${unauthenticatedNote}`}\nit is a cluster of its own now: start ${nodeName} on it with serve${kek}, then let the other nodes join, empty${accessNote(keepsAccess)}`
+    })
+  })
+).pipe(Command.withDescription("Make the data directory of a new cluster from a snapshot"))
+
+/** The file is written all the same: the KEK that opened the old one may prove it. */
+const provenBy = (client: RpcClientSocket.Client) => (begin: Uint8Array) =>
+  Effect.catch(client.proveSnapshot(begin), (failure) => {
+    const isEarlier = failure._tag === "RequestDied" && RpcConnection.isUnknownRequest(failure)
+    const reason = isEarlier ? "the node runs an earlier release" : failure.message
+    const text = `the cluster has not proven the new file, and may refuse it later: ${reason}`
+    return Effect.as(CommandOutput.complain(text), SnapshotProof.unknown)
+  })
+
+const rewrap = Command.make(
+  "rewrap",
+  {
+    file,
+    out: CommandFlags.newFile,
+    ...authenticationFlags,
+    ...KekSource.flags,
+    ...CommandClient.flags
+  },
+  Effect.fnUntraced(function* ({ file: path, out, ...given }) {
+    const { rewrap } = yield* Effect.promise(() => import("./SnapshotRewrap.ts"))
+    const client = yield* CommandClient.connect(given)
+    const { kek } = yield* client.encryptionStatus
+    if (kek === undefined) return yield* new EncryptionNotBootstrapped({})
+    const { slots } = kek
+    const made = yield* Effect.provide(
+      rewrap({ path, out, slots, authentication: given, prove: provenBy(client) }),
+      yield* KekSource.layerOf(given)
+    )
+    const names = slots.map(({ name }) => name)
+    yield* CommandOutput.answer({
+      json: {
+        ...{ out, slots: names, revision: made.revision },
+        ...{ authenticated: made.wasAuthenticated, proven: made.isProven }
+      },
+      text: `${out} is the same snapshot for the KEKs in the slots ${names.join(", ")}; the old file can go${made.wasAuthenticated ? "" : `\n${unauthenticatedNote}: ${out} is only as good as the place where it was kept`}`
+    })
+  }, Effect.scoped)
+).pipe(Command.withDescription("Make a snapshot open for the KEKs that the cluster has now"))
+
+export const command = Command.make("snapshot").pipe(
+  Command.withDescription("Save the cluster, and make a new one of what was saved"),
+  Command.withSubcommands([save, inspect, verify, restore, rewrap])
+)

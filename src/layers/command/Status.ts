@@ -1,0 +1,93 @@
+/**
+ * `sealog status`: who a node is, its role and how far it is, and how far each other member is.
+ *
+ * Proof: `test/e2e/Admin.test.ts`, `test/e2e/Members.test.ts`.
+ */
+import * as Command from "effect/cli/Command"
+import * as Effect from "effect/Effect"
+import type { NodeStatus } from "../../domain/api/AdminApi.ts"
+import type { RenouncedReason } from "../../domain/engine/Candidacy.ts"
+import * as ShellCommand from "../../domain/ShellCommand.ts"
+import * as CommandClient from "./Client.ts"
+import * as MemberSurvey from "./MemberSurvey.ts"
+import * as CommandOutput from "./Output.ts"
+import * as Progress from "./Progress.ts"
+
+/** Silent about the usual case. */
+const candidacyOf = ({
+  candidacyRenounced: reason
+}: NodeStatus): ReadonlyArray<readonly [string, string]> =>
+  reason === undefined ? [] : [["candidacy", `renounced (${reason}): ${until[reason]}`]]
+
+/** Seldom seen: a node that `serve` runs ends its process when it halts. */
+const haltOf = ({ halted }: NodeStatus): ReadonlyArray<readonly [string, string]> =>
+  halted === undefined ? [] : [["halted", `${halted.reason} (${halted.error})`]]
+
+const readinessOf = ({ halted, unready }: NodeStatus): ReadonlyArray<readonly [string, string]> =>
+  unready === undefined || halted !== undefined
+    ? []
+    : [["ready", `no (${unready.reason}): ${unready.detail}`]]
+
+const until: Record<RenouncedReason, string> = {
+  LocalEpochExhausted: "it does not lead until the raft key is rotated",
+  LocalEpochRollback: "it does not lead before it is started again",
+  WriterIdsExhausted: "it does not lead before it is started again"
+}
+
+/** Releases before this one do not tell. */
+const keysOf = ({ keyCount, stateBytes }: NodeStatus): ReadonlyArray<readonly [string, string]> =>
+  keyCount === undefined || stateBytes === undefined
+    ? []
+    : [["keys", `${keyCount}, ${(stateBytes / 2 ** 20).toFixed(1)} MiB on its disk`]]
+
+const invitationOf = ({ address, nodeName }: MemberSurvey.WaitingNode) =>
+  `${nodeName} waits to be let in: ${ShellCommand.of("sealog", "member", "add", `${nodeName}=${address}`)}`
+
+/** Silent about the usual case. */
+const unconfirmedOf = ({ unconfirmed = [] }: NodeStatus): ReadonlyArray<string> =>
+  unconfirmed.map(
+    ({ memberId, nodeName }) =>
+      `${nodeName} (member ${memberId}) joined while this node was away, and none of the members that this node knows confirms it: start one of them, or, if ${nodeName} was never removed, sealog member accept ${nodeName}`
+  )
+
+export const command = Command.make(
+  "status",
+  CommandClient.flags,
+  Effect.fnUntraced(function* (given) {
+    const client = yield* CommandClient.connect(given)
+    const status = yield* Progress.untilAnswered(client.status)
+    const survey = yield* MemberSurvey.survey(client, status)
+    const table = CommandOutput.table([
+      ["node", `${status.nodeName} (member ${status.memberId})`],
+      ["cluster", status.clusterId],
+      ["incarnation", `${status.incarnation}, opened ${status.bootCount} times`],
+      ["role", `${status.role} in term ${status.term}`],
+      ["leader", status.leader === undefined ? "unknown" : `member ${status.leader}`],
+      ["log", `last ${status.lastIndex}, committed ${status.commitIndex}`],
+      ["applied", status.appliedIndex],
+      ["revision", status.revision],
+      ...keysOf(status),
+      ["encryption phase", status.phase],
+      ["level", status.level ?? 1],
+      ...candidacyOf(status),
+      ...haltOf(status),
+      ...readinessOf(status)
+    ])
+    const waiting = MemberSurvey.waitingOf(survey)
+    yield* CommandOutput.answer({
+      json: {
+        ...status,
+        ...(waiting.length === 0 ? {} : { waiting }),
+        members: MemberSurvey.jsonOf(survey)
+      },
+      text: [
+        table,
+        MemberSurvey.textOf(survey),
+        ...waiting.map(invitationOf),
+        ...unconfirmedOf(status)
+      ].join("\n\n")
+    })
+  }, Effect.scoped)
+).pipe(
+  Command.withDescription("Show identity, role and progress of a node, and of every other member")
+)

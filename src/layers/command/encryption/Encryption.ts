@@ -1,0 +1,174 @@
+/**
+ * `sealog encryption …`: the phases, one way (SPEC §2, §12).
+ *
+ * Both enables are idempotent: called again they say so, with the original index. So the command asks
+ * again by itself, for a minute, where the outcome is open. There is no way back, and `disable` says
+ * that. Proof: `test/e2e/Admin.test.ts`.
+ */
+
+import * as Argument from "effect/cli/Argument"
+import * as Command from "effect/cli/Command"
+import * as Flag from "effect/cli/Flag"
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import * as Schema from "effect/Schema"
+import type { SurveyedNode } from "../../../domain/api/AdminApi.ts"
+import { EncryptionDisableUnsupported } from "../../../domain/encryption/Errors.ts"
+import { KeyId } from "../../../domain/Ids.ts"
+import type * as RpcClientSocket from "../../client/RpcClientSocket.ts"
+import * as CommandClient from "../Client.ts"
+import * as CommandFailure from "../Failure.ts"
+import * as CommandOutput from "../Output.ts"
+import * as Progress from "../Progress.ts"
+import * as CommandEncryptionAudit from "./Audit.ts"
+import * as CommandEncryptionEnable from "./Enable.ts"
+import * as EncryptionPhases from "./Phases.ts"
+import * as CommandEncryptionRecovery from "./Recovery.ts"
+import * as CommandEncryptionRewrite from "./Rewrite.ts"
+import * as CommandEncryptionScrub from "./Scrub.ts"
+import * as CommandEncryptionSlot from "./Slot.ts"
+import * as EncryptionTables from "./Tables.ts"
+
+const status = Command.make(
+  "status",
+  CommandClient.flags,
+  Effect.fnUntraced(function* (given) {
+    const client = yield* CommandClient.connect(given)
+    const own = yield* client.encryptionStatus
+    const nodes = (yield* client.encryptionSurvey).map((node) =>
+      node.id === own.memberId ? reachedAt(node, client.endpoint()) : node
+    )
+    yield* CommandOutput.answer({
+      json: { ...own, nodes },
+      text: EncryptionTables.textOf(nodes)
+    })
+  }, Effect.scoped)
+).pipe(
+  Command.withDescription("Show phase, keys, epochs, barrier and the last cutover of every node")
+)
+
+/** A node does not know at which of its addresses its clients reach it. */
+const reachedAt = (node: SurveyedNode, endpoint: string | undefined): SurveyedNode =>
+  endpoint === undefined ? node : { ...node, endpoint }
+
+const enableStorageEnvelope = Command.make(
+  "enable-storage-envelope",
+  CommandClient.flags,
+  Effect.fnUntraced(function* (given) {
+    const client = yield* CommandClient.connect(given)
+    yield* CommandOutput.answer(yield* EncryptionPhases.storageEnvelope(client))
+  }, Effect.scoped)
+).pipe(Command.withDescription("Phase 0 to 1: seal values in the state store"))
+
+/** Fails like the cutover would. */
+const rehearse = Effect.fnUntraced(function* (client: RpcClientSocket.Client) {
+  const { failure, json, text } = yield* EncryptionPhases.rehearsal(client)
+  const refusal = failure === undefined ? {} : CommandFailure.jsonOf(failure)
+  yield* CommandOutput.answer({ json: { ...json, ...refusal }, text })
+  if (failure !== undefined) return yield* new CommandFailure.AnswerTellsFailure({ cause: failure })
+})
+
+const enableRaftEnvelope = Command.make(
+  "enable-raft-envelope",
+  {
+    ...CommandClient.flags,
+    dryRun: Flag.Boolean("dry-run").pipe(
+      Flag.withDescription("Ask every node whether it can take part, and propose nothing"),
+      Flag.withDefault(false)
+    )
+  },
+  Effect.fnUntraced(function* (given) {
+    const client = yield* CommandClient.connect(given)
+    if (given.dryRun) return yield* rehearse(client)
+    yield* CommandOutput.answer(yield* EncryptionPhases.raftEnvelope(client))
+  }, Effect.scoped)
+).pipe(Command.withDescription("Phase 1 to 2: seal the entries of the log, live"))
+
+const purpose = Flag.Literals("purpose", ["storage", "raft"]).pipe(
+  Flag.withDescription("storage: seals values; raft: seals the entries of the log")
+)
+const replaces = Flag.optional(
+  Flag.Int("replaces").pipe(
+    Flag.filterMap(
+      Option.liftPredicate(Schema.is(KeyId)),
+      (given) => `Expected the id of a key, not ${given}`
+    ),
+    Flag.withDescription("rotate only if this key is the active one still: a command to repeat")
+  )
+)
+
+const rotateDek = Command.make(
+  "rotate-dek",
+  { purpose, replaces, ...CommandClient.flags },
+  Effect.fnUntraced(function* (given) {
+    const client = yield* CommandClient.connect(given)
+    const { purpose } = given
+    const done = yield* client
+      .rotateDek(
+        Option.match(given.replaces, {
+          onNone: () => ({ purpose }),
+          onSome: (replaces) => ({ purpose, replaces })
+        })
+      )
+      .pipe(Progress.untilAnswered)
+    const { index, keyId, replacedKeyId } = done
+    yield* CommandOutput.answer({
+      json: done,
+      text: done.wasAlreadyRotated
+        ? `${purpose} key ${replacedKeyId} was already rotated; key ${keyId} is active, since index ${index}`
+        : `${purpose} key ${replacedKeyId} rotated at index ${index}; key ${keyId} is active, and ${replacedKeyId} stays for reading`
+    })
+  }, Effect.scoped)
+).pipe(Command.withDescription("Make a new data key the active one; the old one stays for reading"))
+
+const retireDek = Command.make(
+  "retire-dek",
+  {
+    keyId: Argument.Int("key").pipe(
+      Argument.filterMap(
+        Option.liftPredicate(Schema.is(KeyId)),
+        (given) => `Expected the id of a key, not ${given}`
+      )
+    ),
+    locksOutClients: Flag.Boolean("lock-out-clients").pipe(
+      Flag.withDescription("Retire it although some access files may still need it"),
+      Flag.withDefault(false)
+    ),
+    ...CommandClient.flags
+  },
+  Effect.fnUntraced(function* (given) {
+    const { keyId, locksOutClients } = given
+    const client = yield* CommandClient.connect(given)
+    yield* CommandEncryptionAudit.looking(client)(client.retireDek(keyId, { locksOutClients }))
+    yield* CommandOutput.answer({
+      json: { keyId },
+      text: locksOutClients
+        ? `key ${keyId} is retired, and no node can open with it`
+        : `key ${keyId} is retired: nothing needs it, and no node can open with it`
+    })
+  }, Effect.scoped)
+).pipe(Command.withDescription("Forget a data key, once no member has anything under it"))
+
+/** No node need be asked; an endpoint is taken as by the other commands. */
+const disable = Command.make("disable", CommandClient.flags, () =>
+  Effect.fail(new EncryptionDisableUnsupported({}))
+).pipe(Command.withDescription("Refuses: there is no way back"))
+
+export const command = Command.make("encryption").pipe(
+  Command.withDescription("Show and advance the encryption phases"),
+  Command.withSubcommands([
+    status,
+    CommandEncryptionEnable.command,
+    enableStorageEnvelope,
+    enableRaftEnvelope,
+    rotateDek,
+    retireDek,
+    CommandEncryptionSlot.rotateKek,
+    CommandEncryptionSlot.command,
+    CommandEncryptionRecovery.command,
+    CommandEncryptionAudit.command,
+    CommandEncryptionScrub.command,
+    CommandEncryptionRewrite.command,
+    disable
+  ])
+)

@@ -1,0 +1,56 @@
+/**
+ * `sealog encryption recovery verify`: does that KEK open everything, with no node running (SPEC §18)?
+ *
+ * For the drill with the recovery key: on a copy of a data directory, or on a snapshot file. Nothing is
+ * changed. Proof: `test/e2e/RecoveryKey.test.ts`.
+ */
+import * as Command from "effect/cli/Command"
+import * as Flag from "effect/cli/Flag"
+import * as Data from "effect/Data"
+import * as Effect from "effect/Effect"
+import * as CommandClient from "../Client.ts"
+import * as CommandFlags from "../Flags.ts"
+import * as KekSource from "../KekSource.ts"
+import * as CommandOutput from "../Output.ts"
+import * as CommandSnapshot from "../Snapshot.ts"
+
+/** There has to be something to open, and one thing at a time. */
+export class NothingToOpen extends Data.TaggedError("NothingToOpen") {
+  override get message() {
+    return "give either --data-dir with a copy of a data directory, or --file with a snapshot"
+  }
+}
+
+const verify = Command.make(
+  "verify",
+  {
+    directory: CommandClient.given(
+      CommandFlags.dataDirectory.pipe(Flag.withDescription("Copy of the data directory of a node"))
+    ),
+    file: CommandClient.given(
+      Flag.String("file").pipe(Flag.withMetavar("FILE"), Flag.withDescription("Snapshot file"))
+    ),
+    fingerprint: CommandSnapshot.fingerprint,
+    ...KekSource.flags
+  },
+  Effect.fnUntraced(function* ({ directory, file, fingerprint, ...given }) {
+    const kek = yield* KekSource.load(given)
+    if ((directory === undefined) === (file === undefined)) return yield* new NothingToOpen()
+    const { ofDirectory, ofFile } = yield* Effect.promise(() => import("../RecoveryDrill.ts"))
+    const opened =
+      directory === undefined
+        ? yield* ofFile(file!, kek, fingerprint)
+        : { ...(yield* ofDirectory(directory, kek)), authenticated: undefined }
+    const { authenticated, clusterId, dataKeys } = opened
+    const note = authenticated === false ? `; ${CommandSnapshot.unauthenticatedNote}` : ""
+    yield* CommandOutput.answer({
+      json: opened,
+      text: `that KEK opens all ${dataKeys} data keys of cluster ${clusterId}${note}`
+    })
+  })
+).pipe(Command.withDescription("Open every data key in a copy or a snapshot, with that KEK alone"))
+
+export const command = Command.make("recovery").pipe(
+  Command.withDescription("Try a recovery key before it is needed"),
+  Command.withSubcommands([verify])
+)

@@ -1,0 +1,259 @@
+/**
+ * `sealog encryption slot list|add|remove` and `sealog encryption rotate-kek`: which KEKs open the cluster
+ * (SPEC §18).
+ *
+ * A KEK never leaves the machine on which the command runs: the cluster gets its public half. What must never
+ * happen: an operator removes an old KEK that a member may still need; a recovery key opens the cluster and
+ * nobody has its digits. Proof: `test/e2e/RotateKek.test.ts`,
+ * `test/layers/command/encryption/Slot.test.ts`.
+ */
+import { randomFillSync } from "node:crypto"
+import * as Cause from "effect/Cause"
+import * as Argument from "effect/cli/Argument"
+import * as Command from "effect/cli/Command"
+import * as Flag from "effect/cli/Flag"
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import * as Schema from "effect/Schema"
+import * as FailureMeaning from "../../../domain/api/FailureMeaning.ts"
+import { KeyEncryptionKey } from "../../../domain/encryption/DataKey.ts"
+import { EncryptionNotBootstrapped } from "../../../domain/encryption/Errors.ts"
+import { type KeySlot, SlotName } from "../../../domain/encryption/KeySlot.ts"
+import * as RecoveryKey from "../../../domain/encryption/RecoveryKey.ts"
+import { SlotRefused } from "../../../domain/encryption/SlotErrors.ts"
+import * as RpcIdempotent from "../../client/Idempotent.ts"
+import type * as RpcClientSocket from "../../client/RpcClientSocket.ts"
+import * as MonotonicClock from "../../MonotonicClock.ts"
+import * as CommandClient from "../Client.ts"
+import * as KekSource from "../KekSource.ts"
+import * as CommandOutput from "../Output.ts"
+import * as Progress from "../Progress.ts"
+import * as CommandRenewKey from "../RenewKey.ts"
+import * as SlotTables from "./SlotTables.ts"
+
+type Client = RpcClientSocket.Client
+
+const slotNameOf = Argument.filterMap(
+  Option.liftPredicate(Schema.is(SlotName)),
+  () => "Expected 1 to 24 characters of A-Z a-z 0-9 _ . -"
+)
+const name = Argument.String("NAME").pipe(
+  slotNameOf,
+  Argument.withDescription("What you call the slot")
+)
+
+const lookMillis = 200
+const waitMillisMax = 30_000
+/** Members that run apply the change within this time, so nothing is said before. */
+const quietMillis = 2_000
+
+interface Waiting {
+  /** Members that may still need what was there before the change. */
+  readonly names: ReadonlyArray<string>
+  /** Those of them that do not answer. */
+  readonly silent: ReadonlyArray<string>
+}
+
+/** Members that may still need what was there before this entry, once every member had some time. */
+const past = Effect.fnUntraced(function* (client: Client, index: number) {
+  const nowMillis = yield* MonotonicClock.now
+  const fromMillis = nowMillis()
+  const isOver = (millis: number) => nowMillis() - fromMillis >= millis
+  const look = Effect.map(
+    client.encryptionSurvey,
+    (nodes): Waiting => ({
+      names: SlotTables.waitsFor(nodes, index),
+      silent: nodes.flatMap(({ nodeName, status }) => (status === undefined ? [nodeName] : []))
+    })
+  )
+  const lookUntil = (until: (waiting: Waiting) => boolean) =>
+    look.pipe(
+      Effect.tap((waiting) => (until(waiting) ? Effect.void : Effect.sleep(lookMillis))),
+      Effect.repeat({ until })
+    )
+  const first = yield* lookUntil(
+    ({ names, silent }) => names.length === 0 || silent.length > 0 || isOver(quietMillis)
+  )
+  if (first.names.length === 0) return first.names
+  yield* CommandOutput.complain(waitingText(first))
+  const last = yield* lookUntil(({ names }) => names.length === 0 || isOver(waitMillisMax)).pipe(
+    Progress.during("waiting for the members to apply the change")
+  )
+  return last.names
+})
+
+const waitingText = ({ names, silent }: Waiting): string => {
+  const reason =
+    silent.length === 0
+      ? ""
+      : `: ${silent.join(", ")} ${silent.length === 1 ? "does" : "do"} not answer`
+  return `waiting up to ${waitMillisMax / 1_000} s for ${names.join(", ")} to apply the change${reason}`
+}
+
+const waitsText = (names: ReadonlyArray<string>): string =>
+  names.length === 0
+    ? ""
+    : `\n${names.join(", ")} ${names.length === 1 ? "has" : "have"} not applied the change yet: leave the KEK there as it is until \`encryption slot list\` no longer names ${names.length === 1 ? "that node" : "those nodes"}`
+
+const list = Command.make(
+  "list",
+  CommandClient.flags,
+  Effect.fnUntraced(function* (given) {
+    const client = yield* CommandClient.connect(given)
+    const nodes = yield* client.encryptionSurvey
+    yield* CommandOutput.answer({ json: SlotTables.jsonOf(nodes), text: SlotTables.textOf(nodes) })
+  }, Effect.scoped)
+).pipe(
+  Command.withDescription(
+    "Show which KEKs open the cluster, and which of them each node has read last"
+  )
+)
+
+const recovery = Flag.Boolean("recovery").pipe(
+  Flag.withDescription("Make a recovery key, and show it this once"),
+  Flag.withDefault(false)
+)
+
+/** Its KEK is made here, and nobody keeps it but who reads it. */
+const drawnRecovery = Effect.sync(() => {
+  const entropy = randomFillSync(Buffer.allocUnsafeSlow(RecoveryKey.entropyBytes))
+  const { slotKey } = new KeyEncryptionKey(RecoveryKey.kekOf(entropy))
+  const recoveryKey = RecoveryKey.textOf(entropy)
+  entropy.fill(0)
+  return { recoveryKey, publicKey: slotKey }
+})
+
+/** Half of the digits are 128 bits, which is enough. */
+const fingerprintText = (fingerprint: string | undefined): string =>
+  fingerprint
+    ? `\nwrite down the fingerprint of the cluster too: to restore with this key alone, pass --fingerprint ${fingerprint.slice(0, 32)}`
+    : ""
+
+const added = Effect.fnUntraced(function* (client: Client, slot: KeySlot) {
+  const done = yield* Progress.untilAnswered(RpcIdempotent.ask(client.addSlot(slot)))
+  return { ...slot, ...done }
+})
+
+/** Of a slot that may be there although the request for it has failed, or was interrupted. */
+const isMaybeThere = (cause: Cause.Cause<{ readonly _tag: string }>): boolean =>
+  Option.match(Cause.findErrorOption(cause), { onNone: () => true, onSome: FailureMeaning.isOpen })
+
+/**
+ * Shows the digits before the slot is there. Programs get one answer, at the end: if the command ends before
+ * it and the slot may be there, they get the key alone.
+ */
+const addRecovery = Effect.fnUntraced(function* (client: Client, name: KeySlot["name"]) {
+  const { publicKey, recoveryKey } = yield* drawnRecovery
+  const { fingerprint, kek, keys } = yield* client.encryptionStatus
+  if (keys.length === 0) return yield* new EncryptionNotBootstrapped({})
+  if (kek?.slots.some((slot) => slot.name === name) === true) {
+    return yield* new SlotRefused({ slotName: name, reason: "nameTaken" })
+  }
+  const slot: KeySlot = { name, kind: "recovery", publicKey }
+  const key = { recoveryKey, ...(fingerprint && { fingerprint }) }
+  const isJson = yield* CommandOutput.Json
+  if (!isJson) {
+    yield* CommandOutput.line(
+      `the recovery key for slot ${name}, which nobody can show again:\n\n  ${recoveryKey}\n\nwrite it down, and try it with \`encryption recovery verify\`${fingerprintText(fingerprint)}`
+    )
+  }
+  const keyAlone = isJson
+    ? Effect.ignore(CommandOutput.line(JSON.stringify({ ...slot, ...key })))
+    : Effect.void
+  const done = yield* Effect.onError(added(client, slot), (cause) =>
+    isMaybeThere(cause) ? keyAlone : Effect.void
+  )
+  const waitsFor = yield* Effect.onError(past(client, done.index), () => keyAlone)
+  yield* CommandOutput.answer({
+    json: { ...done, waitsFor, ...key },
+    text: `slot ${name} is there: its recovery key opens the cluster${waitsText(waitsFor)}`
+  })
+})
+
+const add = Command.make(
+  "add",
+  { name, recovery, ...KekSource.flags, ...CommandClient.flags },
+  Effect.fnUntraced(function* ({ name, recovery, ...given }) {
+    if (recovery) return yield* addRecovery(yield* CommandClient.connect(given), name)
+    const { slotKey: publicKey } = yield* KekSource.load(given)
+    const client = yield* CommandClient.connect(given)
+    const done = yield* added(client, { name, kind: "node", publicKey })
+    const waitsFor = yield* past(client, done.index)
+    yield* CommandOutput.answer({
+      json: { ...done, waitsFor },
+      text: `nodes can start with the KEK in slot ${name}${waitsText(waitsFor)}`
+    })
+  }, Effect.scoped)
+).pipe(Command.withDescription("Let another KEK open the cluster, beside those that do"))
+
+/** The rest of them goes on; what is sealed from now on they do not open. */
+const removed = Effect.fnUntraced(function* (client: Client, names: ReadonlyArray<string>) {
+  const done = yield* Progress.untilAnswered(RpcIdempotent.ask(client.removeSlots(names)))
+  const waitsFor = yield* past(client, done.index)
+  const { keys } = yield* client.encryptionStatus
+  // An earlier release does not renew the key of the cluster.
+  const renewed = done.fingerprint && {
+    fingerprint: done.fingerprint,
+    clients: (yield* client.accesses).map(({ name }) => name)
+  }
+  const files = renewed?.clients.length
+    ? `\n${CommandRenewKey.textOf(renewed)}; until then they trust anyone who has an old KEK and an old copy`
+    : ""
+  const exposedKeys = keys.filter(({ isExposed }) => isExposed).map(({ id }) => id)
+  const rest =
+    exposedKeys.length === 0
+      ? ""
+      : `\nwhoever has them and an old copy can still read what is under the data keys ${exposedKeys.join(", ")}: be rid of them with \`encryption rewrite\`, \`encryption scrub --again\`, and \`encryption retire-dek\` for each`
+  return {
+    json: { ...done, ...renewed, waitsFor, exposedKeys },
+    text: `${waitsText(waitsFor)}${files}${rest}`
+  }
+})
+
+const remove = Command.make(
+  "remove",
+  { names: Argument.variadic(name, { min: 1 }), ...CommandClient.flags },
+  Effect.fnUntraced(function* ({ names, ...given }) {
+    const client = yield* CommandClient.connect(given)
+    const { json, text } = yield* removed(client, names)
+    const what =
+      json.removed.length === 0 ? "there was no such slot" : `removed: ${json.removed.join(", ")}`
+    yield* CommandOutput.answer({ json, text: `${what}; both data keys are new${text}` })
+  }, Effect.scoped)
+).pipe(Command.withDescription("Let a KEK open nothing new any more, without having it"))
+
+export const command = Command.make("slot").pipe(
+  Command.withDescription("Say which KEKs open the cluster"),
+  Command.withSubcommands([list, add, remove])
+)
+
+const keep = Flag.String("keep").pipe(
+  Flag.withMetavar("NAME"),
+  Flag.withDescription("A slot that stays beside the new one; recovery keys stay anyhow"),
+  Flag.atLeast(0)
+)
+
+export const rotateKek = Command.make(
+  "rotate-kek",
+  { name, keep, ...KekSource.flags, ...CommandClient.flags },
+  Effect.fnUntraced(function* ({ keep, name, ...given }) {
+    const { slotKey: publicKey } = yield* KekSource.load(given)
+    const client = yield* CommandClient.connect(given)
+    const slot: KeySlot = { name, kind: "node", publicKey }
+    const { index } = yield* Progress.untilAnswered(RpcIdempotent.ask(client.addSlot(slot)))
+    const waitsFor = yield* past(client, index)
+    if (waitsFor.length > 0) return yield* new SlotTables.KekNotTakenIn({ nodes: waitsFor })
+    const { kek } = yield* client.encryptionStatus
+    const others = (kek?.slots ?? []).filter(
+      (slot) => slot.kind === "node" && slot.name !== name && !keep.includes(slot.name)
+    )
+    const { json, text } = yield* removed(
+      client,
+      others.map((slot) => slot.name)
+    )
+    yield* CommandOutput.answer({
+      json: { name, ...json },
+      text: `the KEK in slot ${name} has taken the place of those before it, and both data keys are new${text}`
+    })
+  }, Effect.scoped)
+).pipe(Command.withDescription("Replace the KEK that nodes start with; can be given again"))

@@ -1,0 +1,97 @@
+/**
+ * `sealog kv delete`: one key, or all of a range.
+ *
+ * A range goes in portions, so that others are answered meanwhile; whoever stops it gives it again. What must
+ * never happen: all keys deleted because a variable of a script was empty. Proof:
+ * `test/e2e/KvDelete.test.ts`.
+ */
+
+import * as Arr from "effect/Array"
+import * as Argument from "effect/cli/Argument"
+import * as Command from "effect/cli/Command"
+import type * as GlobalFlag from "effect/cli/GlobalFlag"
+import * as Data from "effect/Data"
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import type * as Scope from "effect/Scope"
+import type { Revision } from "../../../domain/Ids.ts"
+import type * as Span from "../../../domain/kv/Span.ts"
+import * as Limits from "../../../domain/Limits.ts"
+import { KvStore } from "../../../services/KvStore.ts"
+import * as CommandClient from "../Client.ts"
+import * as CommandOutput from "../Output.ts"
+import * as Progress from "../Progress.ts"
+import * as CommandKey from "./Key.ts"
+import * as CommandKvRange from "./Range.ts"
+
+/** Nothing was deleted. */
+class KeysNotNamed extends Data.TaggedError("KeysNotNamed") {
+  override get message() {
+    return "name a key, or the keys of a range by --prefix, --from or --until; an empty --prefix is refused, because it is that of all keys"
+  }
+}
+
+/** Transactions under way at a time. */
+const concurrency = 4
+
+const deleteKey = Effect.fnUntraced(function* (given: CommandClient.Given, key: Uint8Array) {
+  const client = yield* CommandClient.connectToWrite(given)
+  const { deleted, revision } = yield* Progress.untilAnswered(client.delete(key))
+  yield* CommandOutput.answer({
+    json: { deleted, revision },
+    text: deleted ? `deleted at revision ${revision}` : "no such key, nothing deleted"
+  })
+})
+
+const deleteSpan = Effect.fnUntraced(function* (given: CommandClient.Given, span: Span.Span) {
+  const { range, txn } = yield* CommandClient.service(given, KvStore)
+  const progress = yield* Progress.make({ unit: "keys" })
+  let deletedCount = 0
+  let revision = 0 as Revision
+  const deleted = Effect.fnUntraced(function* (keys: ReadonlyArray<Uint8Array>) {
+    const onSuccess = keys.map((key) => ({ _tag: "Delete", key }) as const)
+    const answer = yield* txn({ compares: [], onSuccess, onFailure: [] })
+    const count = answer.results.filter((each) => each._tag === "Deleted" && each.deleted).length
+    deletedCount += count
+    progress.add(count)
+    revision = Math.max(revision, answer.revision) as Revision
+  })
+  let continuation: Uint8Array | undefined
+  do {
+    const page = yield* range({
+      ...{ span, limit: Limits.rangeEntriesMax },
+      ...(continuation === undefined ? {} : { continuation })
+    })
+    const keys = page.entries.map(({ key }) => key)
+    const portions = Arr.chunksOf(keys, Limits.transactionOperationsMax)
+    yield* Effect.forEach(portions, deleted, { concurrency, discard: true })
+    revision = Math.max(revision, page.revision) as Revision
+    continuation = page.continuation
+  } while (continuation !== undefined)
+  yield* CommandOutput.answer({
+    json: { deletedCount, revision },
+    text: `deleted ${deletedCount} ${deletedCount === 1 ? "key" : "keys"}, the last at revision ${revision}`
+  })
+})
+
+export const command = Command.make(
+  "delete",
+  { key: Argument.optional(CommandKey.key), ...CommandKvRange.spanFlags },
+  Effect.fnUntraced(function* ({
+    key,
+    ...given
+  }): Effect.fn.Return<void, Error, GlobalFlag.Setting.Identifier<"json"> | Scope.Scope> {
+    yield* CommandKvRange.eitherOr(key, given)
+    if (Option.isSome(key)) {
+      return yield* deleteKey(given, yield* CommandKey.bytesOf(key.value, given.isBase64))
+    }
+    const span = yield* CommandKvRange.spanOf(given)
+    const isNamed = span._tag === "Prefix" ? span.prefix.length > 0 : CommandKvRange.isGiven(given)
+    if (!isNamed) return yield* new KeysNotNamed()
+    yield* deleteSpan(given, span)
+  }, Effect.scoped)
+).pipe(
+  Command.withDescription(
+    "Delete a key, or all keys of a range; deleting what does not exist is no error"
+  )
+)

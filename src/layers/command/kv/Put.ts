@@ -1,0 +1,103 @@
+/**
+ * `sealog kv put`: a value from the command line, from a file or from a pipe, byte for byte.
+ *
+ * What other users of a machine may not see does not belong on a command line. Proof:
+ * `test/e2e/KvBytes.test.ts`.
+ */
+import * as Argument from "effect/cli/Argument"
+import * as Command from "effect/cli/Command"
+import * as Flag from "effect/cli/Flag"
+import * as Data from "effect/Data"
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import * as Limits from "../../../domain/Limits.ts"
+import * as CommandArguments from "../Arguments.ts"
+import * as CommandClient from "../Client.ts"
+import * as InputFile from "../InputFile.ts"
+import * as CommandLease from "../Lease.ts"
+import * as CommandOutput from "../Output.ts"
+import * as Progress from "../Progress.ts"
+import * as SystemReason from "../SystemReason.ts"
+import * as CommandKey from "./Key.ts"
+
+class ValueNotGivenOnce extends Data.TaggedError("ValueNotGivenOnce") {
+  override get message() {
+    return "give the value once: as VALUE, with --file FILE, or as - for stdin"
+  }
+}
+
+class ValueReadFailure extends Data.TaggedError("ValueReadFailure")<{
+  readonly from: string
+  readonly cause: Error
+}> {
+  override get message() {
+    return `the value could not be read from ${this.from} (${SystemReason.of(this.cause)})`
+  }
+}
+
+class ValueInputTooLarge extends Data.TaggedError("ValueInputTooLarge")<{
+  readonly from: string
+  readonly bytesMax: number
+}> {
+  override get message() {
+    return `${this.from} has more than the ${this.bytesMax} bytes that a value may have; split it over several keys`
+  }
+}
+
+const readFrom = Effect.fnUntraced(function* (path: string) {
+  const from = path === "-" ? "stdin" : path
+  const failed = (cause: Error) => new ValueReadFailure({ from, cause })
+  const input = yield* Effect.mapError(InputFile.open(path), failed)
+  const bytesMax = Limits.valueBytesMax
+  const read = InputFile.readAll(input, {
+    bytesMax,
+    tooLarge: () => new ValueInputTooLarge({ from, bytesMax })
+  })
+  return yield* Effect.mapError(read, (error) =>
+    error._tag === "ValueInputTooLarge" ? error : failed(error)
+  )
+})
+
+/** A dash is stdin, except behind `--`, where what begins with a dash is given as it is. */
+const valueOf = Effect.fnUntraced(function* (given: {
+  readonly value: Option.Option<string>
+  readonly file: Option.Option<string>
+}) {
+  const [value, file] = [Option.getOrUndefined(given.value), Option.getOrUndefined(given.file)]
+  if ((value === undefined) === (file === undefined)) return yield* new ValueNotGivenOnce()
+  if (file !== undefined) return yield* readFrom(file)
+  if (value === "-" && !CommandArguments.isLastLiteral(yield* CommandArguments.typed)) {
+    return yield* readFrom(value)
+  }
+  return new TextEncoder().encode(value)
+})
+
+export const command = Command.make(
+  "put",
+  {
+    key: CommandKey.key,
+    value: Argument.String("VALUE").pipe(
+      Argument.withDescription("Text; - for stdin"),
+      Argument.optional
+    ),
+    file: Flag.String("file").pipe(
+      Flag.withMetavar("FILE"),
+      Flag.withDescription(
+        "The value is what the file has, byte for byte, its last line end too; - for stdin"
+      ),
+      Flag.optional
+    ),
+    lease: CommandLease.flag,
+    isBase64: CommandKey.isBase64,
+    ...CommandClient.flags
+  },
+  Effect.fnUntraced(function* (given) {
+    const key = yield* CommandKey.bytesOf(given.key, given.isBase64)
+    const value = yield* valueOf(given)
+    const client = yield* CommandClient.connectToWrite(given)
+    const { revision } = yield* Progress.untilAnswered(
+      client.put(key, value, { lease: given.lease })
+    )
+    yield* CommandOutput.answer({ json: { revision }, text: `revision ${revision}` })
+  }, Effect.scoped)
+).pipe(Command.withDescription("Store a value; `--` before values that begin with a dash"))

@@ -1,0 +1,89 @@
+/**
+ * What a node that is being served tells about itself, from before it has a cluster until it has stopped:
+ * health to anybody, metrics on its machine, and elsewhere to clients with that role.
+ *
+ * Proof: `test/e2e/Metrics.test.ts`, `test/e2e/Certificate.test.ts`.
+ */
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Option from "effect/Option"
+import * as Scope from "effect/Scope"
+import * as Judgement from "../../../domain/access/Judgement.ts"
+import * as Operations from "../../../domain/api/Operations.ts"
+import type * as Endpoint from "../../../domain/Endpoint.ts"
+import { AccessDenied } from "../../../domain/grants/Errors.ts"
+import type { Pin } from "../../../domain/Ids.ts"
+import { AccessAdmin } from "../../../services/AccessAdmin.ts"
+import { AppliedState } from "../../../services/AppliedState.ts"
+import { ClusterKey } from "../../../services/ClusterKey.ts"
+import { NodeStatus } from "../../../services/NodeStatus.ts"
+import { ServerCertificate } from "../../../services/ServerCertificate.ts"
+import * as DeniedRequests from "../../rpc/DeniedRequests.ts"
+import { ServerKeys } from "../../socket/ServerKeys.ts"
+import * as MetricsServer from "../../telemetry/MetricsServer.ts"
+import { NodeHealth } from "../../telemetry/NodeHealth.ts"
+import * as ProcessMetrics from "../../telemetry/ProcessMetrics.ts"
+
+const request = Operations.metrics
+
+const notProven = new AccessDenied({ reason: "notProven" })
+
+/** By what an open node knows. */
+const judgeOf = Effect.gen(function* () {
+  const applied = yield* AppliedState
+  const denied = yield* DeniedRequests.make
+  const { saw } = yield* AccessAdmin
+  return (pin: Pin | undefined, hostName: string): AccessDenied | undefined => {
+    const { access } = applied.members
+    const caller: Judgement.Caller | undefined = pin && { _tag: "Client", pin }
+    const refusal =
+      caller === undefined ? notProven : Judgement.refusalOf(access, caller, request, undefined)
+    if (pin !== undefined) saw(pin, hostName)
+    if (refusal === undefined) return undefined
+    denied(request, caller === undefined ? "a stranger" : Judgement.nameOf(access, caller), refusal)
+    return refusal
+  }
+})
+
+export interface Options {
+  readonly metricsListen: Endpoint.Endpoint | undefined
+  /** On a loopback address too. */
+  readonly metricsNeedAccess: boolean
+}
+
+export const make = Effect.fnUntraced(function* (options: Options) {
+  const { metricsListen: listen, metricsNeedAccess } = options
+  const scope = yield* Effect.scope
+  const certificate = Option.getOrUndefined(yield* Effect.serviceOption(ServerCertificate))
+  const health = new NodeHealth()
+  let node:
+    | { readonly key: ClusterKey["Service"]; readonly judge: MetricsServer.Guard["refusalOf"] }
+    | undefined
+  const guard: MetricsServer.Guard = {
+    isNeededLocally: metricsNeedAccess,
+    keys: new ServerKeys({
+      certificate,
+      cluster: { current: () => node?.key.current(), all: () => node?.key.all() ?? [] }
+    }),
+    refusalOf: (pin, hostName) => (node === undefined ? notProven : node.judge(pin, hostName))
+  }
+  const open = Effect.gen(function* () {
+    if (listen === undefined) return undefined
+    yield* Layer.build(ProcessMetrics.layer)
+    return yield* MetricsServer.serve(listen, health, guard)
+  })
+  return {
+    health,
+    /**
+     * Opens the port, for whoever needs it first: a directory that has to wait for its cluster, else the
+     * node whose guards have passed. It closes after the socket of the requests: a node's last minutes can
+     * be watched.
+     */
+    metrics: yield* Effect.cached(Scope.provide(open, scope)),
+    /** Every guard of the node has passed. */
+    opened: Effect.gen(function* () {
+      health.opened(yield* NodeStatus)
+      node = { key: yield* ClusterKey, judge: yield* judgeOf }
+    })
+  }
+})

@@ -1,0 +1,103 @@
+/** SPEC §18: whatever is left is told to people, each thing once, and who did not answer. */
+import { describe, expect, it } from "vitest"
+import type { AuditedMember, ClusterAudit } from "../../../../src/domain/api/AuditApi.ts"
+import * as FileHistory from "../../../../src/domain/audit/FileHistory.ts"
+import type { MemberAudit } from "../../../../src/domain/audit/MemberAudit.ts"
+import type { KeyId } from "../../../../src/domain/Ids.ts"
+import { isClean } from "../../../../src/layers/command/encryption/Audit.ts"
+import * as AuditTable from "../../../../src/layers/command/encryption/AuditTable.ts"
+
+const none = { clearCount: 0, unreadableCount: 0, sealed: [] }
+const clean = {
+  appliedIndex: 40,
+  storageEnvelopeIndex: 10,
+  cutoverIndex: 12,
+  entries: { ...none, sealed: [{ keyId: 7 as KeyId, count: 3 }] },
+  values: none,
+  results: none,
+  remains: []
+} as unknown as MemberAudit
+
+const member = (nodeName: string, found: Partial<MemberAudit> = {}) =>
+  ({ nodeName, role: "voter", audit: { ...clean, ...found } }) as AuditedMember
+
+const clusterOf = (...members: ReadonlyArray<AuditedMember>) =>
+  ({ clusterId: "c", isConfirmed: true, members }) as unknown as ClusterAudit
+
+const told = (cluster: ClusterAudit) => AuditTable.textOf(cluster, isClean(cluster))
+const linesOf = (cluster: ClusterAudit) =>
+  told(cluster)
+    .split("\n")
+    .map((line) => line.replace(/ {2,}/g, " | "))
+
+describe("an audit for people", () => {
+  it("says that nothing is left, and what no audit sees", () => {
+    const cluster = clusterOf(member("n1"), member("n2"))
+    expect(isClean(cluster)).toBe(true)
+    const lines = linesOf(cluster)
+    expect(lines).toContain("log entries in clear | 0 | 0")
+    expect(lines).toContain("old bytes in the log's file | clean | clean")
+    expect(lines).toContain("log entries under key 7 | 3 | 3")
+    expect(lines).toContain("nothing is left in clear on any member")
+    expect(told(cluster)).toMatch(/in clear by design: names of keys.*\nout of reach: backups/)
+  })
+
+  it("tells each reason once, with the members that it is about", () => {
+    const clearCount = 2
+    const lines = linesOf(
+      clusterOf(
+        member("n1", { values: { ...none, clearCount }, stateMayKeep: "holdsClear" }),
+        member("n2", { values: { ...none, clearCount, unreadableCount: 1 } }),
+        member("n3", {
+          remains: [
+            { path: "state/4", kind: "otherState" },
+            { path: "a\nb", kind: "unknown" }
+          ]
+        })
+      )
+    )
+    expect(lines).toContain("values in clear | 2 | 2, 1 damaged | 0")
+    expect(lines.filter((line) => /^n1, n2: .*up to index 10 is in clear/.test(line))).toHaveLength(
+      1
+    )
+    expect(lines.some((line) => /^n2: something is damaged/.test(line))).toBe(true)
+    expect(lines.some((line) => /^n3: state\/4 is a state that does not count/.test(line))).toBe(
+      true
+    )
+    expect(lines).toContain('n3: "a\\nb" is no file of the node')
+    expect(lines.at(-1)).toBe("not everything is proven to be encrypted")
+  })
+
+  it.each([
+    [
+      "a member that did not answer",
+      clusterOf(member("n1"), silent("n2")),
+      /^n2: not proven, .*gone/m
+    ],
+    [
+      "a list that nobody confirms",
+      { ...clusterOf(member("n1")), isConfirmed: false },
+      /no leader has/
+    ],
+    ["a list without members", clusterOf(), /not everything/]
+  ] as const)("is not clean: %s", (_, cluster, sentence) => {
+    expect(isClean(cluster)).toBe(false)
+    expect(told(cluster)).toMatch(sentence)
+  })
+
+  it.each(FileHistory.reasons)(
+    "has a sentence for a file that may keep old bytes: %s",
+    (reason) => {
+      for (const found of [{ logMayKeep: reason }, { stateMayKeep: reason }]) {
+        const cluster = clusterOf(member("n1", found))
+        expect(isClean(cluster)).toBe(false)
+        expect(told(cluster)).toMatch(/^n1: the (log|state)'s file may keep old bytes: \w+/m)
+      }
+    }
+  )
+})
+
+function silent(nodeName: string) {
+  const unanswered = { reason: "ConnectionLost", message: "gone" }
+  return { nodeName, role: "voter", unanswered } as AuditedMember
+}

@@ -1,0 +1,56 @@
+/** What `sealog encryption …` answers when it refuses: the way on that fits the state of the cluster. */
+
+import { join } from "node:path"
+import { assert, describe, expect, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import type { EncryptionStatus } from "../../../../src/domain/api/AdminApi.ts"
+import type { KeyPurpose } from "../../../../src/domain/encryption/DataKey.ts"
+import * as Process from "../../../support/ProcessSealog.ts"
+import { servedNode } from "../../../support/ServedNode.ts"
+
+const clusterWithKeys = Effect.gen(function* () {
+  const { address } = yield* servedNode
+  const run = Effect.fnUntraced(function* (...line: ReadonlyArray<string>) {
+    const ended = yield* Process.sealog(...line, "--endpoint", address)
+    assert.strictEqual(ended.code, 0, ended.stderr)
+    return ended
+  })
+  yield* run("encryption", "enable-storage-envelope")
+  const activeKeyOf = Effect.fnUntraced(function* (purpose: KeyPurpose) {
+    const status = Process.json(yield* run("encryption", "status", "--json")) as EncryptionStatus
+    return `${status.keys.find((key) => key.isActive && key.purpose === purpose)?.id}`
+  })
+  const retire = (key: string) =>
+    Process.sealog("encryption", "retire-dek", key, "--endpoint", address)
+  return { activeKeyOf, address, retire, run }
+})
+
+describe("retire-dek", () => {
+  it.live("says of an active key that it is active, and which command replaces it", () =>
+    Effect.gen(function* () {
+      const { activeKeyOf, retire, run } = yield* clusterWithKeys
+      // Values under it would be found, but no rewrite can end that while the key is active.
+      yield* run("kv", "put", "k", "v")
+      for (const purpose of ["storage", "raft"] as const) {
+        const key = yield* activeKeyOf(purpose)
+        expect((yield* retire(key)).stderr).toBe(
+          `sealog: key ${key} is not retired: it is the active ${purpose} key, replace it first with \`sealog encryption rotate-dek --purpose ${purpose}\` (DekNeeded)\n`
+        )
+      }
+    })
+  )
+
+  it.live("names access renew-key if clients know the cluster by the active key", () =>
+    Effect.gen(function* () {
+      const { activeKeyOf, retire, run } = yield* clusterWithKeys
+      const out = join(yield* Process.temporaryDirectory, "admin.access")
+      const key = yield* activeKeyOf("storage")
+      yield* run("access", "add", "ops", "--role", "admin", "--out", out)
+      const refused = yield* Process.sealog("encryption", "retire-dek", key, "--access", out)
+      expect(refused.stderr).toBe(
+        `sealog: key ${key} is not retired: it is the active storage key, and clients know the cluster by a key that is made of it; replace both with \`sealog access renew-key\`, then give clients the new fingerprint (DekNeeded)\n`
+      )
+      expect((yield* retire(key)).stderr).toMatch(/AccessDenied/)
+    })
+  )
+})
