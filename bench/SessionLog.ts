@@ -7,7 +7,7 @@ import * as ProposalEnvelope from "../src/domain/log/ProposalEnvelope.ts"
 import type { SessionId } from "../src/domain/log/Request.ts"
 import type { Entry } from "../src/domain/raft/Entry.ts"
 import * as Node from "../src/layers/node/Node.ts"
-import { RaftLogStore } from "../src/services/RaftLogStore.ts"
+import { RaftLogStore } from "../src/services/storage/RaftLogStore.ts"
 
 export const sessionOf = (number: number): SessionId =>
   number.toString(16).padStart(32, "0") as SessionId

@@ -12,9 +12,9 @@ import * as CsprngNode from "../src/layers/node/CsprngNode.ts"
 import * as Node from "../src/layers/node/Node.ts"
 import * as NodeConfigLive from "../src/layers/node/NodeConfigLive.ts"
 import * as TransportNone from "../src/layers/peer/TransportNone.ts"
-import { Applier } from "../src/services/Applier.ts"
-import type { NodeSettings } from "../src/services/NodeConfig.ts"
-import { StateStore } from "../src/services/StateStore.ts"
+import { Applier } from "../src/services/engine/Applier.ts"
+import type { NodeSettings } from "../src/services/node/NodeConfig.ts"
+import { StateStore } from "../src/services/storage/StateStore.ts"
 
 const kek = randomBytes(32)
 

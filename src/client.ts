@@ -38,12 +38,13 @@ export type { Span as KvSpan } from "./domain/kv/Span.ts"
 export type { Compare as KvCompare, Operation as KvOperation } from "./domain/kv/Txn.ts"
 export type { StoredValue } from "./domain/machine/ValueStore.ts"
 export type { Change as KvChange, ChangeSet as KvChangeSet } from "./domain/watch/Change.ts"
-export { ClusterAdmin, type MemberStatus } from "./services/ClusterAdmin.ts"
+export { ClusterAdmin, type MemberStatus } from "./services/administration/ClusterAdmin.ts"
 /** Every other operation: access, members, audits, scrubs, backups. */
-export { ClusterOperations } from "./services/ClusterOperations.ts"
-export { Cutover } from "./services/Cutover.ts"
-export { Elections, type Leading } from "./services/Elections.ts"
-export { EncryptionAdmin, type EncryptionStatus } from "./services/EncryptionAdmin.ts"
+export { ClusterOperations } from "./services/client/ClusterOperations.ts"
+export { Cutover } from "./services/cutover/Cutover.ts"
+export { EncryptionAdmin, type EncryptionStatus } from "./services/encryption/EncryptionAdmin.ts"
+export { Elections, type Leading } from "./services/locks/Elections.ts"
+export { type Held, type LockFailure, Locks } from "./services/locks/Locks.ts"
 export {
   type KvReadFailure,
   KvStore,
@@ -51,10 +52,9 @@ export {
   type RangeOptions as KvRangeOptions,
   type RangePage as KvRangePage,
   type TxnOptions as KvTxnOptions
-} from "./services/KvStore.ts"
-export { type LeaseStatus, Leases } from "./services/Leases.ts"
-export { type Held, type LockFailure, Locks } from "./services/Locks.ts"
-export { Watch, type WatchFailure, type WatchOptions } from "./services/Watch.ts"
+} from "./services/requests/KvStore.ts"
+export { type LeaseStatus, Leases } from "./services/requests/Leases.ts"
+export { Watch, type WatchFailure, type WatchOptions } from "./services/requests/Watch.ts"
 
 // ── Identifiers ──────────────────────────────────────────────────────────────────────────────────
 

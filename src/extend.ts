@@ -27,23 +27,23 @@ export * as WrappedDek from "./domain/encryption/WrappedDek.ts"
 export * as KeystoreLive from "./layers/encryption/KeystoreLive.ts"
 /** Random bytes of the operating system, which `KeystoreLive` requires. */
 export * as CsprngNode from "./layers/node/CsprngNode.ts"
-export { type FileKey, Keystore, type NewKey } from "./services/Keystore.ts"
+export { type FileKey, Keystore, type NewKey } from "./services/encryption/Keystore.ts"
 
 // ── The quiescence barrier: holds writes off while the cutover is made ───────────────────────────
 
 /** Its decisions, as functions of a state. */
 export * as Barrier from "./domain/cutover/Barrier.ts"
 export * as QuiescenceBarrierLive from "./layers/cutover/QuiescenceBarrierLive.ts"
-export { QuiescenceBarrier } from "./services/QuiescenceBarrier.ts"
+export { QuiescenceBarrier } from "./services/cutover/QuiescenceBarrier.ts"
 
 // ── The wrap flag: says whether new entries are to be sealed ─────────────────────────────────────
 
 export * as WrapFlagLive from "./layers/cutover/WrapFlagLive.ts"
-export { WrapFlag, type WrapFlagCause } from "./services/WrapFlag.ts"
+export { WrapFlag, type WrapFlagCause } from "./services/cutover/WrapFlag.ts"
 
 // ── The sidecar: the replicated encryption state, as this node has applied it ────────────────────
 
 /** What it holds; `phase` says how far encryption is. */
 export * as SidecarState from "./domain/encryption/SidecarState.ts"
 export * as SidecarLive from "./layers/engine/SidecarLive.ts"
-export { type AppliedEncryption, Sidecar } from "./services/Sidecar.ts"
+export { type AppliedEncryption, Sidecar } from "./services/engine/Sidecar.ts"

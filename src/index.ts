@@ -30,7 +30,7 @@ export * as Sealog from "./layers/node/Sealog.ts"
 export { untilHalted } from "./layers/node/UntilHalted.ts"
 /** The disk of a node in memory: crash it, fault it, open it again. */
 export { type JournalRecord, MemoryDisk } from "./layers/storage/MemoryDisk.ts"
-export type { NodeDurations, NodeSettings, NodeSettingsInput } from "./services/NodeConfig.ts"
+export type { NodeDurations, NodeSettings, NodeSettingsInput } from "./services/node/NodeConfig.ts"
 
 // ── What you call ────────────────────────────────────────────────────────────────────────────────
 
@@ -55,26 +55,26 @@ export * as KvValues from "./layers/program/KvValues.ts"
 export * as SealogKeyValueStore from "./layers/program/SealogKeyValueStore.ts"
 /** `subscribe`: a watch that is in place when the call returns. */
 export * as SealogWatch from "./layers/program/SealogWatch.ts"
-/** What they answer, by name. */
-export type { KeyStatus, KvDeleted, KvPut, KvTxn, LastCutover } from "./services/Answers.ts"
-/** One node, as a rehearsal of the cutover has found it. */
-export type { Surveyed } from "./services/CapabilityGate.ts"
 /** Members, and who leads: adding, removing, handing over. */
 export {
   type AddRequest as MemberAddRequest,
   ClusterAdmin,
   type MemberChanged,
   type MemberStatus
-} from "./services/ClusterAdmin.ts"
+} from "./services/administration/ClusterAdmin.ts"
+/** Who leads, now and from here on. */
+export { type Leader, Leadership } from "./services/administration/Leadership.ts"
+/** Everything that is stored, under the active key. */
+export type { RewriteBegun } from "./services/cleanup/Resealing.ts"
 /** Phase 1 → 2, live, at one exact index of the log. */
 export {
   Cutover,
   type CutoverDone,
   type CutoverFailure,
   type CutoverRehearsal
-} from "./services/Cutover.ts"
-/** One leader among many processes, known to all. */
-export { Elections, type Leading } from "./services/Elections.ts"
+} from "./services/cutover/Cutover.ts"
+/** One node, as a rehearsal of the cutover has found it. */
+export type { Surveyed } from "./services/encryption/CapabilityGate.ts"
 /** Phase 0 → 1, the rotation of DEKs, and the status of encryption. */
 export {
   type DekRotated,
@@ -85,7 +85,20 @@ export {
   type SlotAdded,
   type SlotsRemoved,
   type StorageEnvelopeEnabled
-} from "./services/EncryptionAdmin.ts"
+} from "./services/encryption/EncryptionAdmin.ts"
+/** One leader among many processes, known to all. */
+export { Elections, type Leading } from "./services/locks/Elections.ts"
+/** One at a time, over as many processes as there are. */
+export { type Held, type LockFailure, Locks } from "./services/locks/Locks.ts"
+export { NodeStatus } from "./services/node/NodeStatus.ts"
+/** What they answer, by name. */
+export type {
+  KeyStatus,
+  KvDeleted,
+  KvPut,
+  KvTxn,
+  LastCutover
+} from "./services/requests/Answers.ts"
 export {
   type KvReadFailure,
   KvStore,
@@ -97,20 +110,17 @@ export {
   type Room as KvRoom,
   type TxnOptions as KvTxnOptions,
   type WriteOptions as KvWriteOptions
-} from "./services/KvStore.ts"
-/** Who leads, now and from here on. */
-export { type Leader, Leadership } from "./services/Leadership.ts"
+} from "./services/requests/KvStore.ts"
 /** Keys that go with whoever has put them. */
-export { type LeaseStatus, Leases } from "./services/Leases.ts"
-/** One at a time, over as many processes as there are. */
-export { type Held, type LockFailure, Locks } from "./services/Locks.ts"
-export { NodeStatus } from "./services/NodeStatus.ts"
+export { type LeaseStatus, Leases } from "./services/requests/Leases.ts"
 /** Proposes requests to your state machine, and reads it. */
-export { Replica, type ReplicaReadFailure, type ReplicaWriteFailure } from "./services/Replica.ts"
-/** Everything that is stored, under the active key. */
-export type { RewriteBegun } from "./services/Resealing.ts"
+export {
+  Replica,
+  type ReplicaReadFailure,
+  type ReplicaWriteFailure
+} from "./services/requests/Replica.ts"
 /** What is changed in {@link KvStore}, as it is. */
-export { Watch, type WatchFailure, type WatchOptions } from "./services/Watch.ts"
+export { Watch, type WatchFailure, type WatchOptions } from "./services/requests/Watch.ts"
 
 // ── What you bring ───────────────────────────────────────────────────────────────────────────────
 
@@ -144,12 +154,12 @@ export type { StorableSchema } from "./layers/program/SchemaBytes.ts"
 /** Requests, results and stored values by their schemas, so that a state machine has no byte code. */
 export * as SchemaMachine from "./layers/program/SchemaMachine.ts"
 export * as SchemaValues from "./layers/program/SchemaValues.ts"
-/** Random bytes; swapped to make a test repeat itself exactly. */
-export { Csprng } from "./services/Csprng.ts"
 /** Where the key-encryption key comes from; write one for your KMS with these two. */
-export { KekProvider } from "./services/KekProvider.ts"
+export { KekProvider } from "./services/encryption/KekProvider.ts"
+/** Random bytes; swapped to make a test repeat itself exactly. */
+export { Csprng } from "./services/node/Csprng.ts"
 /** What requests mean: your own code, on every replica alike. */
-export { StateMachine } from "./services/StateMachine.ts"
+export { StateMachine } from "./services/requests/StateMachine.ts"
 
 // ── Identifiers ──────────────────────────────────────────────────────────────────────────────────
 
@@ -257,8 +267,8 @@ export {
 } from "./domain/session/Errors.ts"
 /** Of watching. */
 export { Compacted, HistoryBytesOutOfRange, UpgradeUnfinished } from "./domain/watch/Errors.ts"
-export type { ProposeFailure } from "./services/Coordinator.ts"
-export type { ProposeRejection, ReadRejection } from "./services/RaftEngine.ts"
+export type { ProposeRejection, ReadRejection } from "./services/engine/RaftEngine.ts"
+export type { ProposeFailure } from "./services/requests/Coordinator.ts"
 
 // ── Why it stopped or did not start ──────────────────────────────────────────────────────────────
 
@@ -311,4 +321,4 @@ export { CertificateUnusable } from "./layers/encryption/CertificateFile.ts"
 export { type HaltReason, NodeBug, NodeHalted } from "./layers/node/NodeHalted.ts"
 export { OptionInvalid } from "./layers/node/OptionInvalid.ts"
 /** Everything that halts a node; what `Replica.stopped` fails with. */
-export type { EngineFailure } from "./services/EngineFailure.ts"
+export type { EngineFailure } from "./services/engine/EngineFailure.ts"

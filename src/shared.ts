@@ -28,5 +28,5 @@ export * as MovableNode from "./layers/node/MovableNode.ts"
 /** `layer` and `layerKv`, as in `Sealog`; each requires a `SharedLog`. */
 export * as SharedNode from "./layers/node/SharedNode.ts"
 /** Moves the log of a `MovableNode`. */
-export { LogMove } from "./services/LogMove.ts"
-export { SharedLog } from "./services/SharedLog.ts"
+export { LogMove } from "./services/database-log/LogMove.ts"
+export { SharedLog } from "./services/database-log/SharedLog.ts"

@@ -1,7 +1,7 @@
 /** Three real nodes of Sealog, sealed, and a client in this process. */
 import * as Effect from "effect/Effect"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
-import type { KvStore } from "../../src/services/KvStore.ts"
+import type { KvStore } from "../../src/services/requests/KvStore.ts"
 import * as Callers from "./Callers.ts"
 import * as SealogCluster from "./SealogCluster.ts"
 import { counterIn, type Load, type Side } from "./Side.ts"

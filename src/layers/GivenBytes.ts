@@ -8,9 +8,9 @@
 import * as Effect from "effect/Effect"
 import type { Span } from "../domain/kv/Span.ts"
 import type { Compare, Operation } from "../domain/kv/Txn.ts"
-import type { KvStore } from "../services/KvStore.ts"
-import type { Replica } from "../services/Replica.ts"
-import type { Watch } from "../services/Watch.ts"
+import type { KvStore } from "../services/requests/KvStore.ts"
+import type { Replica } from "../services/requests/Replica.ts"
+import type { Watch } from "../services/requests/Watch.ts"
 
 /** Also one of another realm, as a test runner has them. */
 const isBytes = (given: unknown): given is Uint8Array =>

@@ -9,7 +9,7 @@ import { isApplyFailure } from "../domain/apply/Errors.ts"
 import { RecordCorrupted } from "../domain/bytes/Errors.ts"
 import { LogCorrupted } from "../domain/log/Errors.ts"
 import { StateWriteFailure } from "../domain/state/Errors.ts"
-import type { EngineFailure } from "../services/EngineFailure.ts"
+import type { EngineFailure } from "../services/engine/EngineFailure.ts"
 
 type Thrown = Exclude<EngineFailure, { readonly _tag: "LogWriteFailure" }>
 

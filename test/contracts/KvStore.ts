@@ -11,7 +11,7 @@ import type { Span } from "../../src/domain/kv/Span.ts"
 import type { Operation } from "../../src/domain/kv/Txn.ts"
 import * as Limits from "../../src/domain/Limits.ts"
 import type { StoredValue } from "../../src/domain/machine/ValueStore.ts"
-import type { RangeOptions, RangePage, TxnOptions } from "../../src/services/KvStore.ts"
+import type { RangeOptions, RangePage, TxnOptions } from "../../src/services/requests/KvStore.ts"
 
 interface Refused {
   readonly _tag: string

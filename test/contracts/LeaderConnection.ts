@@ -7,8 +7,8 @@ import type * as Scope from "effect/Scope"
 import { CutoverInFlight } from "../../src/domain/encryption/Errors.ts"
 import { LeaderLost, NodeStopped, NotLeader } from "../../src/domain/engine/Errors.ts"
 import type { MemberId } from "../../src/domain/Ids.ts"
-import { ForwardedRequest } from "../../src/services/ForwardedRequest.ts"
-import type { LeaderConnection } from "../../src/services/LeaderConnection.ts"
+import { ForwardedRequest } from "../../src/services/front/ForwardedRequest.ts"
+import type { LeaderConnection } from "../../src/services/front/LeaderConnection.ts"
 import type * as Stub from "../support/ProcessStubServices.ts"
 
 /** The way to member 2, which serves by this script until it is stopped. */

@@ -12,7 +12,7 @@ import type {
   OpeningId
 } from "../../src/domain/Ids.ts"
 import type { LocalRecord } from "../../src/domain/log/LocalRecord.ts"
-import { LocalStore } from "../../src/services/LocalStore.ts"
+import { LocalStore } from "../../src/services/storage/LocalStore.ts"
 import type { MakeStores } from "./Stores.ts"
 
 const record: LocalRecord = {

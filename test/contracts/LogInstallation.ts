@@ -4,8 +4,8 @@ import * as Effect from "effect/Effect"
 import type { GroupId, LogIndex, StateGeneration, Term } from "../../src/domain/Ids.ts"
 import * as SnapshotPointerRecord from "../../src/domain/log/SnapshotPointerRecord.ts"
 import type { Entry } from "../../src/domain/raft/Entry.ts"
-import { type Installation, RaftLogStore } from "../../src/services/RaftLogStore.ts"
-import { StateStore } from "../../src/services/StateStore.ts"
+import { type Installation, RaftLogStore } from "../../src/services/storage/RaftLogStore.ts"
+import { StateStore } from "../../src/services/storage/StateStore.ts"
 import type { MakeStores } from "./Stores.ts"
 
 const at = (index: number) => index as LogIndex

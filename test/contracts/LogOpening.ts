@@ -7,7 +7,7 @@ import * as SnapshotPointerRecord from "../../src/domain/log/SnapshotPointerReco
 import type { Entry } from "../../src/domain/raft/Entry.ts"
 import type { HardState } from "../../src/domain/raft/HardState.ts"
 import * as FormatVersion from "../../src/domain/state/FormatVersion.ts"
-import { RaftLogStore } from "../../src/services/RaftLogStore.ts"
+import { RaftLogStore } from "../../src/services/storage/RaftLogStore.ts"
 import type { DurableStores, MakeStores, StoredRecord } from "./Stores.ts"
 
 const groupId = 0 as GroupId

@@ -4,7 +4,7 @@ import * as Effect from "effect/Effect"
 import type { LogIndex, MemberId, Term } from "../../src/domain/Ids.ts"
 import type { Entry, EntryKind } from "../../src/domain/raft/Entry.ts"
 import * as HardState from "../../src/domain/raft/HardState.ts"
-import { RaftLogStore } from "../../src/services/RaftLogStore.ts"
+import { RaftLogStore } from "../../src/services/storage/RaftLogStore.ts"
 import { seededNumbers } from "../support/SeededNumbers.ts"
 import type { MakeStores } from "./Stores.ts"
 

@@ -11,7 +11,7 @@ import * as Stream from "effect/Stream"
 import { nextTerm } from "../../src/domain/database-log/NextTerm.ts"
 import type { Term } from "../../src/domain/Ids.ts"
 import type { Entry } from "../../src/domain/raft/Entry.ts"
-import type { Append, Lead } from "../../src/services/SharedLog.ts"
+import type { Append, Lead } from "../../src/services/database-log/SharedLog.ts"
 import { type SeededNumbers, seededNumbers } from "../support/SeededNumbers.ts"
 import type { Cases } from "./SharedLog.ts"
 import {

@@ -1,7 +1,7 @@
 /** A log that is moved to the database, and who is told that it leads. */
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { moving } from "../../src/services/SharedLog.ts"
+import { moving } from "../../src/services/database-log/SharedLog.ts"
 import type { Cases } from "./SharedLog.ts"
 import { answered, at, begin, everything, lead, plainRecords, start } from "./SharedLogWriter.ts"
 

@@ -5,7 +5,7 @@ import type { SharedLogUnavailable } from "../../src/domain/database-log/Errors.
 import type { LogIndex, Term } from "../../src/domain/Ids.ts"
 import type { Entry, EntryKind } from "../../src/domain/raft/Entry.ts"
 import type { Position } from "../../src/domain/raft/Position.ts"
-import type { Append, Lead, SharedLog } from "../../src/services/SharedLog.ts"
+import type { Append, Lead, SharedLog } from "../../src/services/database-log/SharedLog.ts"
 
 export type Log = SharedLog["Service"]
 

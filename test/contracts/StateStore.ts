@@ -2,7 +2,7 @@
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type { KeyRange, StateReader } from "../../src/domain/state/StateTransaction.ts"
-import { StateStore } from "../../src/services/StateStore.ts"
+import { StateStore } from "../../src/services/storage/StateStore.ts"
 import { seededNumbers } from "../support/SeededNumbers.ts"
 import type { MakeStores } from "./Stores.ts"
 

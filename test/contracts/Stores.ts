@@ -4,9 +4,9 @@
  * The suites beside this file run against every layer of their service.
  */
 import type * as Layer from "effect/Layer"
-import type { LocalStore } from "../../src/services/LocalStore.ts"
-import type { RaftLogStore } from "../../src/services/RaftLogStore.ts"
-import type { StateStore } from "../../src/services/StateStore.ts"
+import type { LocalStore } from "../../src/services/storage/LocalStore.ts"
+import type { RaftLogStore } from "../../src/services/storage/RaftLogStore.ts"
+import type { StateStore } from "../../src/services/storage/StateStore.ts"
 
 export type Services = RaftLogStore | LocalStore | StateStore
 

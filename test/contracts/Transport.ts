@@ -4,7 +4,7 @@ import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import type { LogIndex, MemberId, Term } from "../../src/domain/Ids.ts"
 import type { Message } from "../../src/domain/raft/Message.ts"
-import type { Receiver, Transport } from "../../src/services/Transport.ts"
+import type { Receiver, Transport } from "../../src/services/peer/Transport.ts"
 
 export const member = (id: number) => id as MemberId
 

@@ -13,8 +13,8 @@ import * as Span from "../../src/domain/kv/Span.ts"
 import * as Limits from "../../src/domain/Limits.ts"
 import type { ChangeSet } from "../../src/domain/watch/Change.ts"
 import * as SealogWatch from "../../src/layers/program/SealogWatch.ts"
-import type { KvStore } from "../../src/services/KvStore.ts"
-import { Watch, type WatchOptions } from "../../src/services/Watch.ts"
+import type { KvStore } from "../../src/services/requests/KvStore.ts"
+import { Watch, type WatchOptions } from "../../src/services/requests/Watch.ts"
 
 export interface Watched {
   readonly watch: Watch["Service"]

@@ -14,7 +14,7 @@ import * as FailureMeaning from "../../src/domain/api/FailureMeaning.ts"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as SealogClient from "../../src/layers/client/SealogClient.ts"
-import { KvStore } from "../../src/services/KvStore.ts"
+import { KvStore } from "../../src/services/requests/KvStore.ts"
 
 export interface Acknowledged {
   readonly key: string

@@ -6,7 +6,7 @@ import * as Fiber from "effect/Fiber"
 import type { LogIndex } from "../../src/domain/Ids.ts"
 import { MemoryDisk } from "../../src/layers/storage/MemoryDisk.ts"
 import * as WorkTurn from "../../src/layers/WorkTurn.ts"
-import { Applier } from "../../src/services/Applier.ts"
+import { Applier } from "../../src/services/engine/Applier.ts"
 import { memoryNode } from "../support/MemoryNode.ts"
 import { entriesOf, put, ready } from "../support/NodeCalls.ts"
 

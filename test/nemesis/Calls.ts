@@ -6,7 +6,12 @@ import * as Effect from "effect/Effect"
 import type { Revision } from "../../src/domain/Ids.ts"
 import type { SessionSequence } from "../../src/domain/log/Request.ts"
 import type { Client } from "../../src/layers/client/RpcClientSocket.ts"
-import type { KvStore, RangeOptions, RangePage, TxnOptions } from "../../src/services/KvStore.ts"
+import type {
+  KvStore,
+  RangeOptions,
+  RangePage,
+  TxnOptions
+} from "../../src/services/requests/KvStore.ts"
 import type * as KvModel from "../linearizability/KvModel.ts"
 import type { Answer, Part } from "./History.ts"
 

@@ -5,7 +5,7 @@
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import type { NodeName } from "../../src/domain/Ids.ts"
-import type { RangePage } from "../../src/services/KvStore.ts"
+import type { RangePage } from "../../src/services/requests/KvStore.ts"
 import { answered } from "../processes/Asking.ts"
 import { hangMillis } from "../processes/HangGuard.ts"
 import * as Calls from "./Calls.ts"

@@ -12,9 +12,9 @@ import { Applier } from "../../src/domain/apply/Applier.ts"
 import * as Command from "../../src/domain/encryption/Command.ts"
 import * as ProposalEnvelope from "../../src/domain/log/ProposalEnvelope.ts"
 import type { Entry } from "../../src/domain/raft/Entry.ts"
-import { CapabilityGate } from "../../src/services/CapabilityGate.ts"
-import { QuiescenceBarrier } from "../../src/services/QuiescenceBarrier.ts"
-import { RaftEngine } from "../../src/services/RaftEngine.ts"
+import { QuiescenceBarrier } from "../../src/services/cutover/QuiescenceBarrier.ts"
+import { CapabilityGate } from "../../src/services/encryption/CapabilityGate.ts"
+import { RaftEngine } from "../../src/services/engine/RaftEngine.ts"
 import * as Failpoint from "./Failpoint.ts"
 
 /** Mutable: what this process knows of the program that it runs. */

@@ -3,7 +3,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { StateTransaction } from "../../src/domain/state/StateTransaction.ts"
 import * as StateStoreLmdb from "../../src/layers/storage/StateStoreLmdb.ts"
-import { StateStore } from "../../src/services/StateStore.ts"
+import { StateStore } from "../../src/services/storage/StateStore.ts"
 
 type Change = (transaction: StateTransaction) => void
 

@@ -17,7 +17,7 @@ import * as ProposalEnvelope from "../../src/domain/log/ProposalEnvelope.ts"
 import type { Entry } from "../../src/domain/raft/Entry.ts"
 import * as Position from "../../src/domain/raft/Position.ts"
 import * as StoppedNode from "../../src/layers/node/StoppedNode.ts"
-import { RaftLogStore } from "../../src/services/RaftLogStore.ts"
+import { RaftLogStore } from "../../src/services/storage/RaftLogStore.ts"
 
 /** Where the log changes, and the key it names from there on. */
 export interface Marker {

@@ -12,7 +12,7 @@ import type * as Redacted from "effect/Redacted"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
 import type * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as SealogClient from "../../src/layers/client/SealogClient.ts"
-import { KvStore } from "../../src/services/KvStore.ts"
+import { KvStore } from "../../src/services/requests/KvStore.ts"
 import { hangMillis } from "./HangGuard.ts"
 
 /** What one client was answered, and who waits for more of that. */

@@ -10,7 +10,7 @@ import { tablesInOrder } from "../../src/domain/snapshot/SnapshotStream.ts"
 import { behind, type StateReader } from "../../src/domain/state/StateTransaction.ts"
 import { groupId } from "../../src/layers/node/Node.ts"
 import * as StoppedNode from "../../src/layers/node/StoppedNode.ts"
-import { StateStore } from "../../src/services/StateStore.ts"
+import { StateStore } from "../../src/services/storage/StateStore.ts"
 import * as DiskScan from "./DiskScan.ts"
 
 export interface Needles {

@@ -24,7 +24,7 @@ import * as LocalSocket from "../../src/layers/socket/LocalSocket.ts"
 import * as PeerRequests from "../../src/layers/socket/PeerRequests.ts"
 import * as ClientTls from "../../src/layers/wire/ClientTls.ts"
 import * as RpcConnection from "../../src/layers/wire/Connection.ts"
-import { ClusterKey } from "../../src/services/ClusterKey.ts"
+import { ClusterKey } from "../../src/services/encryption/ClusterKey.ts"
 import { temporaryDirectory } from "../support/ProcessSealog.ts"
 import * as Stub from "../support/ProcessStubServices.ts"
 

@@ -4,9 +4,9 @@
  */
 import { expect, it } from "vitest"
 import type { Term } from "../../src/domain/Ids.ts"
-import { Cutover } from "../../src/services/Cutover.ts"
-import { QuiescenceBarrier } from "../../src/services/QuiescenceBarrier.ts"
-import { RaftEngine } from "../../src/services/RaftEngine.ts"
+import { Cutover } from "../../src/services/cutover/Cutover.ts"
+import { QuiescenceBarrier } from "../../src/services/cutover/QuiescenceBarrier.ts"
+import { RaftEngine } from "../../src/services/engine/RaftEngine.ts"
 import { seen, swap } from "../support/SwappedLayers.ts"
 import * as PlantedPrograms from "./PlantedPrograms.ts"
 import { swapped } from "./PlantedServices.ts"

@@ -2,7 +2,7 @@
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type { SessionId, SessionSequence } from "../../src/domain/log/Request.ts"
-import { KvStore } from "../../src/services/KvStore.ts"
+import { KvStore } from "../../src/services/requests/KvStore.ts"
 import { isDefinite, tagOf } from "./ClusterCalls.ts"
 import { mark } from "./invariants/ChangesTold.ts"
 import { Linearizable } from "./invariants/Linearizable.ts"

@@ -5,10 +5,10 @@
  */
 import * as Effect from "effect/Effect"
 import * as Command from "../../src/domain/encryption/Command.ts"
-import { CapabilityGate } from "../../src/services/CapabilityGate.ts"
-import { QuiescenceBarrier } from "../../src/services/QuiescenceBarrier.ts"
-import { RaftEngine } from "../../src/services/RaftEngine.ts"
-import { WrapFlag } from "../../src/services/WrapFlag.ts"
+import { QuiescenceBarrier } from "../../src/services/cutover/QuiescenceBarrier.ts"
+import { WrapFlag } from "../../src/services/cutover/WrapFlag.ts"
+import { CapabilityGate } from "../../src/services/encryption/CapabilityGate.ts"
+import { RaftEngine } from "../../src/services/engine/RaftEngine.ts"
 import { type Swap, swap } from "../support/SwappedLayers.ts"
 
 export const steps = [

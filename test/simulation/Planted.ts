@@ -4,7 +4,7 @@ import type { Options } from "../../src/domain/raft/Options.ts"
 import type { PlantedBug } from "../../src/domain/raft/PlantedBug.ts"
 import type { Raft } from "../../src/domain/raft/Raft.ts"
 import * as NodeMemory from "../../src/layers/node/NodeMemory.ts"
-import type { NodeSettings } from "../../src/services/NodeConfig.ts"
+import type { NodeSettings } from "../../src/services/node/NodeConfig.ts"
 import type { Swap } from "../support/SwappedLayers.ts"
 import type { Program } from "./Program.ts"
 

@@ -1,9 +1,9 @@
 /** Bugs in the capability gate that only a test assembly can have (SPEC §14). */
 import * as Effect from "effect/Effect"
 import * as CapabilityRefusal from "../../src/layers/encryption/CapabilityRefusal.ts"
-import { AppliedState } from "../../src/services/AppliedState.ts"
-import { CapabilityGate } from "../../src/services/CapabilityGate.ts"
-import { Keystore } from "../../src/services/Keystore.ts"
+import { CapabilityGate } from "../../src/services/encryption/CapabilityGate.ts"
+import { Keystore } from "../../src/services/encryption/Keystore.ts"
+import { AppliedState } from "../../src/services/engine/AppliedState.ts"
 import { seen, swap } from "../support/SwappedLayers.ts"
 import type * as Planted from "./Planted.ts"
 import * as PlantedPrograms from "./PlantedPrograms.ts"

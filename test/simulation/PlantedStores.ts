@@ -2,8 +2,8 @@
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as NodeMemory from "../../src/layers/node/NodeMemory.ts"
-import { RaftLogStore } from "../../src/services/RaftLogStore.ts"
-import { StateStore } from "../../src/services/StateStore.ts"
+import { RaftLogStore } from "../../src/services/storage/RaftLogStore.ts"
+import { StateStore } from "../../src/services/storage/StateStore.ts"
 import * as Planted from "./Planted.ts"
 
 type LogStore = RaftLogStore["Service"]

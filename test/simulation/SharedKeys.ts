@@ -9,7 +9,7 @@
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import { SessionId, type SessionSequence } from "../../src/domain/log/Request.ts"
-import { KvStore } from "../../src/services/KvStore.ts"
+import { KvStore } from "../../src/services/requests/KvStore.ts"
 import type * as KvModel from "../linearizability/KvModel.ts"
 import * as Calls from "../nemesis/Calls.ts"
 import type { Answer } from "../nemesis/History.ts"

@@ -13,7 +13,7 @@ import type * as Fiber from "effect/Fiber"
 import * as Random from "effect/Random"
 import type * as Scheduler from "effect/Scheduler"
 import * as Level from "../../src/domain/level/Level.ts"
-import { LevelLimit } from "../../src/services/LevelLimit.ts"
+import { LevelLimit } from "../../src/services/administration/LevelLimit.ts"
 import { type SeededNumbers, seededNumbers } from "../support/SeededNumbers.ts"
 
 interface Timer {

@@ -19,7 +19,7 @@ import type {
 import type { Introduction } from "../../src/domain/peer/Introduction.ts"
 import { version } from "../../src/domain/Version.ts"
 import type { Caller } from "../../src/layers/peer/MemoryNetwork.ts"
-import { Introductions } from "../../src/services/Introductions.ts"
+import { Introductions } from "../../src/services/admission/Introductions.ts"
 import { clusterId } from "../support/MemoryCluster.ts"
 import { identityOf } from "../support/NodeIdentities.ts"
 import { seededNumbers } from "../support/SeededNumbers.ts"

@@ -26,7 +26,7 @@ import type { Snapshot } from "../../src/domain/raft/Snapshot.ts"
 import type { StateReader } from "../../src/domain/state/StateTransaction.ts"
 import { Counters } from "../../src/domain/telemetry/Counters.ts"
 import type { RaftEngineDriver } from "../../src/layers/engine/Driver.ts"
-import type { QuiescenceBarrier } from "../../src/services/QuiescenceBarrier.ts"
+import type { QuiescenceBarrier } from "../../src/services/cutover/QuiescenceBarrier.ts"
 import * as Replica from "../domain/apply/Replica.ts"
 import type { EntryView } from "./NodeView.ts"
 

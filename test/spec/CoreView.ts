@@ -9,7 +9,7 @@ import { invariant } from "../../src/domain/Invariant.ts"
 import * as Payload from "../../src/domain/log/Payload.ts"
 import * as ProposalEnvelope from "../../src/domain/log/ProposalEnvelope.ts"
 import type { Entry } from "../../src/domain/raft/Entry.ts"
-import type { ProposeRejection } from "../../src/services/RaftEngine.ts"
+import type { ProposeRejection } from "../../src/services/engine/RaftEngine.ts"
 import * as Founding from "./CoreFounding.ts"
 import type { EntryView } from "./NodeView.ts"
 

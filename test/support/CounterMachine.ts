@@ -1,8 +1,8 @@
 /** The smallest state machine there is: a request adds to a counter, and is answered with the sum. */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { Replica } from "../../src/services/Replica.ts"
-import { StateMachine } from "../../src/services/StateMachine.ts"
+import { Replica } from "../../src/services/requests/Replica.ts"
+import { StateMachine } from "../../src/services/requests/StateMachine.ts"
 
 const key = Buffer.from("count")
 export const countIn = (value: Uint8Array | undefined): number =>

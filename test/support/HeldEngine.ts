@@ -12,15 +12,15 @@ import * as CoordinatorLive from "../../src/layers/requests/CoordinatorLive.ts"
 import * as FreeSpaceMemory from "../../src/layers/storage/FreeSpaceMemory.ts"
 import { MemoryDisk } from "../../src/layers/storage/MemoryDisk.ts"
 import * as TelemetryLive from "../../src/layers/telemetry/TelemetryLive.ts"
-import { Coordinator } from "../../src/services/Coordinator.ts"
-import type { NodeSettings } from "../../src/services/NodeConfig.ts"
-import { QuiescenceBarrier } from "../../src/services/QuiescenceBarrier.ts"
+import { QuiescenceBarrier } from "../../src/services/cutover/QuiescenceBarrier.ts"
 import {
   type Intake,
   type Proposal,
   type ProposeRejection,
   RaftEngine
-} from "../../src/services/RaftEngine.ts"
+} from "../../src/services/engine/RaftEngine.ts"
+import type { NodeSettings } from "../../src/services/node/NodeConfig.ts"
+import { Coordinator } from "../../src/services/requests/Coordinator.ts"
 
 export interface HeldProposal {
   readonly proposal: Proposal

@@ -9,9 +9,9 @@ import * as NodeConfigLive from "../../src/layers/node/NodeConfigLive.ts"
 import * as NodeMemory from "../../src/layers/node/NodeMemory.ts"
 import * as TransportNone from "../../src/layers/peer/TransportNone.ts"
 import type { MemoryDisk } from "../../src/layers/storage/MemoryDisk.ts"
-import { Csprng } from "../../src/services/Csprng.ts"
-import type { KekProvider } from "../../src/services/KekProvider.ts"
-import type { NodeSettings } from "../../src/services/NodeConfig.ts"
+import type { KekProvider } from "../../src/services/encryption/KekProvider.ts"
+import { Csprng } from "../../src/services/node/Csprng.ts"
+import type { NodeSettings } from "../../src/services/node/NodeConfig.ts"
 import { seededNumbers } from "./SeededNumbers.ts"
 
 export const csprng = (seed: number) => {

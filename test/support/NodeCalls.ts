@@ -1,12 +1,12 @@
 /** What tests ask of a node through its services, in their own words. */
 import * as Effect from "effect/Effect"
 import type { LogIndex } from "../../src/domain/Ids.ts"
-import { Coordinator } from "../../src/services/Coordinator.ts"
-import { Cutover } from "../../src/services/Cutover.ts"
-import { EncryptionAdmin } from "../../src/services/EncryptionAdmin.ts"
-import { KvStore } from "../../src/services/KvStore.ts"
-import { RaftEngine } from "../../src/services/RaftEngine.ts"
-import { RaftLogStore } from "../../src/services/RaftLogStore.ts"
+import { Cutover } from "../../src/services/cutover/Cutover.ts"
+import { EncryptionAdmin } from "../../src/services/encryption/EncryptionAdmin.ts"
+import { RaftEngine } from "../../src/services/engine/RaftEngine.ts"
+import { Coordinator } from "../../src/services/requests/Coordinator.ts"
+import { KvStore } from "../../src/services/requests/KvStore.ts"
+import { RaftLogStore } from "../../src/services/storage/RaftLogStore.ts"
 
 export const text = (value: string) => Buffer.from(value)
 

@@ -8,8 +8,8 @@ import type {
   NodeName,
   OpeningId
 } from "../../src/domain/Ids.ts"
-import type { Opening } from "../../src/services/Opening.ts"
-import type { Peer } from "../../src/services/Transport.ts"
+import type { Opening } from "../../src/services/admission/Opening.ts"
+import type { Peer } from "../../src/services/peer/Transport.ts"
 import { member } from "../contracts/Transport.ts"
 
 const hex = (first: string, id: number) => `${first}${id}`.padEnd(32, "0")

@@ -9,9 +9,9 @@ import type { Entry } from "../../src/domain/raft/Entry.ts"
 import * as DataDirectoryLock from "../../src/layers/storage/DataDirectoryLock.ts"
 import * as LogEnvironmentLmdb from "../../src/layers/storage/LogEnvironmentLmdb.ts"
 import * as StateStoreLmdb from "../../src/layers/storage/StateStoreLmdb.ts"
-import { LocalStore } from "../../src/services/LocalStore.ts"
-import { RaftLogStore } from "../../src/services/RaftLogStore.ts"
-import { StateStore } from "../../src/services/StateStore.ts"
+import { LocalStore } from "../../src/services/storage/LocalStore.ts"
+import { RaftLogStore } from "../../src/services/storage/RaftLogStore.ts"
+import { StateStore } from "../../src/services/storage/StateStore.ts"
 
 const groupId = 0 as GroupId
 const mapSizeBytes = 64 << 20

@@ -3,7 +3,7 @@ import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as DataDirectoryLock from "../../src/layers/storage/DataDirectoryLock.ts"
-import { DataDirectory } from "../../src/services/DataDirectory.ts"
+import { DataDirectory } from "../../src/services/storage/DataDirectory.ts"
 
 const directory = process.argv[2]!
 

@@ -10,7 +10,7 @@ import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import * as SnapshotInstall from "../../src/layers/engine/SnapshotInstall.ts"
 import * as SnapshotSource from "../../src/layers/engine/SnapshotSource.ts"
-import { StateStore } from "../../src/services/StateStore.ts"
+import { StateStore } from "../../src/services/storage/StateStore.ts"
 import { fill, groupId, identity, stateAt } from "./SnapshotStates.ts"
 import { storesIn } from "./SnapshotStores.ts"
 

@@ -5,8 +5,8 @@ import * as Stream from "effect/Stream"
 import type { LogIndex, Term } from "../../src/domain/Ids.ts"
 import * as SnapshotInstall from "../../src/layers/engine/SnapshotInstall.ts"
 import * as SnapshotSource from "../../src/layers/engine/SnapshotSource.ts"
-import { RaftLogStore } from "../../src/services/RaftLogStore.ts"
-import { StateStore } from "../../src/services/StateStore.ts"
+import { RaftLogStore } from "../../src/services/storage/RaftLogStore.ts"
+import { StateStore } from "../../src/services/storage/StateStore.ts"
 import { contentOf, fill, groupId, identity, stateAt } from "./SnapshotStates.ts"
 
 /** The index of the snapshot; its term is 3. */

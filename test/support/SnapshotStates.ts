@@ -15,7 +15,7 @@ import {
 import type * as Members from "../../src/domain/members/Members.ts"
 import * as Membership from "../../src/domain/raft/Membership.ts"
 import { type StateReader, tables } from "../../src/domain/state/StateTransaction.ts"
-import { StateStore } from "../../src/services/StateStore.ts"
+import { StateStore } from "../../src/services/storage/StateStore.ts"
 
 export const groupId = 0 as GroupId
 export const clusterId = ClusterId.make("000102030405060708090a0b0c0d0e0f")

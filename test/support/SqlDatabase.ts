@@ -4,7 +4,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type * as SqlClient from "effect/sql/SqlClient"
 import * as SharedLogSql from "../../src/layers/database-log/SharedLogSql.ts"
-import { SharedLog } from "../../src/services/SharedLog.ts"
+import { SharedLog } from "../../src/services/database-log/SharedLog.ts"
 import type { Database } from "../contracts/SharedLogWriter.ts"
 import * as FaultySql from "./FaultySql.ts"
 

@@ -19,9 +19,9 @@ import * as LogEnvironmentMemory from "../../src/layers/storage/LogEnvironmentMe
 import type { MemoryDisk } from "../../src/layers/storage/MemoryDisk.ts"
 import * as RemainsMemory from "../../src/layers/storage/RemainsMemory.ts"
 import * as StateStoreMemory from "../../src/layers/storage/StateStoreMemory.ts"
-import { CapabilityGate } from "../../src/services/CapabilityGate.ts"
-import type { NodeSettings } from "../../src/services/NodeConfig.ts"
-import { RaftLogStore } from "../../src/services/RaftLogStore.ts"
+import { CapabilityGate } from "../../src/services/encryption/CapabilityGate.ts"
+import type { NodeSettings } from "../../src/services/node/NodeConfig.ts"
+import { RaftLogStore } from "../../src/services/storage/RaftLogStore.ts"
 import { Gate } from "./GatedLog.ts"
 import { csprng, kek } from "./MemoryNode.ts"
 

@@ -17,9 +17,9 @@ import * as LogDump from "../../src/layers/command/LogDump.ts"
 import { groupId, mapSizeBytes } from "../../src/layers/node/Node.ts"
 import * as StoppedNode from "../../src/layers/node/StoppedNode.ts"
 import * as LmdbEnvironment from "../../src/layers/storage/LmdbEnvironment.ts"
-import { LocalStore } from "../../src/services/LocalStore.ts"
-import { RaftLogStore } from "../../src/services/RaftLogStore.ts"
-import { StateStore } from "../../src/services/StateStore.ts"
+import { LocalStore } from "../../src/services/storage/LocalStore.ts"
+import { RaftLogStore } from "../../src/services/storage/RaftLogStore.ts"
+import { StateStore } from "../../src/services/storage/StateStore.ts"
 import { copied } from "./CopiedDirectory.ts"
 
 /** Replaces one directory by a copy of another. */

@@ -3,8 +3,8 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { GroupId } from "../../src/domain/Ids.ts"
 import * as StateRenewal from "../../src/layers/cleanup/StateRenewal.ts"
-import { RaftEngine } from "../../src/services/RaftEngine.ts"
-import { RaftLogStore } from "../../src/services/RaftLogStore.ts"
+import { RaftEngine } from "../../src/services/engine/RaftEngine.ts"
+import { RaftLogStore } from "../../src/services/storage/RaftLogStore.ts"
 
 /** An engine that never does anything else: every moment is between two rounds. */
 export const idleEngine = Layer.succeed(RaftEngine, {

@@ -14,8 +14,8 @@ import {
   AdministrationTurn,
   type Turn,
   type TurnHolder
-} from "../../services/AdministrationTurn.ts"
-import { NodeConfig } from "../../services/NodeConfig.ts"
+} from "../../services/administration/AdministrationTurn.ts"
+import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import * as RunningClock from "../RunningClock.ts"
 
 const make = Effect.gen(function* () {

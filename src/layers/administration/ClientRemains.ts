@@ -11,9 +11,9 @@ import * as Limits from "../../domain/Limits.ts"
 import * as LeaseTable from "../../domain/lease/LeaseTable.ts"
 import type { SessionId } from "../../domain/log/Request.ts"
 import * as SessionTable from "../../domain/session/SessionTable.ts"
-import { Coordinator } from "../../services/Coordinator.ts"
-import { Opening } from "../../services/Opening.ts"
-import { StateStore } from "../../services/StateStore.ts"
+import { Opening } from "../../services/admission/Opening.ts"
+import { Coordinator } from "../../services/requests/Coordinator.ts"
+import { StateStore } from "../../services/storage/StateStore.ts"
 import { attempt } from "../SynchronousFailure.ts"
 
 /** Sessions that one entry ends, each with its results. */

@@ -6,8 +6,8 @@
  */
 import * as Effect from "effect/Effect"
 import { MembershipChangeInProgress } from "../../domain/members/Errors.ts"
-import { NodeConfig } from "../../services/NodeConfig.ts"
-import { RaftEngine } from "../../services/RaftEngine.ts"
+import { RaftEngine } from "../../services/engine/RaftEngine.ts"
+import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import * as RunningClock from "../RunningClock.ts"
 
 /** Looks once a tick; on a node that does not lead nothing is pending. */

@@ -7,7 +7,7 @@
  */
 import * as Effect from "effect/Effect"
 import { successorOf } from "../../domain/raft/Successor.ts"
-import { RaftEngine } from "../../services/RaftEngine.ts"
+import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 
 export const handOver: Effect.Effect<void, never, RaftEngine> = Effect.gen(function* () {
   const { status, transferLeadership } = yield* RaftEngine

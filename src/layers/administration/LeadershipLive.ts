@@ -7,9 +7,9 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Queue from "effect/Queue"
 import * as Stream from "effect/Stream"
-import { AppliedState } from "../../services/AppliedState.ts"
-import { type Leader, Leadership } from "../../services/Leadership.ts"
-import { RaftEngine } from "../../services/RaftEngine.ts"
+import { type Leader, Leadership } from "../../services/administration/Leadership.ts"
+import { AppliedState } from "../../services/engine/AppliedState.ts"
+import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 
 const isSame = (one: Leader, other: Leader): boolean =>
   one.term === other.term && one.nodeName === other.nodeName && one.isHere === other.isHere

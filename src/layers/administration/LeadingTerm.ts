@@ -4,7 +4,7 @@
  * `test/layers/administration/ClusterAdmin.test.ts`.
  */
 import * as Effect from "effect/Effect"
-import { RaftEngine } from "../../services/RaftEngine.ts"
+import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 
 /** Looked at anew each time it is run. */
 export const make = Effect.map(RaftEngine, (engine) =>

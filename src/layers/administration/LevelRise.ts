@@ -6,10 +6,10 @@
  * `test/layers/administration/LevelRise.test.ts`, `test/e2e/Upgrade.test.ts`.
  */
 import * as Effect from "effect/Effect"
-import { AdministrationTurn, type Turn } from "../../services/AdministrationTurn.ts"
-import { AppliedState } from "../../services/AppliedState.ts"
-import { CapabilityGate } from "../../services/CapabilityGate.ts"
-import { Coordinator } from "../../services/Coordinator.ts"
+import { AdministrationTurn, type Turn } from "../../services/administration/AdministrationTurn.ts"
+import { CapabilityGate } from "../../services/encryption/CapabilityGate.ts"
+import { AppliedState } from "../../services/engine/AppliedState.ts"
+import { Coordinator } from "../../services/requests/Coordinator.ts"
 import * as LeadingTerm from "./LeadingTerm.ts"
 
 /** Removals that may overtake one call. */

@@ -8,9 +8,9 @@ import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import type * as Endpoint from "../../domain/Endpoint.ts"
 import type { ClusterId, MemberId } from "../../domain/Ids.ts"
-import { Admission } from "../../services/Admission.ts"
-import { Csprng } from "../../services/Csprng.ts"
-import { NodeIdentity } from "../../services/NodeIdentity.ts"
+import { Admission } from "../../services/admission/Admission.ts"
+import { Csprng } from "../../services/node/Csprng.ts"
+import { NodeIdentity } from "../../services/storage/NodeIdentity.ts"
 
 export interface Options {
   /** Where peers will reach it, if it is to have any. */

@@ -7,11 +7,11 @@
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { Admission, type AdmissionFailure } from "../../services/Admission.ts"
-import type { Csprng } from "../../services/Csprng.ts"
-import type { Keystore } from "../../services/Keystore.ts"
-import type { NodeConfig } from "../../services/NodeConfig.ts"
-import { Telemetry } from "../../services/Telemetry.ts"
+import { Admission, type AdmissionFailure } from "../../services/admission/Admission.ts"
+import type { Keystore } from "../../services/encryption/Keystore.ts"
+import type { Csprng } from "../../services/node/Csprng.ts"
+import type { NodeConfig } from "../../services/node/NodeConfig.ts"
+import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 
 export interface Watcher {
   readonly begin: Effect.Effect<void, AdmissionFailure>

@@ -18,7 +18,7 @@ import * as Members from "../../domain/members/Members.ts"
 import * as PinTable from "../../domain/peer/PinTable.ts"
 import type { Entry } from "../../domain/raft/Entry.ts"
 import * as MembershipChange from "../../domain/raft/MembershipChange.ts"
-import type { Keystore } from "../../services/Keystore.ts"
+import type { Keystore } from "../../services/encryption/Keystore.ts"
 
 type Content = Pick<Entry, "data" | "kind">
 

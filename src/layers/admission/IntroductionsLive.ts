@@ -9,10 +9,10 @@ import * as Layer from "effect/Layer"
 import { invariant } from "../../domain/Invariant.ts"
 import type { AdmissionAnswer } from "../../domain/peer/AdmissionAnswer.ts"
 import * as IntroductionBook from "../../domain/peer/IntroductionBook.ts"
-import { AppliedState } from "../../services/AppliedState.ts"
-import { type ClusterView, Introductions } from "../../services/Introductions.ts"
-import { Opening } from "../../services/Opening.ts"
-import { RaftEngine } from "../../services/RaftEngine.ts"
+import { type ClusterView, Introductions } from "../../services/admission/Introductions.ts"
+import { Opening } from "../../services/admission/Opening.ts"
+import { AppliedState } from "../../services/engine/AppliedState.ts"
+import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 
 const limits = { countMax: 64, keptMillis: 30_000 }
 

@@ -15,12 +15,12 @@ import * as Invitation from "../../domain/peer/Invitation.ts"
 import { InvitationBook } from "../../domain/peer/InvitationBook.ts"
 import * as JoinSecret from "../../domain/peer/JoinSecret.ts"
 import * as NodeKey from "../../domain/peer/NodeKey.ts"
-import { AppliedState } from "../../services/AppliedState.ts"
-import { Csprng } from "../../services/Csprng.ts"
-import { Invitations } from "../../services/Invitations.ts"
-import { NodeIdentity } from "../../services/NodeIdentity.ts"
-import { PeerAddress } from "../../services/PeerAddress.ts"
-import { RequestCaller } from "../../services/RequestCaller.ts"
+import { Invitations } from "../../services/admission/Invitations.ts"
+import { PeerAddress } from "../../services/admission/PeerAddress.ts"
+import { AppliedState } from "../../services/engine/AppliedState.ts"
+import { Csprng } from "../../services/node/Csprng.ts"
+import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
+import { NodeIdentity } from "../../services/storage/NodeIdentity.ts"
 
 const limits = { countMax: 64, keptMillis: 3_600_000 }
 /** Who finds no room introduces itself again. */

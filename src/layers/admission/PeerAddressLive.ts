@@ -22,11 +22,11 @@ import {
   PeerListenRefused
 } from "../../domain/peer/Errors.ts"
 import * as MembershipChange from "../../domain/raft/MembershipChange.ts"
-import { AppliedState } from "../../services/AppliedState.ts"
-import { Opening } from "../../services/Opening.ts"
-import { PeerAddress } from "../../services/PeerAddress.ts"
-import { PeerKeys } from "../../services/PeerKeys.ts"
-import { RaftLogStore } from "../../services/RaftLogStore.ts"
+import { Opening } from "../../services/admission/Opening.ts"
+import { PeerAddress } from "../../services/admission/PeerAddress.ts"
+import { AppliedState } from "../../services/engine/AppliedState.ts"
+import { PeerKeys } from "../../services/storage/PeerKeys.ts"
+import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import { attempt } from "../SynchronousFailure.ts"
 
 export interface Options {

@@ -9,8 +9,8 @@ import * as Random from "effect/Random"
 import * as Endpoint from "../../domain/Endpoint.ts"
 import * as AdmissionAnswer from "../../domain/peer/AdmissionAnswer.ts"
 import { AdmissionRefused } from "../../domain/peer/Errors.ts"
-import { NodeConfig } from "../../services/NodeConfig.ts"
-import { Telemetry } from "../../services/Telemetry.ts"
+import { NodeConfig } from "../../services/node/NodeConfig.ts"
+import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 
 /** The pause is a part of the longest one between two dials of a peer: somebody waits for this node. */
 const pausePart = 0.5

@@ -23,10 +23,13 @@ import {
   TooManyProposals
 } from "../../domain/engine/Errors.ts"
 import { AccessDenied } from "../../domain/grants/Errors.ts"
-import { ClusterAdmin, type MemberStatus } from "../../services/ClusterAdmin.ts"
-import { Cutover } from "../../services/Cutover.ts"
-import { EncryptionAdmin, type EncryptionStatus } from "../../services/EncryptionAdmin.ts"
-import type { ReadRejection } from "../../services/RaftEngine.ts"
+import { ClusterAdmin, type MemberStatus } from "../../services/administration/ClusterAdmin.ts"
+import { Cutover } from "../../services/cutover/Cutover.ts"
+import {
+  EncryptionAdmin,
+  type EncryptionStatus
+} from "../../services/encryption/EncryptionAdmin.ts"
+import type { ReadRejection } from "../../services/engine/RaftEngine.ts"
 import * as Calls from "./Calls.ts"
 import * as ClientFailure from "./ClientFailure.ts"
 import { ClientWay } from "./ClientWay.ts"

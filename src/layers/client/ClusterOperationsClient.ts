@@ -15,7 +15,7 @@ import {
   type Failure,
   type Methods,
   type Tag
-} from "../../services/ClusterOperations.ts"
+} from "../../services/client/ClusterOperations.ts"
 import * as Calls from "./Calls.ts"
 import * as ClientFailure from "./ClientFailure.ts"
 import { ClientWay } from "./ClientWay.ts"

@@ -5,7 +5,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { Leases } from "../../services/Leases.ts"
+import { Leases } from "../../services/requests/Leases.ts"
 import * as Calls from "./Calls.ts"
 import * as ClientFailure from "./ClientFailure.ts"
 import { ClientWay } from "./ClientWay.ts"

@@ -15,7 +15,7 @@ import type { ExportInvalid, KeyValueLineInvalid } from "../../domain/kv/Errors.
 import { type ExportedEntry, ExportReader } from "../../domain/kv/ExportFormat.ts"
 import { KeyValueReader } from "../../domain/kv/KeyValueLines.ts"
 import * as Limits from "../../domain/Limits.ts"
-import type { TxnOptions } from "../../services/KvStore.ts"
+import type { TxnOptions } from "../../services/requests/KvStore.ts"
 import * as InputFile from "./InputFile.ts"
 import * as SystemReason from "./SystemReason.ts"
 

@@ -2,7 +2,7 @@
 import * as Effect from "effect/Effect"
 import * as ReplicatedState from "../../domain/apply/ReplicatedState.ts"
 import { EncryptionStateMissing } from "../../domain/state/Errors.ts"
-import { StateStore } from "../../services/StateStore.ts"
+import { StateStore } from "../../services/storage/StateStore.ts"
 import { groupId } from "../node/Node.ts"
 import * as StoppedNode from "../node/StoppedNode.ts"
 

@@ -22,7 +22,7 @@ import {
   type SnapshotOf,
   type TableRow
 } from "../../domain/snapshot/SnapshotStream.ts"
-import { KekProvider } from "../../services/KekProvider.ts"
+import { KekProvider } from "../../services/encryption/KekProvider.ts"
 import * as InputFile from "./InputFile.ts"
 import * as SystemReason from "./SystemReason.ts"
 

@@ -21,7 +21,7 @@ import {
   type SnapshotOf,
   type TableRow
 } from "../../domain/snapshot/SnapshotStream.ts"
-import { KekProvider } from "../../services/KekProvider.ts"
+import { KekProvider } from "../../services/encryption/KekProvider.ts"
 import * as NewFile from "./NewFile.ts"
 import * as SnapshotReading from "./SnapshotReading.ts"
 import * as SnapshotVerify from "./SnapshotVerify.ts"

@@ -14,7 +14,7 @@ import { invariant } from "../../domain/Invariant.ts"
 import * as Value from "../../domain/kv/Value.ts"
 import { SnapshotState } from "../../domain/snapshot/SnapshotState.ts"
 import type { TableRow } from "../../domain/snapshot/SnapshotStream.ts"
-import { KekProvider } from "../../services/KekProvider.ts"
+import { KekProvider } from "../../services/encryption/KekProvider.ts"
 import * as SnapshotReading from "./SnapshotReading.ts"
 
 const groupId = 0 as GroupId

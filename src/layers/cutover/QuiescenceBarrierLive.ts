@@ -3,7 +3,7 @@ import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Barrier from "../../domain/cutover/Barrier.ts"
-import { QuiescenceBarrier } from "../../services/QuiescenceBarrier.ts"
+import { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier.ts"
 import * as MonotonicClock from "../MonotonicClock.ts"
 
 interface Waiter {

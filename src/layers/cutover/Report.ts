@@ -6,9 +6,9 @@
 import type * as Machine from "../../domain/cutover/CutoverMachine.ts"
 import * as CutoverTimings from "../../domain/cutover/CutoverTimings.ts"
 import type { Term } from "../../domain/Ids.ts"
-import type { CutoverFailure } from "../../services/Cutover.ts"
-import type { QuiescenceBarrier } from "../../services/QuiescenceBarrier.ts"
-import type { Telemetry } from "../../services/Telemetry.ts"
+import type { CutoverFailure } from "../../services/cutover/Cutover.ts"
+import type { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier.ts"
+import type { Telemetry } from "../../services/telemetry/Telemetry.ts"
 
 export class CutoverReport {
   private readonly barrier: QuiescenceBarrier["Service"]

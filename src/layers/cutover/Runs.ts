@@ -12,9 +12,9 @@ import type * as CutoverTimings from "../../domain/cutover/CutoverTimings.ts"
 import type { ProposalEvent } from "../../domain/engine/PendingProposals.ts"
 import type { Term } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
-import type { Turn } from "../../services/AdministrationTurn.ts"
-import type { QuiescenceBarrier } from "../../services/QuiescenceBarrier.ts"
-import type { WrapFlag } from "../../services/WrapFlag.ts"
+import type { Turn } from "../../services/administration/AdministrationTurn.ts"
+import type { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier.ts"
+import type { WrapFlag } from "../../services/cutover/WrapFlag.ts"
 import type { CutoverReport } from "./Report.ts"
 
 /** One run, for who takes part in it. */

@@ -3,7 +3,7 @@
  * read the cutover index; nothing can propose before that.
  */
 import * as Layer from "effect/Layer"
-import { WrapFlag, type WrapFlagCause } from "../../services/WrapFlag.ts"
+import { WrapFlag, type WrapFlagCause } from "../../services/cutover/WrapFlag.ts"
 
 function make(): WrapFlag["Service"] {
   let cause: WrapFlagCause | undefined

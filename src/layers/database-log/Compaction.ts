@@ -6,8 +6,8 @@
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { LogCompaction } from "../../services/LogCompaction.ts"
-import { SharedLead } from "../../services/SharedLead.ts"
+import { SharedLead } from "../../services/database-log/SharedLead.ts"
+import { LogCompaction } from "../../services/engine/LogCompaction.ts"
 import * as LogCompactionLive from "../engine/LogCompactionLive.ts"
 import * as SharedSnapshot from "./Snapshot.ts"
 

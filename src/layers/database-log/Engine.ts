@@ -8,8 +8,8 @@ import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as Scope from "effect/Scope"
-import { RaftEngine } from "../../services/RaftEngine.ts"
-import { SharedLead } from "../../services/SharedLead.ts"
+import { SharedLead } from "../../services/database-log/SharedLead.ts"
+import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import * as RaftEngineLive from "../engine/RaftEngineLive.ts"
 
 export const layer = Layer.effect(

@@ -4,7 +4,7 @@ import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import { mebibyte } from "../../domain/Limits.ts"
 import type * as Position from "../../domain/raft/Position.ts"
-import type { SharedLog } from "../../services/SharedLog.ts"
+import type { SharedLog } from "../../services/database-log/SharedLog.ts"
 
 type Log = SharedLog["Service"]
 

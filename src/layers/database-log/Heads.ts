@@ -6,7 +6,7 @@
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { SharedLogUnavailable } from "../../domain/database-log/Errors.ts"
-import { type Head, idleMillis } from "../../services/SharedLog.ts"
+import { type Head, idleMillis } from "../../services/database-log/SharedLog.ts"
 import * as Asking from "./Asking.ts"
 import type { Pool } from "./Pool.ts"
 import * as Rows from "./Rows.ts"

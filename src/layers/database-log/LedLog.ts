@@ -27,7 +27,6 @@ import * as HardStateRecord from "../../domain/log/HardStateRecord.ts"
 import * as SnapshotPointerRecord from "../../domain/log/SnapshotPointerRecord.ts"
 import * as Entry from "../../domain/raft/Entry.ts"
 import * as Position from "../../domain/raft/Position.ts"
-import { Csprng } from "../../services/Csprng.ts"
 import {
   type Head,
   idleMillis,
@@ -35,7 +34,8 @@ import {
   moving,
   SharedLog,
   type Snapshot
-} from "../../services/SharedLog.ts"
+} from "../../services/database-log/SharedLog.ts"
+import { Csprng } from "../../services/node/Csprng.ts"
 import * as LogBeginning from "../storage/LogBeginning.ts"
 import type { LogChanges, LogTables, RecordName } from "../storage/LogEnvironment.ts"
 import { patiently, untilClosed } from "./Patience.ts"

@@ -10,7 +10,7 @@
 import type { LogIndex } from "../../domain/Ids.ts"
 import type { Entry } from "../../domain/raft/Entry.ts"
 import type * as Position from "../../domain/raft/Position.ts"
-import type { Head } from "../../services/SharedLog.ts"
+import type { Head } from "../../services/database-log/SharedLog.ts"
 import { newHead } from "./Rules.ts"
 
 /** One log as it is between two commits; none of it ever changes. */

@@ -7,7 +7,7 @@ import * as Data from "effect/Data"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import { SharedLogUnavailable } from "../../domain/database-log/Errors.ts"
-import type { SharedLog } from "../../services/SharedLog.ts"
+import type { SharedLog } from "../../services/database-log/SharedLog.ts"
 import * as RunningClock from "../RunningClock.ts"
 import { defaultPatienceMillis, retry } from "./Retry.ts"
 

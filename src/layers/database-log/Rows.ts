@@ -3,7 +3,7 @@ import type { LogIndex, Term } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import type { Entry, EntryKind } from "../../domain/raft/Entry.ts"
 import type { Position } from "../../domain/raft/Position.ts"
-import type { Head } from "../../services/SharedLog.ts"
+import type { Head } from "../../services/database-log/SharedLog.ts"
 import type { Row } from "./Asking.ts"
 import { type Found, newHead } from "./Rules.ts"
 

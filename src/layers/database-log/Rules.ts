@@ -17,7 +17,7 @@ import { invariant } from "../../domain/Invariant.ts"
 import { sharedCommitBytesMax, sharedLogNameMax } from "../../domain/Limits.ts"
 import * as Entry from "../../domain/raft/Entry.ts"
 import * as Position from "../../domain/raft/Position.ts"
-import type { Append, Head, Lead } from "../../services/SharedLog.ts"
+import type { Append, Head, Lead } from "../../services/database-log/SharedLog.ts"
 
 /** Of a log that nobody has led yet. */
 export const newHead: Head = {

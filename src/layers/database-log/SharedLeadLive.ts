@@ -9,7 +9,7 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import { NodeStopped } from "../../domain/engine/Errors.ts"
-import { SharedLead } from "../../services/SharedLead.ts"
+import { SharedLead } from "../../services/database-log/SharedLead.ts"
 import type { LedLog } from "./LedLog.ts"
 
 export const make = Effect.fnUntraced(function* (log: LedLog) {

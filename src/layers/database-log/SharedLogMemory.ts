@@ -23,7 +23,7 @@ import {
   type Lead,
   moving,
   SharedLog
-} from "../../services/SharedLog.ts"
+} from "../../services/database-log/SharedLog.ts"
 import * as Following from "./Following.ts"
 import {
   type MemoryDatabase,

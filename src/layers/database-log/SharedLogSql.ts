@@ -15,7 +15,7 @@ import {
 } from "../../domain/database-log/Errors.ts"
 import * as Entry from "../../domain/raft/Entry.ts"
 import type * as Position from "../../domain/raft/Position.ts"
-import { type Append, type Lead, SharedLog } from "../../services/SharedLog.ts"
+import { type Append, type Lead, SharedLog } from "../../services/database-log/SharedLog.ts"
 import * as Asking from "./Asking.ts"
 import * as Following from "./Following.ts"
 import * as Heads from "./Heads.ts"

@@ -7,7 +7,7 @@
  * Proof: `test/layers/database-log/SharedLogSql.test.ts`, where each condition is taken away once.
  */
 
-import { moving } from "../../services/SharedLog.ts"
+import { moving } from "../../services/database-log/SharedLog.ts"
 
 /** The newest format of the tables that this release knows. */
 export const format = 1

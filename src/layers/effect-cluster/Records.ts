@@ -9,7 +9,7 @@ import type { Revision } from "../../domain/Ids.ts"
 import type { Span } from "../../domain/kv/Span.ts"
 import type { Compare, Operation } from "../../domain/kv/Txn.ts"
 import * as Limits from "../../domain/Limits.ts"
-import { KvStore } from "../../services/KvStore.ts"
+import { KvStore } from "../../services/requests/KvStore.ts"
 import * as RunningClock from "../RunningClock.ts"
 
 const encoder = new TextEncoder()

@@ -9,7 +9,7 @@ import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import type { LeaseId } from "../../domain/Ids.ts"
 import * as Limits from "../../domain/Limits.ts"
-import { Leases } from "../../services/Leases.ts"
+import { Leases } from "../../services/requests/Leases.ts"
 import * as HeldLease from "../locks/HeldLease.ts"
 import * as MonotonicClock from "../MonotonicClock.ts"
 

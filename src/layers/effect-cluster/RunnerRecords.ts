@@ -8,7 +8,7 @@
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import type { LeaseId } from "../../domain/Ids.ts"
-import { KvStore } from "../../services/KvStore.ts"
+import { KvStore } from "../../services/requests/KvStore.ts"
 import * as MachineNumbers from "./MachineNumbers.ts"
 import {
   attemptsMax,

@@ -9,7 +9,7 @@
 import * as Effect from "effect/Effect"
 import * as Limits from "../../domain/Limits.ts"
 import { LeaseFull, LeaseUnknown } from "../../domain/lease/Errors.ts"
-import { KvStore } from "../../services/KvStore.ts"
+import { KvStore } from "../../services/requests/KvStore.ts"
 import {
   attemptsMax,
   bytesOf,

@@ -11,7 +11,7 @@ import * as Effect from "effect/Effect"
 import type { Revision } from "../../domain/Ids.ts"
 import type { Compare, Operation } from "../../domain/kv/Txn.ts"
 import { keyText } from "../../domain/state/Changes.ts"
-import { KvStore } from "../../services/KvStore.ts"
+import { KvStore } from "../../services/requests/KvStore.ts"
 
 /** Done whole, or not at all where one of the compares does not hold. */
 export interface Write {

@@ -11,10 +11,10 @@ import * as Formats from "../../domain/capability/Formats.ts"
 import type { WriterIdentity } from "../../domain/encryption/WriterIdentity.ts"
 import type { Pin } from "../../domain/Ids.ts"
 import { version } from "../../domain/Version.ts"
-import { Capability } from "../../services/Capability.ts"
-import { Keystore } from "../../services/Keystore.ts"
-import { NodeIdentity } from "../../services/NodeIdentity.ts"
-import { Opening } from "../../services/Opening.ts"
+import { Opening } from "../../services/admission/Opening.ts"
+import { Capability } from "../../services/encryption/Capability.ts"
+import { Keystore } from "../../services/encryption/Keystore.ts"
+import { NodeIdentity } from "../../services/storage/NodeIdentity.ts"
 
 /** What a node is that answers. */
 interface Answering extends WriterIdentity {

@@ -6,7 +6,7 @@
 import * as Effect from "effect/Effect"
 import { CapabilityCheckFailed } from "../../domain/capability/Errors.ts"
 import * as Verdict from "../../domain/capability/Verdict.ts"
-import type { Surveyed } from "../../services/CapabilityGate.ts"
+import type { Surveyed } from "../../services/encryption/CapabilityGate.ts"
 
 export const unlessAble = (
   surveyed: ReadonlyArray<Surveyed>

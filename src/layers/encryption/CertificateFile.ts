@@ -13,7 +13,7 @@ import * as Layer from "effect/Layer"
 import * as Result from "effect/Result"
 import * as SavedText from "../../domain/bytes/SavedText.ts"
 import type { PrivateKey } from "../../domain/peer/NodeKey.ts"
-import { type Certificate, ServerCertificate } from "../../services/ServerCertificate.ts"
+import { type Certificate, ServerCertificate } from "../../services/encryption/ServerCertificate.ts"
 import * as TelemetryLive from "../telemetry/TelemetryLive.ts"
 import * as SecretFile from "./SecretFile.ts"
 

@@ -17,12 +17,16 @@ import * as Rotation from "../../domain/encryption/Rotation.ts"
 import * as SidecarState from "../../domain/encryption/SidecarState.ts"
 import type { KeyId, Term } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
-import { Coordinator } from "../../services/Coordinator.ts"
-import type { DekRotated, EncryptionAdmin, RotateFailure } from "../../services/EncryptionAdmin.ts"
-import { Keystore } from "../../services/Keystore.ts"
-import { QuiescenceBarrier } from "../../services/QuiescenceBarrier.ts"
-import { RaftEngine } from "../../services/RaftEngine.ts"
-import { Sidecar } from "../../services/Sidecar.ts"
+import { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier.ts"
+import type {
+  DekRotated,
+  EncryptionAdmin,
+  RotateFailure
+} from "../../services/encryption/EncryptionAdmin.ts"
+import { Keystore } from "../../services/encryption/Keystore.ts"
+import { RaftEngine } from "../../services/engine/RaftEngine.ts"
+import { Sidecar } from "../../services/engine/Sidecar.ts"
+import { Coordinator } from "../../services/requests/Coordinator.ts"
 import * as LeadingTerm from "../administration/LeadingTerm.ts"
 
 /** Draws of an id that another key was given meanwhile, or for KEKs that were changed meanwhile. */

@@ -12,7 +12,7 @@ import { KekUnavailable } from "../../domain/encryption/Errors.ts"
 import type { KeySlot } from "../../domain/encryption/KeySlot.ts"
 import * as SlottedDek from "../../domain/encryption/SlottedDek.ts"
 import type { KeyId } from "../../domain/Ids.ts"
-import type { KekProvider } from "../../services/KekProvider.ts"
+import type { KekProvider } from "../../services/encryption/KekProvider.ts"
 
 /** Beside the first one, which stays: without slots it is the KEK of the cluster. */
 const laterMax = 3

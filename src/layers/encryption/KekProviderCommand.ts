@@ -13,7 +13,7 @@ import * as Result from "effect/Result"
 import { KeyEncryptionKey } from "../../domain/encryption/DataKey.ts"
 import { KekUnavailable } from "../../domain/encryption/Errors.ts"
 import * as KekContent from "../../domain/encryption/KekContent.ts"
-import { KekProvider } from "../../services/KekProvider.ts"
+import { KekProvider } from "../../services/encryption/KekProvider.ts"
 import * as RunningClock from "../RunningClock.ts"
 
 export interface Options {

@@ -11,7 +11,7 @@ import * as Result from "effect/Result"
 import { KeyEncryptionKey } from "../../domain/encryption/DataKey.ts"
 import { KekUnavailable } from "../../domain/encryption/Errors.ts"
 import * as KekContent from "../../domain/encryption/KekContent.ts"
-import { KekProvider } from "../../services/KekProvider.ts"
+import { KekProvider } from "../../services/encryption/KekProvider.ts"
 
 type Unusable = Pick<KekUnavailable, "reason" | "detail">
 

@@ -12,7 +12,7 @@ import * as Result from "effect/Result"
 import { KeyEncryptionKey, keyBytes } from "../../domain/encryption/DataKey.ts"
 import { KekUnavailable } from "../../domain/encryption/Errors.ts"
 import * as KekContent from "../../domain/encryption/KekContent.ts"
-import { KekProvider } from "../../services/KekProvider.ts"
+import { KekProvider } from "../../services/encryption/KekProvider.ts"
 
 /** 32 bytes, as they are or redacted; or their redacted text in hexadecimal or base64. */
 export interface Options {

@@ -7,7 +7,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { KeyEncryptionKey } from "../../domain/encryption/DataKey.ts"
 import type { Pkcs11Key } from "../../domain/encryption/Pkcs11Uri.ts"
-import { KekProvider } from "../../services/KekProvider.ts"
+import { KekProvider } from "../../services/encryption/KekProvider.ts"
 import * as Pkcs11Token from "./Pkcs11Token.ts"
 
 /** Needs the package `pkcs11js`, and the library that the maker of the token gives. */

@@ -9,7 +9,7 @@ import * as KeySlot from "../../domain/encryption/KeySlot.ts"
 import * as SlottedDek from "../../domain/encryption/SlottedDek.ts"
 import type { ClusterId, KeyId } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
-import type { KeystoreSlots } from "../../services/Keystore.ts"
+import type { KeystoreSlots } from "../../services/encryption/Keystore.ts"
 
 interface Parts {
   /** The newest first; the last is the one that the node has started with. */

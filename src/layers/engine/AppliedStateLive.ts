@@ -1,8 +1,8 @@
 /** What the applier has applied; it is asked itself, and lets nobody apply anything. */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { AppliedState } from "../../services/AppliedState.ts"
-import { Applier } from "../../services/Applier.ts"
+import { AppliedState } from "../../services/engine/AppliedState.ts"
+import { Applier } from "../../services/engine/Applier.ts"
 
 export const layer: Layer.Layer<AppliedState, never, Applier> = Layer.effect(
   AppliedState,

@@ -7,8 +7,8 @@
  */
 import type { Resealing } from "../../domain/apply/ResealingRecord.ts"
 import * as SidecarState from "../../domain/encryption/SidecarState.ts"
-import type { Applier } from "../../services/Applier.ts"
-import type { Telemetry } from "../../services/Telemetry.ts"
+import type { Applier } from "../../services/engine/Applier.ts"
+import type { Telemetry } from "../../services/telemetry/Telemetry.ts"
 
 type Reported = Pick<Applier["Service"], "resealing" | "sidecar">
 

@@ -15,7 +15,7 @@ import type {
   ReadRejection,
   RegisterWriterFailure,
   TransferFailure
-} from "../../services/RaftEngine.ts"
+} from "../../services/engine/RaftEngine.ts"
 import type { Received } from "./SnapshotInstall.ts"
 
 /** Answers whoever asked, once; a later answer is not heard. */

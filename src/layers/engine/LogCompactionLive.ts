@@ -22,11 +22,11 @@ import * as Compaction from "../../domain/log/Compaction.ts"
 import type { LogWriteFailure } from "../../domain/log/Errors.ts"
 import * as Position from "../../domain/raft/Position.ts"
 import type { StateWriteFailure } from "../../domain/state/Errors.ts"
-import { LogCompaction } from "../../services/LogCompaction.ts"
-import { NodeConfig } from "../../services/NodeConfig.ts"
-import { RaftLogStore } from "../../services/RaftLogStore.ts"
-import { Sidecar } from "../../services/Sidecar.ts"
-import { StateStore } from "../../services/StateStore.ts"
+import { LogCompaction } from "../../services/engine/LogCompaction.ts"
+import { Sidecar } from "../../services/engine/Sidecar.ts"
+import { NodeConfig } from "../../services/node/NodeConfig.ts"
+import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
+import { StateStore } from "../../services/storage/StateStore.ts"
 
 export interface Options {
   readonly groupId: GroupId

@@ -23,11 +23,14 @@ import * as Members from "../../domain/members/Members.ts"
 import type { Entry } from "../../domain/raft/Entry.ts"
 import * as Membership from "../../domain/raft/Membership.ts"
 import type { Raft } from "../../domain/raft/Raft.ts"
-import type { Applier } from "../../services/Applier.ts"
-import type { Opening } from "../../services/Opening.ts"
-import type { ChangeMembershipFailure, MembershipApplied } from "../../services/RaftEngine.ts"
-import type { Telemetry } from "../../services/Telemetry.ts"
-import type { Peer, Transport } from "../../services/Transport.ts"
+import type { Opening } from "../../services/admission/Opening.ts"
+import type { Applier } from "../../services/engine/Applier.ts"
+import type {
+  ChangeMembershipFailure,
+  MembershipApplied
+} from "../../services/engine/RaftEngine.ts"
+import type { Peer, Transport } from "../../services/peer/Transport.ts"
+import type { Telemetry } from "../../services/telemetry/Telemetry.ts"
 
 export interface Parts {
   readonly raft: Raft

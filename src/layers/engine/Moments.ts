@@ -8,7 +8,7 @@
  */
 import * as Effect from "effect/Effect"
 import { NodeStopped } from "../../domain/engine/Errors.ts"
-import type { EngineFailure } from "../../services/EngineFailure.ts"
+import type { EngineFailure } from "../../services/engine/EngineFailure.ts"
 
 interface Moment {
   /** Tells whoever asked, unless it fails. */

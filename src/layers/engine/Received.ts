@@ -9,8 +9,8 @@
 import { ReceivedMessages } from "../../domain/engine/ReceivedMessages.ts"
 import type { Message } from "../../domain/raft/Message.ts"
 import type { Raft } from "../../domain/raft/Raft.ts"
-import type { NodeSettings } from "../../services/NodeConfig.ts"
-import type { Telemetry } from "../../services/Telemetry.ts"
+import type { NodeSettings } from "../../services/node/NodeConfig.ts"
+import type { Telemetry } from "../../services/telemetry/Telemetry.ts"
 
 /** Lines about messages that make no sense; whoever sends more of them has been heard of. */
 const toldProblemsMax = 64

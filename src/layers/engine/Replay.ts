@@ -10,7 +10,7 @@ import type * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import * as Membership from "../../domain/raft/Membership.ts"
 import type { Raft } from "../../domain/raft/Raft.ts"
-import type { Applier } from "../../services/Applier.ts"
+import type { Applier } from "../../services/engine/Applier.ts"
 import type { RaftEngineDriver } from "./Driver.ts"
 
 export interface Parts {

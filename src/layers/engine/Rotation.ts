@@ -8,7 +8,7 @@
  */
 import * as Effect from "effect/Effect"
 import type { KeyId } from "../../domain/Ids.ts"
-import { Telemetry } from "../../services/Telemetry.ts"
+import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as DekRotation from "../encryption/DekRotation.ts"
 import { attempt } from "../SynchronousFailure.ts"
 import type { RaftEngineDriver } from "./Driver.ts"

@@ -6,7 +6,7 @@
  */
 import * as Layer from "effect/Layer"
 import { invariant } from "../../domain/Invariant.ts"
-import { type AppliedEncryption, Sidecar } from "../../services/Sidecar.ts"
+import { type AppliedEncryption, Sidecar } from "../../services/engine/Sidecar.ts"
 
 function make(): Sidecar["Service"] {
   let followed: AppliedEncryption | undefined

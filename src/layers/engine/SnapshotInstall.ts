@@ -21,8 +21,8 @@ import {
 } from "../../domain/snapshot/Errors.ts"
 import * as SnapshotCheck from "../../domain/snapshot/SnapshotCheck.ts"
 import { SnapshotDecoder, type SnapshotOf } from "../../domain/snapshot/SnapshotStream.ts"
-import { RaftLogStore } from "../../services/RaftLogStore.ts"
-import { type Staging, type StagingFailure, StateStore } from "../../services/StateStore.ts"
+import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
+import { type Staging, type StagingFailure, StateStore } from "../../services/storage/StateStore.ts"
 
 /** Whole, durable and checked; nothing counts it yet. */
 export interface Received {

@@ -14,7 +14,7 @@ import type { GroupId, Revision } from "../../domain/Ids.ts"
 import type { Snapshot } from "../../domain/raft/Snapshot.ts"
 import { SnapshotChunks } from "../../domain/snapshot/SnapshotChunks.ts"
 import type { SnapshotOf } from "../../domain/snapshot/SnapshotStream.ts"
-import { StateStore } from "../../services/StateStore.ts"
+import { StateStore } from "../../services/storage/StateStore.ts"
 
 export interface SnapshotSource {
   readonly of: SnapshotOf

@@ -22,11 +22,11 @@ import * as ProposalEnvelope from "../../domain/log/ProposalEnvelope.ts"
 import type { Entry } from "../../domain/raft/Entry.ts"
 import type * as Position from "../../domain/raft/Position.ts"
 import type { Raft } from "../../domain/raft/Raft.ts"
-import type { Applier } from "../../services/Applier.ts"
-import type { Keystore } from "../../services/Keystore.ts"
-import type { Opening } from "../../services/Opening.ts"
-import type { RegisterWriterFailure } from "../../services/RaftEngine.ts"
-import type { Telemetry } from "../../services/Telemetry.ts"
+import type { Opening } from "../../services/admission/Opening.ts"
+import type { Keystore } from "../../services/encryption/Keystore.ts"
+import type { Applier } from "../../services/engine/Applier.ts"
+import type { RegisterWriterFailure } from "../../services/engine/RaftEngine.ts"
+import type { Telemetry } from "../../services/telemetry/Telemetry.ts"
 
 export interface Parts {
   readonly raft: Raft

@@ -4,11 +4,11 @@
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { AccessAdmin } from "../../services/AccessAdmin.ts"
-import type { LeaderConnection } from "../../services/LeaderConnection.ts"
-import type { NodeConfig } from "../../services/NodeConfig.ts"
-import type { NodeStatus } from "../../services/NodeStatus.ts"
-import type { QuiescenceBarrier } from "../../services/QuiescenceBarrier.ts"
+import { AccessAdmin } from "../../services/administration/AccessAdmin.ts"
+import type { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier.ts"
+import type { LeaderConnection } from "../../services/front/LeaderConnection.ts"
+import type { NodeConfig } from "../../services/node/NodeConfig.ts"
+import type { NodeStatus } from "../../services/node/NodeStatus.ts"
 import * as Routes from "./Routes.ts"
 
 const make = Effect.gen(function* () {

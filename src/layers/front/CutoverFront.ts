@@ -9,11 +9,11 @@
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { CutoverOutcomeUnknown } from "../../domain/encryption/Errors.ts"
-import { Cutover } from "../../services/Cutover.ts"
-import type { LeaderConnection } from "../../services/LeaderConnection.ts"
-import type { NodeConfig } from "../../services/NodeConfig.ts"
-import type { NodeStatus } from "../../services/NodeStatus.ts"
-import type { QuiescenceBarrier } from "../../services/QuiescenceBarrier.ts"
+import { Cutover } from "../../services/cutover/Cutover.ts"
+import type { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier.ts"
+import type { LeaderConnection } from "../../services/front/LeaderConnection.ts"
+import type { NodeConfig } from "../../services/node/NodeConfig.ts"
+import type { NodeStatus } from "../../services/node/NodeStatus.ts"
 import * as Routes from "./Routes.ts"
 
 const make = Effect.gen(function* () {

@@ -10,10 +10,10 @@ import type { RpcClientError } from "effect/rpc/RpcClientError"
 import { LeaderLost, NotLeader } from "../../domain/engine/Errors.ts"
 import type { AccessDenied } from "../../domain/grants/Errors.ts"
 import type { MemberId } from "../../domain/Ids.ts"
-import { ForwardedRequest } from "../../services/ForwardedRequest.ts"
-import { type Leader, LeaderConnection } from "../../services/LeaderConnection.ts"
-import { NodeStatus } from "../../services/NodeStatus.ts"
-import { stillAllowed } from "../../services/RequestCaller.ts"
+import { ForwardedRequest } from "../../services/front/ForwardedRequest.ts"
+import { type Leader, LeaderConnection } from "../../services/front/LeaderConnection.ts"
+import { NodeStatus } from "../../services/node/NodeStatus.ts"
+import { stillAllowed } from "../../services/rpc/RequestCaller.ts"
 
 /** This node follows, and knows whom. */
 export const isElsewhere = (error: unknown): error is NotLeader & { readonly leader: number } =>

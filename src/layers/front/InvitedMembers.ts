@@ -8,11 +8,11 @@
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { Incarnation } from "../../domain/Ids.ts"
-import { AccessAdmin } from "../../services/AccessAdmin.ts"
-import { ClusterAdmin } from "../../services/ClusterAdmin.ts"
-import { type Guest, Invitations } from "../../services/Invitations.ts"
-import { RequestCaller } from "../../services/RequestCaller.ts"
-import { Telemetry } from "../../services/Telemetry.ts"
+import { AccessAdmin } from "../../services/administration/AccessAdmin.ts"
+import { ClusterAdmin } from "../../services/administration/ClusterAdmin.ts"
+import { type Guest, Invitations } from "../../services/admission/Invitations.ts"
+import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
+import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import { judge, refusalFails, whileAllowed } from "../rpc/OnBehalf.ts"
 
 /** Each takes half a minute. */

@@ -16,7 +16,7 @@ import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import type * as KvFrame from "../../domain/api/KvFrame.ts"
 import { LeaderLost, NodeStopped, NotLeader } from "../../domain/engine/Errors.ts"
 import type { MemberId } from "../../domain/Ids.ts"
-import type { AskFailure } from "../../services/MemberConnection.ts"
+import type { AskFailure } from "../../services/front/MemberConnection.ts"
 
 /** Nothing was sent, or where it was sent to nobody leads: another attempt does no harm. */
 const nobody = new NotLeader({ leader: undefined })

@@ -5,8 +5,8 @@
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { LeaderConnection } from "../../services/LeaderConnection.ts"
-import { MemberConnection } from "../../services/MemberConnection.ts"
+import { LeaderConnection } from "../../services/front/LeaderConnection.ts"
+import { MemberConnection } from "../../services/front/MemberConnection.ts"
 import * as LeaderAnswer from "./LeaderAnswer.ts"
 
 export const layer: Layer.Layer<LeaderConnection, never, MemberConnection> = Layer.effect(

@@ -5,11 +5,11 @@
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import type { LeaderConnection } from "../../services/LeaderConnection.ts"
-import { Leases } from "../../services/Leases.ts"
-import type { NodeConfig } from "../../services/NodeConfig.ts"
-import type { NodeStatus } from "../../services/NodeStatus.ts"
-import type { QuiescenceBarrier } from "../../services/QuiescenceBarrier.ts"
+import type { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier.ts"
+import type { LeaderConnection } from "../../services/front/LeaderConnection.ts"
+import type { NodeConfig } from "../../services/node/NodeConfig.ts"
+import type { NodeStatus } from "../../services/node/NodeStatus.ts"
+import { Leases } from "../../services/requests/Leases.ts"
 import * as Routes from "./Routes.ts"
 
 const make = Effect.gen(function* () {

@@ -3,7 +3,7 @@
  * connections ask. It outlives the nodes, so that one can be opened again.
  */
 import type { MemberId } from "../../domain/Ids.ts"
-import type { Member } from "../../services/MemberConnection.ts"
+import type { Member } from "../../services/front/MemberConnection.ts"
 
 export class MemoryMembers {
   /** Does nothing pass between these two? */

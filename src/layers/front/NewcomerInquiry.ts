@@ -9,8 +9,8 @@ import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import { RequestDied } from "../../domain/api/Errors.ts"
 import type { Standing } from "../../domain/members/Standing.ts"
-import { MemberConnection } from "../../services/MemberConnection.ts"
-import { type Ask, Newcomers } from "../../services/Newcomers.ts"
+import { MemberConnection } from "../../services/front/MemberConnection.ts"
+import { type Ask, Newcomers } from "../../services/peer/Newcomers.ts"
 import * as RpcConnection from "../wire/Connection.ts"
 
 const make = Effect.gen(function* () {

@@ -12,8 +12,8 @@ import * as Effect from "effect/Effect"
 import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import { CutoverInFlight, RotationOutcomeUnknown } from "../../domain/encryption/Errors.ts"
 import { NotLeader } from "../../domain/engine/Errors.ts"
-import { NodeConfig } from "../../services/NodeConfig.ts"
-import { QuiescenceBarrier } from "../../services/QuiescenceBarrier.ts"
+import { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier.ts"
+import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import * as RunningClock from "../RunningClock.ts"
 
 type Passing = NonNullable<FailureMeaning.Meaning["passes"]>

@@ -16,8 +16,8 @@ import {
 } from "../../domain/api/Operations.ts"
 import type { LeaderLost, NotLeader } from "../../domain/engine/Errors.ts"
 import type { AccessDenied } from "../../domain/grants/Errors.ts"
-import type { Leader } from "../../services/LeaderConnection.ts"
-import { NodeConfig, type NodeSettings } from "../../services/NodeConfig.ts"
+import type { Leader } from "../../services/front/LeaderConnection.ts"
+import { NodeConfig, type NodeSettings } from "../../services/node/NodeConfig.ts"
 import * as Forwarding from "./Forwarding.ts"
 import * as Patience from "./Patience.ts"
 

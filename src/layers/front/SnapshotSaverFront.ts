@@ -1,11 +1,11 @@
 /** Rides out an election before a snapshot file is begun (SPEC §9). Proof: `test/e2e/Snapshot.test.ts`. */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import type { LeaderConnection } from "../../services/LeaderConnection.ts"
-import type { NodeConfig } from "../../services/NodeConfig.ts"
-import type { NodeStatus } from "../../services/NodeStatus.ts"
-import type { QuiescenceBarrier } from "../../services/QuiescenceBarrier.ts"
-import { SnapshotSaver } from "../../services/SnapshotSaver.ts"
+import type { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier.ts"
+import { SnapshotSaver } from "../../services/engine/SnapshotSaver.ts"
+import type { LeaderConnection } from "../../services/front/LeaderConnection.ts"
+import type { NodeConfig } from "../../services/node/NodeConfig.ts"
+import type { NodeStatus } from "../../services/node/NodeStatus.ts"
 import * as Routes from "./Routes.ts"
 
 const make = Effect.gen(function* () {

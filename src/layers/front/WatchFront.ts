@@ -7,12 +7,12 @@
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Stream from "effect/Stream"
-import type { LeaderConnection } from "../../services/LeaderConnection.ts"
-import { NodeConfig } from "../../services/NodeConfig.ts"
-import type { NodeStatus } from "../../services/NodeStatus.ts"
-import type { QuiescenceBarrier } from "../../services/QuiescenceBarrier.ts"
-import { Replica } from "../../services/Replica.ts"
-import { Watch } from "../../services/Watch.ts"
+import type { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier.ts"
+import type { LeaderConnection } from "../../services/front/LeaderConnection.ts"
+import { NodeConfig } from "../../services/node/NodeConfig.ts"
+import type { NodeStatus } from "../../services/node/NodeStatus.ts"
+import { Replica } from "../../services/requests/Replica.ts"
+import { Watch } from "../../services/requests/Watch.ts"
 import * as Routes from "./Routes.ts"
 
 /** In the time after which changes are not kept any more. */

@@ -6,7 +6,7 @@
  * whenever it appears, until the lease is unused. Proof: `test/layers/locks/LockEntry.test.ts`.
  */
 import * as Effect from "effect/Effect"
-import { KvStore } from "../../services/KvStore.ts"
+import { KvStore } from "../../services/requests/KvStore.ts"
 import type { HeldLease } from "./HeldLease.ts"
 
 /** Beyond this number, the lease is given up although it is in use. */

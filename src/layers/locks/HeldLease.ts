@@ -14,7 +14,7 @@ import * as Semaphore from "effect/Semaphore"
 import { LeaseId } from "../../domain/Ids.ts"
 import * as Limits from "../../domain/Limits.ts"
 import { LeaseTimeOutOfRange, LeaseUnknown } from "../../domain/lease/Errors.ts"
-import { Leases } from "../../services/Leases.ts"
+import { Leases } from "../../services/requests/Leases.ts"
 import * as MonotonicClock from "../MonotonicClock.ts"
 
 export interface HeldLease {

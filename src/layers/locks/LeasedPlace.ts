@@ -10,9 +10,9 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import type { LeaseId } from "../../domain/Ids.ts"
 import { LeaseUnknown, LockHeld } from "../../domain/lease/Errors.ts"
-import { KvStore } from "../../services/KvStore.ts"
-import { Leases } from "../../services/Leases.ts"
-import { Watch } from "../../services/Watch.ts"
+import { KvStore } from "../../services/requests/KvStore.ts"
+import { Leases } from "../../services/requests/Leases.ts"
+import { Watch } from "../../services/requests/Watch.ts"
 import * as WaitingLine from "./WaitingLine.ts"
 
 export interface Place {

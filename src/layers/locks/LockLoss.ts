@@ -9,7 +9,7 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import { LockLost } from "../../domain/lease/Errors.ts"
-import type { Held } from "../../services/Locks.ts"
+import type { Held } from "../../services/locks/Locks.ts"
 
 /** Annotates the interruption that a lost lock causes. */
 class Reason extends Context.Service<Reason, LockLost>()("sealog/LockLoss/Reason") {}

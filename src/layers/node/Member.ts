@@ -20,9 +20,9 @@ import type {
   PeerListenRefused
 } from "../../domain/peer/Errors.ts"
 import * as Join from "../../domain/peer/Join.ts"
-import type { Csprng } from "../../services/Csprng.ts"
-import { KekProvider } from "../../services/KekProvider.ts"
-import type { StateMachine } from "../../services/StateMachine.ts"
+import { KekProvider } from "../../services/encryption/KekProvider.ts"
+import type { Csprng } from "../../services/node/Csprng.ts"
+import type { StateMachine } from "../../services/requests/StateMachine.ts"
 import type * as PeerAddressLive from "../admission/PeerAddressLive.ts"
 import * as WayIn from "../admission/WayIn.ts"
 import * as CertificateFile from "../encryption/CertificateFile.ts"

@@ -13,7 +13,11 @@ import * as Record from "effect/Record"
 import * as Result from "effect/Result"
 import * as Limits from "../../domain/Limits.ts"
 import { SettingRefused } from "../../domain/SettingRefused.ts"
-import { NodeConfig, type NodeSettings, type NodeSettingsInput } from "../../services/NodeConfig.ts"
+import {
+  NodeConfig,
+  type NodeSettings,
+  type NodeSettingsInput
+} from "../../services/node/NodeConfig.ts"
 import * as SettingRules from "./SettingRules.ts"
 
 export const defaults: NodeSettings = {

@@ -10,7 +10,7 @@ import * as Schema from "effect/Schema"
 import type { SharedLogFenced } from "../../domain/database-log/Errors.ts"
 import { exitCode } from "../../domain/engine/Halt.ts"
 import { unwrapFenced } from "../../domain/log/Errors.ts"
-import type { EngineFailure } from "../../services/EngineFailure.ts"
+import type { EngineFailure } from "../../services/engine/EngineFailure.ts"
 
 /** Something that is none of the known failures: a bug, of the node or of what was put into it. */
 export class NodeBug extends Schema.TaggedError<NodeBug>()("NodeBug", {

@@ -8,7 +8,7 @@ import * as Layer from "effect/Layer"
 import * as Schema from "effect/Schema"
 import { NodeName } from "../../domain/Ids.ts"
 import type { SettingRefused } from "../../domain/SettingRefused.ts"
-import type { NodeConfig, NodeSettingsInput } from "../../services/NodeConfig.ts"
+import type { NodeConfig, NodeSettingsInput } from "../../services/node/NodeConfig.ts"
 import * as NodeConfigLive from "./NodeConfigLive.ts"
 import { invalid } from "./SettingRules.ts"
 

@@ -8,8 +8,8 @@
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { RaftEngine } from "../../services/RaftEngine.ts"
-import type { StateMachine } from "../../services/StateMachine.ts"
+import { RaftEngine } from "../../services/engine/RaftEngine.ts"
+import type { StateMachine } from "../../services/requests/StateMachine.ts"
 import * as AdmissionAlone from "../admission/AdmissionAlone.ts"
 import * as NodeFront from "../front/NodeFront.ts"
 import * as TransportNone from "../peer/TransportNone.ts"

@@ -5,7 +5,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { Replica } from "../../services/Replica.ts"
+import { Replica } from "../../services/requests/Replica.ts"
 import * as LeadershipLive from "../administration/LeadershipLive.ts"
 import * as GivenBytes from "../GivenBytes.ts"
 import * as ServiceSpans from "../ServiceSpans.ts"

@@ -8,7 +8,7 @@ import * as Predicate from "effect/Predicate"
 import * as SpaceBudget from "../../domain/engine/SpaceBudget.ts"
 import * as Limits from "../../domain/Limits.ts"
 import { SettingRefused } from "../../domain/SettingRefused.ts"
-import type { NodeSettings } from "../../services/NodeConfig.ts"
+import type { NodeSettings } from "../../services/node/NodeConfig.ts"
 
 /** The minimum of every other setting is 1. */
 const minima: Readonly<Record<string, number>> = {

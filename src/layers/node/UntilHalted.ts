@@ -6,8 +6,8 @@
  * happen: a halt that the program sees as something else. Proof: `test/layers/node/NodeHalted.test.ts`.
  */
 import * as Effect from "effect/Effect"
-import { NodeStatus } from "../../services/NodeStatus.ts"
-import type { Replica } from "../../services/Replica.ts"
+import { NodeStatus } from "../../services/node/NodeStatus.ts"
+import type { Replica } from "../../services/requests/Replica.ts"
 import type { NodeHalted } from "./NodeHalted.ts"
 import * as Sealog from "./Sealog.ts"
 

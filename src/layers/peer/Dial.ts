@@ -15,7 +15,7 @@ import { PeerConnectionFailure, PeerRefused } from "../../domain/peer/Errors.ts"
 import type { Frame } from "../../domain/peer/Frame.ts"
 import * as Handshake from "../../domain/peer/Handshake.ts"
 import type { Signature } from "../../domain/peer/Signature.ts"
-import type { Peer } from "../../services/Transport.ts"
+import type { Peer } from "../../services/peer/Transport.ts"
 import { PeerSocket } from "./Socket.ts"
 import * as PeerTls from "./Tls.ts"
 

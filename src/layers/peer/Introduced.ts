@@ -11,7 +11,7 @@ import type { Frame, FrameType } from "../../domain/peer/Frame.ts"
 import * as Introduction from "../../domain/peer/Introduction.ts"
 import type { JoinKey } from "../../domain/peer/JoinSecret.ts"
 import * as Proven from "../../domain/peer/Proven.ts"
-import type { NodeIdentity } from "../../services/NodeIdentity.ts"
+import type { NodeIdentity } from "../../services/storage/NodeIdentity.ts"
 import type { PeerSocket } from "./Socket.ts"
 
 /** How a node answers; what it leaves out it does not answer at all. */

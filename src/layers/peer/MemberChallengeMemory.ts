@@ -1,9 +1,9 @@
 /** The memory twin of the challenge over sockets, on a {@link MemoryNetwork}; this node answers there too. */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { Capability } from "../../services/Capability.ts"
-import { MemberChallenge } from "../../services/MemberChallenge.ts"
-import { Opening } from "../../services/Opening.ts"
+import { Opening } from "../../services/admission/Opening.ts"
+import { Capability } from "../../services/encryption/Capability.ts"
+import { MemberChallenge } from "../../services/peer/MemberChallenge.ts"
 import type { MemoryNetwork } from "./MemoryNetwork.ts"
 
 const make = Effect.fnUntraced(function* ({ network }: { readonly network: MemoryNetwork }) {

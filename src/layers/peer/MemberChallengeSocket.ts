@@ -14,7 +14,7 @@ import type { UnreachableDetail } from "../../domain/capability/Reason.ts"
 import type * as Endpoint from "../../domain/Endpoint.ts"
 import type { Pin } from "../../domain/Ids.ts"
 import * as Handshake from "../../domain/peer/Handshake.ts"
-import { MemberChallenge } from "../../services/MemberChallenge.ts"
+import { MemberChallenge } from "../../services/peer/MemberChallenge.ts"
 import * as PeerDial from "./Dial.ts"
 import * as PeerTls from "./Tls.ts"
 

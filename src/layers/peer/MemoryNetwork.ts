@@ -17,8 +17,8 @@ import * as Standing from "../../domain/members/Standing.ts"
 import type { SnapshotTransferFailure } from "../../domain/peer/Errors.ts"
 import * as Handshake from "../../domain/peer/Handshake.ts"
 import type { InstallSnapshot, Message } from "../../domain/raft/Message.ts"
-import type { Capability } from "../../services/Capability.ts"
-import type { Receiver } from "../../services/Transport.ts"
+import type { Capability } from "../../services/encryption/Capability.ts"
+import type { Receiver } from "../../services/peer/Transport.ts"
 
 /** How a node greets others, and the key that it shows. */
 export interface Caller {

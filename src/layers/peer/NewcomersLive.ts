@@ -10,9 +10,9 @@ import * as Option from "effect/Option"
 import type { MemberId } from "../../domain/Ids.ts"
 import { NewcomerUnknown } from "../../domain/members/Errors.ts"
 import * as Standing from "../../domain/members/Standing.ts"
-import { type Ask, type Decision, type Newcomer, Newcomers } from "../../services/Newcomers.ts"
-import { NodeConfig } from "../../services/NodeConfig.ts"
-import { PeerKeys } from "../../services/PeerKeys.ts"
+import { NodeConfig } from "../../services/node/NodeConfig.ts"
+import { type Ask, type Decision, type Newcomer, Newcomers } from "../../services/peer/Newcomers.ts"
+import { PeerKeys } from "../../services/storage/PeerKeys.ts"
 import * as MonotonicClock from "../MonotonicClock.ts"
 
 /** The oldest is dropped, and decided again if that node comes back. */

@@ -12,7 +12,7 @@ import * as Endpoint from "../../domain/Endpoint.ts"
 import type { MemberId, OpeningId, Pin } from "../../domain/Ids.ts"
 import type { PeerRefused } from "../../domain/peer/Errors.ts"
 import type * as Handshake from "../../domain/peer/Handshake.ts"
-import type { Connection, Known, Peer, Receiver } from "../../services/Transport.ts"
+import type { Connection, Known, Peer, Receiver } from "../../services/peer/Transport.ts"
 import type { PeerSender } from "./Sender.ts"
 import type { PeerSocket } from "./Socket.ts"
 

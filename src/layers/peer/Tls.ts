@@ -10,7 +10,7 @@ import * as Option from "effect/Option"
 import type { Pin } from "../../domain/Ids.ts"
 import * as NodeKey from "../../domain/peer/NodeKey.ts"
 import * as Proven from "../../domain/peer/Proven.ts"
-import { type KeyPair, NodeIdentity } from "../../services/NodeIdentity.ts"
+import { type KeyPair, NodeIdentity } from "../../services/storage/NodeIdentity.ts"
 import * as NodeTls from "../socket/NodeTls.ts"
 
 export type { Keys } from "../socket/NodeTls.ts"

@@ -18,7 +18,7 @@ import { SnapshotTransferFailure, type TransferFailedReason } from "../../domain
 import type { Frame } from "../../domain/peer/Frame.ts"
 import * as PeerMessages from "../../domain/peer/PeerMessages.ts"
 import type { InstallSnapshot } from "../../domain/raft/Message.ts"
-import type { Receiver } from "../../services/Transport.ts"
+import type { Receiver } from "../../services/peer/Transport.ts"
 import * as Silence from "../socket/Silence.ts"
 import type { PeerSocket } from "./Socket.ts"
 

@@ -2,8 +2,8 @@
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { invariant } from "../../domain/Invariant.ts"
-import { Telemetry } from "../../services/Telemetry.ts"
-import { Transport } from "../../services/Transport.ts"
+import { Transport } from "../../services/peer/Transport.ts"
+import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 
 /** Of a group with one voter. */
 export const layer: Layer.Layer<Transport> = Layer.succeed(Transport, {

@@ -15,7 +15,7 @@ import * as Result from "effect/Result"
 import * as Semaphore from "effect/Semaphore"
 import * as Limits from "../../domain/Limits.ts"
 import type { KeyedValue } from "../../domain/machine/ValueStore.ts"
-import { KvStore } from "../../services/KvStore.ts"
+import { KvStore } from "../../services/requests/KvStore.ts"
 import * as FailureLog from "./FailureLog.ts"
 
 const cachesMax = 16_384

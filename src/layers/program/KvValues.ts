@@ -12,13 +12,13 @@ import type * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import type { Malformed } from "../../domain/bytes/Errors.ts"
 import type { KeyRefusal, PutRefusal, RangeRefusal } from "../../domain/kv/Errors.ts"
-import type { KvDeleted, KvPut } from "../../services/Answers.ts"
+import type { KvDeleted, KvPut } from "../../services/requests/Answers.ts"
 import {
   type KvReadFailure,
   KvStore,
   type KvWriteFailure,
   type WriteOptions
-} from "../../services/KvStore.ts"
+} from "../../services/requests/KvStore.ts"
 import * as KeyText from "./KeyText.ts"
 import * as SchemaBytes from "./SchemaBytes.ts"
 

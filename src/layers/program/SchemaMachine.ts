@@ -18,8 +18,8 @@ import {
   Replica,
   type ReplicaReadFailure,
   type ReplicaWriteFailure
-} from "../../services/Replica.ts"
-import { StateMachine } from "../../services/StateMachine.ts"
+} from "../../services/requests/Replica.ts"
+import { StateMachine } from "../../services/requests/StateMachine.ts"
 import * as SchemaBytes from "./SchemaBytes.ts"
 
 /** What a machine is asked, and what it answers. */

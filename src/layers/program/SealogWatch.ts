@@ -12,7 +12,7 @@ import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import type { Revision } from "../../domain/Ids.ts"
 import type { ChangeSet } from "../../domain/watch/Change.ts"
-import { Watch, type WatchFailure, type WatchOptions } from "../../services/Watch.ts"
+import { Watch, type WatchFailure, type WatchOptions } from "../../services/requests/Watch.ts"
 
 export interface Subscription {
   /** Every change with this revision or a later one is delivered. */

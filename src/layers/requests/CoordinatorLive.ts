@@ -28,12 +28,16 @@ import {
   SessionUnknown
 } from "../../domain/session/Errors.ts"
 import type { ProposalFate } from "../../domain/telemetry/Counters.ts"
-import { type Administering, Coordinator, type ProposeFailure } from "../../services/Coordinator.ts"
-import { FreeSpace } from "../../services/FreeSpace.ts"
-import { NodeConfig } from "../../services/NodeConfig.ts"
-import { RaftEngine } from "../../services/RaftEngine.ts"
-import { Telemetry } from "../../services/Telemetry.ts"
-import { WrapFlag } from "../../services/WrapFlag.ts"
+import { WrapFlag } from "../../services/cutover/WrapFlag.ts"
+import { RaftEngine } from "../../services/engine/RaftEngine.ts"
+import { NodeConfig } from "../../services/node/NodeConfig.ts"
+import {
+  type Administering,
+  Coordinator,
+  type ProposeFailure
+} from "../../services/requests/Coordinator.ts"
+import { FreeSpace } from "../../services/storage/FreeSpace.ts"
+import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as RunningClock from "../RunningClock.ts"
 import type { Answer, Answered, Asked, OutcomeOfOne, TakenIn } from "./ProposalIntake.ts"
 import * as ProposalIntake from "./ProposalIntake.ts"

@@ -22,12 +22,16 @@ import * as Level from "../../domain/level/Level.ts"
 import type { SessionId, SessionSequence } from "../../domain/log/Request.ts"
 import { TooManySessions } from "../../domain/session/Errors.ts"
 import * as SessionTable from "../../domain/session/SessionTable.ts"
-import { AppliedState } from "../../services/AppliedState.ts"
-import { Coordinator } from "../../services/Coordinator.ts"
-import { type KvReadFailure, KvStore, type KvWriteFailure } from "../../services/KvStore.ts"
-import { Opening } from "../../services/Opening.ts"
-import { RequestCaller } from "../../services/RequestCaller.ts"
-import { StateStore } from "../../services/StateStore.ts"
+import { Opening } from "../../services/admission/Opening.ts"
+import { AppliedState } from "../../services/engine/AppliedState.ts"
+import { Coordinator } from "../../services/requests/Coordinator.ts"
+import {
+  type KvReadFailure,
+  KvStore,
+  type KvWriteFailure
+} from "../../services/requests/KvStore.ts"
+import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
+import { StateStore } from "../../services/storage/StateStore.ts"
 import { attempt } from "../SynchronousFailure.ts"
 import * as KvReads from "./KvReads.ts"
 import * as ReplicaLive from "./ReplicaLive.ts"

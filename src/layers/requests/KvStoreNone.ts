@@ -9,9 +9,9 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Stream from "effect/Stream"
 import { AccessDenied } from "../../domain/grants/Errors.ts"
-import { KvStore } from "../../services/KvStore.ts"
-import { Leases } from "../../services/Leases.ts"
-import { Watch } from "../../services/Watch.ts"
+import { KvStore } from "../../services/requests/KvStore.ts"
+import { Leases } from "../../services/requests/Leases.ts"
+import { Watch } from "../../services/requests/Watch.ts"
 
 /** Whoever judges requests makes a refusal of it. */
 const refused = Effect.die(new AccessDenied({ reason: "noStore" }))

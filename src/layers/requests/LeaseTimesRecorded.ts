@@ -12,9 +12,9 @@ import { CutoverInFlight } from "../../domain/encryption/Errors.ts"
 import type { LeaseId, Term } from "../../domain/Ids.ts"
 import type { LeaseTimes } from "../../domain/lease/LeaseTimes.ts"
 import * as Level from "../../domain/level/Level.ts"
-import { AppliedState } from "../../services/AppliedState.ts"
-import { Coordinator, type ProposeFailure } from "../../services/Coordinator.ts"
-import { QuiescenceBarrier } from "../../services/QuiescenceBarrier.ts"
+import { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier.ts"
+import { AppliedState } from "../../services/engine/AppliedState.ts"
+import { Coordinator, type ProposeFailure } from "../../services/requests/Coordinator.ts"
 
 /** What one entry has every replica write: some milliseconds of its thread. */
 const entryLeasesMax = 1_024

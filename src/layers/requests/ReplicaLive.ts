@@ -16,16 +16,16 @@ import { RequestTooLarge, ValueCorrupted } from "../../domain/kv/Errors.ts"
 import * as Limits from "../../domain/Limits.ts"
 import type { SessionId, SessionSequence } from "../../domain/log/Request.ts"
 import type { SequenceOutOfRange } from "../../domain/session/Errors.ts"
-import { AppliedState } from "../../services/AppliedState.ts"
-import { Coordinator, type ProposeFailure } from "../../services/Coordinator.ts"
-import { NodeConfig } from "../../services/NodeConfig.ts"
-import { RaftEngine } from "../../services/RaftEngine.ts"
+import { AppliedState } from "../../services/engine/AppliedState.ts"
+import { RaftEngine } from "../../services/engine/RaftEngine.ts"
+import { NodeConfig } from "../../services/node/NodeConfig.ts"
+import { Coordinator, type ProposeFailure } from "../../services/requests/Coordinator.ts"
 import {
   Replica,
   type ReplicaReadFailure,
   type ReplicaWriteFailure
-} from "../../services/Replica.ts"
-import { UnprovenRequest } from "../../services/UnprovenRequest.ts"
+} from "../../services/requests/Replica.ts"
+import { UnprovenRequest } from "../../services/rpc/UnprovenRequest.ts"
 import * as RunningClock from "../RunningClock.ts"
 
 /** What refuses for the moment refuses at once; `view` is for the stores that are built on it. */

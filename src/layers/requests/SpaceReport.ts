@@ -5,8 +5,8 @@
  */
 import type { SpaceLow } from "../../domain/engine/Errors.ts"
 import { isAmple } from "../../domain/engine/SpaceBudget.ts"
-import type { FreeSpace } from "../../services/FreeSpace.ts"
-import type { Telemetry } from "../../services/Telemetry.ts"
+import type { FreeSpace } from "../../services/storage/FreeSpace.ts"
+import type { Telemetry } from "../../services/telemetry/Telemetry.ts"
 
 export class SpaceReport {
   private readonly space: FreeSpace["Service"]

@@ -4,7 +4,7 @@ import * as Result from "effect/Result"
 import * as Command from "../../domain/kv/Command.ts"
 import * as KvMachine from "../../domain/kv/KvMachine.ts"
 import * as Level from "../../domain/level/Level.ts"
-import { StateMachine } from "../../services/StateMachine.ts"
+import { StateMachine } from "../../services/requests/StateMachine.ts"
 
 export const layer: Layer.Layer<StateMachine> = Layer.succeed(StateMachine, {
   apply: KvMachine.apply,

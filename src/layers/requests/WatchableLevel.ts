@@ -8,8 +8,8 @@
 import * as Effect from "effect/Effect"
 import * as Level from "../../domain/level/Level.ts"
 import { UpgradeUnfinished } from "../../domain/watch/Errors.ts"
-import { AppliedState } from "../../services/AppliedState.ts"
-import { RequestCaller } from "../../services/RequestCaller.ts"
+import { AppliedState } from "../../services/engine/AppliedState.ts"
+import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
 import * as LevelRise from "../administration/LevelRise.ts"
 
 export const make = Effect.gen(function* () {

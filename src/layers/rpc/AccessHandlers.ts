@@ -1,7 +1,7 @@
 /** Who may use the cluster, behind RPC (SPEC §21). Proof: `test/e2e/Access.test.ts`. */
 import * as Effect from "effect/Effect"
 import { AccessApi } from "../../domain/api/AccessApi.ts"
-import { AccessAdmin } from "../../services/AccessAdmin.ts"
+import { AccessAdmin } from "../../services/administration/AccessAdmin.ts"
 import * as RpcRequests from "./Requests.ts"
 
 export const layer = AccessApi.toLayer(

@@ -7,12 +7,12 @@
 import * as Effect from "effect/Effect"
 import { AdminApi, type CutoverRehearsal as Answer } from "../../domain/api/AdminApi.ts"
 import type { CutoverTimings } from "../../domain/cutover/CutoverTimings.ts"
-import { ClusterAdmin } from "../../services/ClusterAdmin.ts"
-import { Cutover, type CutoverRehearsal } from "../../services/Cutover.ts"
-import { EncryptionAdmin } from "../../services/EncryptionAdmin.ts"
-import { EncryptionSurvey } from "../../services/EncryptionSurvey.ts"
-import { FaultReport } from "../../services/FaultReport.ts"
-import { NodeStatus } from "../../services/NodeStatus.ts"
+import { ClusterAdmin } from "../../services/administration/ClusterAdmin.ts"
+import { Cutover, type CutoverRehearsal } from "../../services/cutover/Cutover.ts"
+import { EncryptionAdmin } from "../../services/encryption/EncryptionAdmin.ts"
+import { EncryptionSurvey } from "../../services/encryption/EncryptionSurvey.ts"
+import { NodeStatus } from "../../services/node/NodeStatus.ts"
+import { FaultReport } from "../../services/telemetry/FaultReport.ts"
 import * as RpcRequests from "./Requests.ts"
 
 export const layer = AdminApi.toLayer(

@@ -8,10 +8,10 @@
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import { ByteBudget, ConnectionBudget } from "../../domain/shares/ByteBudget.ts"
-import type { Room } from "../../services/KvStore.ts"
-import { NodeConfig } from "../../services/NodeConfig.ts"
-import { RequestCaller } from "../../services/RequestCaller.ts"
-import { Telemetry } from "../../services/Telemetry.ts"
+import { NodeConfig } from "../../services/node/NodeConfig.ts"
+import type { Room } from "../../services/requests/KvStore.ts"
+import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
+import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 
 /** Mutable: what one request has taken of a budget. */
 class RequestRoom implements Room {

@@ -7,9 +7,9 @@
 import * as Effect from "effect/Effect"
 import { AuditApi } from "../../domain/api/AuditApi.ts"
 import { NodeStopped } from "../../domain/engine/Errors.ts"
-import { Audit } from "../../services/Audit.ts"
-import { AuditSurvey } from "../../services/AuditSurvey.ts"
-import { KeyRetirement } from "../../services/KeyRetirement.ts"
+import { Audit } from "../../services/cleanup/Audit.ts"
+import { AuditSurvey } from "../../services/cleanup/AuditSurvey.ts"
+import { KeyRetirement } from "../../services/cleanup/KeyRetirement.ts"
 import { RpcDrain } from "./Drain.ts"
 import * as RpcRequests from "./Requests.ts"
 

@@ -9,8 +9,8 @@ import * as Layer from "effect/Layer"
 import type { Caller } from "../../domain/access/Judgement.ts"
 import { grantOf } from "../../domain/grants/Access.ts"
 import { type Holder, Shares } from "../../domain/shares/Shares.ts"
-import { AccessAdmin } from "../../services/AccessAdmin.ts"
-import { NodeConfig } from "../../services/NodeConfig.ts"
+import { AccessAdmin } from "../../services/administration/AccessAdmin.ts"
+import { NodeConfig } from "../../services/node/NodeConfig.ts"
 
 /** An audit reads all data of a node. A snapshot keeps the disk space of everything that is replaced. */
 const auditsMax = 8

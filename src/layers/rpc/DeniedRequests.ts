@@ -6,7 +6,7 @@
 import * as Effect from "effect/Effect"
 import type { AccessDenied } from "../../domain/grants/Errors.ts"
 import { Pace } from "../../domain/telemetry/Pace.ts"
-import { Telemetry } from "../../services/Telemetry.ts"
+import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as MonotonicClock from "../MonotonicClock.ts"
 
 /** There are fewer operations. */

@@ -10,7 +10,7 @@ import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import * as Layer from "effect/Layer"
 import { NodeStopped } from "../../domain/engine/Errors.ts"
-import { NodeConfig } from "../../services/NodeConfig.ts"
+import { NodeConfig } from "../../services/node/NodeConfig.ts"
 
 export class RpcDrain extends Context.Service<
   RpcDrain,

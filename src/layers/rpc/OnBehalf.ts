@@ -8,7 +8,7 @@ import * as Effect from "effect/Effect"
 import * as Judgement from "../../domain/access/Judgement.ts"
 import type { Access } from "../../domain/grants/Access.ts"
 import { AccessDenied } from "../../domain/grants/Errors.ts"
-import { stillAllowed } from "../../services/RequestCaller.ts"
+import { stillAllowed } from "../../services/rpc/RequestCaller.ts"
 
 export interface Asked {
   readonly caller: Judgement.Caller

@@ -1,7 +1,7 @@
 /** Scrubbing behind RPC (SPEC §18). Proof: `test/e2e/Scrub.test.ts`. */
 import * as Effect from "effect/Effect"
 import { ScrubApi } from "../../domain/api/ScrubApi.ts"
-import { ClusterScrub } from "../../services/ClusterScrub.ts"
+import { ClusterScrub } from "../../services/cleanup/ClusterScrub.ts"
 import * as RpcRequests from "./Requests.ts"
 
 export const layer = ScrubApi.toLayer(

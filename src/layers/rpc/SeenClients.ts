@@ -10,7 +10,7 @@ import type { Socket } from "node:net"
 import * as Effect from "effect/Effect"
 import * as SeenKeys from "../../domain/grants/SeenKeys.ts"
 import type { Pin } from "../../domain/Ids.ts"
-import { AccessAdmin } from "../../services/AccessAdmin.ts"
+import { AccessAdmin } from "../../services/administration/AccessAdmin.ts"
 
 const recordMillis = 1_000
 /**

@@ -7,8 +7,8 @@
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { SnapshotApi } from "../../domain/api/SnapshotApi.ts"
-import { NodeConfig } from "../../services/NodeConfig.ts"
-import { SnapshotSaver } from "../../services/SnapshotSaver.ts"
+import { SnapshotSaver } from "../../services/engine/SnapshotSaver.ts"
+import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import * as RunningClock from "../RunningClock.ts"
 import * as RpcRequests from "./Requests.ts"
 

@@ -12,7 +12,7 @@ import * as tls from "node:tls"
 import * as Effect from "effect/Effect"
 import type { Pin } from "../../domain/Ids.ts"
 import * as NodeKey from "../../domain/peer/NodeKey.ts"
-import type { Certificate } from "../../services/ServerCertificate.ts"
+import type { Certificate } from "../../services/encryption/ServerCertificate.ts"
 
 /** How one end shows itself, whichever it is. */
 export type Keys = tls.CommonConnectionOptions &

@@ -6,8 +6,8 @@
  */
 import * as tls from "node:tls"
 import * as NodeKey from "../../domain/peer/NodeKey.ts"
-import type { ClusterKey } from "../../services/ClusterKey.ts"
-import type { ServerCertificate } from "../../services/ServerCertificate.ts"
+import type { ClusterKey } from "../../services/encryption/ClusterKey.ts"
+import type { ServerCertificate } from "../../services/encryption/ServerCertificate.ts"
 import * as NodeTls from "./NodeTls.ts"
 
 export interface Sources {

@@ -12,9 +12,9 @@ import { join } from "node:path"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Limits from "../../domain/Limits.ts"
-import { Csprng } from "../../services/Csprng.ts"
-import { FreeSpace } from "../../services/FreeSpace.ts"
-import { NodeConfig } from "../../services/NodeConfig.ts"
+import { Csprng } from "../../services/node/Csprng.ts"
+import { NodeConfig } from "../../services/node/NodeConfig.ts"
+import { FreeSpace } from "../../services/storage/FreeSpace.ts"
 
 export const fileName = "BALLAST"
 

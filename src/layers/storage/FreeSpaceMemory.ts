@@ -5,8 +5,8 @@
  */
 import * as Layer from "effect/Layer"
 import type { DiskFullFailure } from "../../domain/state/Errors.ts"
-import { FreeSpace } from "../../services/FreeSpace.ts"
-import type { NodeConfig } from "../../services/NodeConfig.ts"
+import type { NodeConfig } from "../../services/node/NodeConfig.ts"
+import { FreeSpace } from "../../services/storage/FreeSpace.ts"
 import * as FreeSpaceStatfs from "./FreeSpaceStatfs.ts"
 import type { MemoryDisk } from "./MemoryDisk.ts"
 

@@ -18,7 +18,7 @@ import type { SnapshotPointer } from "../../domain/log/SnapshotPointer.ts"
 import * as SnapshotPointerRecord from "../../domain/log/SnapshotPointerRecord.ts"
 import type { HardState } from "../../domain/raft/HardState.ts"
 import * as Position from "../../domain/raft/Position.ts"
-import type { Compaction, Installation } from "../../services/RaftLogStore.ts"
+import type { Compaction, Installation } from "../../services/storage/RaftLogStore.ts"
 import type { LogChanges } from "./LogEnvironment.ts"
 
 /** Where the log begins and ends: it moves with a write that has returned. */

@@ -23,7 +23,7 @@ import {
   tables,
   taken
 } from "../../domain/state/StateTransaction.ts"
-import type { StateSize } from "../../services/StateStore.ts"
+import type { StateSize } from "../../services/storage/StateStore.ts"
 import type { LogChanges } from "./LogEnvironment.ts"
 
 /** One commit of either environment that reached the disk. */

@@ -8,7 +8,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { NodeName } from "../../domain/Ids.ts"
 import * as NodeKey from "../../domain/peer/NodeKey.ts"
-import { NodeIdentity } from "../../services/NodeIdentity.ts"
+import { NodeIdentity } from "../../services/storage/NodeIdentity.ts"
 
 export const layer = ({ nodeName }: { readonly nodeName: NodeName }): Layer.Layer<NodeIdentity> =>
   Layer.effect(

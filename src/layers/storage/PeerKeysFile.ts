@@ -12,7 +12,7 @@ import * as Result from "effect/Result"
 import * as PeerKeysRecord from "../../domain/peer/PeerKeysRecord.ts"
 import * as Voucher from "../../domain/peer/Voucher.ts"
 import { DataDirectoryFailure } from "../../domain/state/Errors.ts"
-import { PeerKeys } from "../../services/PeerKeys.ts"
+import { PeerKeys } from "../../services/storage/PeerKeys.ts"
 import * as DurableFile from "./DurableFile.ts"
 
 export const fileName = "PEER-KEYS"

@@ -6,7 +6,7 @@
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { Remain } from "../../domain/audit/MemberAudit.ts"
-import { Remains } from "../../services/Remains.ts"
+import { Remains } from "../../services/storage/Remains.ts"
 import type { MemoryDisk } from "./MemoryDisk.ts"
 
 export const layer = ({ disk }: { readonly disk: MemoryDisk }): Layer.Layer<Remains> =>

@@ -26,7 +26,7 @@ import {
 import * as FormatVersion from "../../domain/state/FormatVersion.ts"
 import { type StateReader, type Table, tables } from "../../domain/state/StateTransaction.ts"
 import * as WrittenAnew from "../../domain/state/WrittenAnew.ts"
-import type { StateSize } from "../../services/StateStore.ts"
+import type { StateSize } from "../../services/storage/StateStore.ts"
 import type { TableDatabase } from "./LmdbEnvironment.ts"
 import * as LmdbEnvironment from "./LmdbEnvironment.ts"
 import { type Databases, readerOfTables } from "./StateWriteBehind.ts"

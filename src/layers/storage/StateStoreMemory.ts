@@ -19,8 +19,8 @@ import {
   Watchers
 } from "../../domain/state/OverlayTransaction.ts"
 import { assertKey, type StateReader } from "../../domain/state/StateTransaction.ts"
-import { RaftLogStore } from "../../services/RaftLogStore.ts"
-import { type Staging, StateStore } from "../../services/StateStore.ts"
+import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
+import { type Staging, StateStore } from "../../services/storage/StateStore.ts"
 import { copyOf, type MemoryDisk, type Tables } from "./MemoryDisk.ts"
 
 export const layer = (options: {

@@ -24,7 +24,7 @@ import {
   type Table,
   taken
 } from "../../domain/state/StateTransaction.ts"
-import type { FreeSpace } from "../../services/FreeSpace.ts"
+import type { FreeSpace } from "../../services/storage/FreeSpace.ts"
 import type { TableDatabase } from "./LmdbEnvironment.ts"
 import { causeOf, observeLater } from "./LmdbFailure.ts"
 

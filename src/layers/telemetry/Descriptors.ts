@@ -9,7 +9,7 @@
 import { readdirSync, readFileSync } from "node:fs"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { Telemetry } from "../../services/Telemetry.ts"
+import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as MetricFamily from "./MetricFamily.ts"
 
 export interface Descriptors {

@@ -13,9 +13,9 @@ import * as Option from "effect/Option"
 import * as PrometheusMetrics from "effect/observability/PrometheusMetrics"
 import type { NodeReport } from "../../domain/api/AdminApi.ts"
 import { version } from "../../domain/Version.ts"
-import { DataDirectory } from "../../services/DataDirectory.ts"
-import { FaultReport } from "../../services/FaultReport.ts"
-import { Telemetry } from "../../services/Telemetry.ts"
+import { DataDirectory } from "../../services/storage/DataDirectory.ts"
+import { FaultReport } from "../../services/telemetry/FaultReport.ts"
+import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 
 type Files = (typeof NodeReport.Type)["files"]
 

@@ -8,7 +8,7 @@
  */
 import type { Unready } from "../../domain/engine/Readiness.ts"
 import * as PrintableText from "../../domain/PrintableText.ts"
-import type { NodeStatus } from "../../services/NodeStatus.ts"
+import type { NodeStatus } from "../../services/node/NodeStatus.ts"
 
 /** A line, and whether it is good news. */
 export interface Verdict {

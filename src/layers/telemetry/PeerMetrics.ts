@@ -6,7 +6,7 @@
  */
 import type * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import type { Connection, Peer } from "../../services/Transport.ts"
+import type { Connection, Peer } from "../../services/peer/Transport.ts"
 import * as MetricFamily from "./MetricFamily.ts"
 
 const { counter, gauge } = MetricFamily

@@ -11,7 +11,7 @@ import * as Layer from "effect/Layer"
 import type { GroupId, NodeName } from "../../domain/Ids.ts"
 import { Counters } from "../../domain/telemetry/Counters.ts"
 import { fieldsOf, lineOf, type NodeEvent } from "../../domain/telemetry/NodeEvent.ts"
-import { Telemetry } from "../../services/Telemetry.ts"
+import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 
 export interface Options {
   readonly nodeName: NodeName

@@ -22,7 +22,7 @@ import { ConnectionLost, EndpointUnreachable, RequestDied } from "../../domain/a
 import * as ForwardedHeader from "../../domain/api/ForwardedHeader.ts"
 import { frameBytesMax, SealogApi } from "../../domain/api/SealogApi.ts"
 import { AccessDenied } from "../../domain/grants/Errors.ts"
-import { RequestCaller } from "../../services/RequestCaller.ts"
+import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
 import * as RunningClock from "../RunningClock.ts"
 import * as SocketDial from "../socket/Dial.ts"
 import * as Silence from "../socket/Silence.ts"

@@ -8,7 +8,7 @@ import { type Row, type Table, tables } from "../../../src/domain/state/StateTra
 import * as LogEnvironmentMemory from "../../../src/layers/storage/LogEnvironmentMemory.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
 import * as StateStoreMemory from "../../../src/layers/storage/StateStoreMemory.ts"
-import { StateStore } from "../../../src/services/StateStore.ts"
+import { StateStore } from "../../../src/services/storage/StateStore.ts"
 
 export const groupId = GroupId.make(1)
 export const clusterId = ClusterId.make("000102030405060708090a0b0c0d0e0f")

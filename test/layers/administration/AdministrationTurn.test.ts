@@ -6,7 +6,10 @@ import * as Layer from "effect/Layer"
 import * as TestClock from "effect/testing/TestClock"
 import * as AdministrationTurnLive from "../../../src/layers/administration/AdministrationTurnLive.ts"
 import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
-import { AdministrationTurn, type TurnHolder } from "../../../src/services/AdministrationTurn.ts"
+import {
+  AdministrationTurn,
+  type TurnHolder
+} from "../../../src/services/administration/AdministrationTurn.ts"
 import { start } from "../../support/Fibers.ts"
 
 const take = (holder: TurnHolder) =>

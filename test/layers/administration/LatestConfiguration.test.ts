@@ -5,7 +5,7 @@ import * as Fiber from "effect/Fiber"
 import * as TestClock from "effect/testing/TestClock"
 import * as LatestConfiguration from "../../../src/layers/administration/LatestConfiguration.ts"
 import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
-import { RaftEngine } from "../../../src/services/RaftEngine.ts"
+import { RaftEngine } from "../../../src/services/engine/RaftEngine.ts"
 import { start } from "../../support/Fibers.ts"
 
 /** A leader whose newest membership entry is applied when the test says so. */

@@ -11,10 +11,10 @@ import * as Members from "../../../src/domain/members/Members.ts"
 import * as AdministrationTurnLive from "../../../src/layers/administration/AdministrationTurnLive.ts"
 import * as LevelRise from "../../../src/layers/administration/LevelRise.ts"
 import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
-import { AppliedState } from "../../../src/services/AppliedState.ts"
-import { CapabilityGate } from "../../../src/services/CapabilityGate.ts"
-import { Coordinator } from "../../../src/services/Coordinator.ts"
-import { type Intake, RaftEngine } from "../../../src/services/RaftEngine.ts"
+import { CapabilityGate } from "../../../src/services/encryption/CapabilityGate.ts"
+import { AppliedState } from "../../../src/services/engine/AppliedState.ts"
+import { type Intake, RaftEngine } from "../../../src/services/engine/RaftEngine.ts"
+import { Coordinator } from "../../../src/services/requests/Coordinator.ts"
 
 const term = 3 as Term
 const pins = new Map([[MemberId.make(1), "ab".repeat(32) as Pin]])

@@ -6,8 +6,8 @@ import * as TestClock from "effect/testing/TestClock"
 import { type MemberId, NodeName } from "../../../src/domain/Ids.ts"
 import type { Introduction } from "../../../src/domain/peer/Introduction.ts"
 import * as IntroductionsLive from "../../../src/layers/admission/IntroductionsLive.ts"
-import { Introductions } from "../../../src/services/Introductions.ts"
-import { Opening } from "../../../src/services/Opening.ts"
+import { Introductions } from "../../../src/services/admission/Introductions.ts"
+import { Opening } from "../../../src/services/admission/Opening.ts"
 import { incarnationOf, openingOf } from "../../support/PeerIdentities.ts"
 
 const introductionOf = (id: number): Introduction => ({

@@ -8,11 +8,11 @@ import type { ClusterId, MemberId, Pin } from "../../../src/domain/Ids.ts"
 import * as Level from "../../../src/domain/level/Level.ts"
 import * as NodeKeyChange from "../../../src/layers/admission/NodeKeyChange.ts"
 import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
-import { AppliedState } from "../../../src/services/AppliedState.ts"
-import { CapabilityGate } from "../../../src/services/CapabilityGate.ts"
-import { Opening } from "../../../src/services/Opening.ts"
-import { RaftEngine } from "../../../src/services/RaftEngine.ts"
-import { Sidecar } from "../../../src/services/Sidecar.ts"
+import { Opening } from "../../../src/services/admission/Opening.ts"
+import { CapabilityGate } from "../../../src/services/encryption/CapabilityGate.ts"
+import { AppliedState } from "../../../src/services/engine/AppliedState.ts"
+import { RaftEngine } from "../../../src/services/engine/RaftEngine.ts"
+import { Sidecar } from "../../../src/services/engine/Sidecar.ts"
 
 const member = { id: 2 as MemberId, nodeName: "n2" }
 

@@ -13,7 +13,7 @@ import * as SnapshotPointerRecord from "../../../src/domain/log/SnapshotPointerR
 import { tables } from "../../../src/domain/state/StateTransaction.ts"
 import * as KekProviderNone from "../../../src/layers/encryption/KekProviderNone.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
-import { Applier } from "../../../src/services/Applier.ts"
+import { Applier } from "../../../src/services/engine/Applier.ts"
 import { kek, type MemoryNodeOptions, memoryNode } from "../../support/MemoryNode.ts"
 import { cutOver, enableStorage, get, put, ready } from "../../support/NodeCalls.ts"
 

@@ -8,7 +8,7 @@ import { operations } from "../../../src/domain/api/Operations.ts"
 import type { Pin } from "../../../src/domain/Ids.ts"
 import { SnapshotFileReader } from "../../../src/domain/snapshot/SnapshotFile.ts"
 import * as SealogClient from "../../../src/layers/client/SealogClient.ts"
-import { ClusterOperations } from "../../../src/services/ClusterOperations.ts"
+import { ClusterOperations } from "../../../src/services/client/ClusterOperations.ts"
 import { servedNode } from "../../support/ServedNode.ts"
 
 const clientAt = (address: string) =>

@@ -10,8 +10,8 @@ import * as Logger from "effect/Logger"
 import * as Redacted from "effect/Redacted"
 import * as Tracer from "effect/Tracer"
 import * as SealogClient from "../../../src/layers/client/SealogClient.ts"
-import { KvStore } from "../../../src/services/KvStore.ts"
-import { Leases } from "../../../src/services/Leases.ts"
+import { KvStore } from "../../../src/services/requests/KvStore.ts"
+import { Leases } from "../../../src/services/requests/Leases.ts"
 import { servedNode } from "../../support/ServedNode.ts"
 
 const failureOf = (options: SealogClient.Options) =>

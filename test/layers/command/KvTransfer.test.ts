@@ -11,7 +11,7 @@ import { ExportWriter } from "../../../src/domain/kv/ExportFormat.ts"
 import * as Limits from "../../../src/domain/Limits.ts"
 import * as KvExport from "../../../src/layers/command/KvExport.ts"
 import * as KvImport from "../../../src/layers/command/KvImport.ts"
-import type { TxnOptions } from "../../../src/services/KvStore.ts"
+import type { TxnOptions } from "../../../src/services/requests/KvStore.ts"
 import { temporaryDirectory } from "../../support/ProcessSealog.ts"
 
 const lost = new ConnectionLost({ endpoint: "127.0.0.1:1", cause: "it was cut" })

@@ -13,7 +13,7 @@ import * as Recovery from "../../../src/layers/command/Recovery.ts"
 import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
 import * as NodeMemory from "../../../src/layers/node/NodeMemory.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
-import { LocalStore } from "../../../src/services/LocalStore.ts"
+import { LocalStore } from "../../../src/services/storage/LocalStore.ts"
 
 it.effect("a member that was let in and told nothing yet has nothing to recover", () =>
   Effect.gen(function* () {

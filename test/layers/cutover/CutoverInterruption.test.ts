@@ -8,9 +8,9 @@ import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as TestClock from "effect/testing/TestClock"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
-import { Cutover } from "../../../src/services/Cutover.ts"
-import { QuiescenceBarrier } from "../../../src/services/QuiescenceBarrier.ts"
-import { RaftEngine } from "../../../src/services/RaftEngine.ts"
+import { Cutover } from "../../../src/services/cutover/Cutover.ts"
+import { QuiescenceBarrier } from "../../../src/services/cutover/QuiescenceBarrier.ts"
+import { RaftEngine } from "../../../src/services/engine/RaftEngine.ts"
 import { memoryNode } from "../../support/MemoryNode.ts"
 import {
   cutOver,

@@ -17,7 +17,7 @@ import * as Stream from "effect/Stream"
 import * as SqlClient from "effect/sql/SqlClient"
 import type { TestContext } from "vitest"
 import * as SharedLogSql from "../../../src/layers/database-log/SharedLogSql.ts"
-import { SharedLog } from "../../../src/services/SharedLog.ts"
+import { SharedLog } from "../../../src/services/database-log/SharedLog.ts"
 import {
   answered,
   at,

@@ -5,7 +5,7 @@ import * as Effect from "effect/Effect"
 import * as MessageRecords from "../../../src/layers/effect-cluster/MessageRecords.ts"
 import { MessageScan } from "../../../src/layers/effect-cluster/MessageScan.ts"
 import * as SealogMessageStorage from "../../../src/layers/effect-cluster/SealogMessageStorage.ts"
-import { KvStore } from "../../../src/services/KvStore.ts"
+import { KvStore } from "../../../src/services/requests/KvStore.ts"
 import { given, now, request, save } from "../../contracts/MessageStorage.ts"
 import { servedNode } from "../../support/ServedNode.ts"
 

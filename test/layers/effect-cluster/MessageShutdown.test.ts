@@ -9,7 +9,7 @@ import * as Layer from "effect/Layer"
 import * as References from "effect/References"
 import * as TestClock from "effect/testing/TestClock"
 import * as SealogMessageStorage from "../../../src/layers/effect-cluster/SealogMessageStorage.ts"
-import { KvStore } from "../../../src/services/KvStore.ts"
+import { KvStore } from "../../../src/services/requests/KvStore.ts"
 
 it.effect("waits while the runner runs, and for two seconds once it stops", () => {
   let isSilent = true

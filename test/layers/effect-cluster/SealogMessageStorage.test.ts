@@ -10,7 +10,7 @@ import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as SealogClient from "../../../src/layers/client/SealogClient.ts"
 import * as SealogMessageStorage from "../../../src/layers/effect-cluster/SealogMessageStorage.ts"
-import { KvStore } from "../../../src/services/KvStore.ts"
+import { KvStore } from "../../../src/services/requests/KvStore.ts"
 import {
   describeMessageStorage,
   exit,

@@ -9,7 +9,7 @@ import * as PersistedQueue from "effect/persistence/PersistedQueue"
 import * as Scope from "effect/Scope"
 import * as SealogClient from "../../../src/layers/client/SealogClient.ts"
 import * as SealogPersistedQueue from "../../../src/layers/effect-cluster/SealogPersistedQueue.ts"
-import { KvStore } from "../../../src/services/KvStore.ts"
+import { KvStore } from "../../../src/services/requests/KvStore.ts"
 import { describePersistedQueue } from "../../contracts/PersistedQueue.ts"
 import { servedNode } from "../../support/ServedNode.ts"
 

@@ -10,11 +10,14 @@ import { NodeName, type Term } from "../../../src/domain/Ids.ts"
 import * as KekProviderNone from "../../../src/layers/encryption/KekProviderNone.ts"
 import * as Sealog from "../../../src/layers/node/Sealog.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
-import { Applier } from "../../../src/services/Applier.ts"
-import { Coordinator } from "../../../src/services/Coordinator.ts"
-import { EncryptionAdmin, type RotateRequest } from "../../../src/services/EncryptionAdmin.ts"
-import { QuiescenceBarrier } from "../../../src/services/QuiescenceBarrier.ts"
-import { RaftEngine } from "../../../src/services/RaftEngine.ts"
+import { QuiescenceBarrier } from "../../../src/services/cutover/QuiescenceBarrier.ts"
+import {
+  EncryptionAdmin,
+  type RotateRequest
+} from "../../../src/services/encryption/EncryptionAdmin.ts"
+import { Applier } from "../../../src/services/engine/Applier.ts"
+import { RaftEngine } from "../../../src/services/engine/RaftEngine.ts"
+import { Coordinator } from "../../../src/services/requests/Coordinator.ts"
 import { kek, memoryNode } from "../../support/MemoryNode.ts"
 import {
   cutOver,

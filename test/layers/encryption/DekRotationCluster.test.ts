@@ -7,8 +7,11 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import type { KeyId, LogIndex } from "../../../src/domain/Ids.ts"
 import type { Message } from "../../../src/domain/raft/Message.ts"
-import { EncryptionAdmin, type RotateRequest } from "../../../src/services/EncryptionAdmin.ts"
-import { RaftLogStore } from "../../../src/services/RaftLogStore.ts"
+import {
+  EncryptionAdmin,
+  type RotateRequest
+} from "../../../src/services/encryption/EncryptionAdmin.ts"
+import { RaftLogStore } from "../../../src/services/storage/RaftLogStore.ts"
 import { settled, start } from "../../support/Fibers.ts"
 import { elected, founders, inTime, until } from "../../support/FrontedCluster.ts"
 import type { MemoryCluster } from "../../support/MemoryCluster.ts"

@@ -10,7 +10,7 @@ import * as Logger from "effect/Logger"
 import { KeyEncryptionKey } from "../../../src/domain/encryption/DataKey.ts"
 import * as KekProviderFile from "../../../src/layers/encryption/KekProviderFile.ts"
 import * as KekProviderNone from "../../../src/layers/encryption/KekProviderNone.ts"
-import { KekProvider } from "../../../src/services/KekProvider.ts"
+import { KekProvider } from "../../../src/services/encryption/KekProvider.ts"
 import { LogLines } from "../../support/LogLines.ts"
 import { seededNumbers } from "../../support/SeededNumbers.ts"
 

@@ -6,7 +6,7 @@ import { join } from "node:path"
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as KekProviderCommand from "../../../src/layers/encryption/KekProviderCommand.ts"
-import { KekProvider } from "../../../src/services/KekProvider.ts"
+import { KekProvider } from "../../../src/services/encryption/KekProvider.ts"
 import { answered } from "../../processes/Asking.ts"
 
 const load = (options: KekProviderCommand.Options) =>

@@ -4,7 +4,7 @@ import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { KeyEncryptionKey } from "../../../src/domain/encryption/DataKey.ts"
 import * as KekProviderEnvironment from "../../../src/layers/encryption/KekProviderEnvironment.ts"
-import { KekProvider } from "../../../src/services/KekProvider.ts"
+import { KekProvider } from "../../../src/services/encryption/KekProvider.ts"
 
 const variable = "SEALOG_TEST_KEK"
 

@@ -9,7 +9,7 @@ import * as Redacted from "effect/Redacted"
 import { KeyEncryptionKey } from "../../../src/domain/encryption/DataKey.ts"
 import * as KekProviderFile from "../../../src/layers/encryption/KekProviderFile.ts"
 import * as KekProviderMemory from "../../../src/layers/encryption/KekProviderMemory.ts"
-import { KekProvider } from "../../../src/services/KekProvider.ts"
+import { KekProvider } from "../../../src/services/encryption/KekProvider.ts"
 
 const bytes = Buffer.from(Array.from({ length: 32 }, (_, at) => 200 + at))
 

@@ -14,7 +14,7 @@ import * as Effect from "effect/Effect"
 import type { Pkcs11Key } from "../../../src/domain/encryption/Pkcs11Uri.ts"
 import * as KekProviderPkcs11 from "../../../src/layers/encryption/KekProviderPkcs11.ts"
 import * as Pkcs11Token from "../../../src/layers/encryption/Pkcs11Token.ts"
-import { KekProvider } from "../../../src/services/KekProvider.ts"
+import { KekProvider } from "../../../src/services/encryption/KekProvider.ts"
 
 const module = "/usr/lib/softhsm/libsofthsm2.so"
 const hasPackage = () => {

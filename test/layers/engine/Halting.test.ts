@@ -10,8 +10,8 @@ import * as KvResult from "../../../src/domain/kv/Result.ts"
 import * as EntryRecord from "../../../src/domain/log/EntryRecord.ts"
 import * as KekProviderNone from "../../../src/layers/encryption/KekProviderNone.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
-import { Applier } from "../../../src/services/Applier.ts"
-import { RaftEngine } from "../../../src/services/RaftEngine.ts"
+import { Applier } from "../../../src/services/engine/Applier.ts"
+import { RaftEngine } from "../../../src/services/engine/RaftEngine.ts"
 import { kek as memoryKek, memoryNode } from "../../support/MemoryNode.ts"
 import {
   administer,

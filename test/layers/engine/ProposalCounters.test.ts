@@ -14,9 +14,9 @@ import {
 import type { LogIndex } from "../../../src/domain/Ids.ts"
 import { Counters } from "../../../src/domain/telemetry/Counters.ts"
 import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
-import { QuiescenceBarrier } from "../../../src/services/QuiescenceBarrier.ts"
-import type { Intake, ProposeRejection } from "../../../src/services/RaftEngine.ts"
-import { Telemetry } from "../../../src/services/Telemetry.ts"
+import { QuiescenceBarrier } from "../../../src/services/cutover/QuiescenceBarrier.ts"
+import type { Intake, ProposeRejection } from "../../../src/services/engine/RaftEngine.ts"
+import { Telemetry } from "../../../src/services/telemetry/Telemetry.ts"
 import { start } from "../../support/Fibers.ts"
 import { coordinatorOver, echoed, HeldEngine, propose } from "../../support/HeldEngine.ts"
 

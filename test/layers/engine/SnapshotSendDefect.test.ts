@@ -1,7 +1,7 @@
 /** SPEC §16: a snapshot that is not sent for a reason nobody has thought of is sent again. */
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { Transport } from "../../../src/services/Transport.ts"
+import { Transport } from "../../../src/services/peer/Transport.ts"
 import { elected, founders, inTime, until } from "../../support/FrontedCluster.ts"
 import { put } from "../../support/NodeCalls.ts"
 import { swap } from "../../support/SwappedLayers.ts"

@@ -18,8 +18,8 @@ import * as LogEnvironmentMemory from "../../../src/layers/storage/LogEnvironmen
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
 import * as StateStoreLmdb from "../../../src/layers/storage/StateStoreLmdb.ts"
 import * as StateStoreMemory from "../../../src/layers/storage/StateStoreMemory.ts"
-import { RaftLogStore } from "../../../src/services/RaftLogStore.ts"
-import { StateStore } from "../../../src/services/StateStore.ts"
+import { RaftLogStore } from "../../../src/services/storage/RaftLogStore.ts"
+import { StateStore } from "../../../src/services/storage/StateStore.ts"
 import { contentOf, fill, groupId, identity, stateAt } from "../../support/SnapshotStates.ts"
 
 const root = mkdtempSync(join(tmpdir(), "sealog-transfer-"))

@@ -2,7 +2,7 @@
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type { MemberId } from "../../../src/domain/Ids.ts"
-import { ClusterScrub } from "../../../src/services/ClusterScrub.ts"
+import { ClusterScrub } from "../../../src/services/cleanup/ClusterScrub.ts"
 import { elected, founders, inTime } from "../../support/FrontedCluster.ts"
 import { cutOver, enableStorage, get, put } from "../../support/NodeCalls.ts"
 

@@ -25,8 +25,8 @@ import type {
   EncryptionAdmin,
   RotateFailure,
   RotateRequest
-} from "../../../src/services/EncryptionAdmin.ts"
-import { ForwardedRequest } from "../../../src/services/ForwardedRequest.ts"
+} from "../../../src/services/encryption/EncryptionAdmin.ts"
+import { ForwardedRequest } from "../../../src/services/front/ForwardedRequest.ts"
 import type * as Stub from "../../support/ProcessStubServices.ts"
 import { following, type Options, proxy, serve } from "../../support/StubNode.ts"
 

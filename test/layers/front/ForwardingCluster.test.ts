@@ -2,7 +2,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { SessionId } from "../../../src/domain/log/Request.ts"
-import { KvStore } from "../../../src/services/KvStore.ts"
+import { KvStore } from "../../../src/services/requests/KvStore.ts"
 import { elected, founders, inTime } from "../../support/FrontedCluster.ts"
 import { enableStorage, get, put, text } from "../../support/NodeCalls.ts"
 

@@ -6,8 +6,8 @@ import * as TestClock from "effect/testing/TestClock"
 import { NotLeader } from "../../../src/domain/engine/Errors.ts"
 import type { MemberId } from "../../../src/domain/Ids.ts"
 import * as Forwarding from "../../../src/layers/front/Forwarding.ts"
-import { LeaderConnection } from "../../../src/services/LeaderConnection.ts"
-import { NodeStatus } from "../../../src/services/NodeStatus.ts"
+import { LeaderConnection } from "../../../src/services/front/LeaderConnection.ts"
+import { NodeStatus } from "../../../src/services/node/NodeStatus.ts"
 import { start } from "../../support/Fibers.ts"
 
 it.effect(

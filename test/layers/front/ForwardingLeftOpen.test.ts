@@ -10,7 +10,7 @@ import type { Endpoint } from "../../../src/domain/Endpoint.ts"
 import { RotationOutcomeUnknown } from "../../../src/domain/encryption/Errors.ts"
 import { LeaderLost, NotLeader } from "../../../src/domain/engine/Errors.ts"
 import * as RpcClientSocket from "../../../src/layers/client/RpcClientSocket.ts"
-import type { DekRotated, RotateFailure } from "../../../src/services/EncryptionAdmin.ts"
+import type { DekRotated, RotateFailure } from "../../../src/services/encryption/EncryptionAdmin.ts"
 import type * as Stub from "../../support/ProcessStubServices.ts"
 import { following, proxy, serve } from "../../support/StubNode.ts"
 

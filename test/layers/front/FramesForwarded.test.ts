@@ -20,9 +20,9 @@ import * as KvResult from "../../../src/domain/kv/Result.ts"
 import * as QuiescenceBarrierLive from "../../../src/layers/cutover/QuiescenceBarrierLive.ts"
 import * as KvStoreFront from "../../../src/layers/front/KvStoreFront.ts"
 import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
-import { KvStore, type Together } from "../../../src/services/KvStore.ts"
-import { LeaderConnection } from "../../../src/services/LeaderConnection.ts"
-import { NodeStatus } from "../../../src/services/NodeStatus.ts"
+import { LeaderConnection } from "../../../src/services/front/LeaderConnection.ts"
+import { NodeStatus } from "../../../src/services/node/NodeStatus.ts"
+import { KvStore, type Together } from "../../../src/services/requests/KvStore.ts"
 
 const key = (name: string) => Buffer.from(name)
 const writes = ["a", "b", "c", "d"].map((name): KvFrame.Write => {

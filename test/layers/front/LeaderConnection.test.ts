@@ -9,7 +9,7 @@ import * as LeaderConnectionLive from "../../../src/layers/front/LeaderConnectio
 import * as MemberConnectionMemory from "../../../src/layers/front/MemberConnectionMemory.ts"
 import * as MemberConnectionSocket from "../../../src/layers/front/MemberConnectionSocket.ts"
 import { MemoryMembers } from "../../../src/layers/front/MemoryMembers.ts"
-import { LeaderConnection } from "../../../src/services/LeaderConnection.ts"
+import { LeaderConnection } from "../../../src/services/front/LeaderConnection.ts"
 import { describeLeaderConnection } from "../../contracts/LeaderConnection.ts"
 import * as Stub from "../../support/ProcessStubServices.ts"
 import { serve } from "../../support/StubNode.ts"

@@ -21,7 +21,7 @@ import {
 import * as QuiescenceBarrierLive from "../../../src/layers/cutover/QuiescenceBarrierLive.ts"
 import * as Patience from "../../../src/layers/front/Patience.ts"
 import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
-import { QuiescenceBarrier } from "../../../src/services/QuiescenceBarrier.ts"
+import { QuiescenceBarrier } from "../../../src/services/cutover/QuiescenceBarrier.ts"
 
 const timeoutMillis = 1_000
 const services = Layer.mergeAll(

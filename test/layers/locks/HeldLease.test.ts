@@ -6,7 +6,7 @@ import * as TestClock from "effect/testing/TestClock"
 import { NotLeader } from "../../../src/domain/engine/Errors.ts"
 import { LeaseUnknown } from "../../../src/domain/lease/Errors.ts"
 import * as HeldLease from "../../../src/layers/locks/HeldLease.ts"
-import { Leases } from "../../../src/services/Leases.ts"
+import { Leases } from "../../../src/services/requests/Leases.ts"
 
 const ttlMillis = 3_000
 

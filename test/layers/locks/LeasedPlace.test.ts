@@ -8,8 +8,8 @@ import * as SealogClient from "../../../src/layers/client/SealogClient.ts"
 import * as HeldLease from "../../../src/layers/locks/HeldLease.ts"
 import * as LeasedPlace from "../../../src/layers/locks/LeasedPlace.ts"
 import * as LocksLive from "../../../src/layers/locks/LocksLive.ts"
-import { Leases } from "../../../src/services/Leases.ts"
-import { Locks } from "../../../src/services/Locks.ts"
+import { Locks } from "../../../src/services/locks/Locks.ts"
+import { Leases } from "../../../src/services/requests/Leases.ts"
 import { servedNode } from "../../support/ServedNode.ts"
 
 const services = Effect.flatMap(servedNode, ({ address }) =>

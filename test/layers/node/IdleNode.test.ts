@@ -15,7 +15,7 @@ import {
   NodeName,
   Sealog
 } from "../../../src/index.ts"
-import { RaftEngine } from "../../../src/services/RaftEngine.ts"
+import { RaftEngine } from "../../../src/services/engine/RaftEngine.ts"
 
 const key = Buffer.from("key")
 const hourMillis = 3_600_000

@@ -13,9 +13,9 @@ import * as SnapshotFile from "../../../src/domain/snapshot/SnapshotFile.ts"
 import { EncryptionAdmin, NodeName } from "../../../src/index.ts"
 import type { StoredLog } from "../../../src/layers/database-log/MemoryDatabase.ts"
 import * as KekProviderNone from "../../../src/layers/encryption/KekProviderNone.ts"
-import type { KekProvider } from "../../../src/services/KekProvider.ts"
-import { KeyRetirement } from "../../../src/services/KeyRetirement.ts"
-import { PlantedBug } from "../../../src/services/SharedSealing.ts"
+import { KeyRetirement } from "../../../src/services/cleanup/KeyRetirement.ts"
+import { PlantedBug } from "../../../src/services/database-log/SharedSealing.ts"
+import type { KekProvider } from "../../../src/services/encryption/KekProvider.ts"
 import {
   LogMove,
   MemoryDatabase,

@@ -16,9 +16,9 @@ import * as MemberChallengeSocket from "../../../src/layers/peer/MemberChallenge
 import * as TransportSocket from "../../../src/layers/peer/TransportSocket.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
 import * as TelemetryLive from "../../../src/layers/telemetry/TelemetryLive.ts"
-import { Applier } from "../../../src/services/Applier.ts"
-import { KvStore } from "../../../src/services/KvStore.ts"
-import { RaftEngine } from "../../../src/services/RaftEngine.ts"
+import { Applier } from "../../../src/services/engine/Applier.ts"
+import { RaftEngine } from "../../../src/services/engine/RaftEngine.ts"
+import { KvStore } from "../../../src/services/requests/KvStore.ts"
 import { until } from "../../contracts/Transport.ts"
 import { keptPorts } from "../../processes/KeptPort.ts"
 

@@ -4,7 +4,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as MemberChallengeMemory from "../../../src/layers/peer/MemberChallengeMemory.ts"
 import { MemoryNetwork } from "../../../src/layers/peer/MemoryNetwork.ts"
-import { MemberChallenge } from "../../../src/services/MemberChallenge.ts"
+import { MemberChallenge } from "../../../src/services/peer/MemberChallenge.ts"
 import * as Contract from "../../contracts/MemberChallenge.ts"
 import { openingOf } from "../../support/PeerIdentities.ts"
 

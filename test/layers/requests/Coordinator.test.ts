@@ -15,10 +15,10 @@ import {
 } from "../../../src/domain/engine/Errors.ts"
 import type { LogIndex, Term } from "../../../src/domain/Ids.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
-import { Coordinator } from "../../../src/services/Coordinator.ts"
-import type { NodeSettings } from "../../../src/services/NodeConfig.ts"
-import { QuiescenceBarrier } from "../../../src/services/QuiescenceBarrier.ts"
-import { WrapFlag } from "../../../src/services/WrapFlag.ts"
+import { QuiescenceBarrier } from "../../../src/services/cutover/QuiescenceBarrier.ts"
+import { WrapFlag } from "../../../src/services/cutover/WrapFlag.ts"
+import type { NodeSettings } from "../../../src/services/node/NodeConfig.ts"
+import { Coordinator } from "../../../src/services/requests/Coordinator.ts"
 import { settled, start } from "../../support/Fibers.ts"
 import {
   coordinatorOver,

@@ -3,7 +3,7 @@ import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { SessionId } from "../../../src/domain/log/Request.ts"
-import { Coordinator } from "../../../src/services/Coordinator.ts"
+import { Coordinator } from "../../../src/services/requests/Coordinator.ts"
 import { settled, start } from "../../support/Fibers.ts"
 import {
   coordinatorOver,

@@ -13,7 +13,7 @@ import * as ProposalEnvelope from "../../../src/domain/log/ProposalEnvelope.ts"
 import { SessionId } from "../../../src/domain/log/Request.ts"
 import { entrySessionsMax } from "../../../src/layers/requests/SessionExpiryLive.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
-import { Coordinator } from "../../../src/services/Coordinator.ts"
+import { Coordinator } from "../../../src/services/requests/Coordinator.ts"
 import { memoryNode } from "../../support/MemoryNode.ts"
 import { entriesOf, ready, text } from "../../support/NodeCalls.ts"
 

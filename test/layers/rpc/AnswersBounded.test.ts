@@ -9,7 +9,7 @@ import * as Limits from "../../../src/domain/Limits.ts"
 import { SessionId } from "../../../src/domain/log/Request.ts"
 import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
-import { KvStore, type WriteOptions } from "../../../src/services/KvStore.ts"
+import { KvStore, type WriteOptions } from "../../../src/services/requests/KvStore.ts"
 import { memoryNode } from "../../support/MemoryNode.ts"
 import { entriesOf, ready, text } from "../../support/NodeCalls.ts"
 

@@ -9,7 +9,7 @@ import { NotLeader } from "../../../src/domain/engine/Errors.ts"
 import * as SeenKeys from "../../../src/domain/grants/SeenKeys.ts"
 import type { KeyId, Pin } from "../../../src/domain/Ids.ts"
 import * as SeenClients from "../../../src/layers/rpc/SeenClients.ts"
-import { AccessAdmin, type KeyUse } from "../../../src/services/AccessAdmin.ts"
+import { AccessAdmin, type KeyUse } from "../../../src/services/administration/AccessAdmin.ts"
 
 const client = { pin: "ab".repeat(32) as Pin, hostName: "old" }
 

@@ -9,7 +9,7 @@ import * as RpcClientSocket from "../../../src/layers/client/RpcClientSocket.ts"
 import * as NodeFront from "../../../src/layers/front/NodeFront.ts"
 import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
 import * as RpcServerSocket from "../../../src/layers/rpc/ServerSocket.ts"
-import { SnapshotSaver } from "../../../src/services/SnapshotSaver.ts"
+import { SnapshotSaver } from "../../../src/services/engine/SnapshotSaver.ts"
 import * as Stub from "../../support/ProcessStubServices.ts"
 import * as Sockets from "../../support/Sockets.ts"
 

@@ -12,7 +12,7 @@ import * as RpcClientSocket from "../../../src/layers/client/RpcClientSocket.ts"
 import * as NodeFront from "../../../src/layers/front/NodeFront.ts"
 import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
 import * as RpcServerSocket from "../../../src/layers/rpc/ServerSocket.ts"
-import type { NodeConfig } from "../../../src/services/NodeConfig.ts"
+import type { NodeConfig } from "../../../src/services/node/NodeConfig.ts"
 import * as Stub from "../../support/ProcessStubServices.ts"
 
 const serve = (script: Stub.Script, settings: Partial<NodeConfig["Service"]> = {}) =>

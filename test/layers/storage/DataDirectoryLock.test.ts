@@ -7,7 +7,7 @@ import { text } from "node:stream/consumers"
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as DataDirectoryLock from "../../../src/layers/storage/DataDirectoryLock.ts"
-import { DataDirectory } from "../../../src/services/DataDirectory.ts"
+import { DataDirectory } from "../../../src/services/storage/DataDirectory.ts"
 import * as BuiltPrograms from "../../processes/BuiltPrograms.ts"
 
 const temporaryDirectory = Effect.acquireRelease(

@@ -9,7 +9,7 @@ import * as Layer from "effect/Layer"
 import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
 import * as FileSystemGuard from "../../../src/layers/storage/FileSystemGuard.ts"
 import * as FreeSpaceMemory from "../../../src/layers/storage/FreeSpaceMemory.ts"
-import { DataDirectory } from "../../../src/services/DataDirectory.ts"
+import { DataDirectory } from "../../../src/services/storage/DataDirectory.ts"
 import * as Mount from "../../support/Mount.ts"
 
 const temporaryDirectory = Effect.acquireRelease(

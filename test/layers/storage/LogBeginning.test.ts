@@ -6,7 +6,7 @@ import * as Limits from "../../../src/domain/Limits.ts"
 import type { LogChanges } from "../../../src/layers/storage/LogEnvironment.ts"
 import * as LogEnvironmentMemory from "../../../src/layers/storage/LogEnvironmentMemory.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
-import { RaftLogStore } from "../../../src/services/RaftLogStore.ts"
+import { RaftLogStore } from "../../../src/services/storage/RaftLogStore.ts"
 
 const at = (index: number) => index as LogIndex
 

@@ -5,7 +5,7 @@ import { join } from "node:path"
 import { afterAll, describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type { LogIndex, Term } from "../../../src/domain/Ids.ts"
-import { RaftLogStore } from "../../../src/services/RaftLogStore.ts"
+import { RaftLogStore } from "../../../src/services/storage/RaftLogStore.ts"
 import * as DiskScan from "../../processes/DiskScan.ts"
 import { storesIn } from "../../support/SnapshotStores.ts"
 

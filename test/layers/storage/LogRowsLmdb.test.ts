@@ -12,7 +12,7 @@ import * as EntryRecord from "../../../src/domain/log/EntryRecord.ts"
 import * as DataDirectoryLock from "../../../src/layers/storage/DataDirectoryLock.ts"
 import * as LogEnvironmentLmdb from "../../../src/layers/storage/LogEnvironmentLmdb.ts"
 import { pieceBytes } from "../../../src/layers/storage/LogRowsLmdb.ts"
-import { RaftLogStore } from "../../../src/services/RaftLogStore.ts"
+import { RaftLogStore } from "../../../src/services/storage/RaftLogStore.ts"
 
 const root = mkdtempSync(join(tmpdir(), "sealog-rows-"))
 afterAll(() => rmSync(root, { recursive: true, force: true }))

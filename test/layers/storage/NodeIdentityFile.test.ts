@@ -13,7 +13,7 @@ import * as KekProviderNone from "../../../src/layers/encryption/KekProviderNone
 import * as KeystoreLive from "../../../src/layers/encryption/KeystoreLive.ts"
 import * as CsprngNode from "../../../src/layers/node/CsprngNode.ts"
 import * as NodeIdentityFile from "../../../src/layers/storage/NodeIdentityFile.ts"
-import { NodeIdentity } from "../../../src/services/NodeIdentity.ts"
+import { NodeIdentity } from "../../../src/services/storage/NodeIdentity.ts"
 
 const directory = Effect.acquireRelease(
   Effect.sync(() => mkdtempSync(join(tmpdir(), "sealog-key-"))),

@@ -7,7 +7,7 @@ import * as Layer from "effect/Layer"
 import type { MemberId } from "../../../src/domain/Ids.ts"
 import * as Signature from "../../../src/domain/peer/Signature.ts"
 import * as PeerKeysFile from "../../../src/layers/storage/PeerKeysFile.ts"
-import { PeerKeys } from "../../../src/services/PeerKeys.ts"
+import { PeerKeys } from "../../../src/services/storage/PeerKeys.ts"
 import { identityOf } from "../../support/NodeIdentities.ts"
 
 const directory = Effect.acquireRelease(

@@ -8,7 +8,7 @@ import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import type { NodeName } from "../../../src/domain/Ids.ts"
 import * as Node from "../../../src/layers/node/Node.ts"
-import { Remains } from "../../../src/services/Remains.ts"
+import { Remains } from "../../../src/services/storage/Remains.ts"
 import { kek } from "../../support/MemoryNode.ts"
 import { put, ready } from "../../support/NodeCalls.ts"
 

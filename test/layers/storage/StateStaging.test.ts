@@ -11,7 +11,7 @@ import { SpaceLow } from "../../../src/domain/engine/Errors.ts"
 import * as DataDirectoryLock from "../../../src/layers/storage/DataDirectoryLock.ts"
 import * as LogEnvironmentLmdb from "../../../src/layers/storage/LogEnvironmentLmdb.ts"
 import * as StateStoreLmdb from "../../../src/layers/storage/StateStoreLmdb.ts"
-import { StateStore } from "../../../src/services/StateStore.ts"
+import { StateStore } from "../../../src/services/storage/StateStore.ts"
 import { groupId } from "../../support/SnapshotStates.ts"
 import { storesIn } from "../../support/SnapshotStores.ts"
 

@@ -9,7 +9,7 @@ import type { Table } from "../../../src/domain/state/StateTransaction.ts"
 import * as DataDirectoryLock from "../../../src/layers/storage/DataDirectoryLock.ts"
 import * as LogEnvironmentLmdb from "../../../src/layers/storage/LogEnvironmentLmdb.ts"
 import * as StateStoreLmdb from "../../../src/layers/storage/StateStoreLmdb.ts"
-import { StateStore } from "../../../src/services/StateStore.ts"
+import { StateStore } from "../../../src/services/storage/StateStore.ts"
 import { temporaryDirectory } from "../../support/ProcessSealog.ts"
 
 const options = { groupId: 0 as GroupId, mapSizeBytes: 64 * Limits.mebibyte }

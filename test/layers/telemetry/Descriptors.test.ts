@@ -6,7 +6,7 @@ import * as Layer from "effect/Layer"
 import * as TestClock from "effect/testing/TestClock"
 import type { NodeEvent } from "../../../src/domain/telemetry/NodeEvent.ts"
 import * as Descriptors from "../../../src/layers/telemetry/Descriptors.ts"
-import { Telemetry } from "../../../src/services/Telemetry.ts"
+import { Telemetry } from "../../../src/services/telemetry/Telemetry.ts"
 
 describe("descriptors", () => {
   it("are counted", (context) => {

@@ -30,7 +30,10 @@ import * as CommandUpgrade from "../../../src/layers/command/Upgrade.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
 import * as PeerMetrics from "../../../src/layers/telemetry/PeerMetrics.ts"
 import * as ProcessMetrics from "../../../src/layers/telemetry/ProcessMetrics.ts"
-import { type Certificate, ServerCertificate } from "../../../src/services/ServerCertificate.ts"
+import {
+  type Certificate,
+  ServerCertificate
+} from "../../../src/services/encryption/ServerCertificate.ts"
 import { memoryNode } from "../../support/MemoryNode.ts"
 import { scrape, withRegistry } from "../../support/Scraping.ts"
 

@@ -10,7 +10,7 @@ import type { Unready } from "../../../src/domain/engine/Readiness.ts"
 import { AccessDenied } from "../../../src/domain/grants/Errors.ts"
 import * as MetricsServer from "../../../src/layers/telemetry/MetricsServer.ts"
 import { NodeHealth } from "../../../src/layers/telemetry/NodeHealth.ts"
-import type { NodeStatus } from "../../../src/services/NodeStatus.ts"
+import type { NodeStatus } from "../../../src/services/node/NodeStatus.ts"
 
 const loopback = { host: "127.0.0.1", port: 0 }
 

@@ -2,7 +2,7 @@
 import { describe, expect, it } from "vitest"
 import type { Unready } from "../../../src/domain/engine/Readiness.ts"
 import { NodeHealth } from "../../../src/layers/telemetry/NodeHealth.ts"
-import type { NodeStatus } from "../../../src/services/NodeStatus.ts"
+import type { NodeStatus } from "../../../src/services/node/NodeStatus.ts"
 
 const statusOf = (unready: () => Unready | undefined): NodeStatus["Service"] => ({
   read: () => ({ unready: unready() }) as ReturnType<NodeStatus["Service"]["read"]>

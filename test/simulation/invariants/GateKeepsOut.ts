@@ -3,7 +3,7 @@
  * question until the answer, by what the simulator itself knows, must not have been let through.
  */
 import * as Effect from "effect/Effect"
-import { CapabilityGate } from "../../../src/services/CapabilityGate.ts"
+import { CapabilityGate } from "../../../src/services/encryption/CapabilityGate.ts"
 import { type Swap, swap } from "../../support/SwappedLayers.ts"
 import type { Findings } from "../Findings.ts"
 

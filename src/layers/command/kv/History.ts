@@ -5,7 +5,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import * as Limits from "../../../domain/Limits.ts"
-import { Watch } from "../../../services/Watch.ts"
+import { Watch } from "../../../services/requests/Watch.ts"
 import * as CommandClient from "../Client.ts"
 import * as CommandOutput from "../Output.ts"
 

@@ -1,0 +1,40 @@
+/**
+ * The operations of a cluster, for programs that administer it: one method for each, named like its request
+ * (`accessList`, `memberInvite`).
+ *
+ * `KvStore`, `Watch` and `Leases` have the operations on keys. Proof:
+ * `test/layers/client/ClusterOperations.test.ts`.
+ */
+import * as Context from "effect/Context"
+import type * as Effect from "effect/Effect"
+import type * as Stream from "effect/Stream"
+import type {
+  ClientTag,
+  FailureOf,
+  Given,
+  Tag as OperationTag,
+  SuccessOf
+} from "../../domain/api/Operations.ts"
+import type { LeaderLost, NotLeader } from "../../domain/engine/Errors.ts"
+
+export type Tag = Exclude<
+  ClientTag,
+  "SnapshotSave" | `Kv${string}` | `Lease${string}` | `Watch${string}`
+>
+
+/** `NotLeader`: nothing happened. `LeaderLost`: the change may have been made. */
+export type Failure<T extends OperationTag> = FailureOf<T> | LeaderLost | NotLeader
+
+export type Methods = {
+  readonly [T in Tag as Uncapitalize<T>]: (
+    ...given: Given<T>
+  ) => Effect.Effect<SuccessOf<T>, Failure<T>>
+}
+
+export class ClusterOperations extends Context.Service<
+  ClusterOperations,
+  Methods & {
+    /** The bytes of a snapshot file, for `sealog snapshot restore`. */
+    readonly snapshotSave: Stream.Stream<Uint8Array, Failure<"SnapshotSave">>
+  }
+>()("sealog/ClusterOperations") {}
