@@ -40,7 +40,7 @@ const tests = [
   ...["layers/requests/Replica", "layers/requests/KvStore", "layers/storage/LmdbStores"],
   "layers/encryption/EncryptionAdmin.test",
   "layers/program/",
-  "layers/shared/"
+  "layers/database-log/"
 ].map((name) => `test/${name}`)
 const notCopied = /^(node_modules|dist|data|coverage|\.git|\.setup-lock)$/
 

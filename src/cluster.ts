@@ -3,7 +3,7 @@
  * stored in, instead of a database beside it.
  *
  * Each layer needs `KvStore`, and two of them `Leases` or `Watch`: of a member in the same program
- * (`sealog`), or of a client (`sealog/client`). Proof: `test/layers/program/`,
+ * (`sealog`), or of a client (`sealog/client`). Proof: `test/layers/effect-cluster/`,
  * `test/examples/Programs.test.ts`.
  */
 

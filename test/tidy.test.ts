@@ -261,7 +261,7 @@ describe("the rules have teeth", () => {
     [importArrows, layer, 'import { seeded } from "../../../test/support/Seed.ts"\n'],
     [importArrows, "src/server/Node.ts", header],
     [harnessArrows, suite, 'import { run } from "../../../scripts/nemesis.ts"\n'],
-    [walls, layer, 'import * as Kv from "../command/CommandKv.ts"\n'],
+    [walls, layer, 'import * as Kv from "../command/kv/Kv.ts"\n'],
     [walls, "src/layers/WorkTurn.ts", 'import * as Node from "./node/Node.ts"\n'],
     [walls, "src/layers/attic/Old.ts", header],
     [proofs, core, "/** A file. Proof:\n * `test/none/None.test.ts`. */\n"],

@@ -1,7 +1,7 @@
 /**
  * The way of one client to the cluster: a random node for each call, over a connection that is kept.
  *
- * Unlike `RpcEndpoints` it repeats nothing and looks for no leader, so that every node is asked,
+ * Unlike `client/Endpoints` it repeats nothing and looks for no leader, so that every node is asked,
  * whatever is the matter with it. Who does not answer in time is left alone for a while. What must never
  * happen: a call without an end.
  */

@@ -14,7 +14,7 @@ import type { ProposalEvent } from "../../src/domain/engine/PendingProposals.ts"
 import type { LogIndex } from "../../src/domain/Ids.ts"
 import * as Payload from "../../src/domain/log/Payload.ts"
 import type { Entry } from "../../src/domain/raft/Entry.ts"
-import { RaftEngineDriver } from "../../src/layers/engine/Driver.ts"
+import { Driver } from "../../src/layers/engine/Driver.ts"
 import { Cutover } from "../../src/services/cutover/Cutover.ts"
 import { QuiescenceBarrier } from "../../src/services/cutover/QuiescenceBarrier.ts"
 import { WrapFlag } from "../../src/services/cutover/WrapFlag.ts"
@@ -200,10 +200,10 @@ type Propose = (proposal: Proposal, ...rest: ReadonlyArray<never>) => void
 
 /** The engine takes a proposal in whatever term it leads. */
 const inAnyTerm = patched<Propose & Method>(
-  RaftEngineDriver,
+  Driver,
   "propose",
   (original) =>
-    function (this: RaftEngineDriver, proposal: Proposal, ...rest: ReadonlyArray<never>) {
+    function (this: Driver, proposal: Proposal, ...rest: ReadonlyArray<never>) {
       original.call(this, { ...proposal, term: this.leadership.term }, ...rest)
     } as Propose & Method
 )

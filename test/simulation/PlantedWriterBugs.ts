@@ -14,7 +14,7 @@ import type { AppliedOutcome } from "../../src/domain/engine/Outcome.ts"
 import { PendingProposals } from "../../src/domain/engine/PendingProposals.ts"
 import type { LocalEpoch, LogIndex, ProposalId } from "../../src/domain/Ids.ts"
 import type { Entry } from "../../src/domain/raft/Entry.ts"
-import { RaftEngineDriver } from "../../src/layers/engine/Driver.ts"
+import { Driver } from "../../src/layers/engine/Driver.ts"
 import { LocalStore } from "../../src/services/storage/LocalStore.ts"
 import { swap } from "../support/SwappedLayers.ts"
 import type * as Planted from "./Planted.ts"
@@ -117,7 +117,7 @@ type Propose = (this: { nextProposalId: ProposalId }, ...parts: ReadonlyArray<ne
 
 /** In every opening they begin with the same one. */
 const equalIds = patched<Propose & Method>(
-  RaftEngineDriver,
+  Driver,
   "propose",
   (original) =>
     function (this: { nextProposalId: ProposalId }, ...parts: ReadonlyArray<never>) {

@@ -25,7 +25,7 @@ import * as Raft from "../../src/domain/raft/Raft.ts"
 import type { Snapshot } from "../../src/domain/raft/Snapshot.ts"
 import type { StateReader } from "../../src/domain/state/StateTransaction.ts"
 import { Counters } from "../../src/domain/telemetry/Counters.ts"
-import type { RaftEngineDriver } from "../../src/layers/engine/Driver.ts"
+import type { Driver } from "../../src/layers/engine/Driver.ts"
 import type { QuiescenceBarrier } from "../../src/services/cutover/QuiescenceBarrier.ts"
 import * as Replica from "../domain/apply/Replica.ts"
 import type { EntryView } from "./NodeView.ts"
@@ -142,7 +142,7 @@ export const core = (options: {
     stepDownOnRemoval: true
   })
 
-type DriverParts = ConstructorParameters<typeof RaftEngineDriver>[0]
+type DriverParts = ConstructorParameters<typeof Driver>[0]
 
 export const driverParts = (
   id: number,

@@ -2,7 +2,7 @@
  * One node of a cluster that does the model's moves: Raft core, engine driver, applier, barrier and
  * cutover machine are the real ones, and stand still between two moves.
  *
- * What is not the real one: the loop around them (`RaftEngineRound`, here `turn`), the callers of the
+ * What is not the real one: the loop around them (`engine/Round`, here `turn`), the callers of the
  * coordinator and of the cutover (here a queue and an inbox), the disk. What is committed waits for the
  * move that applies it. Every opening is registered as a writer beforehand, so that the log has the model's
  * indexes.
@@ -25,7 +25,7 @@ import type { Ready } from "../../src/domain/raft/Ready.ts"
 import { OverlayTransaction } from "../../src/domain/state/OverlayTransaction.ts"
 import { Counters } from "../../src/domain/telemetry/Counters.ts"
 import * as QuiescenceBarrierLive from "../../src/layers/cutover/QuiescenceBarrierLive.ts"
-import { RaftEngineDriver } from "../../src/layers/engine/Driver.ts"
+import { Driver } from "../../src/layers/engine/Driver.ts"
 import { QuiescenceBarrier } from "../../src/services/cutover/QuiescenceBarrier.ts"
 import type { Proposal, ProposeRejection } from "../../src/services/engine/RaftEngine.ts"
 import { MemoryLog } from "../domain/raft/support/MemoryLog.ts"
@@ -35,9 +35,7 @@ import type { NodeView } from "./NodeView.ts"
 
 /** Bugs that a node may have, each of which a trace must show. */
 export interface Planted {
-  readonly makeDriver: (
-    parts: ConstructorParameters<typeof RaftEngineDriver>[0]
-  ) => RaftEngineDriver
+  readonly makeDriver: (parts: ConstructorParameters<typeof Driver>[0]) => Driver
   readonly transition: typeof Machine.transition
   /** Is the wrap flag set when a marker was applied, when a snapshot was installed, at start-up? */
   readonly setsFlag: (
@@ -47,7 +45,7 @@ export interface Planted {
 }
 
 export const sound: Planted = {
-  makeDriver: (parts) => new RaftEngineDriver(parts),
+  makeDriver: (parts) => new Driver(parts),
   transition: Machine.transition,
   setsFlag: () => true
 }
@@ -73,7 +71,7 @@ export class CoreNode {
   /** The content of a snapshot on its way to it. */
   private arriving: ReplicatedState | undefined = undefined
   private raft!: Raft
-  private driver!: RaftEngineDriver
+  private driver!: Driver
   private applier!: Applier
   private barrier!: QuiescenceBarrier["Service"]
   private machine: Machine.CutoverState = Machine.idle

@@ -9,7 +9,7 @@ import { join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
 import * as Machine from "../../src/domain/cutover/CutoverMachine.ts"
 import type { Term } from "../../src/domain/Ids.ts"
-import { RaftEngineDriver } from "../../src/layers/engine/Driver.ts"
+import { Driver } from "../../src/layers/engine/Driver.ts"
 import type { Input } from "../../src/layers/engine/Input.ts"
 import { departureFrom } from "./CoreCluster.ts"
 import { type Planted, sound } from "./CoreNode.ts"
@@ -19,10 +19,10 @@ const text = readFileSync(join(import.meta.dirname, "traces.txt"), "utf8")
 const traces = ModelTrace.parse(text)
 
 /** A driver with something in it changed. */
-const driving = (change: (driver: RaftEngineDriver) => void): Planted => ({
+const driving = (change: (driver: Driver) => void): Planted => ({
   ...sound,
   makeDriver: (parts) => {
-    const driver = new RaftEngineDriver(parts)
+    const driver = new Driver(parts)
     change(driver)
     return driver
   }
@@ -60,13 +60,13 @@ const planted: Record<string, Planted> = {
     driver.intake = () => {
       const { isLeader, term } = driver.leadership
       if (isLeader) return { _tag: "Open", term }
-      return RaftEngineDriver.prototype.intake.call(driver)
+      return Driver.prototype.intake.call(driver)
     }
   }),
   "a proposal is taken in another term than it was admitted in": driving((driver) => {
     driver.accept = (input: Input) => {
       const term = driver.leadership.term as Term
-      RaftEngineDriver.prototype.accept.call(
+      Driver.prototype.accept.call(
         driver,
         input._tag === "Propose" ? { ...input, proposal: { ...input.proposal, term } } : input
       )

@@ -43,7 +43,7 @@ import * as PeerIntroduced from "../peer/Introduced.ts"
 import * as PeerListener from "../peer/Listener.ts"
 import type { PeerSocket } from "../peer/Socket.ts"
 import * as IntroductionDial from "./IntroductionDial.ts"
-import * as AdmissionWait from "./Wait.ts"
+import * as Wait from "./Wait.ts"
 
 export interface Options {
   readonly list: BootstrapList.BootstrapList
@@ -108,12 +108,12 @@ const introductionOf = (
 
 /** Introduces itself to the founder until there is a cluster. */
 const follow = Effect.fnUntraced(function* (options: Able, node: WriterIdentity) {
-  const tell = yield* AdmissionWait.makeTell
+  const tell = yield* Wait.makeTell
   const { address: founder, nodeName } = options.list[0]!
   const introduction = introductionOf(options, node)
   const asked = Effect.gen(function* () {
     const answer = yield* introduce(founder, introduction, options)
-    if (answer._tag === "Refused") return yield* AdmissionWait.refused(founder, answer.reason)
+    if (answer._tag === "Refused") return yield* Wait.refused(founder, answer.reason)
     if (answer._tag === "Waiting") {
       const why =
         answer.why ?? `the founder ${nodeName} (${Endpoint.format(founder)}) waits for other nodes`
@@ -121,7 +121,7 @@ const follow = Effect.fnUntraced(function* (options: Able, node: WriterIdentity)
     }
     return answer._tag === "Admitted" ? answer : undefined
   })
-  const { clusterId, memberId, pins } = yield* AdmissionWait.until(
+  const { clusterId, memberId, pins } = yield* Wait.until(
     Effect.catchTag(asked, "PeerConnectionFailure", ({ message }) =>
       Effect.sync(() => tell(`the founder ${nodeName} is not there yet: ${message}`))
     )
@@ -148,7 +148,7 @@ const found = (options: Able, node: WriterIdentity) =>
 
 const collect = Effect.fnUntraced(function* (options: Able, node: WriterIdentity) {
   const csprng = yield* Csprng
-  const tell = yield* AdmissionWait.makeTell
+  const tell = yield* Wait.makeTell
   const complete = yield* Deferred.make<ReadonlyArray<Member>>()
   const refused = yield* makeTellRefused
   const own = Option.getOrUndefined(yield* Effect.serviceOption(NodeIdentity))
@@ -234,7 +234,7 @@ const makeAccept = Effect.fnUntraced(function* (
  */
 const lookAround = Effect.fnUntraced(function* (options: Able, node: WriterIdentity) {
   const refused = yield* makeTellRefused
-  const tell = yield* AdmissionWait.makeTell
+  const tell = yield* Wait.makeTell
   const introduction = introductionOf(options, node)
   const others = options.list.filter(({ nodeName }) => nodeName !== options.own)
   const ask = Effect.fnUntraced(function* ({ address, nodeName }: BootstrapList.Listed) {
@@ -246,12 +246,12 @@ const lookAround = Effect.fnUntraced(function* (options: Able, node: WriterIdent
     }
     // The other one mends its list, or this one does; the one with the right list can wait for it.
     if (answer.reason !== "otherBootstrapList") {
-      return yield* AdmissionWait.refused(address, answer.reason)
+      return yield* Wait.refused(address, answer.reason)
     }
     refused(nodeName, answer.reason)
     return undefined
   })
-  return yield* AdmissionWait.until(
+  return yield* Wait.until(
     Effect.gen(function* () {
       for (const other of others) {
         const answer = yield* Effect.catchTag(ask(other), "PeerConnectionFailure", (failure) =>

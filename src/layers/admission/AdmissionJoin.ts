@@ -19,9 +19,9 @@ import type { Keystore } from "../../services/encryption/Keystore.ts"
 import type { NodeConfig } from "../../services/node/NodeConfig.ts"
 import type { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as MonotonicClock from "../MonotonicClock.ts"
-import * as AdmissionChallenge from "./Challenge.ts"
+import * as Challenge from "./Challenge.ts"
 import * as IntroductionDial from "./IntroductionDial.ts"
-import * as AdmissionWait from "./Wait.ts"
+import * as Wait from "./Wait.ts"
 
 export interface Options {
   /** The peer address of any member. */
@@ -41,9 +41,9 @@ const learnsMillis = 4_000
 const make = Effect.fnUntraced(function* (options: Options) {
   const { address, hasKek, secret, target } = options
   const context = yield* Effect.context<Keystore | NodeConfig | Telemetry>()
-  const tell = yield* AdmissionWait.makeTell
+  const tell = yield* Wait.makeTell
   const admit = Effect.fnUntraced(function* ({ incarnation, nodeName }: WriterIdentity) {
-    yield* AdmissionChallenge.listen(options.listen ?? address, { nodeName, incarnation })
+    yield* Challenge.listen(options.listen ?? address, { nodeName, incarnation })
     const introduction: Introduction = {
       ...{ nodeName, incarnation, address, hasKek },
       ...{ listDigest: undefined, softwareVersion: version }
@@ -57,7 +57,7 @@ const make = Effect.fnUntraced(function* (options: Options) {
       if (answer._tag === "Refused") {
         const isNew = answer.reason === "invitationUnknown" && (yield* isEarly)
         if (isNew) return tell(`${Endpoint.format(at)} ${AdmissionAnswer.invitationNotKnownYet}`)
-        return yield* AdmissionWait.refused(at, answer.reason)
+        return yield* Wait.refused(at, answer.reason)
       }
       if (answer._tag === "Admitted") return answer
       if (secret !== undefined) {
@@ -78,7 +78,7 @@ const make = Effect.fnUntraced(function* (options: Options) {
       Effect.catchTag(ask(at), "PeerConnectionFailure", ({ message }) =>
         Effect.sync(() => tell(message))
       )
-    return yield* AdmissionWait.until(
+    return yield* Wait.until(
       Effect.gen(function* () {
         const answer = yield* tried(target)
         const isElsewhere =

@@ -33,7 +33,7 @@ import type { ReadRejection } from "../../services/engine/RaftEngine.ts"
 import * as Calls from "./Calls.ts"
 import * as ClientFailure from "./ClientFailure.ts"
 import { ClientWay } from "./ClientWay.ts"
-import * as RpcIdempotent from "./Idempotent.ts"
+import * as Idempotent from "./Idempotent.ts"
 
 /** What was heard last, and the effect that hears it anew. */
 const heard = <A, E>(first: A, asked: Effect.Effect<A, E>) => {
@@ -53,9 +53,9 @@ const makeAsk = Effect.map(ClientWay, ({ deadlineMillis, way }) => ({
   way,
   /** Changes nothing, or makes come to be what may come to be once. */
   untilKnown: <A, E extends { readonly _tag: string }>(asked: Effect.Effect<A, E>) =>
-    RpcIdempotent.ask(asked, { deadlineMillis }),
+    Idempotent.ask(asked, { deadlineMillis }),
   question: <A, E extends { readonly _tag: string }>(asked: Effect.Effect<A, E>) =>
-    Effect.mapError(RpcIdempotent.ask(asked, { deadlineMillis }), ClientFailure.ofQuestion)
+    Effect.mapError(Idempotent.ask(asked, { deadlineMillis }), ClientFailure.ofQuestion)
 }))
 
 const makeCutover = Effect.gen(function* () {

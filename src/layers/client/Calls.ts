@@ -7,19 +7,19 @@ import type * as Effect from "effect/Effect"
 import type { RpcClientError } from "effect/rpc/RpcClientError"
 import * as Operations from "../../domain/api/Operations.ts"
 import type * as RpcConnection from "../wire/Connection.ts"
-import type * as RpcEndpoints from "./Endpoints.ts"
+import type * as Endpoints from "./Endpoints.ts"
 
 /** Operations with one answer. */
 export type Tag = Exclude<Operations.ClientTag, "SnapshotSave" | "Watch">
 
-export type Failure<T extends Operations.Tag> = Operations.FailureOf<T> | RpcEndpoints.CallFailure
+export type Failure<T extends Operations.Tag> = Operations.FailureOf<T> | Endpoints.CallFailure
 
 export type Call = <T extends Tag>(
   tag: T,
   ...given: Operations.Given<T>
 ) => Effect.Effect<Operations.SuccessOf<T>, Failure<T>>
 
-type Way = Effect.Success<ReturnType<typeof RpcEndpoints.make>>
+type Way = Effect.Success<ReturnType<typeof Endpoints.make>>
 type Send<T extends Tag> = (
   payload: Operations.PayloadOf<T>
 ) => Effect.Effect<Operations.SuccessOf<T>, Operations.FailureOf<T> | RpcClientError>
@@ -31,7 +31,7 @@ export const make =
     const given = payload as Operations.PayloadOf<T>
     const repeat = Operations.repeatOf(tag, given)
     const send = (rpc: RpcConnection.Rpc) => (rpc[tag] as unknown as Send<T>)(given)
-    // `RpcIdempotent` repeats the others, for callers that want to know the outcome.
+    // `Idempotent` repeats the others, for callers that want to know the outcome.
     const answer = ask(repeat === "untilKnown" ? "ifNotProposed" : repeat, send)
     return answer as Effect.Effect<Operations.SuccessOf<T>, Failure<T>>
   }

@@ -4,11 +4,11 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { EndpointUnreachable } from "../../domain/api/Errors.ts"
 import type * as Target from "../../domain/api/Target.ts"
-import * as RpcEndpoints from "./Endpoints.ts"
+import * as Endpoints from "./Endpoints.ts"
 
-export type Way = Effect.Success<ReturnType<typeof RpcEndpoints.make>>
+export type Way = Effect.Success<ReturnType<typeof Endpoints.make>>
 
-export interface Options extends Pick<RpcEndpoints.Options, "credentials"> {
+export interface Options extends Pick<Endpoints.Options, "credentials"> {
   readonly endpoints: ReadonlyArray<Target.Target>
   /** How long a request is repeated; it is tried once at least. */
   readonly deadlineMillis: number
@@ -27,7 +27,7 @@ export const layer = ({
 }: Options): Layer.Layer<ClientWay, EndpointUnreachable> =>
   Layer.effect(
     ClientWay,
-    Effect.map(RpcEndpoints.make(endpoints, { credentials, deadlineMillis }), (way) => ({
+    Effect.map(Endpoints.make(endpoints, { credentials, deadlineMillis }), (way) => ({
       way,
       deadlineMillis
     }))

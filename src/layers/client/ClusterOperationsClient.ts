@@ -19,7 +19,7 @@ import {
 import * as Calls from "./Calls.ts"
 import * as ClientFailure from "./ClientFailure.ts"
 import { ClientWay } from "./ClientWay.ts"
-import * as RpcIdempotent from "./Idempotent.ts"
+import * as Idempotent from "./Idempotent.ts"
 
 /** Pieces of a snapshot that wait for the program. */
 const piecesMax = 2
@@ -35,7 +35,7 @@ const make = Effect.gen(function* () {
     const answer = (call as unknown as AnyCall)(tag, payload)
     const { repeat } = Operations.operations[tag]
     if (repeat === "ifNotProposed") return Effect.mapError(answer, ClientFailure.ofWrite)
-    const known = RpcIdempotent.ask(answer, { deadlineMillis })
+    const known = Idempotent.ask(answer, { deadlineMillis })
     return repeat === "always"
       ? Effect.mapError(known, ClientFailure.ofQuestion)
       : Effect.mapError(known, ClientFailure.ofWrite)

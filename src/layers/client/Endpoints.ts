@@ -32,7 +32,7 @@ export interface Options {
   readonly deadlineMillis?: number | undefined
 }
 
-/** As in `Operations`. `untilKnown` needs `RpcIdempotent`. */
+/** As in `Operations`. `untilKnown` needs `Idempotent`. */
 export type Repeat = Exclude<Operations.Repeat, "untilKnown">
 
 /** What every call can fail with, beside the answers of the node. */

@@ -10,10 +10,10 @@ import type * as KvFrame from "../../domain/api/KvFrame.ts"
 import * as RunningClock from "../RunningClock.ts"
 import * as FramedCalls from "../wire/FramedCalls.ts"
 import type { Way } from "./ClientWay.ts"
-import type * as RpcEndpoints from "./Endpoints.ts"
+import type * as Endpoints from "./Endpoints.ts"
 import * as Outbox from "./Outbox.ts"
 
-export type GetFailure = KvFrame.CallFailure | RpcEndpoints.CallFailure
+export type GetFailure = KvFrame.CallFailure | Endpoints.CallFailure
 
 interface Get extends Outbox.Outgoing<GetFailure> {
   readonly key: Uint8Array

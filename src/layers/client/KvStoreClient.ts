@@ -17,7 +17,7 @@ import * as Calls from "./Calls.ts"
 import * as ClientFailure from "./ClientFailure.ts"
 import { ClientWay } from "./ClientWay.ts"
 import * as Gets from "./Gets.ts"
-import * as RpcIdempotent from "./Idempotent.ts"
+import * as Idempotent from "./Idempotent.ts"
 import * as KeyWrites from "./KeyWrites.ts"
 
 const make = Effect.gen(function* () {
@@ -28,7 +28,7 @@ const make = Effect.gen(function* () {
   const getStale = yield* Gets.make(way, { deadlineMillis, stale: true })
   /** Changes nothing, so it is repeated whatever became of it. */
   const question = <A, E extends { readonly _tag: string }>(asked: Effect.Effect<A, E>) =>
-    Effect.mapError(RpcIdempotent.ask(asked, { deadlineMillis }), ClientFailure.ofQuestion)
+    Effect.mapError(Idempotent.ask(asked, { deadlineMillis }), ClientFailure.ofQuestion)
 
   return KvStore.of({
     put: (key, value, options) => Effect.mapError(writes.put(key, value, options), ofKeyWrite),

@@ -9,14 +9,14 @@ import { Leases } from "../../services/requests/Leases.ts"
 import * as Calls from "./Calls.ts"
 import * as ClientFailure from "./ClientFailure.ts"
 import { ClientWay } from "./ClientWay.ts"
-import * as RpcIdempotent from "./Idempotent.ts"
+import * as Idempotent from "./Idempotent.ts"
 
 const make = Effect.gen(function* () {
   const { deadlineMillis, way } = yield* ClientWay
   const call = Calls.make(way)
   const untilKnown = <A, E extends { readonly _tag: string; readonly message: string }>(
     asked: Effect.Effect<A, E>
-  ) => Effect.mapError(RpcIdempotent.ask(asked, { deadlineMillis }), ClientFailure.ofWrite)
+  ) => Effect.mapError(Idempotent.ask(asked, { deadlineMillis }), ClientFailure.ofWrite)
   return Leases.of({
     grant: (lease) => untilKnown(call("LeaseGrant", lease)),
     keepAlive: (leaseId) => untilKnown(call("LeaseKeepAlive", { leaseId })),

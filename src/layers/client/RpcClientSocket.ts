@@ -22,7 +22,7 @@ import type { RetireOptions } from "../../services/cleanup/KeyRetirement.ts"
 import type { RotateRequest } from "../../services/encryption/EncryptionAdmin.ts"
 import type { RangeOptions, TxnOptions, WriteOptions } from "../../services/requests/KvStore.ts"
 import * as Calls from "./Calls.ts"
-import * as RpcEndpoints from "./Endpoints.ts"
+import * as Endpoints from "./Endpoints.ts"
 
 export type { CallFailure } from "./Endpoints.ts"
 
@@ -32,15 +32,15 @@ export type { CallFailure } from "./Endpoints.ts"
  */
 export const connect = Effect.fnUntraced(function* (
   endpoints: Target.Target | ReadonlyArray<Target.Target>,
-  options?: RpcEndpoints.Options
+  options?: Endpoints.Options
 ) {
   const list = "port" in endpoints || "path" in endpoints ? [endpoints] : endpoints
-  return clientOf(yield* RpcEndpoints.make(list, options))
+  return clientOf(yield* Endpoints.make(list, options))
 })
 
 export type Client = ReturnType<typeof clientOf>
 
-type Way = Effect.Success<ReturnType<typeof RpcEndpoints.make>>
+type Way = Effect.Success<ReturnType<typeof Endpoints.make>>
 
 /** The calls of the command line, by that way. */
 export const clientOf = ({ ask, endpoint }: Way) => {

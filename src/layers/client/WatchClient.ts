@@ -17,7 +17,7 @@ import * as Calls from "./Calls.ts"
 import * as ClientFailure from "./ClientFailure.ts"
 import { ClientWay } from "./ClientWay.ts"
 import { Handover } from "./Handover.ts"
-import * as RpcIdempotent from "./Idempotent.ts"
+import * as Idempotent from "./Idempotent.ts"
 import * as Pauses from "./Pauses.ts"
 
 /** Messages that wait to be taken; the node sends no more until then. */
@@ -67,7 +67,7 @@ const make = Effect.fnUntraced(function* ({ isPatient }: { readonly isPatient: b
   }
 
   const keep: Watch["Service"]["keep"] = ({ bytes, isRenewed = false }) =>
-    RpcIdempotent.ask(
+    Idempotent.ask(
       bytes === undefined ? call("WatchKeep", { isRenewed }) : call("WatchLimit", { bytes }),
       { deadlineMillis }
     ).pipe(Effect.mapError(ClientFailure.ofWrite))

@@ -13,7 +13,7 @@ import type { TooManySessions } from "../../domain/session/Errors.ts"
 import * as RunningClock from "../RunningClock.ts"
 import * as FramedCalls from "../wire/FramedCalls.ts"
 import type { Way } from "./ClientWay.ts"
-import type * as RpcEndpoints from "./Endpoints.ts"
+import type * as Endpoints from "./Endpoints.ts"
 import * as Outbox from "./Outbox.ts"
 import * as Sessions from "./Sessions.ts"
 import { WriteCall } from "./WriteCall.ts"
@@ -28,7 +28,7 @@ export interface Options {
 /** Why a write was not done, or may not have been: as the node, or the way to it, has said. */
 export type WriteFailure =
   | KvFrame.CallFailure
-  | RpcEndpoints.CallFailure
+  | Endpoints.CallFailure
   | TooManySessions
   | WriteOutcomeUnknown
 

@@ -19,13 +19,13 @@ import * as JoinSecret from "../../domain/peer/JoinSecret.ts"
 import * as NodeKey from "../../domain/peer/NodeKey.ts"
 import * as RpcIdempotent from "../client/Idempotent.ts"
 import type * as RpcClientSocket from "../client/RpcClientSocket.ts"
-import * as CommandAccessPem from "./AccessPem.ts"
-import * as CommandClient from "./Client.ts"
+import * as AccessPem from "./AccessPem.ts"
+import * as Client from "./Client.ts"
 import { AnswerIsNo } from "./Failure.ts"
 import * as NewFile from "./NewFile.ts"
-import * as CommandOutput from "./Output.ts"
+import * as Output from "./Output.ts"
 import * as Progress from "./Progress.ts"
-import * as CommandRenewKey from "./RenewKey.ts"
+import * as RenewKey from "./RenewKey.ts"
 import * as SystemReason from "./SystemReason.ts"
 
 class AccessFileFailure extends Data.TaggedError("AccessFileFailure")<{
@@ -66,7 +66,7 @@ const add = Command.make(
   "add",
   {
     name,
-    ...CommandClient.flags,
+    ...Client.flags,
     role: Flag.Literals("role", roles).pipe(
       Flag.withDescription("What it may do: each role includes those before it")
     ),
@@ -81,7 +81,7 @@ const add = Command.make(
     )
   },
   Effect.fnUntraced(function* ({ name, out: path, prefix, role, ...given }) {
-    const client = yield* CommandClient.connect(given)
+    const client = yield* Client.connect(given)
     const endpoints = yield* endpointsOf(client)
     const { key, text: secret } = JoinSecret.make(randomBytes(NodeKey.seedBytes))
     const grant: Grant = { name, role, prefix: Buffer.from(prefix), pin: NodeKey.pinOf(key) }
@@ -100,7 +100,7 @@ const add = Command.make(
       )
     )
     const isLocal = endpoints.every((endpoint) => Endpoint.isLoopback(Endpoint.parse(endpoint)!))
-    yield* CommandOutput.answer({
+    yield* Output.answer({
       json: { name, role, out: path, endpoints },
       text: `${name} has access now: give it ${path}, and no copy to anybody else${isLocal ? onlyHere : ""}`
     })
@@ -108,7 +108,7 @@ const add = Command.make(
 ).pipe(Command.withDescription("Give a client access, and write the file that it needs"))
 
 const scopeOf = ({ prefix }: Grant): string =>
-  prefix.length === 0 ? "all keys" : `keys from ${CommandOutput.printable(prefix)}`
+  prefix.length === 0 ? "all keys" : `keys from ${Output.printable(prefix)}`
 
 const fileTexts: Readonly<Record<FileState, string>> = {
   current: "up to date",
@@ -119,9 +119,9 @@ const fileTexts: Readonly<Record<FileState, string>> = {
 
 const list = Command.make(
   "list",
-  CommandClient.flags,
+  Client.flags,
   Effect.fnUntraced(function* (given) {
-    const client = yield* CommandClient.connect(given)
+    const client = yield* Client.connect(given)
     const clients = yield* client.accesses
     const fingerprint = clients[0]?.fingerprint
     const isRenewed = clients.some(({ accessFile = "current" }) => accessFile !== "current")
@@ -129,19 +129,19 @@ const list = Command.make(
     const hint = isUnknown
       ? '; for a client that is not known, compare it with "fingerprint" in its access file'
       : ""
-    const table = CommandOutput.columns([
+    const table = Output.columns([
       ["client", "role", "for", "access file"],
       ...clients.map((grant) => [
         ...[grant.name, grant.role, scopeOf(grant)],
         fileTexts[grant.accessFile ?? "unknown"]
       ])
     ])
-    yield* CommandOutput.answer({
+    yield* Output.answer({
       json: {
         ...(fingerprint && { fingerprint }),
         clients: clients.map(({ accessFile, name, pin, prefix, role }) => ({
           ...{ name, role, pin },
-          ...CommandOutput.inBothForms("prefix", prefix),
+          ...Output.inBothForms("prefix", prefix),
           ...(accessFile && { accessFile })
         }))
       },
@@ -164,14 +164,14 @@ const leasesOf = ({ leaseCount = 0, leasedKeyCount = 0 }): string =>
 
 const remove = Command.make(
   "remove",
-  { name, ...CommandClient.flags },
+  { name, ...Client.flags },
   Effect.fnUntraced(function* ({ name, ...given }) {
-    const client = yield* CommandClient.connect(given)
+    const client = yield* Client.connect(given)
     const removed = yield* Progress.untilAnswered(client.removeAccess(name))
     const { clientCount, isClosed, leaseCount, leasedKeyCount, wasAlready } = removed
     const last = isClosed === true ? staysClosed : openAgain
     const rest = `${leasesOf(removed)}${clientCount === 0 ? `; no client has access: ${last}` : ""}`
-    yield* CommandOutput.answer({
+    yield* Output.answer({
       json: {
         ...{ removed: !wasAlready, clientCount },
         ...(leaseCount !== undefined && { leaseCount, leasedKeyCount })
@@ -186,11 +186,11 @@ const remove = Command.make(
 
 const open = Command.make(
   "open",
-  CommandClient.flags,
+  Client.flags,
   Effect.fnUntraced(function* (given) {
-    const client = yield* CommandClient.connect(given)
+    const client = yield* Client.connect(given)
     const { wasAlready } = yield* Progress.untilAnswered(client.openAccess)
-    yield* CommandOutput.answer({
+    yield* Output.answer({
       json: { wasAlready },
       text: `${wasAlready ? "nothing to do" : "access control is off"}: every local user of a node's machine has full access there`
     })
@@ -203,12 +203,5 @@ const open = Command.make(
 
 export const command = Command.make("access").pipe(
   Command.withDescription("Say who may use the cluster from other machines, and for what"),
-  Command.withSubcommands([
-    add,
-    list,
-    remove,
-    open,
-    CommandAccessPem.command,
-    CommandRenewKey.command
-  ])
+  Command.withSubcommands([add, list, remove, open, AccessPem.command, RenewKey.command])
 )

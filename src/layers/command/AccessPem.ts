@@ -15,10 +15,10 @@ import * as Endpoint from "../../domain/Endpoint.ts"
 import * as NodeKey from "../../domain/peer/NodeKey.ts"
 import * as NodeTls from "../socket/NodeTls.ts"
 import * as ClientTls from "../wire/ClientTls.ts"
-import * as CommandClient from "./Client.ts"
-import * as CommandFlags from "./Flags.ts"
+import * as Client from "./Client.ts"
+import * as Flags from "./Flags.ts"
 import * as NewFile from "./NewFile.ts"
-import * as CommandOutput from "./Output.ts"
+import * as Output from "./Output.ts"
 import * as SystemReason from "./SystemReason.ts"
 
 export class PemFileFailure extends Data.TaggedError("PemFileFailure")<{
@@ -54,10 +54,10 @@ export const command = Command.make(
   "pem",
   {
     access: Argument.String("FILE").pipe(Argument.withDescription("What `access add` has written")),
-    out: CommandFlags.newFile
+    out: Flags.newFile
   },
   Effect.fnUntraced(function* ({ access, out: path }) {
-    const file = yield* CommandClient.read(access)
+    const file = yield* Client.read(access)
     const certificate = yield* clusterCertificate(file)
     const { cert, key } = NodeTls.contextOptionsOf(NodeTls.shownOf(file.key))
     const pem = Buffer.from([key, cert, certificate].join(""))
@@ -66,7 +66,7 @@ export const command = Command.make(
       (cause) => new PemFileFailure({ path, cause })
     )
     const serverName = NodeKey.hostNameOf(file.fingerprint)
-    yield* CommandOutput.answer({
+    yield* Output.answer({
       json: { out: path, serverName },
       text: `${path} has the key and the certificates; the nodes are known by the name ${serverName}`
     })

@@ -27,11 +27,11 @@ import * as RpcClientSocket from "../client/RpcClientSocket.ts"
 import * as WatchClient from "../client/WatchClient.ts"
 import * as SecretFile from "../encryption/SecretFile.ts"
 import * as LocksLive from "../locks/LocksLive.ts"
-import * as CommandFlags from "./Flags.ts"
-import * as CommandOutput from "./Output.ts"
+import * as Flags from "./Flags.ts"
+import * as Output from "./Output.ts"
 
 /** Of the environment; the flag wins. */
-const accessVariable = CommandFlags.variableOf("access")
+const accessVariable = Flags.variableOf("access")
 
 /** `undefined` if it is not. */
 export const given = <A>(flag: Flag.Flag<A>): Flag.Flag<A | undefined> =>
@@ -42,8 +42,8 @@ export const flags: {
   readonly endpoint: Flag.Flag<Given["endpoint"]>
   readonly access: Flag.Flag<Given["access"]>
 } = {
-  endpoint: given(CommandFlags.endpoint),
-  access: CommandFlags.textFlag("access").pipe(
+  endpoint: given(Flags.endpoint),
+  access: Flags.textFlag("access").pipe(
     Flag.withMetavar("FILE"),
     Flag.withDescription(
       `What \`access add\` has written for you: addresses and keys. Default: ${accessVariable}`
@@ -61,7 +61,7 @@ export interface Given {
 /** As the parser says it of a flag that is missing. */
 export class CommandLineInvalid extends Data.TaggedError("CommandLineInvalid") {
   override get message() {
-    return `Missing required flag: --endpoint; give it, or set ${CommandFlags.endpointVariable}, or give an access file with --access`
+    return `Missing required flag: --endpoint; give it, or set ${Flags.endpointVariable}, or give an access file with --access`
   }
 }
 
@@ -111,7 +111,7 @@ const warnOfSocket = (access: string, targets: ReadonlyArray<Target.Target>) => 
   const socket = targets.find(Target.isLocalSocket)
   return socket === undefined
     ? Effect.void
-    : CommandOutput.complain(
+    : Output.complain(
         `the access file ${access} has no effect at ${socket.path}, where every client has full access; to use the file, pass --endpoint with the HOST:PORT of a node`
       )
 }

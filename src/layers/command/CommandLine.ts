@@ -13,69 +13,69 @@ import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import { version } from "../../domain/Version.ts"
 import { OutageReport } from "../Outage.ts"
-import * as CommandAccess from "./Access.ts"
-import * as CommandArguments from "./Arguments.ts"
-import * as CommandDump from "./Dump.ts"
+import * as Access from "./Access.ts"
+import * as Arguments from "./Arguments.ts"
+import * as Dump from "./Dump.ts"
 import * as CommandEncryption from "./encryption/Encryption.ts"
-import * as CommandFailure from "./Failure.ts"
-import * as CommandHttp from "./Http.ts"
-import * as CommandKek from "./Kek.ts"
+import * as Failure from "./Failure.ts"
+import * as Http from "./Http.ts"
+import * as Kek from "./Kek.ts"
 import * as CommandKv from "./kv/Kv.ts"
-import * as CommandLeader from "./Leader.ts"
-import * as CommandLease from "./Lease.ts"
+import * as Leader from "./Leader.ts"
+import * as Lease from "./Lease.ts"
 import * as CommandLock from "./Lock.ts"
-import * as CommandMember from "./Member.ts"
-import * as CommandOutput from "./Output.ts"
+import * as Member from "./Member.ts"
+import * as Output from "./Output.ts"
 import { CommandProcess } from "./Process.ts"
-import * as CommandRecover from "./Recover.ts"
+import * as Recover from "./Recover.ts"
 import * as CommandReport from "./Report.ts"
-import * as CommandSecret from "./Secret.ts"
-import * as CommandSnapshot from "./Snapshot.ts"
-import * as CommandStatus from "./Status.ts"
+import * as Secret from "./Secret.ts"
+import * as Snapshot from "./Snapshot.ts"
+import * as Status from "./Status.ts"
 import * as CommandConfig from "./serve/ConfigFile.ts"
 import * as CommandServeFlags from "./serve/Definition.ts"
-import * as CommandUi from "./Ui.ts"
-import * as CommandUpgrade from "./Upgrade.ts"
+import * as Ui from "./Ui.ts"
+import * as Upgrade from "./Upgrade.ts"
 
 const sealog = Command.make("sealog").pipe(
   Command.withDescription("Replicated, encrypted log and key-value store"),
   Command.withSubcommands([
     CommandServeFlags.command,
     CommandKv.command,
-    CommandLease.command,
+    Lease.command,
     CommandLock.command,
-    CommandHttp.command,
-    CommandUi.command,
-    CommandStatus.command,
-    CommandMember.command,
-    CommandAccess.command,
-    CommandUpgrade.command,
-    CommandLeader.command,
+    Http.command,
+    Ui.command,
+    Status.command,
+    Member.command,
+    Access.command,
+    Upgrade.command,
+    Leader.command,
     CommandEncryption.command,
-    CommandKek.command,
-    CommandSecret.command,
-    CommandSnapshot.command,
-    CommandRecover.command,
+    Kek.command,
+    Secret.command,
+    Snapshot.command,
+    Recover.command,
     CommandReport.command,
-    CommandDump.log,
-    CommandDump.sidecar
+    Dump.log,
+    Dump.sidecar
   ]),
   // After the subcommands, which are the ones that ask for it.
-  Command.withGlobalFlags([CommandOutput.Json, CommandConfig.File])
+  Command.withGlobalFlags([Output.Json, CommandConfig.File])
 )
 
 const environment = Layer.mergeAll(
-  CommandFailure.presenter,
+  Failure.presenter,
   CliConfig.layer({
     builtIns: [GlobalFlag.Help, GlobalFlag.Version, GlobalFlag.Completions, GlobalFlag.LogLevel]
   }),
   Layer.succeed(Logger.LogToStderr, true),
-  Layer.succeed(OutageReport, CommandOutput.complain)
+  Layer.succeed(OutageReport, Output.complain)
 )
 
 const parsed = Effect.gen(function* () {
   const { env } = yield* CommandProcess
-  const line = yield* CommandArguments.typed
+  const line = yield* Arguments.typed
   return yield* Command.runWith(sealog, { version })(line).pipe(
     // Effect's default provider keeps the variables that it saw first, for all commands of a process.
     Effect.provideService(ConfigProvider.ConfigProvider, ConfigProvider.fromEnvRecord({ ...env }))
@@ -83,9 +83,9 @@ const parsed = Effect.gen(function* () {
 })
 
 /** Runs the command that the arguments of `CommandProcess` name; a failure is reported already. */
-export const run: Effect.Effect<void, unknown, Command.Environment> = CommandArguments.arrived.pipe(
+export const run: Effect.Effect<void, unknown, Command.Environment> = Arguments.arrived.pipe(
   Effect.andThen(CommandConfig.applied),
   Effect.andThen(parsed),
   Effect.provide(environment),
-  CommandFailure.report
+  Failure.report
 )

@@ -9,7 +9,7 @@ import { createInterface } from "node:readline"
 import * as Flag from "effect/cli/Flag"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
-import * as CommandOutput from "./Output.ts"
+import * as Output from "./Output.ts"
 import { CommandProcess } from "./Process.ts"
 
 export const isGiven = Flag.Boolean("yes").pipe(
@@ -35,7 +35,7 @@ export class ConfirmationRefused extends Data.TaggedError("ConfirmationRefused")
 export const possible = Effect.fnUntraced(function* (isConfirmed: boolean) {
   const process = yield* CommandProcess
   const isAnybodyThere = process.stdin.isTTY === true && process.stderr.isTTY === true
-  if (!isConfirmed && (!isAnybodyThere || (yield* CommandOutput.Json))) {
+  if (!isConfirmed && (!isAnybodyThere || (yield* Output.Json))) {
     return yield* new ConfirmationMissing()
   }
 })

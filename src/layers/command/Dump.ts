@@ -8,11 +8,11 @@ import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import * as CommandFlags from "./Flags.ts"
+import * as Flags from "./Flags.ts"
 import type * as LogDump from "./LogDump.ts"
-import * as CommandOutput from "./Output.ts"
+import * as Output from "./Output.ts"
 
-const directory = CommandFlags.dataDirectory
+const directory = Flags.dataDirectory
 
 /** One line for people: the columns of the JSON, without its names. */
 const textOf = (entry: LogDump.DumpedEntry): string =>
@@ -29,10 +29,10 @@ const dumpLog = Command.make(
   "dump",
   {
     directory,
-    from: CommandFlags.logIndex("from").pipe(
+    from: Flags.logIndex("from").pipe(
       Flag.withDescription("First index to print; default: the first of the log")
     ),
-    until: CommandFlags.logIndex("until").pipe(
+    until: Flags.logIndex("until").pipe(
       Flag.withDescription("Index before which to stop; default: the end of the log")
     ),
     raw: Flag.Boolean("raw").pipe(
@@ -41,11 +41,11 @@ const dumpLog = Command.make(
     )
   },
   Effect.fnUntraced(function* ({ directory, from, raw, until }) {
-    const isJson = yield* CommandOutput.Json
+    const isJson = yield* Output.Json
     const { entries } = yield* Effect.promise(() => import("./LogDump.ts"))
     yield* entries(
       { directory, raw, from: Option.getOrUndefined(from), until: Option.getOrUndefined(until) },
-      (entry) => CommandOutput.line(isJson ? JSON.stringify(entry) : textOf(entry))
+      (entry) => Output.line(isJson ? JSON.stringify(entry) : textOf(entry))
     )
   })
 ).pipe(Command.withDescription("Print the log of a stopped node, one line for each entry"))
@@ -61,9 +61,9 @@ const dumpSidecar = Command.make(
   Effect.fnUntraced(function* ({ directory }) {
     const { read } = yield* Effect.promise(() => import("./SidecarDump.ts"))
     const dump = yield* read({ directory })
-    yield* CommandOutput.answer({
+    yield* Output.answer({
       json: dump,
-      text: CommandOutput.table([
+      text: Output.table([
         ["cluster", dump.clusterId],
         ["group", dump.groupId],
         ["applied index", dump.appliedIndex],

@@ -21,9 +21,9 @@ import { ListenFailure } from "../../domain/api/Errors.ts"
 import * as Halt from "../../domain/engine/Halt.ts"
 import { NodeHalted } from "../node/NodeHalted.ts"
 import * as NameLookup from "../socket/NameLookup.ts"
-import * as CommandArguments from "./Arguments.ts"
-import * as CommandFlags from "./Flags.ts"
-import * as CommandOutput from "./Output.ts"
+import * as Arguments from "./Arguments.ts"
+import * as Flags from "./Flags.ts"
+import * as Output from "./Output.ts"
 import type { CommandProcess } from "./Process.ts"
 
 const exitCodeInterrupted = 130
@@ -111,7 +111,7 @@ const sentenceOf = (error: CliError.CliError) => {
   }
   const sentence = error.message.replace(/\s+/g, " ").trim()
   const isEndpoint = error._tag === "MissingOption" && error.option === "endpoint"
-  return isEndpoint ? `${sentence}; give it, or set ${CommandFlags.endpointVariable}` : sentence
+  return isEndpoint ? `${sentence}; give it, or set ${Flags.endpointVariable}` : sentence
 }
 
 /** Says why the command failed, unless it has been said. */
@@ -122,7 +122,7 @@ export const report = <A, E, R>(command: Effect.Effect<A, E, R>): Effect.Effect<
     const isSaid = error instanceof AnswerIsNo || error instanceof ChildEnded
     if (isSaid || isOfTheLine(error)) return Effect.void
     if (error instanceof AnswerTellsFailure) {
-      return CommandOutput.complain(withName(error.cause))
+      return Output.complain(withName(error.cause))
     }
     const json = jsonOf(error)
     return tell(json, isBug(cause) ? `this is a bug: ${json.message}` : withName(error))
@@ -131,10 +131,10 @@ export const report = <A, E, R>(command: Effect.Effect<A, E, R>): Effect.Effect<
 /** To programs if they ask, and to people. */
 const tell = (json: ReturnType<typeof jsonOf>, sentence: string): Effect.Effect<void> => {
   // A stdout that cannot be written may be what the sentence is about.
-  const line = Effect.ignore(CommandOutput.line(JSON.stringify(json)))
-  const complaint = CommandOutput.complain(sentence)
-  return Effect.flatMap(CommandArguments.typed, (typed) =>
-    CommandArguments.isJsonAsked(typed) ? Effect.andThen(line, complaint) : complaint
+  const line = Effect.ignore(Output.line(JSON.stringify(json)))
+  const complaint = Output.complain(sentence)
+  return Effect.flatMap(Arguments.typed, (typed) =>
+    Arguments.isJsonAsked(typed) ? Effect.andThen(line, complaint) : complaint
   )
 }
 

@@ -7,15 +7,15 @@ import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import * as Endpoint from "../../domain/Endpoint.ts"
-import * as CommandClient from "./Client.ts"
-import * as CommandFlags from "./Flags.ts"
-import * as CommandOutput from "./Output.ts"
+import * as Client from "./Client.ts"
+import * as Flags from "./Flags.ts"
+import * as Output from "./Output.ts"
 
 export const command = Command.make(
   "http",
   {
-    listen: CommandFlags.localListen(7080),
-    tokens: CommandClient.given(
+    listen: Flags.localListen(7080),
+    tokens: Client.given(
       Flag.String("tokens").pipe(
         Flag.withMetavar("FILE"),
         Flag.withDescription(
@@ -30,7 +30,7 @@ export const command = Command.make(
       ),
       Flag.atLeast(0)
     ),
-    ...CommandClient.flags
+    ...Client.flags
   },
   Effect.fnUntraced(function* ({ hostNames, listen, tokens: path, ...given }) {
     const [HttpTokens, KvHttpServer] = yield* Effect.promise(() =>
@@ -39,14 +39,14 @@ export const command = Command.make(
     const drawn = HttpTokens.draw()
     const tokens =
       path === undefined ? [HttpTokens.make("printed", drawn)] : yield* HttpTokens.read(path)
-    const client = yield* CommandClient.services(given)
+    const client = yield* Client.services(given)
     const bound = yield* Effect.provideContext(
       KvHttpServer.serve({ hostNames, listen, tokens }),
       client
     )
     const url = `http://${Endpoint.format(bound)}`
     const isPrinted = path === undefined
-    yield* CommandOutput.answer({
+    yield* Output.answer({
       json: { url, ...(isPrinted ? { token: drawn } : {}) },
       text: [
         `serving ${url}/v1, described at ${url}/openapi.json`,

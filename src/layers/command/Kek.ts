@@ -17,8 +17,8 @@ import { keyBytes } from "../../domain/encryption/DataKey.ts"
 import type { Pkcs11Key } from "../../domain/encryption/Pkcs11Uri.ts"
 import * as Pkcs11Token from "../encryption/Pkcs11Token.ts"
 import * as LmdbFile from "../storage/LmdbFile.ts"
-import * as CommandFlags from "./Flags.ts"
-import * as CommandOutput from "./Output.ts"
+import * as Flags from "./Flags.ts"
+import * as Output from "./Output.ts"
 
 const ownerOnly = 0o600
 
@@ -66,8 +66,8 @@ class KekPlaceMissing extends Data.TaggedError("KekPlaceMissing") {
 const generate = Command.make(
   "generate",
   {
-    out: Flag.optional(CommandFlags.newFile),
-    kekPkcs11: CommandFlags.kekPkcs11
+    out: Flag.optional(Flags.newFile),
+    kekPkcs11: Flags.kekPkcs11
   },
   Effect.fnUntraced(function* (given) {
     const path = Option.getOrUndefined(given.out)
@@ -81,7 +81,7 @@ const generate = Command.make(
 
 const inToken = Effect.fnUntraced(function* (key: Pkcs11Key) {
   yield* Effect.mapError(Pkcs11Token.generate(key), Pkcs11Token.failure(key))
-  yield* CommandOutput.answer({
+  yield* Output.answer({
     json: { token: key.token ?? null, object: key.object },
     text: `the ${Pkcs11Token.sourceOf(key)} is new, and cannot be copied: give the cluster a recovery key too, or nothing can be read without that token`
   })
@@ -93,7 +93,7 @@ const inFile = Effect.fnUntraced(function* (path: string) {
     catch: (cause) =>
       hasCode(cause, "EEXIST") ? new KekFileExists({ path }) : new KekFileFailure({ path, cause })
   })
-  yield* CommandOutput.answer({
+  yield* Output.answer({
     json: { out: path, bytes: keyBytes },
     text: `wrote a new KEK to ${path}; keep a copy apart from the data, nothing can be read without it`
   })

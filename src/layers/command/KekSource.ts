@@ -14,7 +14,7 @@ import * as KekProviderFile from "../encryption/KekProviderFile.ts"
 import * as KekProviderNone from "../encryption/KekProviderNone.ts"
 import * as KekProviderPkcs11 from "../encryption/KekProviderPkcs11.ts"
 import { TwoKekSources } from "./Failure.ts"
-import * as CommandFlags from "./Flags.ts"
+import * as Flags from "./Flags.ts"
 import { CommandProcess } from "./Process.ts"
 
 /** What the flags say. */
@@ -29,10 +29,10 @@ const given = <A>(flag: Flag.Flag<Option.Option<A>>): Flag.Flag<A | undefined> =
   Flag.map(flag, Option.getOrUndefined)
 
 export const flags: { readonly [Name in keyof Given]: Flag.Flag<Given[Name]> } = {
-  kekFile: given(CommandFlags.kekFile),
-  kekVariable: given(CommandFlags.kekVariable),
-  kekCommand: given(CommandFlags.kekCommand),
-  kekPkcs11: given(CommandFlags.kekPkcs11)
+  kekFile: given(Flags.kekFile),
+  kekVariable: given(Flags.kekVariable),
+  kekCommand: given(Flags.kekCommand),
+  kekPkcs11: given(Flags.kekPkcs11)
 }
 
 /** A command that needs a KEK was given none. */

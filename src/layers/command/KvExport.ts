@@ -13,7 +13,7 @@ import { type ExportSummary, ExportWriter } from "../../domain/kv/ExportFormat.t
 import * as Span from "../../domain/kv/Span.ts"
 import type { RangeOptions, RangePage } from "../../services/requests/KvStore.ts"
 import * as NewFile from "./NewFile.ts"
-import * as CommandOutput from "./Output.ts"
+import * as Output from "./Output.ts"
 import * as Progress from "./Progress.ts"
 import * as SystemReason from "./SystemReason.ts"
 
@@ -92,7 +92,4 @@ const exportAll = Effect.fnUntraced(function* <E>(
 }, Effect.scoped)
 
 const writeStdout = (text: string) =>
-  Effect.mapError(
-    CommandOutput.part(text),
-    (cause) => new ExportWriteFailure({ to: "stdout", cause })
-  )
+  Effect.mapError(Output.part(text), (cause) => new ExportWriteFailure({ to: "stdout", cause }))

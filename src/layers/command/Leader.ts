@@ -1,18 +1,18 @@
 /** `sealog leader transfer NAME`: hands the leadership over. Proof: `test/e2e/Members.test.ts`. */
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
-import * as CommandClient from "./Client.ts"
-import * as CommandMember from "./Member.ts"
-import * as CommandOutput from "./Output.ts"
+import * as Client from "./Client.ts"
+import * as Member from "./Member.ts"
+import * as Output from "./Output.ts"
 import * as Progress from "./Progress.ts"
 
 const transfer = Command.make(
   "transfer",
-  { name: CommandMember.name, ...CommandClient.flags },
+  { name: Member.name, ...Client.flags },
   Effect.fnUntraced(function* (given) {
-    const client = yield* CommandClient.connect(given)
+    const client = yield* Client.connect(given)
     const done = yield* Progress.untilAnswered(client.transferLeadership(given.name))
-    yield* CommandOutput.answer({
+    yield* Output.answer({
       json: done,
       text: `${given.name} (member ${done.id}) leads now`
     })

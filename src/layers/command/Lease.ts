@@ -11,8 +11,8 @@ import * as Limits from "../../domain/Limits.ts"
 import { Leases } from "../../services/requests/Leases.ts"
 import * as HeldLease from "../locks/HeldLease.ts"
 import * as Outage from "../Outage.ts"
-import * as CommandClient from "./Client.ts"
-import * as CommandOutput from "./Output.ts"
+import * as Client from "./Client.ts"
+import * as Output from "./Output.ts"
 
 const decode = Schema.decodeUnknownOption(LeaseId)
 const expected = () => "Expected what `lease grant` has printed: 32 hexadecimal digits"
@@ -23,7 +23,7 @@ export const leaseId = Argument.String("LEASE").pipe(
 )
 
 /** Of `kv put`. */
-export const flag = CommandClient.given(
+export const flag = Client.given(
   Flag.String("lease").pipe(
     Flag.withMetavar("LEASE"),
     Flag.withDescription("The key is removed when this lease ends"),
@@ -40,12 +40,12 @@ const seconds = Argument.String("SECONDS").pipe(
 
 const grant = Command.make(
   "grant",
-  { seconds, ...CommandClient.flags },
+  { seconds, ...Client.flags },
   Effect.fnUntraced(function* (given) {
-    const leases = yield* CommandClient.service(given, Leases)
+    const leases = yield* Client.service(given, Leases)
     const ttlMillis = Math.round(1_000 * given.seconds)
     const granted = yield* leases.grant({ leaseId: HeldLease.drawId(), ttlMillis })
-    yield* CommandOutput.answer({ json: { ...granted, ttlMillis }, text: granted.leaseId })
+    yield* Output.answer({ json: { ...granted, ttlMillis }, text: granted.leaseId })
   }, Effect.scoped)
 ).pipe(Command.withDescription("Grant a lease, and print its name"))
 
@@ -57,10 +57,10 @@ const keep = Command.make(
       Flag.withDescription("Give it its full time again, and return"),
       Flag.withDefault(false)
     ),
-    ...CommandClient.flags
+    ...Client.flags
   },
   Effect.fnUntraced(function* ({ isOnce, leaseId, ...given }) {
-    const leases = yield* CommandClient.service(given, Leases)
+    const leases = yield* Client.service(given, Leases)
     let hasBegun = false
     const kept = Effect.gen(function* () {
       // The cluster keeps the lease through an outage: time in which nobody leads does not count.
@@ -68,7 +68,7 @@ const keep = Command.make(
       const { ttlMillis } = yield* asked
       hasBegun = !isOnce
       const text = `${leaseId} lives for ${ttlMillis / 1_000} s`
-      yield* CommandOutput.answer({ json: { leaseId, ttlMillis }, text })
+      yield* Output.answer({ json: { leaseId, ttlMillis }, text })
       if (!isOnce) yield* Effect.sleep(ttlMillis / HeldLease.timesPerLife)
     })
     yield* isOnce ? kept : Effect.forever(kept)
@@ -77,28 +77,28 @@ const keep = Command.make(
 
 const revoke = Command.make(
   "revoke",
-  { leaseId, ...CommandClient.flags },
+  { leaseId, ...Client.flags },
   Effect.fnUntraced(function* ({ leaseId, ...given }) {
-    const leases = yield* CommandClient.service(given, Leases)
+    const leases = yield* Client.service(given, Leases)
     const { wasThere } = yield* leases.revoke(leaseId)
     const text = wasThere ? "ended, and its keys are removed" : "no such lease, nothing was changed"
-    yield* CommandOutput.answer({ json: { wasThere }, text })
+    yield* Output.answer({ json: { wasThere }, text })
   }, Effect.scoped)
 ).pipe(Command.withDescription("End a lease, and remove its keys"))
 
 const list = Command.make(
   "list",
-  { ...CommandClient.flags },
+  { ...Client.flags },
   Effect.fnUntraced(function* (given) {
-    const leases = yield* (yield* CommandClient.service(given, Leases)).list
+    const leases = yield* (yield* Client.service(given, Leases)).list
     const rows = leases.map(({ keyCount, leaseId, remainingMillis, ttlMillis }) => [
       leaseId,
       `${ttlMillis / 1_000} s`,
       `${(remainingMillis / 1_000).toFixed(1)} s`,
       keyCount
     ])
-    const text = CommandOutput.columns([["lease", "lives", "left", "keys"], ...rows])
-    yield* CommandOutput.answer({ json: { leases }, text })
+    const text = Output.columns([["lease", "lives", "left", "keys"], ...rows])
+    yield* Output.answer({ json: { leases }, text })
   }, Effect.scoped)
 ).pipe(Command.withDescription("Print the leases, how long each has left, and how many keys"))
 

@@ -16,8 +16,8 @@ import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Scope from "effect/Scope"
-import * as CommandClient from "./Client.ts"
-import * as CommandFailure from "./Failure.ts"
+import * as Client from "./Client.ts"
+import * as Failure from "./Failure.ts"
 import { CommandProcess } from "./Process.ts"
 import * as ProcessTree from "./ProcessTree.ts"
 import * as Progress from "./Progress.ts"
@@ -50,14 +50,14 @@ interface Run {
 const run = ({ env, graceMillis, line: [name = "", ...given], lost }: Run) =>
   Effect.gen(function* () {
     const child = spawn(name, given, { stdio: "inherit", env })
-    const ended = Deferred.makeUnsafe<void, CommandFailure.ChildEnded | CommandNotRun>()
-    const fails = (failure: CommandFailure.ChildEnded | CommandNotRun) =>
+    const ended = Deferred.makeUnsafe<void, Failure.ChildEnded | CommandNotRun>()
+    const fails = (failure: Failure.ChildEnded | CommandNotRun) =>
       Deferred.doneUnsafe(ended, Effect.fail(failure))
     child.once("error", (cause) => fails(new CommandNotRun({ name, cause })))
     child.once("exit", (exitCode, signal) => {
       const code = exitCode ?? 128 + constants.signals[signal!]
       if (code === 0) Deferred.doneUnsafe(ended, Effect.void)
-      else fails(new CommandFailure.ChildEnded({ code }))
+      else fails(new Failure.ChildEnded({ code }))
     })
     if (child.pid === undefined) return yield* Deferred.await(ended)
     const processes = yield* ProcessTree.guarded(child.pid, Math.floor(graceMillis / 1_000))
@@ -104,13 +104,13 @@ export const command = Command.make(
       Flag.withDescription("How long others wait where this machine has died"),
       Flag.withDefault(10)
     ),
-    ...CommandClient.flags
+    ...Client.flags
   },
   Effect.fnUntraced(function* ({ line, name, ttl, ...given }) {
     const { env } = yield* CommandProcess
     const graceMillis = graceShare * 1_000 * ttl
     yield* asTerminated
-    const locks = yield* CommandClient.locks(given, {
+    const locks = yield* Client.locks(given, {
       ttl: Duration.seconds(ttl),
       grace: graceMillis
     })

@@ -15,11 +15,11 @@ import * as Endpoint from "../../domain/Endpoint.ts"
 import { MemberId, NodeName } from "../../domain/Ids.ts"
 import * as ShellCommand from "../../domain/ShellCommand.ts"
 import type * as RpcClientSocket from "../client/RpcClientSocket.ts"
-import * as CommandClient from "./Client.ts"
+import * as Client from "./Client.ts"
 import * as MemberProgress from "./MemberProgress.ts"
-import * as CommandOutput from "./Output.ts"
+import * as Output from "./Output.ts"
 import * as Progress from "./Progress.ts"
-import * as CommandRenewKey from "./RenewKey.ts"
+import * as RenewKey from "./RenewKey.ts"
 
 const nameOf = Option.liftPredicate(Schema.is(NodeName))
 
@@ -42,7 +42,7 @@ const newcomer = Argument.String("NAME=HOST:PORT").pipe(
 )
 
 const textOf = (members: ReadonlyArray<MemberStatus>): string =>
-  CommandOutput.columns([
+  Output.columns([
     ["member", "name", "", "peers", "clients", "lag", ""],
     ...members.map((member) => [
       member.id,
@@ -62,16 +62,16 @@ const noteOf = ({ isConnected, isLeader }: MemberStatus): string => {
 
 const list = Command.make(
   "list",
-  CommandClient.flags,
+  Client.flags,
   Effect.fnUntraced(function* (given) {
-    const client = yield* CommandClient.connect(given)
+    const client = yield* Client.connect(given)
     const { memberId } = yield* client.status
     // Where this client has reached it says more than what the node calls itself.
     const asked = client.endpoint()
     const members = (yield* client.members).map((member) =>
       member.id === memberId && asked !== undefined ? { ...member, endpoint: asked } : member
     )
-    yield* CommandOutput.answer({ json: { members }, text: textOf(members) })
+    yield* Output.answer({ json: { members }, text: textOf(members) })
   }, Effect.scoped)
 ).pipe(Command.withDescription("Show the members, as the node sees them that is asked"))
 
@@ -79,20 +79,20 @@ const add = Command.make(
   "add",
   {
     newcomer,
-    ...CommandClient.flags,
+    ...Client.flags,
     learner: Flag.Boolean("learner").pipe(
       Flag.withDescription("It stays a learner: receives the log and has no vote"),
       Flag.withDefault(false)
     )
   },
   Effect.fnUntraced(function* ({ learner, newcomer: { address, nodeName }, ...given }) {
-    const client = yield* CommandClient.connect(given)
+    const client = yield* Client.connect(given)
     const log = MemberProgress.look(client, (all) => MemberProgress.logOf(all, nodeName))
     const done = yield* client
       .addMember({ nodeName, address, learner })
       .pipe(Progress.during(`${nodeName} receives the log`, log))
     const verb = done.wasAlready ? "was already" : "is now"
-    yield* CommandOutput.answer({
+    yield* Output.answer({
       json: done,
       text: `${nodeName} ${verb} member ${done.id}, a ${done.role}`
     })
@@ -105,11 +105,11 @@ const add = Command.make(
 
 const invite = Command.make(
   "invite",
-  CommandClient.flags,
+  Client.flags,
   Effect.fnUntraced(function* (given) {
-    const client = yield* CommandClient.connect(given)
+    const client = yield* Client.connect(given)
     const { join, validMillis } = yield* client.inviteMember
-    yield* CommandOutput.answer({
+    yield* Output.answer({
       json: { join, validMillis },
       text: ShellCommand.of("--join", join)
     })
@@ -124,7 +124,7 @@ const accept = Command.make(
   "accept",
   {
     name,
-    ...CommandClient.flags,
+    ...Client.flags,
     id: Flag.Int("id").pipe(
       Flag.withDescription("The number of the member, if several nodes have this name"),
       Flag.filterMap(Option.liftPredicate(Schema.is(MemberId)), () => "Expected a member's number"),
@@ -132,10 +132,10 @@ const accept = Command.make(
     )
   },
   Effect.fnUntraced(function* ({ id, name: nodeName, ...given }) {
-    const client = yield* CommandClient.connect(given)
+    const client = yield* Client.connect(given)
     const done = yield* client.acceptMember(nodeName, Option.getOrUndefined(id))
     const text = `this node accepts ${nodeName} (member ${done.id}) from now on`
-    yield* CommandOutput.answer({ json: done, text })
+    yield* Output.answer({ json: done, text })
   }, Effect.scoped)
 ).pipe(
   Command.withDescription(
@@ -145,11 +145,11 @@ const accept = Command.make(
 
 const promote = Command.make(
   "promote",
-  { name, ...CommandClient.flags },
+  { name, ...Client.flags },
   Effect.fnUntraced(function* (given) {
-    const client = yield* CommandClient.connect(given)
+    const client = yield* Client.connect(given)
     const done = yield* Progress.untilAnswered(client.promoteMember(given.name))
-    yield* CommandOutput.answer({
+    yield* Output.answer({
       json: done,
       text: `${given.name} (member ${done.id}) is a voter now`
     })
@@ -171,12 +171,12 @@ const removedAsCompromised = Effect.fnUntraced(function* <E extends { readonly _
     () => Effect.undefined
   )
   yield* client.rotateDek({ purpose: "raft" })
-  const renewed = yield* CommandRenewKey.renewed(client)
+  const renewed = yield* RenewKey.renewed(client)
   const first =
     done === undefined ? `no member is called ${nodeName} any more` : textOfRemoved(nodeName, done)
-  yield* CommandOutput.answer({
+  yield* Output.answer({
     json: { ...done, ...renewed },
-    text: `${first}\nboth data keys are replaced; ${CommandRenewKey.textOf(renewed)}`
+    text: `${first}\nboth data keys are replaced; ${RenewKey.textOf(renewed)}`
   })
 })
 
@@ -184,18 +184,18 @@ const remove = Command.make(
   "remove",
   {
     name,
-    ...CommandClient.flags,
+    ...Client.flags,
     isCompromised: Flag.Boolean("compromised").pipe(
       Flag.withDescription("Somebody else has its directory and the KEK: replace the keys it knew"),
       Flag.withDefault(false)
     )
   },
   Effect.fnUntraced(function* ({ isCompromised, name: nodeName, ...given }) {
-    const client = yield* CommandClient.connect(given)
+    const client = yield* Client.connect(given)
     const removed = Progress.untilAnswered(client.removeMember(nodeName))
     if (isCompromised) return yield* removedAsCompromised(client, nodeName, removed)
     const done = yield* removed
-    yield* CommandOutput.answer({ json: done, text: textOfRemoved(nodeName, done) })
+    yield* Output.answer({ json: done, text: textOfRemoved(nodeName, done) })
   }, Effect.scoped)
 ).pipe(Command.withDescription("Take a member out, running or not; its number is never used again"))
 
@@ -210,9 +210,9 @@ export class MemberIsThere extends Data.TaggedError("MemberIsThere")<{
 
 const replace = Command.make(
   "replace",
-  { name: name, ...CommandClient.flags },
+  { name: name, ...Client.flags },
   Effect.fnUntraced(function* ({ name: nodeName, ...given }) {
-    const client = yield* CommandClient.connect(given)
+    const client = yield* Client.connect(given)
     const known = (yield* client.members).find((member) => member.nodeName === nodeName)
     // The list of a node that has just started knows of no connection yet: so all are asked.
     const answers = [yield* client.status, ...(yield* client.statusSurvey)]
@@ -220,7 +220,7 @@ const replace = Command.make(
     if (isThere || known?.isConnected === true) return yield* new MemberIsThere({ nodeName })
     if (known !== undefined) yield* client.removeMember(nodeName)
     const { join, validMillis } = yield* client.inviteMember
-    yield* CommandOutput.answer({
+    yield* Output.answer({
       json: { removed: known?.id, join, validMillis },
       text: `start ${nodeName} on the new machine, in an empty directory, with\n${ShellCommand.of("--join", join)}`
     })

@@ -11,7 +11,7 @@ import type { NodeStatus } from "../../domain/api/AdminApi.ts"
 import type { MemberStatus } from "../../domain/api/MemberApi.ts"
 import * as Endpoint from "../../domain/Endpoint.ts"
 import * as RpcClientSocket from "../client/RpcClientSocket.ts"
-import * as CommandOutput from "./Output.ts"
+import * as Output from "./Output.ts"
 
 /** How long one member may take to answer. */
 const answerMillisMax = 2_000
@@ -106,7 +106,7 @@ export const jsonOf = (survey: ReadonlyArray<Surveyed>): ReadonlyArray<object> =
   }))
 
 export const textOf = (survey: ReadonlyArray<Surveyed>): string =>
-  CommandOutput.columns([
+  Output.columns([
     ["member", "name", "", "role", "term", "last", "committed", "applied", "lag", "clients"],
     ...survey.map(({ endpoint, member, status }) => [
       member.id,

@@ -10,7 +10,7 @@ import * as Option from "effect/Option"
 import type * as Scope from "effect/Scope"
 import * as PrintableText from "../../domain/PrintableText.ts"
 import * as MonotonicClock from "../MonotonicClock.ts"
-import * as CommandOutput from "./Output.ts"
+import * as Output from "./Output.ts"
 import { CommandProcess } from "./Process.ts"
 
 const quietMillis = 2_000
@@ -69,7 +69,7 @@ export const lineOf = (task: Task, done: number, millis: number, before = 0): st
 
 /** Does nobody read it? */
 const isSilent = Effect.gen(function* () {
-  const json = yield* Effect.serviceOption(CommandOutput.Json)
+  const json = yield* Effect.serviceOption(Output.Json)
   return Option.getOrElse(json, () => false) || (yield* CommandProcess).stderr.isTTY !== true
 })
 

@@ -6,15 +6,15 @@ import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import { AnswerTellsFailure, jsonOf } from "./Failure.ts"
-import * as CommandFlags from "./Flags.ts"
+import * as Flags from "./Flags.ts"
 import * as KekSource from "./KekSource.ts"
-import * as CommandOutput from "./Output.ts"
-import * as CommandSnapshot from "./Snapshot.ts"
+import * as Output from "./Output.ts"
+import * as Snapshot from "./Snapshot.ts"
 
 export const command = Command.make(
   "recover",
   {
-    directory: CommandFlags.dataDirectory.pipe(
+    directory: Flags.dataDirectory.pipe(
       Flag.withDescription("Of the member that is left, which is stopped; it stays as it is")
     ),
     into: Flag.String("into").pipe(
@@ -22,7 +22,7 @@ export const command = Command.make(
       Flag.withDescription("Directory to create for the new cluster")
     ),
     ...KekSource.flags,
-    keepsAccess: CommandSnapshot.keepsAccess
+    keepsAccess: Snapshot.keepsAccess
   },
   Effect.fnUntraced(function* ({ directory, into, keepsAccess, ...given }) {
     const { recover } = yield* Effect.promise(() => import("./Recovery.ts"))
@@ -40,13 +40,13 @@ export const command = Command.make(
       lastIndex > commitIndex
         ? `; entries ${commitIndex + 1} to ${lastIndex} are kept too, though nobody can tell any more whether they were acknowledged`
         : ""
-    yield* CommandOutput.answer({
+    yield* Output.answer({
       json: {
         ...{ directory: into, keyCount, clusterId, revision: head.revision },
         ...{ nodeName, lastTerm, lastIndex, commitIndex },
         ...(incomplete && { ...jsonOf(incomplete), missingTo: incomplete.missingTo })
       },
-      text: `${into} has ${keyCount} keys, complete up to entry ${lastIndex} of ${nodeName}${open}\n${missing}\nit is a cluster of its own now: start ${nodeName} on it, then let others join, empty; never start the old members again${CommandSnapshot.accessNote(keepsAccess)}`
+      text: `${into} has ${keyCount} keys, complete up to entry ${lastIndex} of ${nodeName}${open}\n${missing}\nit is a cluster of its own now: start ${nodeName} on it, then let others join, empty; never start the old members again${Snapshot.accessNote(keepsAccess)}`
     })
     if (incomplete !== undefined) return yield* new AnswerTellsFailure({ cause: incomplete })
   })

@@ -8,8 +8,8 @@
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
 import type * as RpcClientSocket from "../client/RpcClientSocket.ts"
-import * as CommandClient from "./Client.ts"
-import * as CommandOutput from "./Output.ts"
+import * as Client from "./Client.ts"
+import * as Output from "./Output.ts"
 
 /** Returns how the cluster is known now, and whose files say otherwise. */
 export const renewed = Effect.fnUntraced(function* (client: RpcClientSocket.Client) {
@@ -31,10 +31,10 @@ export const textOf = ({
 
 export const command = Command.make(
   "renew-key",
-  CommandClient.flags,
+  Client.flags,
   Effect.fnUntraced(function* (given) {
-    const client = yield* CommandClient.connect(given)
+    const client = yield* Client.connect(given)
     const done = yield* renewed(client)
-    yield* CommandOutput.answer({ json: done, text: textOf(done) })
+    yield* Output.answer({ json: done, text: textOf(done) })
   }, Effect.scoped)
 ).pipe(Command.withDescription("Make another key by which clients know the cluster"))

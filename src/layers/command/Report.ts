@@ -10,11 +10,11 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { version } from "../../domain/Version.ts"
 import * as FaultReportLive from "../telemetry/FaultReportLive.ts"
-import * as CommandClient from "./Client.ts"
-import * as CommandFailure from "./Failure.ts"
-import * as CommandFlags from "./Flags.ts"
+import * as Client from "./Client.ts"
+import * as Failure from "./Failure.ts"
+import * as Flags from "./Flags.ts"
 import * as NewFile from "./NewFile.ts"
-import * as CommandOutput from "./Output.ts"
+import * as Output from "./Output.ts"
 import * as SystemReason from "./SystemReason.ts"
 
 export class ReportNotWritten extends Data.TaggedError("ReportNotWritten")<{
@@ -27,10 +27,10 @@ export class ReportNotWritten extends Data.TaggedError("ReportNotWritten")<{
 }
 
 /** What the node that is asked says, or why it does not; a report of a fault is made when something fails. */
-const asked = Effect.fnUntraced(function* (given: CommandClient.Given) {
-  const client = yield* CommandClient.connect(given)
+const asked = Effect.fnUntraced(function* (given: Client.Given) {
+  const client = yield* Client.connect(given)
   const orWhyNot = <A, E>(answer: Effect.Effect<A, E>) =>
-    Effect.catch(answer, (failure) => Effect.succeed(CommandFailure.jsonOf(failure)))
+    Effect.catch(answer, (failure) => Effect.succeed(Failure.jsonOf(failure)))
   return yield* Effect.all({
     status: orWhyNot(client.status),
     others: orWhyNot(client.statusSurvey),
@@ -43,15 +43,15 @@ const asked = Effect.fnUntraced(function* (given: CommandClient.Given) {
 export const command = Command.make(
   "report",
   {
-    ...CommandClient.flags,
-    directory: Flag.optional(CommandFlags.dataDirectory).pipe(
+    ...Client.flags,
+    directory: Flag.optional(Flags.dataDirectory).pipe(
       Flag.withDescription("Of a node that does not run: what files it has")
     ),
-    out: CommandFlags.newFile
+    out: Flags.newFile
   },
   Effect.fnUntraced(function* ({ directory, out: path, ...given }) {
     const node = yield* Effect.catch(asked(given), (failure) =>
-      Effect.succeed({ unanswered: CommandFailure.jsonOf(failure) })
+      Effect.succeed({ unanswered: Failure.jsonOf(failure) })
     )
     const files = Option.match(Option.filter(directory, existsSync), {
       onNone: () => ({}),
@@ -65,7 +65,7 @@ export const command = Command.make(
       ),
       (cause) => new ReportNotWritten({ path, cause })
     )
-    yield* CommandOutput.answer({
+    yield* Output.answer({
       json: { out: path, isAnswered: !("unanswered" in node) },
       text: `${path} has what the node says of itself${"unanswered" in node ? "; it did not answer" : ""}. No key or value of the store is in it; names of nodes and clients, and addresses, are`
     })

@@ -9,9 +9,9 @@ import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as JoinSecret from "../../domain/peer/JoinSecret.ts"
 import * as NodeKey from "../../domain/peer/NodeKey.ts"
-import * as CommandFlags from "./Flags.ts"
+import * as Flags from "./Flags.ts"
 import * as NewFile from "./NewFile.ts"
-import * as CommandOutput from "./Output.ts"
+import * as Output from "./Output.ts"
 import * as SystemReason from "./SystemReason.ts"
 
 class SecretFileFailure extends Data.TaggedError("SecretFileFailure")<{
@@ -25,14 +25,14 @@ class SecretFileFailure extends Data.TaggedError("SecretFileFailure")<{
 
 const generate = Command.make(
   "generate",
-  { out: CommandFlags.newFile },
+  { out: Flags.newFile },
   Effect.fnUntraced(function* ({ out: path }) {
     const { text } = JoinSecret.make(randomBytes(NodeKey.seedBytes))
     yield* Effect.mapError(
       NewFile.write(path, (write) => write(Buffer.from(`${text}\n`))),
       (cause) => new SecretFileFailure({ path, cause })
     )
-    yield* CommandOutput.answer({
+    yield* Output.answer({
       json: { out: path },
       text: `wrote a new secret to ${path}; start every node of the list with --bootstrap-secret and a copy of it`
     })

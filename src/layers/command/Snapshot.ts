@@ -13,11 +13,11 @@ import { type Head, SnapshotFileReader } from "../../domain/snapshot/SnapshotFil
 import * as SnapshotProof from "../../domain/snapshot/SnapshotProof.ts"
 import type * as RpcClientSocket from "../client/RpcClientSocket.ts"
 import * as RpcConnection from "../wire/Connection.ts"
-import * as CommandClient from "./Client.ts"
-import * as CommandFlags from "./Flags.ts"
+import * as Client from "./Client.ts"
+import * as Flags from "./Flags.ts"
 import * as KekSource from "./KekSource.ts"
 import * as NewFile from "./NewFile.ts"
-import * as CommandOutput from "./Output.ts"
+import * as Output from "./Output.ts"
 import * as Progress from "./Progress.ts"
 import * as SnapshotReading from "./SnapshotReading.ts"
 import * as SystemReason from "./SystemReason.ts"
@@ -82,7 +82,7 @@ const saved = Effect.fnUntraced(function* <E>(
 const notWritten = (to: string) => (cause: Error) => new SnapshotNotWritten({ to, cause })
 
 const toStdout = (client: RpcClientSocket.Client) =>
-  saved(client, (bytes) => Effect.mapError(CommandOutput.part(bytes), notWritten("stdout")))
+  saved(client, (bytes) => Effect.mapError(Output.part(bytes), notWritten("stdout")))
 
 /** Durable when it returns; removed if it fails. */
 const toFile = (client: RpcClientSocket.Client, path: string) =>
@@ -109,22 +109,22 @@ export const backup = (client: RpcClientSocket.Client, path: string) =>
 const save = Command.make(
   "save",
   {
-    ...CommandClient.flags,
+    ...Client.flags,
     out: Flag.String("out").pipe(
       Flag.withMetavar("FILE"),
       Flag.withDescription("File to create; must not exist. - is stdout")
     )
   },
   Effect.fnUntraced(function* ({ out, ...given }) {
-    const client = yield* CommandClient.connect(given)
-    if (out !== "-") return yield* CommandOutput.answer(yield* backup(client, out))
-    yield* CommandOutput.complain(answerOf(out, yield* toStdout(client)).text)
+    const client = yield* Client.connect(given)
+    if (out !== "-") return yield* Output.answer(yield* backup(client, out))
+    yield* Output.complain(answerOf(out, yield* toStdout(client)).text)
   }, Effect.scoped)
 ).pipe(
   Command.withDescription("Save the whole cluster as it is now, from any member, while it runs")
 )
 
-export const fingerprint: Flag.Flag<string | undefined> = CommandClient.given(
+export const fingerprint: Flag.Flag<string | undefined> = Client.given(
   Flag.String("fingerprint").pipe(
     Flag.filterMap(
       Option.liftPredicate((digits) => /^[0-9a-f]{32,64}$/.test(digits)),
@@ -155,7 +155,7 @@ const inspect = Command.make(
   Effect.fnUntraced(function* ({ file: path }) {
     const head = yield* SnapshotReading.headOf(path)
     const how = head.slot === undefined ? "in clear" : "sealed; its KEK opens it"
-    yield* CommandOutput.answer({ json: jsonOf(head), text: `${textOf(head)}; ${how}` })
+    yield* Output.answer({ json: jsonOf(head), text: `${textOf(head)}; ${how}` })
   })
 ).pipe(Command.withDescription("Say what a snapshot is of, without opening it"))
 
@@ -166,7 +166,7 @@ const verify = Command.make(
     const { verify } = yield* Effect.promise(() => import("./SnapshotVerify.ts"))
     const found = yield* Effect.provide(verify(path, given), yield* KekSource.layerOf(given))
     const who = found.authenticated ? "; its cluster made it" : `; ${unauthenticatedNote}`
-    yield* CommandOutput.answer({
+    yield* Output.answer({
       json: found,
       text: `${path} is whole: ${found.keyCount} keys, ${found.sealedCount} values sealed, all open${who}`
     })
@@ -190,8 +190,8 @@ const restore = Command.make(
   "restore",
   {
     file,
-    directory: CommandFlags.dataDirectory,
-    nodeName: CommandFlags.nodeName,
+    directory: Flags.dataDirectory,
+    nodeName: Flags.nodeName,
     ...KekSource.flags,
     keepsAccess,
     ...authenticationFlags
@@ -206,7 +206,7 @@ const restore = Command.make(
     )
     const { clusterId, head, isAuthenticated: authenticated, keyCount } = made
     const kek = head.slot === undefined ? "" : " and the KEK"
-    yield* CommandOutput.answer({
+    yield* Output.answer({
       json: { directory, keyCount, clusterId, authenticated, from: jsonOf(head) },
       text: `${directory} has ${keyCount} keys, ${textOf(head)}${authenticated ? "" : `; ${unauthenticatedNote}`}\nit is a cluster of its own now: start ${nodeName} on it with serve${kek}, then let the other nodes join, empty${accessNote(keepsAccess)}`
     })
@@ -219,21 +219,21 @@ const provenBy = (client: RpcClientSocket.Client) => (begin: Uint8Array) =>
     const isEarlier = failure._tag === "RequestDied" && RpcConnection.isUnknownRequest(failure)
     const reason = isEarlier ? "the node runs an earlier release" : failure.message
     const text = `the cluster has not proven the new file, and may refuse it later: ${reason}`
-    return Effect.as(CommandOutput.complain(text), SnapshotProof.unknown)
+    return Effect.as(Output.complain(text), SnapshotProof.unknown)
   })
 
 const rewrap = Command.make(
   "rewrap",
   {
     file,
-    out: CommandFlags.newFile,
+    out: Flags.newFile,
     ...authenticationFlags,
     ...KekSource.flags,
-    ...CommandClient.flags
+    ...Client.flags
   },
   Effect.fnUntraced(function* ({ file: path, out, ...given }) {
     const { rewrap } = yield* Effect.promise(() => import("./SnapshotRewrap.ts"))
-    const client = yield* CommandClient.connect(given)
+    const client = yield* Client.connect(given)
     const { kek } = yield* client.encryptionStatus
     if (kek === undefined) return yield* new EncryptionNotBootstrapped({})
     const { slots } = kek
@@ -242,7 +242,7 @@ const rewrap = Command.make(
       yield* KekSource.layerOf(given)
     )
     const names = slots.map(({ name }) => name)
-    yield* CommandOutput.answer({
+    yield* Output.answer({
       json: {
         ...{ out, slots: names, revision: made.revision },
         ...{ authenticated: made.wasAuthenticated, proven: made.isProven }

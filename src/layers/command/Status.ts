@@ -8,9 +8,9 @@ import * as Effect from "effect/Effect"
 import type { NodeStatus } from "../../domain/api/AdminApi.ts"
 import type { RenouncedReason } from "../../domain/engine/Candidacy.ts"
 import * as ShellCommand from "../../domain/ShellCommand.ts"
-import * as CommandClient from "./Client.ts"
+import * as Client from "./Client.ts"
 import * as MemberSurvey from "./MemberSurvey.ts"
-import * as CommandOutput from "./Output.ts"
+import * as Output from "./Output.ts"
 import * as Progress from "./Progress.ts"
 
 /** Silent about the usual case. */
@@ -52,12 +52,12 @@ const unconfirmedOf = ({ unconfirmed = [] }: NodeStatus): ReadonlyArray<string> 
 
 export const command = Command.make(
   "status",
-  CommandClient.flags,
+  Client.flags,
   Effect.fnUntraced(function* (given) {
-    const client = yield* CommandClient.connect(given)
+    const client = yield* Client.connect(given)
     const status = yield* Progress.untilAnswered(client.status)
     const survey = yield* MemberSurvey.survey(client, status)
-    const table = CommandOutput.table([
+    const table = Output.table([
       ["node", `${status.nodeName} (member ${status.memberId})`],
       ["cluster", status.clusterId],
       ["incarnation", `${status.incarnation}, opened ${status.bootCount} times`],
@@ -74,7 +74,7 @@ export const command = Command.make(
       ...readinessOf(status)
     ])
     const waiting = MemberSurvey.waitingOf(survey)
-    yield* CommandOutput.answer({
+    yield* Output.answer({
       json: {
         ...status,
         ...(waiting.length === 0 ? {} : { waiting }),

@@ -5,26 +5,26 @@
  */
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
-import * as CommandClient from "./Client.ts"
-import * as CommandFlags from "./Flags.ts"
-import * as CommandOutput from "./Output.ts"
+import * as Client from "./Client.ts"
+import * as Flags from "./Flags.ts"
+import * as Output from "./Output.ts"
 
 export const command = Command.make(
   "ui",
-  { listen: CommandFlags.localListen(0), ...CommandClient.flags },
+  { listen: Flags.localListen(0), ...Client.flags },
   Effect.fnUntraced(function* ({ listen, ...given }) {
     const [ClusterWatch, UiServer] = yield* Effect.promise(() =>
       Promise.all([import("../http/ClusterWatch.ts"), import("../http/UiServer.ts")])
     )
-    const client = yield* CommandClient.connect(given)
-    const connectTo = (endpoint: string) => CommandClient.connectTo(given, endpoint)
+    const client = yield* Client.connect(given)
+    const connectTo = (endpoint: string) => Client.connectTo(given, endpoint)
     const watch = yield* ClusterWatch.make({ client, connectTo })
-    const isJson = yield* CommandOutput.Json
+    const isJson = yield* Output.Json
     yield* UiServer.serve({
       listen,
       client,
       watch,
-      tell: (url) => CommandOutput.line(isJson ? JSON.stringify({ url }) : `open ${url}`)
+      tell: (url) => Output.line(isJson ? JSON.stringify({ url }) : `open ${url}`)
     })
     return yield* Effect.never
   }, Effect.scoped)

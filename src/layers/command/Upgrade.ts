@@ -5,18 +5,18 @@
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
 import * as RpcIdempotent from "../client/Idempotent.ts"
-import * as CommandClient from "./Client.ts"
-import * as CommandOutput from "./Output.ts"
+import * as Client from "./Client.ts"
+import * as Output from "./Output.ts"
 import * as Progress from "./Progress.ts"
 
 const finish = Command.make(
   "finish",
-  CommandClient.flags,
+  Client.flags,
   Effect.fnUntraced(function* (given) {
-    const client = yield* CommandClient.connect(given)
+    const client = yield* Client.connect(given)
     const done = yield* Progress.untilAnswered(RpcIdempotent.ask(client.finishUpgrade))
     const verb = done.wasAlreadyActive ? "was already" : "is now"
-    yield* CommandOutput.answer({
+    yield* Output.answer({
       json: done,
       text: `the cluster ${verb} at level ${done.level}; releases that do not know it refuse its directories`
     })

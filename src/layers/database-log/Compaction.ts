@@ -9,7 +9,7 @@ import * as Layer from "effect/Layer"
 import { SharedLead } from "../../services/database-log/SharedLead.ts"
 import { LogCompaction } from "../../services/engine/LogCompaction.ts"
 import * as LogCompactionLive from "../engine/LogCompactionLive.ts"
-import * as SharedSnapshot from "./Snapshot.ts"
+import * as Snapshot from "./Snapshot.ts"
 
 /** Also fails when this process leads no more, so that the node stops at once. */
 const stopping = Layer.effect(
@@ -30,8 +30,8 @@ export const layer = (options: LogCompactionLive.Options) =>
     Layer.unwrap(
       Effect.gen(function* () {
         const { keep } = yield* SharedLead
-        const context = yield* Effect.context<SharedSnapshot.Needs>()
-        const before = keep(SharedSnapshot.take(options.groupId)).pipe(
+        const context = yield* Effect.context<Snapshot.Needs>()
+        const before = keep(Snapshot.take(options.groupId)).pipe(
           Effect.scoped,
           Effect.provideContext(context)
         )

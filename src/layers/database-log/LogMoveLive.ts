@@ -33,9 +33,9 @@ import type { LogTables, RecordName } from "../storage/LogEnvironment.ts"
 import * as LedLog from "./LedLog.ts"
 import type { MovableLog } from "./MovableLog.ts"
 import * as SharedLeadLive from "./SharedLeadLive.ts"
-import * as SharedSnapshot from "./Snapshot.ts"
+import * as Snapshot from "./Snapshot.ts"
 
-type Needs = LedLog.Needs | LogCompaction | SharedLog | SharedSnapshot.Needs | Sidecar
+type Needs = LedLog.Needs | LogCompaction | SharedLog | Snapshot.Needs | Sidecar
 
 interface Options {
   readonly groupId: GroupId
@@ -127,7 +127,7 @@ const make = Effect.fnUntraced(function* ({ groupId, movable }: Options) {
 
   /** Nothing is lost yet if this fails. */
   const copied = Effect.fnUntraced(function* (log: LedLog.LedLog) {
-    const snapshot = yield* SharedSnapshot.take(groupId)
+    const snapshot = yield* Snapshot.take(groupId)
     yield* copy(movable.own, log, snapshot.at.index)
     yield* log.keep(snapshot)
     while (lastIndex() - log.lastIndex > restCount) yield* copy(movable.own, log, lastIndex())

@@ -17,7 +17,7 @@ import * as Limits from "../../domain/Limits.ts"
 import { KvStore } from "../../services/requests/KvStore.ts"
 import type { Keys } from "./MessageRecords.ts"
 import { decodeJson, encodeJson, putJson } from "./Records.ts"
-import * as ClusterWrites from "./Writes.ts"
+import * as Writes from "./Writes.ts"
 
 /** Bytes of JSON. By default, Effect's runners accept frames of 16 MiB from each other. */
 export const replyBytesMax = 15 * Limits.mebibyte
@@ -46,7 +46,7 @@ export interface Split {
   readonly pieces: ReadonlyArray<Uint8Array>
 }
 
-export interface StoredReply extends ClusterWrites.Found {
+export interface StoredReply extends Writes.Found {
   readonly key: Uint8Array
 }
 
@@ -103,7 +103,7 @@ export const makeWrite = Effect.fnUntraced(function* (keys: Keys) {
 
 /** Decodes a stored reply of any size. Returns `undefined` if it was removed during the read. */
 export const makeRead = Effect.fnUntraced(function* (keys: Keys) {
-  const { get } = yield* ClusterWrites.make
+  const { get } = yield* Writes.make
   return Effect.fnUntraced(function* (requestId: string, stored: StoredReply) {
     const record = decodeJson<Reply.Encoded | Head>(stored)
     if (!("pieces" in record)) return record

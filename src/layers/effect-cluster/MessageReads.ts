@@ -19,11 +19,11 @@ import type { Keys, Pending, Request } from "./MessageRecords.ts"
 import * as MessageRecords from "./MessageRecords.ts"
 import { MessageScan } from "./MessageScan.ts"
 import { decodeJson, failing, makeEntries, makeValuesOf, repeated, textOf } from "./Records.ts"
-import * as ClusterWrites from "./Writes.ts"
+import * as Writes from "./Writes.ts"
 
 type Encoded = MessageStorage.Encoded
 type Unprocessed = Effect.Success<ReturnType<Encoded["unprocessedMessages"]>>[number]
-type Value = ClusterWrites.Found | undefined
+type Value = Writes.Found | undefined
 
 /** Of what is to be done, looked at together. */
 const pageRows = 1_024
@@ -35,7 +35,7 @@ const isAfter = (replyId: string, acked: Value): boolean =>
 
 /** The replies to requests. */
 export const makeReplies = Effect.fnUntraced(function* (keys: Keys) {
-  const { get } = yield* ClusterWrites.make
+  const { get } = yield* Writes.make
   const entries = yield* makeEntries
   const valuesOf = yield* makeValuesOf
   const read = yield* MessagePieces.makeRead(keys)
@@ -62,7 +62,7 @@ export const makeReplies = Effect.fnUntraced(function* (keys: Keys) {
   /** The stored exits, and compares that hold while they do not change. */
   const exitsOf = Effect.fnUntraced(function* (id: string) {
     const values = yield* Effect.forEach(exitKeys(id), get, { concurrency })
-    const compares = exitKeys(id).flatMap((key, at) => ClusterWrites.unchanged(key, values[at]))
+    const compares = exitKeys(id).flatMap((key, at) => Writes.unchanged(key, values[at]))
     return { exits: exitsIn(id, values), compares }
   })
   return {
@@ -104,7 +104,7 @@ export interface Parts {
 /** Reads a request by its id. */
 export const makeRequestOf = (keys: Keys) =>
   Effect.map(
-    ClusterWrites.make,
+    Writes.make,
     ({ get }) =>
       (id: string) =>
         Effect.map(get(keys.request(id)), (found) => found && decodeJson<Request>(found))
@@ -113,7 +113,7 @@ type RequestOf = Effect.Success<ReturnType<typeof makeRequestOf>>
 
 /** Returns the key under which a request is pending, or would be. Reads only for a negative id. */
 export const makePendingKeyOf = (keys: Keys) =>
-  Effect.map(ClusterWrites.make, ({ get }) =>
+  Effect.map(Writes.make, ({ get }) =>
     Effect.fnUntraced(function* ({ deliverAt, envelope: { requestId } }: Request) {
       const [key, earlierKey] = keys.everyPending(requestId, deliverAt)
       return earlierKey && (yield* get(earlierKey)) ? earlierKey : key!
@@ -217,7 +217,7 @@ const makeUnprocessed = Effect.fnUntraced(function* (keys: Keys, parts: Parts) {
 
 export const makeMessages = Effect.fnUntraced(function* (keys: Keys, parts: Parts) {
   const { claims, requestOf } = parts
-  const { get } = yield* ClusterWrites.make
+  const { get } = yield* Writes.make
   const pendingKeyOf = yield* makePendingKeyOf(keys)
   const unprocessed = yield* makeUnprocessed(keys, parts)
   const toDo = yield* makeToDo(keys, parts)
@@ -252,7 +252,7 @@ export const makeMessages = Effect.fnUntraced(function* (keys: Keys, parts: Part
 })
 
 export const makeAnswers = Effect.fnUntraced(function* (keys: Keys, { replies }: Parts) {
-  const { get } = yield* ClusterWrites.make
+  const { get } = yield* Writes.make
   return {
     repliesFor: (requestIds) => failing(repeated(replies.allOf(requestIds, true))),
     repliesForUnfiltered: (requestIds) => failing(repeated(replies.allOf(requestIds, false))),

@@ -26,7 +26,7 @@ import {
   TooLarge,
   textOf
 } from "./Records.ts"
-import * as ClusterWrites from "./Writes.ts"
+import * as Writes from "./Writes.ts"
 
 export class AlreadyAnswered extends Data.TaggedError("AlreadyAnswered")<{
   readonly requestId: string
@@ -71,18 +71,14 @@ export const makeSave = Effect.fnUntraced(function* (keys: Keys, parts: Parts) {
 const finished = { done: undefined }
 
 /** Equal bytes mean that an earlier attempt was applied and its response was lost. */
-const acceptIfEqual = (
-  requestId: string,
-  stored: ClusterWrites.Found,
-  split: MessagePieces.Split
-) =>
+const acceptIfEqual = (requestId: string, stored: Writes.Found, split: MessagePieces.Split) =>
   Buffer.compare(stored.value, split.value) === 0
     ? Effect.succeed(finished)
     : Effect.fail(new AlreadyAnswered({ requestId }))
 
 const makeSaveExit = Effect.fnUntraced(function* (keys: Keys, parts: Parts) {
   const { claims, replies, requestOf } = parts
-  const { write } = yield* ClusterWrites.make
+  const { write } = yield* Writes.make
   const writePieces = yield* MessagePieces.makeWrite(keys)
   const placeOf = yield* makePlaceOf(keys, parts)
   return Effect.fnUntraced(function* (exit: Reply.WithExitEncoded, split: MessagePieces.Split) {
@@ -125,7 +121,7 @@ const makeSaveExit = Effect.fnUntraced(function* (keys: Keys, parts: Parts) {
 
 /** Each position of a stream is stored once. */
 const makeSaveChunk = Effect.fnUntraced(function* (keys: Keys, { requestOf }: Parts) {
-  const { get, write } = yield* ClusterWrites.make
+  const { get, write } = yield* Writes.make
   const writePieces = yield* MessagePieces.makeWrite(keys)
   return Effect.fnUntraced(
     function* (chunk: Chunk, split: MessagePieces.Split) {
@@ -135,10 +131,7 @@ const makeSaveChunk = Effect.fnUntraced(function* (keys: Keys, { requestOf }: Pa
       if (last !== undefined && decodeJson<Chunk>(last).sequence >= chunk.sequence) {
         return yield* acceptIfEqual(id, last, split)
       }
-      const guards = [
-        exists(keys.request(id)),
-        ...ClusterWrites.unchanged(keys.lastChunk(id), sent)
-      ]
+      const guards = [exists(keys.request(id)), ...Writes.unchanged(keys.lastChunk(id), sent)]
       const compares = yield* writePieces(chunk, split, guards)
       const operations: ReadonlyArray<Operation> = [
         { _tag: "Put", key: keys.chunk(id, chunk.id), value: split.value },

@@ -17,7 +17,7 @@ import type { Keys, Request } from "./MessageRecords.ts"
 import * as MessageRecords from "./MessageRecords.ts"
 import { untilDone } from "./MessageWrites.ts"
 import { digestOf, encodeJson, exists, putJson, putText, TooLarge, textOf } from "./Records.ts"
-import * as ClusterWrites from "./Writes.ts"
+import * as Writes from "./Writes.ts"
 
 interface Target {
   readonly address: { readonly entityType: string; readonly entityId: string }
@@ -37,7 +37,7 @@ const unambiguousKey = ({ address, tag }: Target, primaryKey: string): string =>
   digestOf(address.entityType, address.entityId, tag, primaryKey)
 
 export const makeLookup = Effect.fnUntraced(function* (keys: Keys) {
-  const { get } = yield* ClusterWrites.make
+  const { get } = yield* Writes.make
   const textAt = (key: Uint8Array) => Effect.map(get(key), (entry) => entry && textOf(entry.value))
   const isFor = (id: string, { address, tag }: Target) =>
     Effect.map(textAt(keys.ofEntity(address, id)), (storedTag) => storedTag === tag)
@@ -53,7 +53,7 @@ export const makeLookup = Effect.fnUntraced(function* (keys: Keys) {
 })
 
 export const makeSave = Effect.fnUntraced(function* (keys: Keys, { replies, requestOf }: Parts) {
-  const { write } = yield* ClusterWrites.make
+  const { write } = yield* Writes.make
   const { find, isFor } = yield* makeLookup(keys)
 
   const insert = Effect.fnUntraced(function* (request: Request, guards: ReadonlyArray<Compare>) {

@@ -27,7 +27,7 @@ import {
   remove,
   textOf
 } from "./Records.ts"
-import * as ClusterWrites from "./Writes.ts"
+import * as Writes from "./Writes.ts"
 
 type Encoded = MessageStorage.Encoded
 type Control = Exclude<Envelope.Encoded, Envelope.PartialRequestEncoded>
@@ -57,7 +57,7 @@ export const makePlaceOf = (keys: Keys, { claims, requestOf }: Parts) =>
 
 /** Adds what came for a request; nothing where that is answered, or not there any more. */
 export const makeSaveControl = Effect.fnUntraced(function* (keys: Keys, parts: Parts) {
-  const { get, write } = yield* ClusterWrites.make
+  const { get, write } = yield* Writes.make
   const placeOf = yield* makePlaceOf(keys, parts)
   return (control: Control) =>
     untilDone(
@@ -69,7 +69,7 @@ export const makeSaveControl = Effect.fnUntraced(function* (keys: Keys, parts: P
         const found = yield* get(key)
         const acked =
           control._tag === "AckChunk" ? [putText(keys.acked(requestId), control.replyId)] : []
-        const compares = [exists(keys.request(requestId)), ...ClusterWrites.unchanged(key, found)]
+        const compares = [exists(keys.request(requestId)), ...Writes.unchanged(key, found)]
         if (found === undefined) {
           const isStored = yield* write({ compares, operations: acked })
           return isStored || (yield* parts.requestOf(requestId)) === undefined
@@ -92,7 +92,7 @@ export const makeSaveControl = Effect.fnUntraced(function* (keys: Keys, parts: P
 type Exits = Effect.Success<ReturnType<Parts["replies"]["exitsOf"]>>
 
 const makeReplyRemoval = Effect.fnUntraced(function* (keys: Keys) {
-  const { write } = yield* ClusterWrites.make
+  const { write } = yield* Writes.make
   const store = yield* KvStore
   /** Removes chunks and pieces page by page while `compares` hold. Returns the keys that it has spared. */
   const removeChunks = Effect.fnUntraced(function* (
@@ -132,7 +132,7 @@ const makeReplyRemoval = Effect.fnUntraced(function* (keys: Keys) {
 
 /** Takes the replies to a request away, so that it is done once more. */
 export const makeReopening = Effect.fnUntraced(function* (keys: Keys, parts: Parts) {
-  const { get, write } = yield* ClusterWrites.make
+  const { get, write } = yield* Writes.make
   const { claims, replies, requestOf } = parts
   const pendingKeyOf = yield* makePendingKeyOf(keys)
   const { removingReplies } = yield* makeReplyRemoval(keys)
@@ -170,7 +170,7 @@ const repliedAt = (key: Uint8Array): number =>
 
 /** Removes a request with its replies. With `doneKey`, only if it still has the exit that this key names. */
 const makeRemoveRequest = Effect.fnUntraced(function* (keys: Keys, parts: Parts) {
-  const { write } = yield* ClusterWrites.make
+  const { write } = yield* Writes.make
   const { claims, replies, requestOf } = parts
   const { removeChunks, removingReplies } = yield* makeReplyRemoval(keys)
   const attempt = Effect.fnUntraced(function* (id: string, doneKey?: Uint8Array) {

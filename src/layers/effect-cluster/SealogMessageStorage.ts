@@ -25,7 +25,7 @@ import { MessageScan } from "./MessageScan.ts"
 import * as MessageShutdown from "./MessageShutdown.ts"
 import * as MessageWrites from "./MessageWrites.ts"
 import { failing, repeated, TooLarge } from "./Records.ts"
-import * as ClusterWrites from "./Writes.ts"
+import * as Writes from "./Writes.ts"
 
 export interface Options {
   /** What its keys begin with in `KvStore`; "cluster/" if left out. */
@@ -97,7 +97,7 @@ const makeMethods = Effect.fnUntraced(function* (
     repliesForUnfiltered: logging("read replies", answers.repliesForUnfiltered),
     clearReplies: logging("reset a request", clearReplies),
     clearAddress: logging("remove messages", clearAddress),
-    withTransaction: (yield* ClusterWrites.make).transaction,
+    withTransaction: (yield* Writes.make).transaction,
     resetRequests: (requestIds) => Effect.sync(() => claims.forget(requestIds.map(String))),
     resetAddresses: (addresses) => Effect.sync(() => claims.forgetAddresses(addresses)),
     resetShards: (shardIds) => Effect.sync(() => claims.forgetShards(shardIds))

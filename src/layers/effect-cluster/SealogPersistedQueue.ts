@@ -37,7 +37,7 @@ import {
   remove,
   TooLarge
 } from "./Records.ts"
-import * as ClusterWrites from "./Writes.ts"
+import * as Writes from "./Writes.ts"
 
 export interface Options {
   /** What its keys begin with in `KvStore`; "queue/" if left out. */
@@ -89,7 +89,7 @@ const makeEnqueue = Effect.fnUntraced(function* (keys: Keys) {
 })
 
 const makeOffer = Effect.fnUntraced(function* (keys: Keys) {
-  const { get, write } = yield* ClusterWrites.make
+  const { get, write } = yield* Writes.make
   const store = yield* KvStore
   const enqueue = yield* makeEnqueue(keys)
   return Effect.fnUntraced(function* (options: Offered) {
@@ -115,7 +115,7 @@ const makeOffer = Effect.fnUntraced(function* (keys: Keys) {
         })
       }
       const isDone = yield* write({
-        compares: ClusterWrites.unchanged(key, found),
+        compares: Writes.unchanged(key, found),
         operations: [
           { _tag: "Put", key, value },
           enqueue(name, { itemName, attempts: 0 }, { delayMillis, revision }),

@@ -24,7 +24,7 @@ import {
 } from "./Records.ts"
 import * as RunnerLeases from "./RunnerLeases.ts"
 import { ShardMemory } from "./ShardMemory.ts"
-import * as ClusterWrites from "./Writes.ts"
+import * as Writes from "./Writes.ts"
 
 interface ShardLease extends RunnerLeases.Lease {
   shardCount: number
@@ -113,7 +113,7 @@ const makeRelease = Effect.fnUntraced(function* (
     })
     if (locks.length === 0) return true
     const { succeeded } = yield* store.txn({
-      compares: locks.flatMap(({ entry, key }) => ClusterWrites.unchanged(key, entry)),
+      compares: locks.flatMap(({ entry, key }) => Writes.unchanged(key, entry)),
       onSuccess: locks.map(({ key }) => remove(key)),
       onFailure: []
     })

@@ -2,7 +2,7 @@
  * The synchronous half of the engine: what each input does to the core, and who is told what.
  *
  * Everything per entry, per message and per proposal happens here, without Effect; the loop around it
- * is `RaftEngineRound`. What must never happen: an append the guard has not let pass; an answer to a
+ * is `Round`. What must never happen: an append the guard has not let pass; an answer to a
  * proposer whose entry is not applied; a step that a message of another member makes fail.
  * Proof: `test/layers/engine/RaftEngine.test.ts`, `test/simulation/Simulation.test.ts`.
  */
@@ -36,8 +36,8 @@ import type { AppendResume, Input, SealingResume, TransferResume } from "./Input
 import { changeAnswer, type Parts as MembersParts, RaftEngineMembers } from "./Members.ts"
 import { RaftEngineReceived } from "./Received.ts"
 import type { Received } from "./SnapshotInstall.ts"
-import { RaftEngineTransfer } from "./Transfer.ts"
-import { RaftEngineWriter, registrationAnswer, type Parts as WriterParts } from "./Writer.ts"
+import { Transfer } from "./Transfer.ts"
+import { registrationAnswer, Writer, type Parts as WriterParts } from "./Writer.ts"
 
 export interface Parts extends Omit<WriterParts, "leadership">, MembersParts {
   readonly barrier: QuiescenceBarrier["Service"]
@@ -50,16 +50,16 @@ export interface Parts extends Omit<WriterParts, "leadership">, MembersParts {
   readonly firstReadId: bigint
 }
 
-export class RaftEngineDriver {
+export class Driver {
   readonly guard: AppendGuard
   readonly leadership = new Leadership()
-  readonly writer: RaftEngineWriter
+  readonly writer: Writer
   readonly members: RaftEngineMembers
   readonly received: RaftEngineReceived
   readonly reads: PendingReads
   private readonly parts: Parts
   private readonly pending = new PendingProposals()
-  private readonly transfer: RaftEngineTransfer
+  private readonly transfer: Transfer
   /** Appended in this round, not durable yet. */
   private appended: Array<{ readonly position: Position.Position; readonly resume: AppendResume }> =
     []
@@ -73,13 +73,13 @@ export class RaftEngineDriver {
   constructor(parts: Parts) {
     const { applier, settings } = parts
     this.parts = parts
-    this.writer = new RaftEngineWriter({ ...parts, leadership: this.leadership })
+    this.writer = new Writer({ ...parts, leadership: this.leadership })
     this.members = new RaftEngineMembers(parts)
     this.nextProposalId = parts.firstProposalId
     this.encryption = new EncryptionReport(parts.telemetry, applier)
     this.guard = new AppendGuard({ isCutOver: applier.sidecar.raftEnvelopeCutoverIndex !== 0 })
     this.received = new RaftEngineReceived(parts)
-    this.transfer = new RaftEngineTransfer(parts)
+    this.transfer = new Transfer(parts)
     this.reads = new PendingReads({
       firstRequestId: parts.firstReadId,
       countMax: settings.inboxCountMax,

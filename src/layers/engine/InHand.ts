@@ -6,13 +6,13 @@
  * a step threw or the loop was interrupted; one that is told twice how it ended.
  * Proof: `test/layers/engine/InHand.test.ts`.
  */
-import type { RaftEngineDriver } from "./Driver.ts"
+import type { Driver } from "./Driver.ts"
 import type { Input } from "./Input.ts"
 
 const nothing: ReadonlyArray<Input> = []
 
 /** Mutable: one per engine, driven by its single fibre. */
-export class RaftEngineInHand {
+export class InHand {
   private inputs = nothing
   private acceptedCount = 0
 
@@ -22,7 +22,7 @@ export class RaftEngineInHand {
   }
 
   /** If one makes this throw, that one and those after it stay here. */
-  acceptAll(driver: Pick<RaftEngineDriver, "accept">): void {
+  acceptAll(driver: Pick<Driver, "accept">): void {
     const { inputs } = this
     for (; this.acceptedCount < inputs.length; this.acceptedCount += 1) {
       driver.accept(inputs[this.acceptedCount]!)

@@ -17,7 +17,7 @@ interface Moment {
 }
 
 /** Mutable: one per engine. */
-export class RaftEngineMoments {
+export class Moments {
   /** Wakes the engine's timer, which may be resting. */
   onAsked: () => void = () => {}
   private waiting: ReadonlyArray<Moment> = []

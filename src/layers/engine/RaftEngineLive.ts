@@ -1,9 +1,9 @@
 /**
- * The engine: one fibre that loops over the rounds of `RaftEngineRound`, one bounded inbox, and how it
+ * The engine: one fibre that loops over the rounds of `Round`, one bounded inbox, and how it
  * begins and ends (SPEC §9–§13).
  *
  * Everything that takes time, waits or may fail in the world is here and in the round; what is decided
- * is in `RaftEngineDriver`. What must never happen: somebody who waits and is told nothing. No promise,
+ * is in `Driver`. What must never happen: somebody who waits and is told nothing. No promise,
  * timer, clock or randomness but through a service, so that a simulated scheduler can run it.
  * Proof: `test/layers/engine/RaftEngine.test.ts`, `test/simulation/`.
  */
@@ -55,11 +55,11 @@ import { StateStore } from "../../services/storage/StateStore.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import { attempt } from "../SynchronousFailure.ts"
 import * as WorkTurn from "../WorkTurn.ts"
-import { RaftEngineDriver } from "./Driver.ts"
-import { RaftEngineInHand } from "./InHand.ts"
+import { Driver } from "./Driver.ts"
+import { InHand } from "./InHand.ts"
 import type { Input, Question, RegisterWriterResume } from "./Input.ts"
-import { RaftEngineMoments } from "./Moments.ts"
-import { RaftEngineReplay } from "./Replay.ts"
+import { Moments } from "./Moments.ts"
+import { Replay } from "./Replay.ts"
 import { type Machinery, makeRound } from "./Round.ts"
 import * as Snapshots from "./Snapshots.ts"
 import * as Ticks from "./Ticks.ts"
@@ -70,14 +70,14 @@ const make = Effect.gen(function* () {
   const { tickMillis, inboxCountMax } = yield* NodeConfig
   const { counters, depths, report } = yield* Telemetry
   const inbox = yield* Queue.dropping<Input>(inboxCountMax)
-  const moments = new RaftEngineMoments()
+  const moments = new Moments()
   const transport = yield* Transport
   const failure = yield* Deferred.make<never, EngineFailure>()
   const raft = yield* makeCore
   const { driver, replay } = yield* makeDriver(raft)
   depths.inboxCount = () => Queue.sizeUnsafe(inbox)
   yield* reportOpened(raft)
-  const parts = { driver, inbox, inHand: new RaftEngineInHand(), failure, moments, replay }
+  const parts = { driver, inbox, inHand: new InHand(), failure, moments, replay }
   const { halted, onExit } = makeEnd({ ...parts, report })
   /** Waits for the driver's answer, which comes in any case once the input is in the inbox. */
   const ask = <A, E>(
@@ -172,12 +172,12 @@ const leaderless = (status: Status): Status => ({
 
 /** Whoever still waits is told, and only then that the engine has stopped. */
 const makeEnd = (parts: {
-  readonly driver: RaftEngineDriver
+  readonly driver: Driver
   readonly inbox: Queue.Queue<Input>
-  readonly inHand: RaftEngineInHand
+  readonly inHand: InHand
   readonly failure: Deferred.Deferred<never, EngineFailure>
-  readonly moments: RaftEngineMoments
-  readonly replay: RaftEngineReplay
+  readonly moments: Moments
+  readonly replay: Replay
   readonly report: (event: NodeEvent) => void
 }) => {
   const { driver, failure, inbox, inHand, moments, replay, report } = parts
@@ -222,7 +222,7 @@ const makeProgress = Effect.map(Applier, (applier) => {
 
 /** What peers send waits in the inbox, as far as there is room. */
 const makeReceiver = (parts: {
-  readonly driver: RaftEngineDriver
+  readonly driver: Driver
   readonly inbox: Queue.Queue<Input>
   readonly counters: Counters
 }): Receiver => {
@@ -315,7 +315,7 @@ const makeDriver = Effect.fnUntraced(function* (raft: Raft) {
   const applier = yield* Applier
   const csprng = yield* Csprng
   const { reader } = yield* RaftLogStore
-  const driver = new RaftEngineDriver({
+  const driver = new Driver({
     raft,
     applier,
     opening: yield* Opening,
@@ -328,12 +328,12 @@ const makeDriver = Effect.fnUntraced(function* (raft: Raft) {
     firstReadId: csprng.bytes(8).readBigUInt64BE()
   })
   yield* findMarkers(driver, reader, applier.position.index)
-  return { driver, replay: new RaftEngineReplay({ raft, driver, applier }) }
+  return { driver, replay: new Replay({ raft, driver, applier }) }
 })
 
 /** The markers already in the log above the applied index (SPEC §10), read in bounded pieces. */
 const findMarkers = Effect.fnUntraced(function* (
-  driver: RaftEngineDriver,
+  driver: Driver,
   reader: RaftLogStore["Service"]["reader"],
   applied: LogIndex
 ) {

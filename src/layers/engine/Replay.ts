@@ -11,15 +11,15 @@ import * as Latch from "effect/Latch"
 import * as Membership from "../../domain/raft/Membership.ts"
 import type { Raft } from "../../domain/raft/Raft.ts"
 import type { Applier } from "../../services/engine/Applier.ts"
-import type { RaftEngineDriver } from "./Driver.ts"
+import type { Driver } from "./Driver.ts"
 
 export interface Parts {
   readonly raft: Raft
   readonly applier: Applier["Service"]
-  readonly driver: RaftEngineDriver
+  readonly driver: Driver
 }
 
-export class RaftEngineReplay {
+export class Replay {
   private readonly parts: Parts
   private readonly latch = Latch.makeUnsafe(false)
   private isOver = false

@@ -11,9 +11,9 @@ import type { KeyId } from "../../domain/Ids.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as DekRotation from "../encryption/DekRotation.ts"
 import { attempt } from "../SynchronousFailure.ts"
-import type { RaftEngineDriver } from "./Driver.ts"
+import type { Driver } from "./Driver.ts"
 
-export const makeRotate = Effect.fnUntraced(function* (driver: RaftEngineDriver) {
+export const makeRotate = Effect.fnUntraced(function* (driver: Driver) {
   const drawn = yield* DekRotation.makeDrawn
   const { report } = yield* Telemetry
   return (keyId: KeyId) =>

@@ -31,23 +31,23 @@ import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as MonotonicClock from "../MonotonicClock.ts"
 import { attempt } from "../SynchronousFailure.ts"
 import * as WorkTurn from "../WorkTurn.ts"
-import type { RaftEngineDriver } from "./Driver.ts"
-import type { RaftEngineInHand } from "./InHand.ts"
+import type { Driver } from "./Driver.ts"
+import type { InHand } from "./InHand.ts"
 import type { Input } from "./Input.ts"
-import type { RaftEngineMoments } from "./Moments.ts"
-import type { RaftEngineReplay } from "./Replay.ts"
+import type { Moments } from "./Moments.ts"
+import type { Replay } from "./Replay.ts"
 import { makeRotate } from "./Rotation.ts"
 import { makeInstall } from "./Snapshots.ts"
 
 /** What one round works on. */
 export interface Machinery {
   readonly raft: Raft
-  readonly driver: RaftEngineDriver
-  readonly replay: RaftEngineReplay
+  readonly driver: Driver
+  readonly replay: Replay
   readonly inbox: Queue.Queue<Input>
-  readonly inHand: RaftEngineInHand
+  readonly inHand: InHand
   readonly held: HeldThread
-  readonly moments: RaftEngineMoments
+  readonly moments: Moments
   /** Takes an `InstallSnapshot`, whose content goes beside it. Its end comes as an input. */
   readonly sendSnapshot: (message: InstallSnapshot) => void
 }
@@ -161,7 +161,7 @@ const makeWrite = Effect.fnUntraced(function* (held: HeldThread) {
  * Applies committed entries in order, and answers each before the next run (SPEC §11). A run holds the
  * thread for a few milliseconds, but an entry is applied whole.
  */
-const makeApply = Effect.fnUntraced(function* (driver: RaftEngineDriver, turn: WorkTurn.WorkTurn) {
+const makeApply = Effect.fnUntraced(function* (driver: Driver, turn: WorkTurn.WorkTurn) {
   const applier = yield* Applier
   const clock = yield* Clock.Clock
   const keystore = yield* Keystore

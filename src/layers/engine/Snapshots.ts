@@ -22,7 +22,7 @@ import { type Receiver, Transport } from "../../services/peer/Transport.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
-import type { RaftEngineDriver } from "./Driver.ts"
+import type { Driver } from "./Driver.ts"
 import type { Input, Question } from "./Input.ts"
 import * as SnapshotInstall from "./SnapshotInstall.ts"
 import * as SnapshotSource from "./SnapshotSource.ts"
@@ -77,7 +77,7 @@ type Ask = <A, E>(
  * Takes in what a leader sends. Once the snapshot is handed to the loop this waits for it, whatever ends
  * the connection: with the scope the state that is to be installed would go.
  */
-export const makeReceive = Effect.fnUntraced(function* (driver: RaftEngineDriver, ask: Ask) {
+export const makeReceive = Effect.fnUntraced(function* (driver: Driver, ask: Ask) {
   const { clusterId, groupId } = yield* Opening
   const store = yield* StateStore
   const { report } = yield* Telemetry
@@ -107,7 +107,7 @@ export const makeReceive = Effect.fnUntraced(function* (driver: RaftEngineDriver
 })
 
 /** Installs what the core has taken over: first the keys, then the log and the state, then the rest. */
-export const makeInstall = Effect.fnUntraced(function* (driver: RaftEngineDriver) {
+export const makeInstall = Effect.fnUntraced(function* (driver: Driver) {
   const applier = yield* Applier
   const keystore = yield* Keystore
   const log = yield* RaftLogStore

@@ -16,7 +16,7 @@ interface Parts {
   readonly settings: { readonly electionTicks: number }
 }
 
-export class RaftEngineTransfer {
+export class Transfer {
   /** Ticks, learns who leads, and tells who waits when the node stops. */
   readonly pending = new PendingTransfer()
   private readonly parts: Parts

@@ -37,7 +37,7 @@ export interface Parts {
   readonly leadership: Leadership
 }
 
-export class RaftEngineWriter {
+export class Writer {
   private readonly parts: Parts
   /** Refused in this opening, so for all of it. */
   private refusedFor: RenouncedReason | undefined = undefined

@@ -24,7 +24,7 @@ import * as KvHttpApi from "./KvHttpApi.ts"
 import * as KvHttpHandlers from "./KvHttpHandlers.ts"
 import * as LoopbackServer from "./LoopbackServer.ts"
 import * as HttpTickets from "./Tickets.ts"
-import * as HttpTokens from "./Tokens.ts"
+import * as Tokens from "./Tokens.ts"
 
 /** Of one token; a watch is under way until its client leaves. */
 const requestsMax = shareOf(LoopbackServer.connectionsMax)
@@ -33,9 +33,9 @@ type Answered<A, E, R> = Effect.Effect<A, E | KvHttpApi.NotNow, R>
 
 /** Answers unless the token has its share of requests under way. */
 const makeShares = () => {
-  const counts = new Map<HttpTokens.Token, number>()
-  const countOf = (token: HttpTokens.Token) => counts.get(token) ?? 0
-  return <A, E, R>(token: HttpTokens.Token, answered: Effect.Effect<A, E, R>) =>
+  const counts = new Map<Tokens.Token, number>()
+  const countOf = (token: Tokens.Token) => counts.get(token) ?? 0
+  return <A, E, R>(token: Tokens.Token, answered: Effect.Effect<A, E, R>) =>
     Effect.flatMap(HttpServerRequest.HttpServerRequest, (request): Answered<A, E, R> => {
       if (countOf(token) >= requestsMax) {
         const message = `${token.name} has ${requestsMax} requests under way: wait until some are answered, or give each program a token of its own`
@@ -51,7 +51,7 @@ const makeShares = () => {
 }
 
 /** By the role of its operation. An endpoint that has none is for administrators, and so for no token. */
-const mayAsk = ({ mayWrite }: HttpTokens.Token, endpoint: string): boolean =>
+const mayAsk = ({ mayWrite }: Tokens.Token, endpoint: string): boolean =>
   Access.includes(
     mayWrite ? "write" : "read",
     Operations.clientRoleOf(KvHttpApi.operations[endpoint] ?? "")
@@ -60,12 +60,12 @@ const mayAsk = ({ mayWrite }: HttpTokens.Token, endpoint: string): boolean =>
 const noToken = (message: string) =>
   Effect.fail(new KvHttpApi.NoToken({ error: "NoToken", message }))
 
-const callers = (tokens: ReadonlyArray<HttpTokens.Token>) =>
+const callers = (tokens: ReadonlyArray<Tokens.Token>) =>
   Layer.effect(
     KvHttpApi.Caller,
     Effect.map(HttpTickets.HttpTickets, (tickets) => {
       const withinShare = makeShares()
-      const answeredTo = <A, E, R>(token: HttpTokens.Token, answered: Effect.Effect<A, E, R>) =>
+      const answeredTo = <A, E, R>(token: Tokens.Token, answered: Effect.Effect<A, E, R>) =>
         withinShare(token, Effect.provideService(answered, KvHttpApi.CallerToken, token))
       return {
         ticket: (answered, { credential, endpoint }) => {
@@ -77,7 +77,7 @@ const callers = (tokens: ReadonlyArray<HttpTokens.Token>) =>
         },
         // Asked last, so that its refusal is the one that is told.
         token: (answered, { credential, endpoint }) => {
-          const token = HttpTokens.find(tokens, Redacted.value(credential))
+          const token = Tokens.find(tokens, Redacted.value(credential))
           if (token === undefined) {
             return noToken(
               endpoint.identifier === "watch"
@@ -135,7 +135,7 @@ const withWholeNames = HttpMiddleware.make((answered) =>
 
 export interface Options {
   readonly listen: Endpoint.Endpoint
-  readonly tokens: ReadonlyArray<HttpTokens.Token>
+  readonly tokens: ReadonlyArray<Tokens.Token>
   /** By which a proxy asks, beside the names of this machine. */
   readonly hostNames: ReadonlyArray<string>
 }

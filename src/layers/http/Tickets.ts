@@ -10,31 +10,31 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as MonotonicClock from "../MonotonicClock.ts"
-import * as HttpTokens from "./Tokens.ts"
+import * as Tokens from "./Tokens.ts"
 
 export const lifeSeconds = 60
 /** Of one token; then the oldest goes. */
 export const countMax = 64
 
 interface Ticket {
-  readonly token: HttpTokens.Token
+  readonly token: Tokens.Token
   readonly untilMillis: number
 }
 
 export class HttpTickets extends Context.Service<
   HttpTickets,
   {
-    readonly issue: (token: HttpTokens.Token) => { ticket: string; seconds: number }
+    readonly issue: (token: Tokens.Token) => { ticket: string; seconds: number }
     /** Whose it is, while it is valid. */
-    readonly find: (shown: string) => HttpTokens.Token | undefined
+    readonly find: (shown: string) => Tokens.Token | undefined
   }
 >()("sealog/http/HttpTickets") {}
 
 const make = Effect.map(MonotonicClock.now, (nowMillis) => {
   /** By their hashes, the oldest first. */
   const tickets = new Map<string, Ticket>()
-  const keyOf = (ticket: string) => HttpTokens.hashOf(ticket).toString("hex")
-  const forget = (token: HttpTokens.Token) => {
+  const keyOf = (ticket: string) => Tokens.hashOf(ticket).toString("hex")
+  const forget = (token: Tokens.Token) => {
     const now = nowMillis()
     for (const [key, { untilMillis }] of tickets) if (untilMillis <= now) tickets.delete(key)
     const own = [...tickets].filter(([, ticket]) => ticket.token === token)
@@ -43,7 +43,7 @@ const make = Effect.map(MonotonicClock.now, (nowMillis) => {
   return HttpTickets.of({
     issue: (token) => {
       forget(token)
-      const ticket = HttpTokens.draw()
+      const ticket = Tokens.draw()
       tickets.set(keyOf(ticket), { token, untilMillis: nowMillis() + 1_000 * lifeSeconds })
       return { ticket, seconds: lifeSeconds }
     },

@@ -24,17 +24,17 @@ import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { NodeIdentity } from "../../services/storage/NodeIdentity.ts"
 import { PeerRequests } from "../socket/PeerRequests.ts"
 import type { PeerIdentity } from "./Identity.ts"
-import * as PeerIntroduced from "./Introduced.ts"
+import * as Introduced from "./Introduced.ts"
 import type { PeerSocket } from "./Socket.ts"
 import type { PeerTable } from "./Table.ts"
-import * as PeerTransfer from "./Transfer.ts"
+import * as Transfer from "./Transfer.ts"
 
 export const make = Effect.fnUntraced(function* (table: PeerTable, identity: PeerIdentity) {
   const { peerConnectTimeoutMillis, peerStallMillis, snapshotTransfersMax } = yield* NodeConfig
   const introduced = yield* makeIntroduced
   const challenged = yield* makeChallenged(table)
   const requested = yield* makeRequested(table, identity)
-  const slots = new PeerTransfer.TransferSlots(snapshotTransfersMax)
+  const slots = new Transfer.TransferSlots(snapshotTransfersMax)
 
   const heard = Effect.fnUntraced(function* (socket: PeerSocket, hello: Handshake.Greeting) {
     const { node } = hello
@@ -58,7 +58,7 @@ export const make = Effect.fnUntraced(function* (table: PeerTable, identity: Pee
     socket.trust(Limits.snapshotFrameBytesMax + 1)
     const ends = { from, to: identity.memberId }
     socket.send("welcome", identity.welcomeOf(greeting, node, socket))
-    yield* PeerTransfer.receive(socket, ends, snapshot, { stallMillis: peerStallMillis })
+    yield* Transfer.receive(socket, ends, snapshot, { stallMillis: peerStallMillis })
   }, Effect.scoped)
   const greeted = Effect.fnUntraced(function* (socket: PeerSocket, { body, type }: Frame) {
     const greeting = Handshake.decode(body)
@@ -116,7 +116,7 @@ const makeIntroduced = Effect.gen(function* () {
   const door = yield* makeDoor
   const own = Option.getOrUndefined(yield* Effect.serviceOption(NodeIdentity))
   return (socket: PeerSocket, frame: Frame) => {
-    const answer = PeerIntroduced.answerTo(frame, socket, door, own)
+    const answer = Introduced.answerTo(frame, socket, door, own)
     if (answer === undefined) return undefined
     socket.endWith(answer.type, answer.body)
     return taken(socket, peerConnectTimeoutMillis)
@@ -124,7 +124,7 @@ const makeIntroduced = Effect.gen(function* () {
 })
 
 /** Founders, and who was invited, prove that; the others are let in by an operator, on this machine. */
-const makeDoor: Effect.Effect<PeerIntroduced.Door, never, Introductions> = Effect.gen(function* () {
+const makeDoor: Effect.Effect<Introduced.Door, never, Introductions> = Effect.gen(function* () {
   const { answer } = yield* Introductions
   const own = Option.getOrUndefined(yield* Effect.serviceOption(NodeIdentity))
   const invitations = Option.getOrUndefined(yield* Effect.serviceOption(Invitations))

@@ -17,19 +17,19 @@ import * as Handshake from "../../domain/peer/Handshake.ts"
 import type { Signature } from "../../domain/peer/Signature.ts"
 import type { Peer } from "../../services/peer/Transport.ts"
 import { PeerSocket } from "./Socket.ts"
-import * as PeerTls from "./Tls.ts"
+import * as Tls from "./Tls.ts"
 
 /** How this node greets, and whom it believes. */
 export interface Manners {
   /** What this node says of itself to the peer, once it knows where it serves clients. */
   readonly greetingTo: (peer: Peer["id"]) => Effect.Effect<Handshake.Greeting>
   /** What this node shows to the peer; `undefined` if the two talk in clear. */
-  readonly keysFor: (peer: Peer) => PeerTls.Keys | undefined
+  readonly keysFor: (peer: Peer) => Tls.Keys | undefined
   /**
    * The peer refused these keys: it may have applied less than this node, or more, and know its other key.
    * `undefined` if there is none.
    */
-  readonly otherKeysFor: (peer: Peer, refused: PeerTls.Keys) => PeerTls.Keys | undefined
+  readonly otherKeysFor: (peer: Peer, refused: Tls.Keys) => Tls.Keys | undefined
   /** What speaks for this node where it is not known yet. */
   readonly vouchers: () => ReadonlyArray<Signature>
   /**
@@ -51,7 +51,7 @@ export const failure = (
 /** A connection, closed with the scope; behind a handshake if there are keys for one. */
 export const dialled = (
   address: Endpoint.Endpoint,
-  keys?: PeerTls.Keys
+  keys?: Tls.Keys
 ): Effect.Effect<PeerSocket, PeerConnectionFailure, Scope.Scope> => {
   const dialling = Effect.sync(() => {
     const { host, port } = address
@@ -63,7 +63,7 @@ export const dialled = (
       Deferred.doneUnsafe(opened, Effect.fail(failure(address, "connect", cause)))
     })
     socket.once(secret === undefined ? "connect" : "secureConnect", () => {
-      const pin = secret && PeerTls.pinOf(secret)
+      const pin = secret && Tls.pinOf(secret)
       Deferred.doneUnsafe(opened, Effect.succeed(new PeerSocket(socket, pin)))
     })
     return { socket, opened }
@@ -107,10 +107,7 @@ export const greeted = (
   manners: Manners
 ): ReturnType<ReturnType<typeof greetedBy>> => {
   const greet = greetedBy(type, peer, manners)
-  const greetWith = (
-    keys: PeerTls.Keys | undefined,
-    changesLeft: number
-  ): ReturnType<typeof greet> =>
+  const greetWith = (keys: Tls.Keys | undefined, changesLeft: number): ReturnType<typeof greet> =>
     Effect.catchTag(greet(keys), "PeerRefused", (refusal) => {
       const isOfKey = refusal.reason === "otherKey" || refusal.reason === "notVouched"
       const mayChange = isOfKey && changesLeft > 0 && keys !== undefined
@@ -125,7 +122,7 @@ const greetedBy = (
   peer: Peer,
   { greetingTo, vouchers, welcomed }: Manners
 ) =>
-  Effect.fnUntraced(function* (keys: PeerTls.Keys | undefined) {
+  Effect.fnUntraced(function* (keys: Tls.Keys | undefined) {
     const own = yield* greetingTo(peer.id)
     const socket = yield* dialled(peer.address, keys)
     // Another node learns nothing, not even who asks.

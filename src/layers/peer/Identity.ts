@@ -17,7 +17,7 @@ import * as MonotonicClock from "../MonotonicClock.ts"
 import type { Manners } from "./Dial.ts"
 import type { PeerSocket } from "./Socket.ts"
 import type { PeerTable } from "./Table.ts"
-import * as PeerTls from "./Tls.ts"
+import * as Tls from "./Tls.ts"
 import * as PeerTrust from "./Trust.ts"
 
 export interface PeerIdentity extends Manners {
@@ -49,7 +49,7 @@ export const make = Effect.fnUntraced(function* ({ clientEndpoint, table }: Opti
     yield* Opening
   const openings = yield* PeerOpenings
   const { report } = yield* Telemetry
-  const keys = yield* PeerTls.ownKeys
+  const keys = yield* Tls.ownKeys
   const trust = yield* PeerTrust.make(table)
   let address = ""
   const local: Handshake.Local = {
@@ -95,13 +95,13 @@ export const make = Effect.fnUntraced(function* ({ clientEndpoint, table }: Opti
     keysFor: ({ id, pin }) => {
       // One that dials by TLS has applied what gave it a pin, which this node may have yet to do.
       if (keys === undefined || (pin === undefined && !table().isSecret(id))) return undefined
-      return PeerTls.diallingFor(keys.current(), pin)
+      return Tls.diallingFor(keys.current(), pin)
     },
     otherKeysFor: ({ pin }, { secureContext }) => {
       const other = [keys?.other(), keys?.current()].find(
         (each) => each !== undefined && each.secureContext !== secureContext
       )
-      return other && PeerTls.diallingFor(other, pin)
+      return other && Tls.diallingFor(other, pin)
     },
     judge,
     reachedAt: (bound) => {

@@ -16,7 +16,7 @@ import { invariant } from "../../domain/Invariant.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import * as NameLookup from "../socket/NameLookup.ts"
 import { PeerSocket } from "./Socket.ts"
-import * as PeerTls from "./Tls.ts"
+import * as Tls from "./Tls.ts"
 
 /** Listens until the scope closes; returns the address that was bound. */
 export const listen = Effect.fnUntraced(function* (
@@ -24,13 +24,13 @@ export const listen = Effect.fnUntraced(function* (
   accept: (socket: PeerSocket) => Effect.Effect<unknown>
 ): Effect.fn.Return<Endpoint.Endpoint, ListenFailure, NodeConfig | Scope.Scope> {
   const { peerConnectionsMax, peerConnectTimeoutMillis } = yield* NodeConfig
-  const keys = yield* PeerTls.ownKeys
+  const keys = yield* Tls.ownKeys
   const context = yield* Effect.context<never>()
   const places = new Places(peerConnectionsMax)
   const isLocal = Endpoint.isLoopback(endpoint)
   const server = createServer((socket: Socket) => {
     if (!places.make()) return socket.destroy()
-    const served = PeerTls.accepted(socket, keys, isLocal).pipe(
+    const served = Tls.accepted(socket, keys, isLocal).pipe(
       Effect.timeoutOption(peerConnectTimeoutMillis),
       Effect.flatMap(
         Option.match({

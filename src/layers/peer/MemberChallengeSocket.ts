@@ -15,17 +15,17 @@ import type * as Endpoint from "../../domain/Endpoint.ts"
 import type { Pin } from "../../domain/Ids.ts"
 import * as Handshake from "../../domain/peer/Handshake.ts"
 import { MemberChallenge } from "../../services/peer/MemberChallenge.ts"
-import * as PeerDial from "./Dial.ts"
-import * as PeerTls from "./Tls.ts"
+import * as Dial from "./Dial.ts"
+import * as Tls from "./Tls.ts"
 
 const asked = (
   { address, pin }: { readonly address: Endpoint.Endpoint; readonly pin?: Pin | undefined },
   challenge: Challenge.Challenge,
-  keys: PeerTls.Keys | undefined
+  keys: Tls.Keys | undefined
 ): Effect.Effect<CapabilityAnswer.CapabilityAnswer, UnreachableDetail> =>
   Effect.gen(function* () {
     const socket = yield* Effect.mapError(
-      PeerDial.dialled(address, pin && keys && PeerTls.diallingFor(keys, pin)),
+      Dial.dialled(address, pin && keys && Tls.diallingFor(keys, pin)),
       () => "noConnection" as const
     )
     if (!Handshake.isKeyOf({ pin }, socket.pin)) return yield* Effect.fail("otherKey" as const)
@@ -49,7 +49,7 @@ const asked = (
 
 export const layer: Layer.Layer<MemberChallenge> = Layer.effect(
   MemberChallenge,
-  Effect.map(PeerTls.ownKeys, (keys) => ({
+  Effect.map(Tls.ownKeys, (keys) => ({
     ask: ({ address, pin }, challenge) => {
       if (address === undefined) return Effect.fail("noAddress")
       // Whoever does not know the key of this node says nothing, and may know its other one.

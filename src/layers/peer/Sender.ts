@@ -20,13 +20,13 @@ import type { NodeSettings } from "../../services/node/NodeConfig.ts"
 import type { Connection, Peer } from "../../services/peer/Transport.ts"
 import * as MonotonicClock from "../MonotonicClock.ts"
 import * as Silence from "../socket/Silence.ts"
-import * as PeerDial from "./Dial.ts"
+import * as Dial from "./Dial.ts"
 import type { PeerSocket } from "./Socket.ts"
 
 const noMessages = PeerMessages.encode([])
 
 /** What a sender works with. */
-export interface Parts extends PeerDial.Manners {
+export interface Parts extends Dial.Manners {
   readonly settings: NodeSettings
   readonly unreachable: () => void
   /** What has come from the peer in this opening of its, if that speaks in every beat. */
@@ -108,11 +108,11 @@ export class PeerSender {
   }
 
   /** One connection, from dialling to its end. */
-  private get session(): Effect.Effect<void, PeerDial.DialFailure, Scope.Scope> {
+  private get session(): Effect.Effect<void, Dial.DialFailure, Scope.Scope> {
     const { peerConnectTimeoutMillis } = this.parts.settings
     return Effect.gen({ self: this }, function* () {
-      const { node, socket } = yield* PeerDial.greeted("hello", this.peer, this.parts).pipe(
-        PeerDial.inTime(this.peer.address, peerConnectTimeoutMillis)
+      const { node, socket } = yield* Dial.greeted("hello", this.peer, this.parts).pipe(
+        Dial.inTime(this.peer.address, peerConnectTimeoutMillis)
       )
       this.endpoint = node.endpoint === "" ? undefined : node.endpoint
       yield* Effect.acquireRelease(

@@ -17,7 +17,7 @@ import * as Frame from "../../domain/peer/Frame.ts"
 import * as Handshake from "../../domain/peer/Handshake.ts"
 import * as Introduction from "../../domain/peer/Introduction.ts"
 import * as Signature from "../../domain/peer/Signature.ts"
-import * as PeerTls from "./Tls.ts"
+import * as Tls from "./Tls.ts"
 
 const keepAliveMillis = 5_000
 
@@ -61,17 +61,17 @@ export class PeerSocket {
 
   /** Does the other end know what this release says to members? */
   get isCurrent(): boolean {
-    return PeerTls.isCurrent(this.socket)
+    return Tls.isCurrent(this.socket)
   }
 
   /** Of the key that this node has shown here. */
   get ownPin(): Pin | undefined {
-    return PeerTls.ownPinOf(this.socket)
+    return Tls.ownPinOf(this.socket)
   }
 
   /** What only the two ends of this connection know; `undefined` of one in clear. */
   get binding(): Buffer | undefined {
-    return PeerTls.bindingOf(this.socket)
+    return Tls.bindingOf(this.socket)
   }
 
   /** The first frame, or `undefined` if the connection is closed before it comes. */

@@ -24,13 +24,13 @@ import { type Peer, type Receiver, Transport } from "../../services/peer/Transpo
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import { PeerRequests } from "../socket/PeerRequests.ts"
 import * as PeerMetrics from "../telemetry/PeerMetrics.ts"
-import * as PeerAccept from "./Accept.ts"
-import * as PeerDial from "./Dial.ts"
+import * as Accept from "./Accept.ts"
+import * as Dial from "./Dial.ts"
 import * as PeerIdentity from "./Identity.ts"
-import * as PeerListener from "./Listener.ts"
+import * as Listener from "./Listener.ts"
 import { PeerSender } from "./Sender.ts"
 import { PeerTable, type RunningSender } from "./Table.ts"
-import * as PeerTransfer from "./Transfer.ts"
+import * as Transfer from "./Transfer.ts"
 
 export interface Options {
   /** Where this node listens; port 0 takes any. */
@@ -50,8 +50,8 @@ const make = Effect.fnUntraced(function* (options: Options) {
   })
   const startSender = yield* makeStartSender(identity, () => table)
   const table = new PeerTable(startSender)
-  const accept = yield* PeerAccept.make(table, identity)
-  const address = yield* PeerListener.listen(options.listen, accept)
+  const accept = yield* Accept.make(table, identity)
+  const address = yield* Listener.listen(options.listen, accept)
   identity.reachedAt(options.reachedAt ?? address)
   const sendSnapshot = yield* makeSendSnapshot(table, identity)
   yield* reachesForRequests(table, identity)
@@ -125,10 +125,10 @@ const makeSendSnapshot = Effect.fnUntraced(function* (
   identity: PeerIdentity.PeerIdentity
 ) {
   const { peerConnectTimeoutMillis, peerStallMillis, snapshotTransfersMax } = yield* NodeConfig
-  const slots = new PeerTransfer.TransferSlots(snapshotTransfersMax)
+  const slots = new Transfer.TransferSlots(snapshotTransfersMax)
   const connected = (peer: Peer) =>
-    PeerDial.greeted("transfer", peer, identity).pipe(
-      PeerDial.inTime(peer.address, peerConnectTimeoutMillis),
+    Dial.greeted("transfer", peer, identity).pipe(
+      Dial.inTime(peer.address, peerConnectTimeoutMillis),
       Effect.catch((failure) => {
         if (failure._tag === "PeerRefused") identity.refused(failure)
         return Effect.fail(new SnapshotTransferFailure({ peer: peer.id, reason: "unreachable" }))
@@ -142,7 +142,7 @@ const makeSendSnapshot = Effect.fnUntraced(function* (
       }
       yield* slots.take(peer.id)
       const { socket } = yield* connected(peer)
-      yield* PeerTransfer.send(socket, message, bytes, { stallMillis: peerStallMillis })
+      yield* Transfer.send(socket, message, bytes, { stallMillis: peerStallMillis })
     }).pipe(Effect.scoped)
 })
 
@@ -156,8 +156,8 @@ const reachesForRequests = Effect.fnUntraced(function* (
   requests?.dialledBy((id) => {
     const peer = table.peerOf(id)
     if (peer?.pin === undefined) return undefined
-    const greeted = PeerDial.greeted("requests", peer, identity).pipe(
-      PeerDial.inTime(peer.address, peerConnectTimeoutMillis)
+    const greeted = Dial.greeted("requests", peer, identity).pipe(
+      Dial.inTime(peer.address, peerConnectTimeoutMillis)
     )
     return {
       at: peer.address,

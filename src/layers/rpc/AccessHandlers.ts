@@ -2,12 +2,12 @@
 import * as Effect from "effect/Effect"
 import { AccessApi } from "../../domain/api/AccessApi.ts"
 import { AccessAdmin } from "../../services/administration/AccessAdmin.ts"
-import * as RpcRequests from "./Requests.ts"
+import * as Requests from "./Requests.ts"
 
 export const layer = AccessApi.toLayer(
   Effect.gen(function* () {
     const admin = yield* AccessAdmin
-    const { serve } = yield* RpcRequests.make
+    const { serve } = yield* Requests.make
     return AccessApi.of({
       AccessList: () =>
         Effect.sync(() => {

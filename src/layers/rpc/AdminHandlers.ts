@@ -13,7 +13,7 @@ import { EncryptionAdmin } from "../../services/encryption/EncryptionAdmin.ts"
 import { EncryptionSurvey } from "../../services/encryption/EncryptionSurvey.ts"
 import { NodeStatus } from "../../services/node/NodeStatus.ts"
 import { FaultReport } from "../../services/telemetry/FaultReport.ts"
-import * as RpcRequests from "./Requests.ts"
+import * as Requests from "./Requests.ts"
 
 export const layer = AdminApi.toLayer(
   Effect.gen(function* () {
@@ -23,7 +23,7 @@ export const layer = AdminApi.toLayer(
     const node = yield* NodeStatus
     const report = yield* FaultReport
     const survey = yield* EncryptionSurvey
-    const { serve } = yield* RpcRequests.make
+    const { serve } = yield* Requests.make
 
     return AdminApi.of({
       AdminStatus: () => Effect.sync(node.read),

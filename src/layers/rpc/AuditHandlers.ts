@@ -11,7 +11,7 @@ import { Audit } from "../../services/cleanup/Audit.ts"
 import { AuditSurvey } from "../../services/cleanup/AuditSurvey.ts"
 import { KeyRetirement } from "../../services/cleanup/KeyRetirement.ts"
 import { RpcDrain } from "./Drain.ts"
-import * as RpcRequests from "./Requests.ts"
+import * as Requests from "./Requests.ts"
 
 /** How often it is looked whether the node is to stop. */
 const pauseMillis = 250
@@ -22,7 +22,7 @@ export const layer = AuditApi.toLayer(
     const survey = yield* AuditSurvey
     const retirement = yield* KeyRetirement
     const { isDraining } = yield* RpcDrain
-    const { serve } = yield* RpcRequests.make
+    const { serve } = yield* Requests.make
 
     const stopped = Effect.sleep(pauseMillis).pipe(
       Effect.repeat({ until: isDraining }),

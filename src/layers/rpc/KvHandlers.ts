@@ -17,12 +17,12 @@ import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
 import { AnswerRoom } from "./AnswerRoom.ts"
 import { ConnectionKind } from "./ConnectionKind.ts"
 import * as KvFrames from "./KvFrames.ts"
-import * as RpcRequests from "./Requests.ts"
+import * as Requests from "./Requests.ts"
 
 export const layer = KvApi.toLayer(
   Effect.gen(function* () {
     const store = yield* KvStore
-    const { serve } = yield* RpcRequests.make
+    const { serve } = yield* Requests.make
 
     return KvApi.of({
       KvPut: ({ key, lease, session: named, value }, request) =>

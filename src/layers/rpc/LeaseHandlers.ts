@@ -13,12 +13,12 @@ import { AccessAdmin } from "../../services/administration/AccessAdmin.ts"
 import { Leases } from "../../services/requests/Leases.ts"
 import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
 import { ConnectionKind } from "./ConnectionKind.ts"
-import * as RpcRequests from "./Requests.ts"
+import * as Requests from "./Requests.ts"
 
 export const layer = LeaseApi.toLayer(
   Effect.gen(function* () {
     const { grant, keepAlive, list, revoke } = yield* Leases
-    const { serve } = yield* RpcRequests.make
+    const { serve } = yield* Requests.make
     const access = yield* AccessAdmin
     const isAdministrator = (caller: Caller) =>
       caller._tag === "Client" && Access.grantOf(access.current(), caller.pin)?.role === "admin"

@@ -24,7 +24,7 @@ import { Newcomers } from "../../services/peer/Newcomers.ts"
 import { Replica } from "../../services/requests/Replica.ts"
 import { FreeSpace } from "../../services/storage/FreeSpace.ts"
 import { ConnectionKind } from "./ConnectionKind.ts"
-import * as RpcRequests from "./Requests.ts"
+import * as Requests from "./Requests.ts"
 
 export const layer = MemberApi.toLayer(
   Effect.gen(function* () {
@@ -34,7 +34,7 @@ export const layer = MemberApi.toLayer(
     const node = yield* NodeStatus
     const invitations = Option.getOrUndefined(yield* Effect.serviceOption(Invitations))
     const newcomers = Option.getOrUndefined(yield* Effect.serviceOption(Newcomers))
-    const { serve } = yield* RpcRequests.make
+    const { serve } = yield* Requests.make
     const standingOf = yield* makeStandingOf
     /** There is room for writes on its disk, and it campaigns when it is asked to. */
     const canLead = () => {

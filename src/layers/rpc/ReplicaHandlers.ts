@@ -19,9 +19,9 @@ import { NodeStatus } from "../../services/node/NodeStatus.ts"
 import { Replica } from "../../services/requests/Replica.ts"
 import { UnprovenRequest } from "../../services/rpc/UnprovenRequest.ts"
 import { ConnectionKind } from "./ConnectionKind.ts"
-import * as RpcRequests from "./Requests.ts"
+import * as Requests from "./Requests.ts"
 
-/** `RpcJudged` turns it into a failure. */
+/** `Authorization` turns it into a failure. */
 const clientsRefused = Effect.die(new AccessDenied({ reason: "members" }))
 /** A member that has yet to apply the pins asks again, and has them by then. */
 const onlyBetweenMembers = Effect.fail(new NotLeader({ leader: undefined }))
@@ -39,7 +39,7 @@ const unlessTooLarge = (result: Uint8Array): Effect.Effect<Uint8Array> =>
 export const layer = ReplicaApi.toLayer(
   Effect.gen(function* () {
     const replica = yield* Replica
-    const { serve } = yield* RpcRequests.make
+    const { serve } = yield* Requests.make
     const node = yield* NodeStatus
     const served: typeof serve = (received, request) =>
       Effect.withFiber((fiber) => {

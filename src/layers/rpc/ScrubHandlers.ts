@@ -2,12 +2,12 @@
 import * as Effect from "effect/Effect"
 import { ScrubApi } from "../../domain/api/ScrubApi.ts"
 import { ClusterScrub } from "../../services/cleanup/ClusterScrub.ts"
-import * as RpcRequests from "./Requests.ts"
+import * as Requests from "./Requests.ts"
 
 export const layer = ScrubApi.toLayer(
   Effect.gen(function* () {
     const { member, plan, readiness } = yield* ClusterScrub
-    const { serve } = yield* RpcRequests.make
+    const { serve } = yield* Requests.make
     return ScrubApi.of({
       ScrubReadiness: (_, request) => serve(request, Effect.sync(readiness)),
       ScrubPlan: (options, request) => serve(request, plan(options)),

@@ -1,5 +1,5 @@
 /**
- * Serves `SealogApi` to whoever comes in (`RpcDoors`).
+ * Serves `SealogApi` to whoever comes in (`Doors`).
  *
  * `disableFatalDefects` keeps a bug in one handler from failing the other calls of that client. The
  * layer is released first of all: it begins no further request, lets those begun finish, then closes
@@ -41,12 +41,12 @@ import type { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as AccessHandlers from "./AccessHandlers.ts"
 import * as AdminHandlers from "./AdminHandlers.ts"
 import * as AnswerRoom from "./AnswerRoom.ts"
-import * as RpcAhead from "./AnswersAhead.ts"
+import * as AnswersAhead from "./AnswersAhead.ts"
 import * as AuditHandlers from "./AuditHandlers.ts"
-import * as RpcJudged from "./Authorization.ts"
+import * as Authorization from "./Authorization.ts"
 import * as ClientConnections from "./ClientConnections.ts"
 import * as ClientShares from "./ClientShares.ts"
-import * as RpcDoors from "./Doors.ts"
+import * as Doors from "./Doors.ts"
 import * as RpcDrain from "./Drain.ts"
 import * as KvHandlers from "./KvHandlers.ts"
 import * as LeaseHandlers from "./LeaseHandlers.ts"
@@ -62,12 +62,12 @@ const ended = <E>(cause: Cause.Cause<E>) =>
     ? Effect.logDebug("a connection ended abruptly")
     : Effect.failCause(cause)
 
-const listening = (options: RpcDoors.Options) =>
+const listening = (options: Doors.Options) =>
   Layer.effect(
     SocketServer.SocketServer,
     Effect.gen(function* () {
       const withRoom = yield* AnswerRoom.make
-      const { address, run } = yield* RpcDoors.make(options)
+      const { address, run } = yield* Doors.make(options)
       return {
         address,
         run: (handler) => run((socket) => Effect.catchCause(withRoom(handler(socket)), ended))
@@ -96,7 +96,7 @@ const judged = Layer.effect(
       })
     )
   })
-).pipe(Layer.provide(RpcJudged.layer))
+).pipe(Layer.provide(Authorization.layer))
 
 const server = Layer.effectDiscard(
   Effect.gen(function* () {
@@ -107,7 +107,7 @@ const server = Layer.effectDiscard(
     yield* Effect.forkScoped(RpcServer.make(SealogApi, options))
   })
 ).pipe(
-  Layer.provide(Layer.provide(RpcAhead.layer, RpcServer.layerProtocolSocketServer)),
+  Layer.provide(Layer.provide(AnswersAhead.layer, RpcServer.layerProtocolSocketServer)),
   Layer.provide(RpcSerialization.layerSchemaBinary({ maxFrameSize: frameBytesMax })),
   Layer.provide([
     KvHandlers.layer,
@@ -146,7 +146,7 @@ const drainFirst = Layer.effectDiscard(
 /** Requires what users call (`NodeFront`), which rides out elections and forwards. */
 export const layer = (
   listen: Endpoint.Endpoint | undefined,
-  options: Omit<RpcDoors.Options, "listen"> = {}
+  options: Omit<Doors.Options, "listen"> = {}
 ): Layer.Layer<
   SocketServer.SocketServer,
   ListenFailure | ListenRefused,

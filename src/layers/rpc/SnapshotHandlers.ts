@@ -10,14 +10,14 @@ import { SnapshotApi } from "../../domain/api/SnapshotApi.ts"
 import { SnapshotSaver } from "../../services/engine/SnapshotSaver.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import * as RunningClock from "../RunningClock.ts"
-import * as RpcRequests from "./Requests.ts"
+import * as Requests from "./Requests.ts"
 
 export const layer = SnapshotApi.toLayer(
   Effect.gen(function* () {
     const { prove, save } = yield* SnapshotSaver
     const { clientStallMillis } = yield* NodeConfig
     const nowMillis = yield* RunningClock.now
-    const { serve } = yield* RpcRequests.make
+    const { serve } = yield* Requests.make
 
     /** Ends the request if its client has taken nothing for as long as it may. */
     const takenInTime = <A>(pieces: Stream.Stream<A>) =>

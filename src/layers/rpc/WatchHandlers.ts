@@ -15,12 +15,12 @@ import { NodeStatus } from "../../services/node/NodeStatus.ts"
 import { Watch } from "../../services/requests/Watch.ts"
 import { stillAllowed } from "../../services/rpc/RequestCaller.ts"
 import { RpcDrain } from "./Drain.ts"
-import * as RpcRequests from "./Requests.ts"
+import * as Requests from "./Requests.ts"
 
 export const layer = WatchApi.toLayer(
   Effect.gen(function* () {
     const { changes, keep } = yield* Watch
-    const { serve } = yield* RpcRequests.make
+    const { serve } = yield* Requests.make
     const allowed = Effect.flatten(stillAllowed)
     const over = yield* makeOver
     /** Costs little for each of many who hear of one change: no queue lies between. */

@@ -10,7 +10,7 @@ import { basename, dirname, join } from "node:path"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import { ListenFailure } from "../../domain/api/Errors.ts"
-import * as SocketDial from "./Dial.ts"
+import * as Dial from "./Dial.ts"
 
 export const fileName = "SOCKET"
 /** Less than the 107 that there may be: it is made at a longer one. */
@@ -60,5 +60,5 @@ export const listening = Effect.fnUntraced(function* <A, R>(
   return server
 })
 
-export const dialled = (path: string): SocketDial.Connect =>
-  Effect.flatMap(reached(path), (short) => SocketDial.inClear({ path: short }))
+export const dialled = (path: string): Dial.Connect =>
+  Effect.flatMap(reached(path), (short) => Dial.inClear({ path: short }))

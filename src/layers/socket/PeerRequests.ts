@@ -13,12 +13,12 @@ import * as Layer from "effect/Layer"
 import type * as Scope from "effect/Scope"
 import * as Endpoint from "../../domain/Endpoint.ts"
 import type { MemberId, Pin } from "../../domain/Ids.ts"
-import type * as SocketDial from "./Dial.ts"
+import type * as Dial from "./Dial.ts"
 
 /** A way to the services of another member; the connection closes with the scope. */
 export interface Way {
   readonly at: Endpoint.Endpoint
-  readonly connect: SocketDial.Connect
+  readonly connect: Dial.Connect
   /** What this node shows there, the same object as long as it is the same, and whom it expects. */
   readonly keys?: { readonly own: object | undefined; readonly expected: Pin }
 }

@@ -15,7 +15,7 @@ export class SharedSealing extends Context.Service<
     readonly mode: Mode | undefined
     /** Snapshots wait for this, or they would seal rejected rows for the next opening to accept. */
     readonly accepted: Latch.Latch
-    /** The state of the database at the opening. `SharedStores` sets both fields. */
+    /** The state of the database at the opening. `database-log/Stores` sets both fields. */
     readonly stored: { hasSealedSnapshot: boolean; firstIndex: number }
   }
 >()("sealog/SharedSealing") {}

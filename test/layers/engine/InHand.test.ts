@@ -11,7 +11,7 @@ import { LogCorrupted } from "../../../src/domain/log/Errors.ts"
 import * as Payload from "../../../src/domain/log/Payload.ts"
 import * as MembershipChange from "../../../src/domain/raft/MembershipChange.ts"
 import * as Raft from "../../../src/domain/raft/Raft.ts"
-import { RaftEngineInHand } from "../../../src/layers/engine/InHand.ts"
+import { InHand } from "../../../src/layers/engine/InHand.ts"
 import type { Input } from "../../../src/layers/engine/Input.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
 import { type MakeCore, RaftCore } from "../../../src/services/engine/RaftCore.ts"
@@ -102,7 +102,7 @@ describe("what is in hand", () => {
   const inputs = [1, 2, 3].map(unreachable)
 
   it("is what is taken, until it is accepted; what throws is given up with what came after it", () => {
-    const inHand = new RaftEngineInHand()
+    const inHand = new InHand()
     const accepted: Array<Input> = []
     const accept = (input: Input) => void accepted.push(input)
     inHand.take(inputs)

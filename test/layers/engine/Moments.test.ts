@@ -3,7 +3,7 @@ import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { StateWriteFailure } from "../../../src/domain/state/Errors.ts"
-import { RaftEngineMoments } from "../../../src/layers/engine/Moments.ts"
+import { Moments } from "../../../src/layers/engine/Moments.ts"
 import { settled, start } from "../../support/Fibers.ts"
 
 describe("RaftEngineMoments", () => {
@@ -11,7 +11,7 @@ describe("RaftEngineMoments", () => {
     "does all of it in order, in the fibre of the loop, and tells each what came of it",
     () =>
       Effect.gen(function* () {
-        const moments = new RaftEngineMoments()
+        const moments = new Moments()
         const done: Array<number> = []
         const work = (number: number) =>
           Effect.sync(() => {
@@ -30,7 +30,7 @@ describe("RaftEngineMoments", () => {
 
   it.effect("a failure ends the loop; everybody who asked is told, and who comes later", () =>
     Effect.gen(function* () {
-      const moments = new RaftEngineMoments()
+      const moments = new Moments()
       const failure = new StateWriteFailure({ operation: "stage", cause: "no space" })
       const asked = [
         yield* start(Effect.flip(moments.ask(Effect.fail(failure)))),

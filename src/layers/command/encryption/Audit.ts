@@ -11,10 +11,10 @@ import type { AuditedMember, ClusterAudit } from "../../../domain/api/AuditApi.t
 import * as MemberAudit from "../../../domain/audit/MemberAudit.ts"
 import type * as RpcClientSocket from "../../client/RpcClientSocket.ts"
 import * as RpcConnection from "../../wire/Connection.ts"
-import * as CommandClient from "../Client.ts"
+import * as Client from "../Client.ts"
 import { AnswerIsNo } from "../Failure.ts"
 import * as MemberProgress from "../MemberProgress.ts"
-import * as CommandOutput from "../Output.ts"
+import * as Output from "../Output.ts"
 import * as Progress from "../Progress.ts"
 import * as AuditTable from "./AuditTable.ts"
 
@@ -79,10 +79,10 @@ export const audited = Effect.fnUntraced(function* (client: RpcClientSocket.Clie
 
 export const command = Command.make(
   "audit",
-  CommandClient.flags,
+  Client.flags,
   Effect.fnUntraced(function* (given) {
-    const answer = yield* audited(yield* CommandClient.connect(given))
-    yield* CommandOutput.answer(answer)
+    const answer = yield* audited(yield* Client.connect(given))
+    yield* Output.answer(answer)
     if (!isClean(answer.found)) return yield* new AnswerIsNo()
   }, Effect.scoped)
 ).pipe(Command.withDescription("Count what is in clear in the files of every member, and say why"))

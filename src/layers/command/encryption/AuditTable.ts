@@ -8,7 +8,7 @@ import type { AuditedMember, ClusterAudit } from "../../../domain/api/AuditApi.t
 import type * as FileHistory from "../../../domain/audit/FileHistory.ts"
 import * as MemberAudit from "../../../domain/audit/MemberAudit.ts"
 import type { SealCount } from "../../../domain/audit/SealCount.ts"
-import * as CommandOutput from "../Output.ts"
+import * as Output from "../Output.ts"
 
 type Audit = MemberAudit.MemberAudit
 type Row = readonly [name: string, cell: (audit: Audit) => string | number]
@@ -82,7 +82,7 @@ const whyOf = (left: MemberAudit.Left, audit: Audit): string => {
     case "stateFile":
       return `the state's file may keep old bytes: ${whyFile[left.reason]}`
     default:
-      return `${CommandOutput.printable(Buffer.from(left.path))} ${whyRemain[left.what]}`
+      return `${Output.printable(Buffer.from(left.path))} ${whyRemain[left.what]}`
   }
 }
 
@@ -111,7 +111,7 @@ export const notes = {
 
 export const textOf = ({ isConfirmed, members }: ClusterAudit, isClean: boolean): string => {
   const audits = members.flatMap(({ audit }) => (audit === undefined ? [] : [audit]))
-  const table = CommandOutput.columns([
+  const table = Output.columns([
     ["", ...members.map(({ nodeName }) => nodeName)],
     ...[...rows, ...keyRows(audits)].map(([name, cell]) => [
       name,

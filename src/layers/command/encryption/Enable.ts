@@ -16,12 +16,12 @@ import type * as RpcClientSocket from "../../client/RpcClientSocket.ts"
 import * as CommandClient from "../Client.ts"
 import * as Confirmation from "../Confirmation.ts"
 import { AnswerIsNo } from "../Failure.ts"
-import * as CommandOutput from "../Output.ts"
-import * as CommandSnapshot from "../Snapshot.ts"
-import * as CommandEncryptionAudit from "./Audit.ts"
-import * as EncryptionPhases from "./Phases.ts"
-import * as CommandEncryptionRewrite from "./Rewrite.ts"
-import * as CommandEncryptionScrub from "./Scrub.ts"
+import * as Output from "../Output.ts"
+import * as Snapshot from "../Snapshot.ts"
+import * as Audit from "./Audit.ts"
+import * as Phases from "./Phases.ts"
+import * as Rewrite from "./Rewrite.ts"
+import * as Scrub from "./Scrub.ts"
 
 type Client = RpcClientSocket.Client
 
@@ -59,21 +59,21 @@ const isOver = (rewrite: RewriteStatus | undefined): rewrite is RewriteStatus =>
   rewrite !== undefined && rewrite.endedIndex !== 0
 
 const tell = (name: Step, note = "") =>
-  CommandOutput.log(`[${names.indexOf(name) + 1}/${names.length}] ${steps[name][0]}${note}`)
+  Output.log(`[${names.indexOf(name) + 1}/${names.length}] ${steps[name][0]}${note}`)
 
 /**
  * Says which step it is, takes it, and says what it brought. One that is done is asked for too: it does
  * nothing then, and tells what it brought the first time.
  */
-const taken = <A extends CommandOutput.Forms, E>(name: Step, step: Effect.Effect<A, E>) =>
+const taken = <A extends Output.Forms, E>(name: Step, step: Effect.Effect<A, E>) =>
   tell(name).pipe(
     Effect.andThen(step),
-    Effect.tap(({ text }) => CommandOutput.log(text))
+    Effect.tap(({ text }) => Output.log(text))
   )
 
 /** Fails as the cutover would, so that this is not begun. */
 const rehearsed = (client: Client) =>
-  Effect.flatMap(RpcIdempotent.ask(EncryptionPhases.rehearsal(client)), ({ failure, ...forms }) =>
+  Effect.flatMap(RpcIdempotent.ask(Phases.rehearsal(client)), ({ failure, ...forms }) =>
     failure === undefined ? Effect.succeed(forms) : Effect.fail(failure)
   )
 
@@ -81,7 +81,7 @@ const rewritten = Effect.fnUntraced(function* (client: Client) {
   const { rewrite } = yield* client.encryptionStatus
   if (!isOver(rewrite)) {
     const begun = yield* RpcIdempotent.ask(client.rewrite)
-    return yield* CommandEncryptionRewrite.ended(client, begun)
+    return yield* Rewrite.ended(client, begun)
   }
   const { begunIndex: index, endedIndex } = rewrite
   return {
@@ -90,8 +90,8 @@ const rewritten = Effect.fnUntraced(function* (client: Client) {
   }
 })
 
-type Scrubbed = Effect.Success<ReturnType<typeof CommandEncryptionScrub.scrub>>
-type Audited = Effect.Success<ReturnType<typeof CommandEncryptionAudit.audited>>
+type Scrubbed = Effect.Success<ReturnType<typeof Scrub.scrub>>
+type Audited = Effect.Success<ReturnType<typeof Audit.audited>>
 
 /** Files that were written anew before the last value in clear was gone count for nothing. */
 const tooEarly = ({ json }: Scrubbed, { found }: Audited): ReadonlySet<MemberId> => {
@@ -112,22 +112,22 @@ const latest = (before: Scrubbed["json"], anew: Scrubbed["json"]) =>
 
 /** Takes what is left of the way. */
 const enabled = Effect.fnUntraced(function* (client: Client) {
-  const storageEnvelope = yield* taken("storageEnvelope", EncryptionPhases.storageEnvelope(client))
+  const storageEnvelope = yield* taken("storageEnvelope", Phases.storageEnvelope(client))
   const dryRun = yield* taken("dryRun", rehearsed(client))
-  const cutover = yield* taken("cutover", EncryptionPhases.raftEnvelope(client))
+  const cutover = yield* taken("cutover", Phases.raftEnvelope(client))
   const rewrite = yield* taken("rewrite", rewritten(client))
-  let scrub = yield* taken("scrub", CommandEncryptionScrub.scrub(client, { again: false }))
+  let scrub = yield* taken("scrub", Scrub.scrub(client, { again: false }))
   yield* tell("audit")
-  let audit = yield* CommandEncryptionAudit.audited(client)
+  let audit = yield* Audit.audited(client)
   const only = tooEarly(scrub, audit)
   if (only.size > 0) {
     yield* tell("scrub", ", once more: files were written anew while values were in clear")
-    const anew = yield* CommandEncryptionScrub.scrub(client, { again: true, only })
+    const anew = yield* Scrub.scrub(client, { again: true, only })
     scrub = { ...anew, json: { ...anew.json, members: latest(scrub.json, anew.json) } }
     yield* tell("audit")
-    audit = yield* CommandEncryptionAudit.audited(client)
+    audit = yield* Audit.audited(client)
   }
-  const isClean = CommandEncryptionAudit.isClean(audit.found)
+  const isClean = Audit.isClean(audit.found)
   return {
     isClean,
     json: {
@@ -178,17 +178,17 @@ export const command = Command.make(
     const client = yield* CommandClient.connect(given)
     const done = yield* doneOf(client)
     if (isWayLeft(done)) yield* Confirmation.possible(isConfirmed)
-    yield* CommandOutput.log(announcementOf(done))
+    yield* Output.log(announcementOf(done))
     const isAsked = isWayLeft(done) && !isConfirmed
     if (isAsked) yield* Confirmation.ask("Encrypt the cluster?")
     // Only before it begins: whoever gives the command again has the backup of the first time.
     const path = done.has("storageEnvelope")
       ? undefined
       : (backup ?? (isAsked ? yield* askedForBackup : undefined))
-    const saved = path === undefined ? undefined : yield* CommandSnapshot.backup(client, path)
-    if (saved !== undefined) yield* CommandOutput.log(saved.text)
+    const saved = path === undefined ? undefined : yield* Snapshot.backup(client, path)
+    if (saved !== undefined) yield* Output.log(saved.text)
     const answer = yield* enabled(client)
-    yield* CommandOutput.answer({
+    yield* Output.answer({
       ...answer,
       json: { ...answer.json, ...(saved === undefined ? {} : { backup: saved.json }) }
     })

@@ -16,31 +16,31 @@ import type { SurveyedNode } from "../../../domain/api/AdminApi.ts"
 import { EncryptionDisableUnsupported } from "../../../domain/encryption/Errors.ts"
 import { KeyId } from "../../../domain/Ids.ts"
 import type * as RpcClientSocket from "../../client/RpcClientSocket.ts"
-import * as CommandClient from "../Client.ts"
-import * as CommandFailure from "../Failure.ts"
-import * as CommandOutput from "../Output.ts"
+import * as Client from "../Client.ts"
+import * as Failure from "../Failure.ts"
+import * as Output from "../Output.ts"
 import * as Progress from "../Progress.ts"
-import * as CommandEncryptionAudit from "./Audit.ts"
-import * as CommandEncryptionEnable from "./Enable.ts"
-import * as EncryptionPhases from "./Phases.ts"
-import * as CommandEncryptionRecovery from "./Recovery.ts"
-import * as CommandEncryptionRewrite from "./Rewrite.ts"
-import * as CommandEncryptionScrub from "./Scrub.ts"
-import * as CommandEncryptionSlot from "./Slot.ts"
-import * as EncryptionTables from "./Tables.ts"
+import * as Audit from "./Audit.ts"
+import * as Enable from "./Enable.ts"
+import * as Phases from "./Phases.ts"
+import * as Recovery from "./Recovery.ts"
+import * as Rewrite from "./Rewrite.ts"
+import * as Scrub from "./Scrub.ts"
+import * as Slot from "./Slot.ts"
+import * as Tables from "./Tables.ts"
 
 const status = Command.make(
   "status",
-  CommandClient.flags,
+  Client.flags,
   Effect.fnUntraced(function* (given) {
-    const client = yield* CommandClient.connect(given)
+    const client = yield* Client.connect(given)
     const own = yield* client.encryptionStatus
     const nodes = (yield* client.encryptionSurvey).map((node) =>
       node.id === own.memberId ? reachedAt(node, client.endpoint()) : node
     )
-    yield* CommandOutput.answer({
+    yield* Output.answer({
       json: { ...own, nodes },
-      text: EncryptionTables.textOf(nodes)
+      text: Tables.textOf(nodes)
     })
   }, Effect.scoped)
 ).pipe(
@@ -53,34 +53,34 @@ const reachedAt = (node: SurveyedNode, endpoint: string | undefined): SurveyedNo
 
 const enableStorageEnvelope = Command.make(
   "enable-storage-envelope",
-  CommandClient.flags,
+  Client.flags,
   Effect.fnUntraced(function* (given) {
-    const client = yield* CommandClient.connect(given)
-    yield* CommandOutput.answer(yield* EncryptionPhases.storageEnvelope(client))
+    const client = yield* Client.connect(given)
+    yield* Output.answer(yield* Phases.storageEnvelope(client))
   }, Effect.scoped)
 ).pipe(Command.withDescription("Phase 0 to 1: seal values in the state store"))
 
 /** Fails like the cutover would. */
 const rehearse = Effect.fnUntraced(function* (client: RpcClientSocket.Client) {
-  const { failure, json, text } = yield* EncryptionPhases.rehearsal(client)
-  const refusal = failure === undefined ? {} : CommandFailure.jsonOf(failure)
-  yield* CommandOutput.answer({ json: { ...json, ...refusal }, text })
-  if (failure !== undefined) return yield* new CommandFailure.AnswerTellsFailure({ cause: failure })
+  const { failure, json, text } = yield* Phases.rehearsal(client)
+  const refusal = failure === undefined ? {} : Failure.jsonOf(failure)
+  yield* Output.answer({ json: { ...json, ...refusal }, text })
+  if (failure !== undefined) return yield* new Failure.AnswerTellsFailure({ cause: failure })
 })
 
 const enableRaftEnvelope = Command.make(
   "enable-raft-envelope",
   {
-    ...CommandClient.flags,
+    ...Client.flags,
     dryRun: Flag.Boolean("dry-run").pipe(
       Flag.withDescription("Ask every node whether it can take part, and propose nothing"),
       Flag.withDefault(false)
     )
   },
   Effect.fnUntraced(function* (given) {
-    const client = yield* CommandClient.connect(given)
+    const client = yield* Client.connect(given)
     if (given.dryRun) return yield* rehearse(client)
-    yield* CommandOutput.answer(yield* EncryptionPhases.raftEnvelope(client))
+    yield* Output.answer(yield* Phases.raftEnvelope(client))
   }, Effect.scoped)
 ).pipe(Command.withDescription("Phase 1 to 2: seal the entries of the log, live"))
 
@@ -99,9 +99,9 @@ const replaces = Flag.optional(
 
 const rotateDek = Command.make(
   "rotate-dek",
-  { purpose, replaces, ...CommandClient.flags },
+  { purpose, replaces, ...Client.flags },
   Effect.fnUntraced(function* (given) {
-    const client = yield* CommandClient.connect(given)
+    const client = yield* Client.connect(given)
     const { purpose } = given
     const done = yield* client
       .rotateDek(
@@ -112,7 +112,7 @@ const rotateDek = Command.make(
       )
       .pipe(Progress.untilAnswered)
     const { index, keyId, replacedKeyId } = done
-    yield* CommandOutput.answer({
+    yield* Output.answer({
       json: done,
       text: done.wasAlreadyRotated
         ? `${purpose} key ${replacedKeyId} was already rotated; key ${keyId} is active, since index ${index}`
@@ -134,13 +134,13 @@ const retireDek = Command.make(
       Flag.withDescription("Retire it although some access files may still need it"),
       Flag.withDefault(false)
     ),
-    ...CommandClient.flags
+    ...Client.flags
   },
   Effect.fnUntraced(function* (given) {
     const { keyId, locksOutClients } = given
-    const client = yield* CommandClient.connect(given)
-    yield* CommandEncryptionAudit.looking(client)(client.retireDek(keyId, { locksOutClients }))
-    yield* CommandOutput.answer({
+    const client = yield* Client.connect(given)
+    yield* Audit.looking(client)(client.retireDek(keyId, { locksOutClients }))
+    yield* Output.answer({
       json: { keyId },
       text: locksOutClients
         ? `key ${keyId} is retired, and no node can open with it`
@@ -150,7 +150,7 @@ const retireDek = Command.make(
 ).pipe(Command.withDescription("Forget a data key, once no member has anything under it"))
 
 /** No node need be asked; an endpoint is taken as by the other commands. */
-const disable = Command.make("disable", CommandClient.flags, () =>
+const disable = Command.make("disable", Client.flags, () =>
   Effect.fail(new EncryptionDisableUnsupported({}))
 ).pipe(Command.withDescription("Refuses: there is no way back"))
 
@@ -158,17 +158,17 @@ export const command = Command.make("encryption").pipe(
   Command.withDescription("Show and advance the encryption phases"),
   Command.withSubcommands([
     status,
-    CommandEncryptionEnable.command,
+    Enable.command,
     enableStorageEnvelope,
     enableRaftEnvelope,
     rotateDek,
     retireDek,
-    CommandEncryptionSlot.rotateKek,
-    CommandEncryptionSlot.command,
-    CommandEncryptionRecovery.command,
-    CommandEncryptionAudit.command,
-    CommandEncryptionScrub.command,
-    CommandEncryptionRewrite.command,
+    Slot.rotateKek,
+    Slot.command,
+    Recovery.command,
+    Audit.command,
+    Scrub.command,
+    Rewrite.command,
     disable
   ])
 )

@@ -11,7 +11,7 @@ import { sentenceOf } from "../../../domain/capability/Reason.ts"
 import * as Verdict from "../../../domain/capability/Verdict.ts"
 import * as RpcIdempotent from "../../client/Idempotent.ts"
 import type * as RpcClientSocket from "../../client/RpcClientSocket.ts"
-import * as CommandOutput from "../Output.ts"
+import * as Output from "../Output.ts"
 import * as Progress from "../Progress.ts"
 
 type Client = RpcClientSocket.Client
@@ -49,7 +49,7 @@ export const rehearsal = (client: Client) =>
       text:
         cutoverIndex !== undefined
           ? `raft envelope is enabled already; entries above index ${cutoverIndex} are sealed`
-          : CommandOutput.columns([["NODE", "VERSION", "ANSWER"], ...rows])
+          : Output.columns([["NODE", "VERSION", "ANSWER"], ...rows])
     }
   })
 

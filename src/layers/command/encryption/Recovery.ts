@@ -8,11 +8,11 @@ import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
-import * as CommandClient from "../Client.ts"
-import * as CommandFlags from "../Flags.ts"
+import * as Client from "../Client.ts"
+import * as Flags from "../Flags.ts"
 import * as KekSource from "../KekSource.ts"
-import * as CommandOutput from "../Output.ts"
-import * as CommandSnapshot from "../Snapshot.ts"
+import * as Output from "../Output.ts"
+import * as Snapshot from "../Snapshot.ts"
 
 /** There has to be something to open, and one thing at a time. */
 export class NothingToOpen extends Data.TaggedError("NothingToOpen") {
@@ -24,13 +24,13 @@ export class NothingToOpen extends Data.TaggedError("NothingToOpen") {
 const verify = Command.make(
   "verify",
   {
-    directory: CommandClient.given(
-      CommandFlags.dataDirectory.pipe(Flag.withDescription("Copy of the data directory of a node"))
+    directory: Client.given(
+      Flags.dataDirectory.pipe(Flag.withDescription("Copy of the data directory of a node"))
     ),
-    file: CommandClient.given(
+    file: Client.given(
       Flag.String("file").pipe(Flag.withMetavar("FILE"), Flag.withDescription("Snapshot file"))
     ),
-    fingerprint: CommandSnapshot.fingerprint,
+    fingerprint: Snapshot.fingerprint,
     ...KekSource.flags
   },
   Effect.fnUntraced(function* ({ directory, file, fingerprint, ...given }) {
@@ -42,8 +42,8 @@ const verify = Command.make(
         ? yield* ofFile(file!, kek, fingerprint)
         : { ...(yield* ofDirectory(directory, kek)), authenticated: undefined }
     const { authenticated, clusterId, dataKeys } = opened
-    const note = authenticated === false ? `; ${CommandSnapshot.unauthenticatedNote}` : ""
-    yield* CommandOutput.answer({
+    const note = authenticated === false ? `; ${Snapshot.unauthenticatedNote}` : ""
+    yield* Output.answer({
       json: opened,
       text: `that KEK opens all ${dataKeys} data keys of cluster ${clusterId}${note}`
     })

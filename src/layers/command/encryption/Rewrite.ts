@@ -11,10 +11,10 @@ import * as Effect from "effect/Effect"
 import type { RewriteStatus } from "../../../domain/api/AdminApi.ts"
 import * as RpcIdempotent from "../../client/Idempotent.ts"
 import type * as RpcClientSocket from "../../client/RpcClientSocket.ts"
-import * as CommandClient from "../Client.ts"
-import * as CommandOutput from "../Output.ts"
+import * as Client from "../Client.ts"
+import * as Output from "../Output.ts"
 import * as Progress from "../Progress.ts"
-import * as EncryptionTables from "./Tables.ts"
+import * as Tables from "./Tables.ts"
 
 const lookMillis = 1_000
 
@@ -24,7 +24,7 @@ const over = (client: RpcClientSocket.Client) =>
     Effect.map(({ rewrite }) => rewrite),
     Effect.tap((rewrite) =>
       rewrite?.endedIndex === 0
-        ? Effect.andThen(CommandOutput.log(lineOf(rewrite)), Effect.sleep(lookMillis))
+        ? Effect.andThen(Output.log(lineOf(rewrite)), Effect.sleep(lookMillis))
         : Effect.void
     ),
     // The node that answers may not have applied its beginning yet.
@@ -36,7 +36,7 @@ const lineOf = (rewrite: RewriteStatus): string => {
   const pace =
     rowsPerSecond === undefined
       ? ""
-      : `, ${EncryptionTables.rateOf(rowsPerSecond)}/s, left: ${EncryptionTables.timeLeftOf(rewrite)}`
+      : `, ${Tables.rateOf(rowsPerSecond)}/s, left: ${Tables.timeLeftOf(rewrite)}`
   return `${seenCount} of about ${rowCount} values and results${pace}`
 }
 
@@ -53,22 +53,22 @@ export const ended = (client: RpcClientSocket.Client, begun: Begun) =>
 export const command = Command.make(
   "rewrite",
   {
-    ...CommandClient.flags,
+    ...Client.flags,
     detach: Flag.Boolean("detach").pipe(
       Flag.withDescription("Begin it, and do not wait until it is over"),
       Flag.withDefault(false)
     )
   },
   Effect.fnUntraced(function* (given) {
-    const client = yield* CommandClient.connect(given)
+    const client = yield* Client.connect(given)
     const begun = yield* Progress.untilAnswered(RpcIdempotent.ask(client.rewrite))
     if (given.detach) {
-      return yield* CommandOutput.answer({
+      return yield* Output.answer({
         json: begun,
         text: `begun: everything comes under key ${begun.keyId}; \`encryption status\` says how far it is`
       })
     }
-    yield* CommandOutput.answer(yield* ended(client, begun))
+    yield* Output.answer(yield* ended(client, begun))
   }, Effect.scoped)
 ).pipe(
   Command.withDescription(

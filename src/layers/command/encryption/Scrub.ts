@@ -17,7 +17,7 @@ import type * as RpcClientSocket from "../../client/RpcClientSocket.ts"
 import * as RpcConnection from "../../wire/Connection.ts"
 import * as CommandClient from "../Client.ts"
 import * as MemberProgress from "../MemberProgress.ts"
-import * as CommandOutput from "../Output.ts"
+import * as Output from "../Output.ts"
 import * as Progress from "../Progress.ts"
 
 type Client = RpcClientSocket.Client
@@ -50,7 +50,7 @@ const scrubbed = Effect.fnUntraced(function* (client: Client, member: Member, ag
   const { id, isClean, neededBytes, nodeName } = member
   const startedAt = yield* Clock.currentTimeMillis
   if (again || !isClean) {
-    yield* CommandOutput.log(
+    yield* Output.log(
       `${nodeName}: writes its files anew, which takes up to ${mebibytes(neededBytes)} meanwhile`
     )
   }
@@ -64,7 +64,7 @@ const scrubbed = Effect.fnUntraced(function* (client: Client, member: Member, ag
     )
   )
   const millis = (yield* Clock.currentTimeMillis) - startedAt
-  yield* CommandOutput.log(
+  yield* Output.log(
     done.wasClean
       ? `${nodeName}: has written them anew since the cutover already`
       : `${nodeName}: done in ${millis} ms`
@@ -82,7 +82,7 @@ export interface Options {
 /** One member after the other; tells on stderr how far it is. */
 export const scrub = Effect.fnUntraced(function* (client: Client, { again, only }: Options) {
   const { cutoverIndex, members: planOf, savedAtMillis } = yield* planned(client, again)
-  yield* CommandOutput.log(
+  yield* Output.log(
     savedAtMillis === undefined
       ? "no member has saved a snapshot since it was started: `sealog snapshot save` is wise before this"
       : `the last snapshot is of ${new Date(savedAtMillis).toISOString()}`
@@ -110,7 +110,7 @@ export const command = Command.make(
   },
   Effect.fnUntraced(function* ({ again, ...given }) {
     const client = yield* CommandClient.connect(given)
-    yield* CommandOutput.answer(yield* scrub(client, { again }))
+    yield* Output.answer(yield* scrub(client, { again }))
   }, Effect.scoped)
 ).pipe(
   Command.withDescription(

@@ -26,9 +26,9 @@ import type * as RpcClientSocket from "../../client/RpcClientSocket.ts"
 import * as MonotonicClock from "../../MonotonicClock.ts"
 import * as CommandClient from "../Client.ts"
 import * as KekSource from "../KekSource.ts"
-import * as CommandOutput from "../Output.ts"
+import * as Output from "../Output.ts"
 import * as Progress from "../Progress.ts"
-import * as CommandRenewKey from "../RenewKey.ts"
+import * as RenewKey from "../RenewKey.ts"
 import * as SlotTables from "./SlotTables.ts"
 
 type Client = RpcClientSocket.Client
@@ -75,7 +75,7 @@ const past = Effect.fnUntraced(function* (client: Client, index: number) {
     ({ names, silent }) => names.length === 0 || silent.length > 0 || isOver(quietMillis)
   )
   if (first.names.length === 0) return first.names
-  yield* CommandOutput.complain(waitingText(first))
+  yield* Output.complain(waitingText(first))
   const last = yield* lookUntil(({ names }) => names.length === 0 || isOver(waitMillisMax)).pipe(
     Progress.during("waiting for the members to apply the change")
   )
@@ -101,7 +101,7 @@ const list = Command.make(
   Effect.fnUntraced(function* (given) {
     const client = yield* CommandClient.connect(given)
     const nodes = yield* client.encryptionSurvey
-    yield* CommandOutput.answer({ json: SlotTables.jsonOf(nodes), text: SlotTables.textOf(nodes) })
+    yield* Output.answer({ json: SlotTables.jsonOf(nodes), text: SlotTables.textOf(nodes) })
   }, Effect.scoped)
 ).pipe(
   Command.withDescription(
@@ -151,20 +151,20 @@ const addRecovery = Effect.fnUntraced(function* (client: Client, name: KeySlot["
   }
   const slot: KeySlot = { name, kind: "recovery", publicKey }
   const key = { recoveryKey, ...(fingerprint && { fingerprint }) }
-  const isJson = yield* CommandOutput.Json
+  const isJson = yield* Output.Json
   if (!isJson) {
-    yield* CommandOutput.line(
+    yield* Output.line(
       `the recovery key for slot ${name}, which nobody can show again:\n\n  ${recoveryKey}\n\nwrite it down, and try it with \`encryption recovery verify\`${fingerprintText(fingerprint)}`
     )
   }
   const keyAlone = isJson
-    ? Effect.ignore(CommandOutput.line(JSON.stringify({ ...slot, ...key })))
+    ? Effect.ignore(Output.line(JSON.stringify({ ...slot, ...key })))
     : Effect.void
   const done = yield* Effect.onError(added(client, slot), (cause) =>
     isMaybeThere(cause) ? keyAlone : Effect.void
   )
   const waitsFor = yield* Effect.onError(past(client, done.index), () => keyAlone)
-  yield* CommandOutput.answer({
+  yield* Output.answer({
     json: { ...done, waitsFor, ...key },
     text: `slot ${name} is there: its recovery key opens the cluster${waitsText(waitsFor)}`
   })
@@ -179,7 +179,7 @@ const add = Command.make(
     const client = yield* CommandClient.connect(given)
     const done = yield* added(client, { name, kind: "node", publicKey })
     const waitsFor = yield* past(client, done.index)
-    yield* CommandOutput.answer({
+    yield* Output.answer({
       json: { ...done, waitsFor },
       text: `nodes can start with the KEK in slot ${name}${waitsText(waitsFor)}`
     })
@@ -197,7 +197,7 @@ const removed = Effect.fnUntraced(function* (client: Client, names: ReadonlyArra
     clients: (yield* client.accesses).map(({ name }) => name)
   }
   const files = renewed?.clients.length
-    ? `\n${CommandRenewKey.textOf(renewed)}; until then they trust anyone who has an old KEK and an old copy`
+    ? `\n${RenewKey.textOf(renewed)}; until then they trust anyone who has an old KEK and an old copy`
     : ""
   const exposedKeys = keys.filter(({ isExposed }) => isExposed).map(({ id }) => id)
   const rest =
@@ -218,7 +218,7 @@ const remove = Command.make(
     const { json, text } = yield* removed(client, names)
     const what =
       json.removed.length === 0 ? "there was no such slot" : `removed: ${json.removed.join(", ")}`
-    yield* CommandOutput.answer({ json, text: `${what}; both data keys are new${text}` })
+    yield* Output.answer({ json, text: `${what}; both data keys are new${text}` })
   }, Effect.scoped)
 ).pipe(Command.withDescription("Let a KEK open nothing new any more, without having it"))
 
@@ -251,7 +251,7 @@ export const rotateKek = Command.make(
       client,
       others.map((slot) => slot.name)
     )
-    yield* CommandOutput.answer({
+    yield* Output.answer({
       json: { name, ...json },
       text: `the KEK in slot ${name} has taken the place of those before it, and both data keys are new${text}`
     })

@@ -2,7 +2,7 @@
 import * as Data from "effect/Data"
 import type { EncryptionStatus, SurveyedNode } from "../../../domain/api/AdminApi.ts"
 import type { NodeName } from "../../../domain/Ids.ts"
-import * as CommandOutput from "../Output.ts"
+import * as Output from "../Output.ts"
 
 /** They are away, or behind. Nothing was removed. */
 export class KekNotTakenIn extends Data.TaggedError("KekNotTakenIn")<{
@@ -24,7 +24,7 @@ export const jsonOf = (nodes: ReadonlyArray<SurveyedNode>) => {
 export const textOf = (nodes: ReadonlyArray<SurveyedNode>): string => {
   const { slots, waitsFor } = jsonOf(nodes)
   if (slots.length === 0) return "the cluster has no data keys yet, and so nothing that a KEK opens"
-  const table = CommandOutput.columns([
+  const table = Output.columns([
     ["slot", "for", "last read by"],
     ...slots.map(({ kind, name, nodes }) => [
       name,

@@ -7,7 +7,7 @@
  */
 import type { EncryptionStatus, RewriteStatus, SurveyedNode } from "../../../domain/api/AdminApi.ts"
 import * as CutoverTimings from "../../../domain/cutover/CutoverTimings.ts"
-import * as CommandOutput from "../Output.ts"
+import * as Output from "../Output.ts"
 import * as SlotTables from "./SlotTables.ts"
 
 type Row = ReadonlyArray<string | number>
@@ -27,7 +27,7 @@ export const textOf = (nodes: ReadonlyArray<SurveyedNode>): string => {
   ]
   return tables
     .filter((rows) => rows.length > 1)
-    .map(CommandOutput.columns)
+    .map(Output.columns)
     .concat(silentNodes(nodes), keksInUse(nodes))
     .join("\n\n")
 }

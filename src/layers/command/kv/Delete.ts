@@ -18,11 +18,11 @@ import type { Revision } from "../../../domain/Ids.ts"
 import type * as Span from "../../../domain/kv/Span.ts"
 import * as Limits from "../../../domain/Limits.ts"
 import { KvStore } from "../../../services/requests/KvStore.ts"
-import * as CommandClient from "../Client.ts"
-import * as CommandOutput from "../Output.ts"
+import * as Client from "../Client.ts"
+import * as Output from "../Output.ts"
 import * as Progress from "../Progress.ts"
-import * as CommandKey from "./Key.ts"
-import * as CommandKvRange from "./Range.ts"
+import * as Key from "./Key.ts"
+import * as Range from "./Range.ts"
 
 /** Nothing was deleted. */
 class KeysNotNamed extends Data.TaggedError("KeysNotNamed") {
@@ -34,17 +34,17 @@ class KeysNotNamed extends Data.TaggedError("KeysNotNamed") {
 /** Transactions under way at a time. */
 const concurrency = 4
 
-const deleteKey = Effect.fnUntraced(function* (given: CommandClient.Given, key: Uint8Array) {
-  const client = yield* CommandClient.connectToWrite(given)
+const deleteKey = Effect.fnUntraced(function* (given: Client.Given, key: Uint8Array) {
+  const client = yield* Client.connectToWrite(given)
   const { deleted, revision } = yield* Progress.untilAnswered(client.delete(key))
-  yield* CommandOutput.answer({
+  yield* Output.answer({
     json: { deleted, revision },
     text: deleted ? `deleted at revision ${revision}` : "no such key, nothing deleted"
   })
 })
 
-const deleteSpan = Effect.fnUntraced(function* (given: CommandClient.Given, span: Span.Span) {
-  const { range, txn } = yield* CommandClient.service(given, KvStore)
+const deleteSpan = Effect.fnUntraced(function* (given: Client.Given, span: Span.Span) {
+  const { range, txn } = yield* Client.service(given, KvStore)
   const progress = yield* Progress.make({ unit: "keys" })
   let deletedCount = 0
   let revision = 0 as Revision
@@ -68,7 +68,7 @@ const deleteSpan = Effect.fnUntraced(function* (given: CommandClient.Given, span
     revision = Math.max(revision, page.revision) as Revision
     continuation = page.continuation
   } while (continuation !== undefined)
-  yield* CommandOutput.answer({
+  yield* Output.answer({
     json: { deletedCount, revision },
     text: `deleted ${deletedCount} ${deletedCount === 1 ? "key" : "keys"}, the last at revision ${revision}`
   })
@@ -76,17 +76,17 @@ const deleteSpan = Effect.fnUntraced(function* (given: CommandClient.Given, span
 
 export const command = Command.make(
   "delete",
-  { key: Argument.optional(CommandKey.key), ...CommandKvRange.spanFlags },
+  { key: Argument.optional(Key.key), ...Range.spanFlags },
   Effect.fnUntraced(function* ({
     key,
     ...given
   }): Effect.fn.Return<void, Error, GlobalFlag.Setting.Identifier<"json"> | Scope.Scope> {
-    yield* CommandKvRange.eitherOr(key, given)
+    yield* Range.eitherOr(key, given)
     if (Option.isSome(key)) {
-      return yield* deleteKey(given, yield* CommandKey.bytesOf(key.value, given.isBase64))
+      return yield* deleteKey(given, yield* Key.bytesOf(key.value, given.isBase64))
     }
-    const span = yield* CommandKvRange.spanOf(given)
-    const isNamed = span._tag === "Prefix" ? span.prefix.length > 0 : CommandKvRange.isGiven(given)
+    const span = yield* Range.spanOf(given)
+    const isNamed = span._tag === "Prefix" ? span.prefix.length > 0 : Range.isGiven(given)
     if (!isNamed) return yield* new KeysNotNamed()
     yield* deleteSpan(given, span)
   }, Effect.scoped)

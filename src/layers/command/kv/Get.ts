@@ -10,14 +10,14 @@ import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import type { FoundValue } from "../../../domain/api/KvApi.ts"
-import * as CommandClient from "../Client.ts"
+import * as Client from "../Client.ts"
 import { AnswerIsNo } from "../Failure.ts"
-import * as CommandFlags from "../Flags.ts"
+import * as Flags from "../Flags.ts"
 import * as NewFile from "../NewFile.ts"
-import * as CommandOutput from "../Output.ts"
+import * as Output from "../Output.ts"
 import * as Progress from "../Progress.ts"
 import * as SystemReason from "../SystemReason.ts"
-import * as CommandKey from "./Key.ts"
+import * as Key from "./Key.ts"
 
 class ValueNotText extends Data.TaggedError("ValueNotText")<{ readonly bytes: number }> {
   override get message() {
@@ -46,29 +46,29 @@ type Found = typeof FoundValue.Type
 const toFile = Effect.fnUntraced(function* ({ value, ...revisions }: Found, path: string) {
   const failed = (cause: Error) => new ValueWriteFailure({ to: path, cause })
   yield* NewFile.write(path, (write) => write(value)).pipe(Effect.mapError(failed))
-  yield* CommandOutput.answer({
+  yield* Output.answer({
     json: { found: true, out: path, bytes: value.length, ...revisions },
     text: `wrote ${value.length} bytes to ${path}`
   })
 })
 
 const toStdout = Effect.fnUntraced(function* (found: Found) {
-  if (yield* CommandOutput.Json) {
-    const json = { found: true, ...CommandOutput.found(found) }
-    return yield* CommandOutput.line(JSON.stringify(json))
+  if (yield* Output.Json) {
+    const json = { found: true, ...Output.found(found) }
+    return yield* Output.line(JSON.stringify(json))
   }
-  const text = CommandOutput.utf8(found.value)
+  const text = Output.utf8(found.value)
   if (text === undefined) return yield* new ValueNotText({ bytes: found.value.length })
-  return yield* CommandOutput.bytes(Buffer.from(`${text}\n`))
+  return yield* Output.bytes(Buffer.from(`${text}\n`))
 })
 
 export const command = Command.make(
   "get",
   {
-    key: CommandKey.key,
-    isBase64: CommandKey.isBase64,
-    ...CommandClient.flags,
-    stale: CommandFlags.stale,
+    key: Key.key,
+    isBase64: Key.isBase64,
+    ...Client.flags,
+    stale: Flags.stale,
     raw: Flag.Boolean("raw").pipe(
       Flag.withOptionalValue("true"),
       Flag.withDescription("Print the value byte for byte, without a line end behind it"),
@@ -85,17 +85,17 @@ export const command = Command.make(
   Effect.fnUntraced(function* (given) {
     const out = Option.getOrUndefined(given.out)
     const isRaw = given.raw || out === "-"
-    const isJson = yield* CommandOutput.Json
+    const isJson = yield* Output.Json
     if (isRaw && (isJson || (given.raw && out !== undefined))) return yield* new TwoOutputs()
-    const key = yield* CommandKey.bytesOf(given.key, given.isBase64)
-    const client = yield* CommandClient.connect(given)
+    const key = yield* Key.bytesOf(given.key, given.isBase64)
+    const client = yield* Client.connect(given)
     const found = yield* Progress.untilAnswered(client.get(key, { stale: given.stale }))
     if (found !== undefined) {
-      if (isRaw) return yield* CommandOutput.bytes(found.value)
+      if (isRaw) return yield* Output.bytes(found.value)
       return yield* out === undefined ? toStdout(found) : toFile(found, out)
     }
-    if (isJson) yield* CommandOutput.line(JSON.stringify({ found: false }))
-    else yield* CommandOutput.complain(`key ${JSON.stringify(given.key)} not found`)
+    if (isJson) yield* Output.line(JSON.stringify({ found: false }))
+    else yield* Output.complain(`key ${JSON.stringify(given.key)} not found`)
     return yield* new AnswerIsNo()
   }, Effect.scoped)
 ).pipe(Command.withDescription("Print the value of a key; exit code 1 if there is none"))

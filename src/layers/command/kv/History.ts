@@ -6,8 +6,8 @@ import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import * as Limits from "../../../domain/Limits.ts"
 import { Watch } from "../../../services/requests/Watch.ts"
-import * as CommandClient from "../Client.ts"
-import * as CommandOutput from "../Output.ts"
+import * as Client from "../Client.ts"
+import * as Output from "../Output.ts"
 
 const [minimum, maximum] = [Limits.historyBytesMin, Limits.historyBytesMax].map(
   (bytes) => bytes / Limits.mebibyte
@@ -21,16 +21,16 @@ export const command = Command.make(
       Argument.withSchema(Schema.Int.check(Schema.isBetween({ minimum, maximum }))),
       Argument.optional
     ),
-    ...CommandClient.flags
+    ...Client.flags
   },
   Effect.fnUntraced(function* ({ mebibytes, ...given }) {
-    const { keep } = yield* CommandClient.service(given, Watch)
+    const { keep } = yield* Client.service(given, Watch)
     const asked = Option.getOrUndefined(mebibytes)
     const { bytes, since } = yield* keep({
       bytes: asked === undefined ? undefined : asked * Limits.mebibyte
     })
     const kept = `changes are kept from revision ${since} on`
-    yield* CommandOutput.answer({
+    yield* Output.answer({
       json: { since, bytes },
       text: `${kept}, the newest ${bytes / Limits.mebibyte} MiB of them`
     })

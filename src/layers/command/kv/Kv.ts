@@ -8,14 +8,14 @@ import * as Command from "effect/cli/Command"
 import type * as GlobalFlag from "effect/cli/GlobalFlag"
 import type * as FileSystem from "effect/FileSystem"
 import type * as Stdio from "effect/Stdio"
-import * as CommandKvDelete from "./Delete.ts"
-import * as CommandKvGet from "./Get.ts"
-import * as CommandKvHistory from "./History.ts"
-import * as CommandKvPut from "./Put.ts"
-import * as CommandKvRange from "./Range.ts"
-import * as CommandKvTransfer from "./Transfer.ts"
-import * as CommandKvTxn from "./Txn.ts"
-import * as CommandKvWatch from "./Watch.ts"
+import * as Delete from "./Delete.ts"
+import * as Get from "./Get.ts"
+import * as History from "./History.ts"
+import * as Put from "./Put.ts"
+import * as Range from "./Range.ts"
+import * as Transfer from "./Transfer.ts"
+import * as Txn from "./Txn.ts"
+import * as Watch from "./Watch.ts"
 
 /** What it needs of the machine; any of its errors is one sentence to whoever typed it. */
 type Environment = GlobalFlag.Setting.Identifier<"json"> | FileSystem.FileSystem | Stdio.Stdio
@@ -25,14 +25,14 @@ export const command: Command.Command<"kv", object, object, Error, Environment> 
 ).pipe(
   Command.withDescription("Read and write keys"),
   Command.withSubcommands([
-    CommandKvPut.command,
-    CommandKvGet.command,
-    CommandKvDelete.command,
-    CommandKvRange.command,
-    CommandKvWatch.command,
-    CommandKvHistory.command,
-    CommandKvTxn.command,
-    CommandKvTransfer.exportation,
-    CommandKvTransfer.importation
+    Put.command,
+    Get.command,
+    Delete.command,
+    Range.command,
+    Watch.command,
+    History.command,
+    Txn.command,
+    Transfer.exportation,
+    Transfer.importation
   ])
 )

@@ -11,14 +11,14 @@ import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Limits from "../../../domain/Limits.ts"
-import * as CommandArguments from "../Arguments.ts"
-import * as CommandClient from "../Client.ts"
+import * as Arguments from "../Arguments.ts"
+import * as Client from "../Client.ts"
 import * as InputFile from "../InputFile.ts"
-import * as CommandLease from "../Lease.ts"
-import * as CommandOutput from "../Output.ts"
+import * as Lease from "../Lease.ts"
+import * as Output from "../Output.ts"
 import * as Progress from "../Progress.ts"
 import * as SystemReason from "../SystemReason.ts"
-import * as CommandKey from "./Key.ts"
+import * as Key from "./Key.ts"
 
 class ValueNotGivenOnce extends Data.TaggedError("ValueNotGivenOnce") {
   override get message() {
@@ -66,7 +66,7 @@ const valueOf = Effect.fnUntraced(function* (given: {
   const [value, file] = [Option.getOrUndefined(given.value), Option.getOrUndefined(given.file)]
   if ((value === undefined) === (file === undefined)) return yield* new ValueNotGivenOnce()
   if (file !== undefined) return yield* readFrom(file)
-  if (value === "-" && !CommandArguments.isLastLiteral(yield* CommandArguments.typed)) {
+  if (value === "-" && !Arguments.isLastLiteral(yield* Arguments.typed)) {
     return yield* readFrom(value)
   }
   return new TextEncoder().encode(value)
@@ -75,7 +75,7 @@ const valueOf = Effect.fnUntraced(function* (given: {
 export const command = Command.make(
   "put",
   {
-    key: CommandKey.key,
+    key: Key.key,
     value: Argument.String("VALUE").pipe(
       Argument.withDescription("Text; - for stdin"),
       Argument.optional
@@ -87,17 +87,17 @@ export const command = Command.make(
       ),
       Flag.optional
     ),
-    lease: CommandLease.flag,
-    isBase64: CommandKey.isBase64,
-    ...CommandClient.flags
+    lease: Lease.flag,
+    isBase64: Key.isBase64,
+    ...Client.flags
   },
   Effect.fnUntraced(function* (given) {
-    const key = yield* CommandKey.bytesOf(given.key, given.isBase64)
+    const key = yield* Key.bytesOf(given.key, given.isBase64)
     const value = yield* valueOf(given)
-    const client = yield* CommandClient.connectToWrite(given)
+    const client = yield* Client.connectToWrite(given)
     const { revision } = yield* Progress.untilAnswered(
       client.put(key, value, { lease: given.lease })
     )
-    yield* CommandOutput.answer({ json: { revision }, text: `revision ${revision}` })
+    yield* Output.answer({ json: { revision }, text: `revision ${revision}` })
   }, Effect.scoped)
 ).pipe(Command.withDescription("Store a value; `--` before values that begin with a dash"))

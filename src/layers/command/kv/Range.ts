@@ -13,11 +13,11 @@ import * as Schema from "effect/Schema"
 import * as Span from "../../../domain/kv/Span.ts"
 import * as Limits from "../../../domain/Limits.ts"
 import type { RangePage } from "../../../services/requests/KvStore.ts"
-import * as CommandClient from "../Client.ts"
-import * as CommandFlags from "../Flags.ts"
-import * as CommandOutput from "../Output.ts"
+import * as Client from "../Client.ts"
+import * as Flags from "../Flags.ts"
+import * as Output from "../Output.ts"
 import * as Progress from "../Progress.ts"
-import * as CommandKey from "./Key.ts"
+import * as Key from "./Key.ts"
 
 class TwoSpans extends Data.TaggedError("TwoSpans") {
   override get message() {
@@ -35,7 +35,7 @@ const decodeBase64 = Schema.decodeUnknownOption(Schema.Uint8ArrayFromBase64)
 
 /** Which keys a command is about. */
 export const spanFlags = {
-  ...CommandClient.flags,
+  ...Client.flags,
   prefix: Flag.String("prefix").pipe(
     Flag.withDescription("Keys that begin so; default: all keys"),
     Flag.optional
@@ -50,7 +50,7 @@ export const spanFlags = {
     Flag.withDescription("Key before which to stop; default: the end of all keys"),
     Flag.optional
   ),
-  isBase64: CommandKey.isBase64
+  isBase64: Key.isBase64
 }
 
 const flags = {
@@ -68,7 +68,7 @@ const flags = {
     ),
     Flag.optional
   ),
-  stale: CommandFlags.stale
+  stale: Flags.stale
 }
 
 interface GivenSpan {
@@ -95,7 +95,7 @@ export const spanOf = Effect.fnUntraced(function* (
     [given.prefix, given.from, given.until],
     Option.match({
       onNone: () => Effect.undefined,
-      onSome: (typed) => CommandKey.bytesOf(typed, given.isBase64)
+      onSome: (typed) => Key.bytesOf(typed, given.isBase64)
     })
   )
   if (from === undefined && until === undefined) {
@@ -107,26 +107,26 @@ export const spanOf = Effect.fnUntraced(function* (
 
 const print = Effect.fnUntraced(function* ({ continuation, entries, revision }: RangePage) {
   const next = continuation && Buffer.from(continuation).toString("base64")
-  if (yield* CommandOutput.Json) {
+  if (yield* Output.Json) {
     const page = {
       entries: entries.map(({ key, ...value }) => ({
-        ...CommandOutput.inBothForms("key", key),
-        ...CommandOutput.found(value)
+        ...Output.inBothForms("key", key),
+        ...Output.found(value)
       })),
       revision,
       isComplete: next === undefined,
       ...(next === undefined ? {} : { continuation: next })
     }
-    yield* CommandOutput.line(JSON.stringify(page))
+    yield* Output.line(JSON.stringify(page))
   } else {
     for (const { key, value } of entries) {
-      const columns = [key, value].map(CommandOutput.printable)
-      yield* CommandOutput.line(columns.join("\t"))
+      const columns = [key, value].map(Output.printable)
+      yield* Output.line(columns.join("\t"))
     }
   }
   // Also of a page for a program: one that takes it for all would lose the rest without a word.
   if (next !== undefined) {
-    yield* CommandOutput.complain(`there is more: go on with --continuation ${next}`)
+    yield* Output.complain(`there is more: go on with --continuation ${next}`)
   }
 })
 
@@ -135,7 +135,7 @@ export const command = Command.make(
   flags,
   Effect.fnUntraced(function* ({ continuation, limit, stale, ...given }) {
     const span = yield* spanOf(given)
-    const client = yield* CommandClient.connect(given)
+    const client = yield* Client.connect(given)
     const after = Option.getOrUndefined(continuation)
     const page = yield* Progress.untilAnswered(
       client.range({ span, limit, continuation: after, stale })

@@ -11,11 +11,11 @@ import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import type { ExportSummary } from "../../../domain/kv/ExportFormat.ts"
-import * as CommandClient from "../Client.ts"
-import * as CommandFlags from "../Flags.ts"
+import * as Client from "../Client.ts"
+import * as Flags from "../Flags.ts"
 import * as KvExport from "../KvExport.ts"
 import * as KvImport from "../KvImport.ts"
-import * as CommandOutput from "../Output.ts"
+import * as Output from "../Output.ts"
 
 const textOf = ({ count, firstRevision, lastRevision }: ExportSummary) =>
   firstRevision === lastRevision
@@ -25,8 +25,8 @@ const textOf = ({ count, firstRevision, lastRevision }: ExportSummary) =>
 export const exportation = Command.make(
   "export",
   {
-    ...CommandClient.flags,
-    stale: CommandFlags.stale,
+    ...Client.flags,
+    stale: Flags.stale,
     out: Flag.String("out").pipe(
       Flag.withMetavar("FILE"),
       Flag.withDescription("File to create; must not exist. Default: stdout"),
@@ -34,7 +34,7 @@ export const exportation = Command.make(
     )
   },
   Effect.fnUntraced(function* (given) {
-    const client = yield* CommandClient.connect(given)
+    const client = yield* Client.connect(given)
     const { stale } = given
     const told = (summary: ExportSummary) =>
       stale ? `${textOf(summary)}; as this node has them, which may lag behind` : textOf(summary)
@@ -46,10 +46,10 @@ export const exportation = Command.make(
     if (out === undefined || out === "-") {
       const summary = yield* KvExport.toStdout(source)
       // stdout is the export, and its last line says the same.
-      return yield* CommandOutput.complain(told(summary))
+      return yield* Output.complain(told(summary))
     }
     const summary = yield* KvExport.toFile(source, out)
-    yield* CommandOutput.answer({
+    yield* Output.answer({
       json: { out, ...summary },
       text: `${told(summary)}, to ${out}`
     })
@@ -65,7 +65,7 @@ class TwoInputs extends Data.TaggedError("TwoInputs") {
 export const importation = Command.make(
   "import",
   {
-    ...CommandClient.flags,
+    ...Client.flags,
     file: Argument.String("FILE").pipe(
       Argument.withDescription("The same as --in FILE"),
       Argument.optional
@@ -85,12 +85,12 @@ export const importation = Command.make(
     )
   },
   Effect.fnUntraced(function* ({ file, ...given }) {
-    const client = yield* CommandClient.connectToWrite(given)
+    const client = yield* Client.connectToWrite(given)
     if (Option.isSome(given.from) && Option.isSome(file)) return yield* new TwoInputs()
     const from = Option.orElse(given.from, () => file)
     const format = given.format === "jsonl" ? KvImport.ownLines : KvImport.exported
     const imported = yield* KvImport.from(client, Option.getOrUndefined(from), format)
-    yield* CommandOutput.answer({
+    yield* Output.answer({
       json: imported,
       text: `imported ${imported.count} keys, revision ${imported.revision}`
     })

@@ -13,10 +13,10 @@ import type { OperationResult } from "../../../domain/api/KvApi.ts"
 import * as SavedText from "../../../domain/bytes/SavedText.ts"
 import * as TxnDescription from "../../../domain/kv/TxnDescription.ts"
 import * as Limits from "../../../domain/Limits.ts"
-import * as CommandClient from "../Client.ts"
+import * as Client from "../Client.ts"
 import { AnswerIsNo } from "../Failure.ts"
 import * as InputFile from "../InputFile.ts"
-import * as CommandOutput from "../Output.ts"
+import * as Output from "../Output.ts"
 import * as Progress from "../Progress.ts"
 import * as SystemReason from "../SystemReason.ts"
 
@@ -62,7 +62,7 @@ const lineOf = (result: typeof OperationResult.Type) => {
     case "Deleted":
       return result.deleted ? "deleted" : "no such key, nothing deleted"
     case "Found":
-      return CommandOutput.printable(result.found.value)
+      return Output.printable(result.found.value)
     case "NotFound":
       return "not found"
   }
@@ -73,7 +73,7 @@ const shape = `{"compare":[{"key":"a","exists":true},{"key":"b","revision":{"equ
 export const command = Command.make(
   "txn",
   {
-    ...CommandClient.flags,
+    ...Client.flags,
     file: Flag.String("file").pipe(
       Flag.withMetavar("FILE"),
       Flag.withDescription("JSON that describes the transaction. Default: stdin"),
@@ -82,14 +82,14 @@ export const command = Command.make(
   },
   Effect.fnUntraced(function* ({ file, ...given }) {
     const { compares, onFailure, onSuccess } = yield* description(file)
-    const client = yield* CommandClient.connectToWrite(given)
+    const client = yield* Client.connectToWrite(given)
     const done = yield* Progress.untilAnswered(client.txn({ compares, onSuccess, onFailure }))
     const { results, revision, succeeded } = done
-    yield* CommandOutput.answer({
+    yield* Output.answer({
       json: {
         succeeded,
         revision,
-        results: results.map((result) => TxnDescription.resultOf(result, CommandOutput.found))
+        results: results.map((result) => TxnDescription.resultOf(result, Output.found))
       },
       text: [
         `${succeeded ? "the compares held" : "the compares did not hold"}, revision ${revision}`,

@@ -15,17 +15,17 @@ import type { Revision } from "../../../domain/Ids.ts"
 import * as Span from "../../../domain/kv/Span.ts"
 import type { Change, ChangeSet } from "../../../domain/watch/Change.ts"
 import { Watch } from "../../../services/requests/Watch.ts"
-import * as CommandClient from "../Client.ts"
-import * as CommandOutput from "../Output.ts"
-import * as CommandKey from "./Key.ts"
-import * as CommandKvRange from "./Range.ts"
+import * as Client from "../Client.ts"
+import * as Output from "../Output.ts"
+import * as Key from "./Key.ts"
+import * as Range from "./Range.ts"
 
 const ofJson = (change: Change) => ({
   change: change._tag === "Put" ? "put" : "delete",
-  ...CommandOutput.inBothForms("key", change.key),
+  ...Output.inBothForms("key", change.key),
   ...(change._tag === "Put"
     ? {
-        ...CommandOutput.inBothForms("value", change.value),
+        ...Output.inBothForms("value", change.value),
         createRevision: change.createRevision
       }
     : {})
@@ -33,42 +33,42 @@ const ofJson = (change: Change) => ({
 
 const textOf = (revision: Revision, change: Change): string =>
   [
-    ...[revision, change._tag === "Put" ? "put" : "delete", CommandOutput.printable(change.key)],
-    ...(change._tag === "Put" ? [CommandOutput.printable(change.value)] : [])
+    ...[revision, change._tag === "Put" ? "put" : "delete", Output.printable(change.key)],
+    ...(change._tag === "Put" ? [Output.printable(change.value)] : [])
   ].join("\t")
 
 /** With `--json` a line for each request, with all that it has changed. */
 const print = ({ changes, revision }: ChangeSet) =>
   Effect.gen(function* () {
-    if (yield* CommandOutput.Json) {
-      return yield* CommandOutput.line(JSON.stringify({ revision, changes: changes.map(ofJson) }))
+    if (yield* Output.Json) {
+      return yield* Output.line(JSON.stringify({ revision, changes: changes.map(ofJson) }))
     }
-    for (const change of changes) yield* CommandOutput.line(textOf(revision, change))
+    for (const change of changes) yield* Output.line(textOf(revision, change))
   })
 
 export const command = Command.make(
   "watch",
   {
-    key: Argument.optional(CommandKey.key),
+    key: Argument.optional(Key.key),
     revision: Flag.Int("revision").pipe(
       Flag.withDescription(
         "The first revision to print; default: only what is changed from now on"
       ),
       Flag.optional
     ),
-    ...CommandKvRange.spanFlags
+    ...Range.spanFlags
   },
   Effect.fnUntraced(function* ({
     key,
     revision,
     ...given
   }): Effect.fn.Return<void, Error, GlobalFlag.Setting.Identifier<"json"> | Scope.Scope> {
-    yield* CommandKvRange.eitherOr(key, given)
+    yield* Range.eitherOr(key, given)
     const span = Option.isNone(key)
-      ? yield* CommandKvRange.spanOf(given)
-      : Span.only(yield* CommandKey.bytesOf(key.value, given.isBase64))
+      ? yield* Range.spanOf(given)
+      : Span.only(yield* Key.bytesOf(key.value, given.isBase64))
     const from = Option.getOrUndefined(revision) as Revision | undefined
-    const { changes } = yield* CommandClient.service(given, Watch)
+    const { changes } = yield* Client.service(given, Watch)
     yield* Stream.runForEach(changes({ span, from }), print)
   }, Effect.scoped)
 ).pipe(

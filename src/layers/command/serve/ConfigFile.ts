@@ -11,8 +11,8 @@ import * as GlobalFlag from "effect/cli/GlobalFlag"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as SavedText from "../../../domain/bytes/SavedText.ts"
-import * as CommandArguments from "../Arguments.ts"
-import * as CommandFlags from "../Flags.ts"
+import * as Arguments from "../Arguments.ts"
+import * as Flags from "../Flags.ts"
 import { CommandProcess } from "../Process.ts"
 import * as UnknownSettings from "./UnknownSettings.ts"
 
@@ -39,7 +39,7 @@ export const File: GlobalFlag.Setting<"config", string> = GlobalFlag.Setting("co
 
 const givenPath: Effect.Effect<string | undefined> = Effect.gen(function* () {
   const { env } = yield* CommandProcess
-  const path = CommandArguments.valueOf("config", yield* CommandArguments.typed) ?? env[variable]
+  const path = Arguments.valueOf("config", yield* Arguments.typed) ?? env[variable]
   return path === "" ? undefined : path
 })
 
@@ -57,7 +57,7 @@ const read = (path: string) =>
     )
     const values = parseEnv(text)
     const unknown = Object.keys(values).find(
-      (name) => name.startsWith("SEALOG_") && !CommandFlags.variables.has(name)
+      (name) => name.startsWith("SEALOG_") && !Flags.variables.has(name)
     )
     if (unknown === undefined) return values
     return yield* invalid(UnknownSettings.sentenceOf(unknown))
@@ -78,5 +78,5 @@ export const logLevel: Effect.Effect<string | undefined, ConfigFileInvalid> = Ef
   (path) =>
     path === undefined
       ? Effect.undefined
-      : Effect.map(read(path), (values) => values[CommandFlags.logLevelVariable])
+      : Effect.map(read(path), (values) => values[Flags.logLevelVariable])
 )

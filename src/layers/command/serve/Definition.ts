@@ -1,38 +1,38 @@
 /**
- * `sealog serve` as the command line knows it. What it does is in `CommandServe`, loaded only to be done:
+ * `sealog serve` as the command line knows it. What it does is in `Serve`, loaded only to be done:
  * the other commands need no node, and start in a third of the time without.
  */
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import * as CommandFlags from "../Flags.ts"
+import * as Flags from "../Flags.ts"
 import * as KekSource from "../KekSource.ts"
 import { CommandProcess } from "../Process.ts"
 
 export const command = Command.make(
   "serve",
   {
-    directory: CommandFlags.dataDirectory,
-    nodeName: CommandFlags.nodeName,
-    listen: CommandFlags.listen,
-    advertise: CommandFlags.advertise,
-    metricsListen: CommandFlags.metricsListen,
-    metricsNeedAccess: CommandFlags.metricsNeedAccess,
-    tlsCertificateFile: CommandFlags.tlsCertificateFile,
-    tlsKeyFile: CommandFlags.tlsKeyFile,
-    bootstrap: CommandFlags.bootstrap,
-    bootstrapSecret: CommandFlags.bootstrapSecret,
-    join: CommandFlags.join,
-    peerListen: CommandFlags.peerListen,
-    peerAdvertise: CommandFlags.peerAdvertise,
+    directory: Flags.dataDirectory,
+    nodeName: Flags.nodeName,
+    listen: Flags.listen,
+    advertise: Flags.advertise,
+    metricsListen: Flags.metricsListen,
+    metricsNeedAccess: Flags.metricsNeedAccess,
+    tlsCertificateFile: Flags.tlsCertificateFile,
+    tlsKeyFile: Flags.tlsKeyFile,
+    bootstrap: Flags.bootstrap,
+    bootstrapSecret: Flags.bootstrapSecret,
+    join: Flags.join,
+    peerListen: Flags.peerListen,
+    peerAdvertise: Flags.peerAdvertise,
     ...KekSource.flags,
-    beginInPlaintext: CommandFlags.beginInPlaintext,
-    ballastBytes: CommandFlags.ballastBytes,
-    compactionEntries: CommandFlags.compactionEntries,
-    compactionTailEntries: CommandFlags.compactionTailEntries,
-    keyDays: CommandFlags.keyDays,
-    logFormat: CommandFlags.logFormat,
-    otlpEndpoint: CommandFlags.otlpEndpoint
+    beginInPlaintext: Flags.beginInPlaintext,
+    ballastBytes: Flags.ballastBytes,
+    compactionEntries: Flags.compactionEntries,
+    compactionTailEntries: Flags.compactionTailEntries,
+    keyDays: Flags.keyDays,
+    logFormat: Flags.logFormat,
+    otlpEndpoint: Flags.otlpEndpoint
   },
   Effect.fnUntraced(
     function* (given) {

@@ -6,11 +6,11 @@ import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as LogLevel from "effect/LogLevel"
 import * as References from "effect/References"
-import * as CommandArguments from "../Arguments.ts"
-import * as CommandFlags from "../Flags.ts"
-import * as CommandOutput from "../Output.ts"
+import * as Arguments from "../Arguments.ts"
+import * as Flags from "../Flags.ts"
+import * as Output from "../Output.ts"
 import { CommandProcess } from "../Process.ts"
-import * as CommandConfig from "./ConfigFile.ts"
+import * as ConfigFile from "./ConfigFile.ts"
 import * as Hangup from "./Hangup.ts"
 
 /** Nothing was opened; a node that runs logs on at the level that it had. */
@@ -19,7 +19,7 @@ export class LogLevelUnknown extends Data.TaggedError("LogLevelUnknown")<{
 }> {
   override get message() {
     const levels = LogLevel.values.map((level) => level.toLowerCase()).join(", ")
-    return `${CommandFlags.logLevelVariable} is "${this.given}"; make it one of ${levels}`
+    return `${Flags.logLevelVariable} is "${this.given}"; make it one of ${levels}`
   }
 }
 
@@ -34,17 +34,16 @@ const levelOf = (
 /** Answers whether a line of this level is logged now. */
 export const watched = Effect.gen(function* () {
   const { env } = yield* CommandProcess
-  const isByFlag =
-    CommandArguments.valueOf("log-level", yield* CommandArguments.typed) !== undefined
+  const isByFlag = Arguments.valueOf("log-level", yield* Arguments.typed) !== undefined
   const given = yield* References.MinimumLogLevel
-  const variable = isByFlag ? undefined : env[CommandFlags.logLevelVariable]
+  const variable = isByFlag ? undefined : env[Flags.logLevelVariable]
   let least = (yield* levelOf(variable)) ?? given
   const readAgain = Effect.gen(function* () {
-    least = (yield* levelOf(yield* CommandConfig.logLevel)) ?? given
-  }).pipe(Effect.catch(({ message }) => CommandOutput.complain(message)))
-  const nothingToRead = CommandOutput.complain(
+    least = (yield* levelOf(yield* ConfigFile.logLevel)) ?? given
+  }).pipe(Effect.catch(({ message }) => Output.complain(message)))
+  const nothingToRead = Output.complain(
     "there is nothing to read again: settings are read from a file if --config names one, and only the log level changes without a restart"
   )
-  yield* Hangup.handled((yield* CommandConfig.hasFile) ? readAgain : nothingToRead)
+  yield* Hangup.handled((yield* ConfigFile.hasFile) ? readAgain : nothingToRead)
   return (level: LogLevel.LogLevel) => LogLevel.isGreaterThanOrEqualTo(level, least)
 })

@@ -2,7 +2,7 @@
  * Where `sealog serve` writes its log: one line per event on stderr, as text (logfmt) or as JSON.
  *
  * The lines are held back until the node serves. A start that is refused says why in one sentence and
- * nothing else (`CommandFailure`), so what was held back is dropped then. Only a start that waits for
+ * nothing else (`command/Failure`), so what was held back is dropped then. Only a start that waits for
  * other nodes says so at once: nobody would know otherwise what to do. What must never happen: another
  * log line before the last guard of a start has passed. Proof: `test/e2e/Log.test.ts`,
  * `test/e2e/Serve.test.ts`.

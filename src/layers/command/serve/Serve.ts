@@ -29,10 +29,10 @@ import * as Descriptors from "../../telemetry/Descriptors.ts"
 import * as TraceExport from "../../telemetry/TraceExport.ts"
 import { TlsFileMissing } from "../Failure.ts"
 import * as KekSource from "../KekSource.ts"
-import * as CommandOutput from "../Output.ts"
-import * as CommandLogLevel from "./LogLevel.ts"
+import * as Output from "../Output.ts"
+import * as LogLevel from "./LogLevel.ts"
 import * as LogOutput from "./LogOutput.ts"
-import * as CommandServeMetrics from "./Metrics.ts"
+import * as Metrics from "./Metrics.ts"
 import * as NodeGarbage from "./NodeGarbage.ts"
 import * as StopDeadline from "./StopDeadline.ts"
 import * as UnknownSettings from "./UnknownSettings.ts"
@@ -40,8 +40,8 @@ import * as UnknownSettings from "./UnknownSettings.ts"
 /** Hand-over, requests and stores together; nothing else holds up the end of the process after that. */
 const stopMillisMax = 30_000
 
-/** What the flags say (`CommandServeFlags`). */
-export interface ServeOptions extends KekSource.Given, CommandServeMetrics.Options {
+/** What the flags say (`Definition`). */
+export interface ServeOptions extends KekSource.Given, Metrics.Options {
   readonly directory: string
   readonly nodeName: NodeName
   readonly listen: Endpoint.Endpoint
@@ -67,11 +67,11 @@ export interface ServeOptions extends KekSource.Given, CommandServeMetrics.Optio
 /** A log line before the node serves would be a second line of a refused start. */
 export const serve = Effect.fnUntraced(function* (options: ServeOptions) {
   const unknown = yield* UnknownSettings.checked(options)
-  const isLogged = yield* CommandLogLevel.watched
+  const isLogged = yield* LogLevel.watched
   const { layer, release } = LogOutput.make({
     format: options.logFormat,
     isLogged,
-    write: yield* CommandOutput.logger
+    write: yield* Output.logger
   })
   const certificate = yield* certificateOf(options)
   const { nodeName, otlpEndpoint } = options
@@ -115,7 +115,7 @@ const run = Effect.fnUntraced(function* (options: ServeOptions, serves: Effect.E
   const settings = { compactionEntries, compactionTailEntries, keyAgeMaxMillis }
   const served = yield* Deferred.make<string | undefined>()
   const clientEndpoint = Deferred.await(served)
-  const { health, metrics, opened } = yield* CommandServeMetrics.make(options)
+  const { health, metrics, opened } = yield* Metrics.make(options)
   const admission = AdmissionWatched.layer(peers.admission, {
     begin: Effect.asVoid(metrics),
     waitsFor: (detail) => health.waiting(detail)
@@ -148,7 +148,7 @@ const run = Effect.fnUntraced(function* (options: ServeOptions, serves: Effect.E
   })
   health.serving()
   // A node serves whether or not somebody can be told that it does.
-  yield* Effect.ignore(CommandOutput.line(JSON.stringify({ ready: true, listen: bound, ...also })))
+  yield* Effect.ignore(Output.line(JSON.stringify({ ready: true, listen: bound, ...also })))
   yield* serves
   const ballast = Ballast.layer({ directory, bytes: options.ballastBytes })
   const beside = Layer.mergeAll(ballast, Descriptors.watch(Descriptors.reader()), Serving.beside)

@@ -6,7 +6,7 @@
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import * as CommandOutput from "../Output.ts"
+import * as Output from "../Output.ts"
 
 const signals = ["SIGTERM", "SIGINT"] as const
 
@@ -17,7 +17,7 @@ const signals = ["SIGTERM", "SIGINT"] as const
 export const ofProcess = (millis: number): Effect.Effect<void, never, Scope.Scope> =>
   Effect.asVoid(
     Effect.acquireRelease(
-      Effect.map(CommandOutput.logger, (log) => {
+      Effect.map(Output.logger, (log) => {
         let timer: NodeJS.Timeout | undefined
         const told = () => {
           timer ??= setTimeout(() => {

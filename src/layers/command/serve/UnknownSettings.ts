@@ -8,7 +8,7 @@ import { existsSync } from "node:fs"
 import { join } from "node:path"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
-import * as CommandFlags from "../Flags.ts"
+import * as Flags from "../Flags.ts"
 import { CommandProcess } from "../Process.ts"
 
 const hint = "each has the name of its flag, --peer-listen is SEALOG_PEER_LISTEN"
@@ -32,7 +32,7 @@ const ofKubernetes =
   /^SEALOG(_\w+)?_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT(_\d+_(TCP|UDP|SCTP)(_(ADDR|PORT|PROTO))?)?)$/
 
 const isSetting = (name: string): boolean =>
-  CommandFlags.variables.has(name) || others.has(name) || name.startsWith("SEALOG_TEST_")
+  Flags.variables.has(name) || others.has(name) || name.startsWith("SEALOG_TEST_")
 
 /** Returns those that the node is started with all the same, because its directory has data. */
 export const checked = ({
