@@ -10,6 +10,7 @@ export const rooms: Readonly<Record<string, ReadonlyArray<string>>> = {
   administration: [],
   cutover: [],
   locks: [],
+  operations: [],
   program: [],
   socket: [],
   storage: [],
@@ -45,6 +46,7 @@ export const rooms: Readonly<Record<string, ReadonlyArray<string>>> = {
   ],
   command: [
     "locks",
+    "operations",
     "socket",
     "storage",
     "telemetry",

@@ -19,14 +19,14 @@ import * as JoinSecret from "../../domain/peer/JoinSecret.ts"
 import * as NodeKey from "../../domain/peer/NodeKey.ts"
 import * as RpcIdempotent from "../client/Idempotent.ts"
 import type * as RpcClientSocket from "../client/RpcClientSocket.ts"
+import * as NewFile from "../operations/NewFile.ts"
+import * as SystemReason from "../operations/SystemReason.ts"
 import * as AccessPem from "./AccessPem.ts"
 import * as Client from "./Client.ts"
 import { AnswerIsNo } from "./Failure.ts"
-import * as NewFile from "./NewFile.ts"
 import * as Output from "./Output.ts"
 import * as Progress from "./Progress.ts"
 import * as RenewKey from "./RenewKey.ts"
-import * as SystemReason from "./SystemReason.ts"
 
 class AccessFileFailure extends Data.TaggedError("AccessFileFailure")<{
   readonly path: string

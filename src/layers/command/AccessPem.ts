@@ -13,13 +13,13 @@ import type { AccessFile } from "../../domain/access/AccessFile.ts"
 import { EndpointUnreachable } from "../../domain/api/Errors.ts"
 import * as Endpoint from "../../domain/Endpoint.ts"
 import * as NodeKey from "../../domain/peer/NodeKey.ts"
+import * as NewFile from "../operations/NewFile.ts"
+import * as SystemReason from "../operations/SystemReason.ts"
 import * as NodeTls from "../socket/NodeTls.ts"
 import * as ClientTls from "../wire/ClientTls.ts"
 import * as Client from "./Client.ts"
 import * as Flags from "./Flags.ts"
-import * as NewFile from "./NewFile.ts"
 import * as Output from "./Output.ts"
-import * as SystemReason from "./SystemReason.ts"
 
 export class PemFileFailure extends Data.TaggedError("PemFileFailure")<{
   readonly path: string

@@ -12,10 +12,10 @@ import { PlatformError } from "effect/PlatformError"
 import { type ExportSummary, ExportWriter } from "../../domain/kv/ExportFormat.ts"
 import * as Span from "../../domain/kv/Span.ts"
 import type { RangeOptions, RangePage } from "../../services/requests/KvStore.ts"
-import * as NewFile from "./NewFile.ts"
+import * as NewFile from "../operations/NewFile.ts"
+import * as SystemReason from "../operations/SystemReason.ts"
 import * as Output from "./Output.ts"
 import * as Progress from "./Progress.ts"
-import * as SystemReason from "./SystemReason.ts"
 
 export class ExportFileExists extends Data.TaggedError("ExportFileExists")<{
   readonly path: string

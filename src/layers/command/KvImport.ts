@@ -16,8 +16,8 @@ import { type ExportedEntry, ExportReader } from "../../domain/kv/ExportFormat.t
 import { KeyValueReader } from "../../domain/kv/KeyValueLines.ts"
 import * as Limits from "../../domain/Limits.ts"
 import type { TxnOptions } from "../../services/requests/KvStore.ts"
+import * as SystemReason from "../operations/SystemReason.ts"
 import * as InputFile from "./InputFile.ts"
-import * as SystemReason from "./SystemReason.ts"
 
 /** What was to be imported could not be read. */
 export class ImportReadFailure extends Data.TaggedError("ImportReadFailure")<{

@@ -16,12 +16,12 @@ import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Scope from "effect/Scope"
+import * as SystemReason from "../operations/SystemReason.ts"
 import * as Client from "./Client.ts"
 import * as Failure from "./Failure.ts"
 import { CommandProcess } from "./Process.ts"
 import * as ProcessTree from "./ProcessTree.ts"
 import * as Progress from "./Progress.ts"
-import * as SystemReason from "./SystemReason.ts"
 
 class CommandNotRun extends Data.TaggedError("CommandNotRun")<{
   readonly name: string

@@ -9,13 +9,13 @@ import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { version } from "../../domain/Version.ts"
+import * as NewFile from "../operations/NewFile.ts"
+import * as SystemReason from "../operations/SystemReason.ts"
 import * as FaultReportLive from "../telemetry/FaultReportLive.ts"
 import * as Client from "./Client.ts"
 import * as Failure from "./Failure.ts"
 import * as Flags from "./Flags.ts"
-import * as NewFile from "./NewFile.ts"
 import * as Output from "./Output.ts"
-import * as SystemReason from "./SystemReason.ts"
 
 export class ReportNotWritten extends Data.TaggedError("ReportNotWritten")<{
   readonly path: string

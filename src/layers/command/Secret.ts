@@ -9,10 +9,10 @@ import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as JoinSecret from "../../domain/peer/JoinSecret.ts"
 import * as NodeKey from "../../domain/peer/NodeKey.ts"
+import * as NewFile from "../operations/NewFile.ts"
+import * as SystemReason from "../operations/SystemReason.ts"
 import * as Flags from "./Flags.ts"
-import * as NewFile from "./NewFile.ts"
 import * as Output from "./Output.ts"
-import * as SystemReason from "./SystemReason.ts"
 
 class SecretFileFailure extends Data.TaggedError("SecretFileFailure")<{
   readonly path: string

@@ -12,15 +12,15 @@ import { EncryptionNotBootstrapped } from "../../domain/encryption/Errors.ts"
 import { type Head, SnapshotFileReader } from "../../domain/snapshot/SnapshotFile.ts"
 import * as SnapshotProof from "../../domain/snapshot/SnapshotProof.ts"
 import type * as RpcClientSocket from "../client/RpcClientSocket.ts"
+import * as NewFile from "../operations/NewFile.ts"
+import * as SystemReason from "../operations/SystemReason.ts"
 import * as RpcConnection from "../wire/Connection.ts"
 import * as Client from "./Client.ts"
 import * as Flags from "./Flags.ts"
 import * as KekSource from "./KekSource.ts"
-import * as NewFile from "./NewFile.ts"
 import * as Output from "./Output.ts"
 import * as Progress from "./Progress.ts"
 import * as SnapshotReading from "./SnapshotReading.ts"
-import * as SystemReason from "./SystemReason.ts"
 
 /** What is there of it is removed, but for a pipe. */
 export class SnapshotNotWritten extends Data.TaggedError("SnapshotNotWritten")<{

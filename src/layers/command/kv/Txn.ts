@@ -13,12 +13,12 @@ import type { OperationResult } from "../../../domain/api/KvApi.ts"
 import * as SavedText from "../../../domain/bytes/SavedText.ts"
 import * as TxnDescription from "../../../domain/kv/TxnDescription.ts"
 import * as Limits from "../../../domain/Limits.ts"
+import * as SystemReason from "../../operations/SystemReason.ts"
 import * as Client from "../Client.ts"
 import { AnswerIsNo } from "../Failure.ts"
 import * as InputFile from "../InputFile.ts"
 import * as Output from "../Output.ts"
 import * as Progress from "../Progress.ts"
-import * as SystemReason from "../SystemReason.ts"
 
 class DescriptionReadFailure extends Data.TaggedError("DescriptionReadFailure")<{
   readonly from: string
