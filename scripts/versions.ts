@@ -39,7 +39,7 @@ const tests = [
   ...["examples/", "package/Package", "layers/node/", "layers/cutover/Cutover.test"],
   ...["layers/requests/Replica", "layers/requests/KvStore", "layers/storage/LmdbStores"],
   "layers/encryption/EncryptionAdmin.test",
-  "layers/program/",
+  ...["layers/program/", "layers/locks/", "layers/effect-cluster/"],
   "layers/database-log/"
 ].map((name) => `test/${name}`)
 const notCopied = /^(node_modules|dist|data|coverage|\.git|\.setup-lock)$/
