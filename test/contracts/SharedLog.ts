@@ -13,12 +13,7 @@ import { moved } from "./SharedLogMoved.ts"
 import { plainly } from "./SharedLogPlainly.ts"
 import { returning } from "./SharedLogReturning.ts"
 import { snapshots } from "./SharedLogSnapshots.ts"
-import type { Database } from "./SharedLogWriter.ts"
-
-/** It fails by whatever it fails. */
-export type Cases = Readonly<
-  Record<string, (database: Database) => Effect.Effect<void, unknown, Scope.Scope>>
->
+import type { Cases, Database } from "./SharedLogWriter.ts"
 
 export const cases: Cases = {
   ...plainly,

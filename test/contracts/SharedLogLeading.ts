@@ -2,10 +2,10 @@
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type { Term } from "../../src/domain/Ids.ts"
-import type { Cases } from "./SharedLog.ts"
 import {
   answered,
   begin,
+  type Cases,
   type Database,
   everything,
   lead,

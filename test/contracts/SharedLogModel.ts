@@ -13,10 +13,10 @@ import type { Term } from "../../src/domain/Ids.ts"
 import type { Entry } from "../../src/domain/raft/Entry.ts"
 import type { Append, Lead } from "../../src/services/database-log/SharedLog.ts"
 import { type SeededNumbers, seededNumbers } from "../support/SeededNumbers.ts"
-import type { Cases } from "./SharedLog.ts"
 import {
   answered,
   at,
+  type Cases,
   type Database,
   type Log,
   plain,

@@ -2,8 +2,16 @@
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { moving } from "../../src/services/database-log/SharedLog.ts"
-import type { Cases } from "./SharedLog.ts"
-import { answered, at, begin, everything, lead, plainRecords, start } from "./SharedLogWriter.ts"
+import {
+  answered,
+  at,
+  begin,
+  type Cases,
+  everything,
+  lead,
+  plainRecords,
+  start
+} from "./SharedLogWriter.ts"
 
 export const moved: Cases = {
   "begins after what it has not, as often as it takes until it is whole": (database) =>

@@ -4,11 +4,11 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Stream from "effect/Stream"
-import type { Cases } from "./SharedLog.ts"
 import {
   answered,
   at,
   begin,
+  type Cases,
   entryOf,
   everything,
   plain,

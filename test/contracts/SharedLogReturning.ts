@@ -2,8 +2,7 @@
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
-import type { Cases } from "./SharedLog.ts"
-import { at, begin, type Database, everything, type start } from "./SharedLogWriter.ts"
+import { at, begin, type Cases, type Database, everything, type start } from "./SharedLogWriter.ts"
 
 const lostAfter = (term: number, index: number) => ({
   _tag: "SharedLogRolledBack",

@@ -4,8 +4,7 @@ import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import type { LogIndex } from "../../src/domain/Ids.ts"
 import type { Position } from "../../src/domain/raft/Position.ts"
-import type { Cases } from "./SharedLog.ts"
-import { answered, at, begin, everything, type Log, start } from "./SharedLogWriter.ts"
+import { answered, at, begin, type Cases, everything, type Log, start } from "./SharedLogWriter.ts"
 
 const letters = (count: number) => Array.from({ length: count }, (_, nth) => `${nth + 1}`)
 

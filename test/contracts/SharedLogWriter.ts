@@ -25,6 +25,11 @@ export interface Database {
   readonly moment: Effect.Effect<Effect.Effect<void>>
 }
 
+/** Cases of the contract by name. Any failure fails the case. */
+export type Cases = Readonly<
+  Record<string, (database: Database) => Effect.Effect<void, unknown, Scope.Scope>>
+>
+
 export const at = (term: number, index: number): Position => ({
   term: term as Term,
   index: index as LogIndex

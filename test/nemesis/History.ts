@@ -7,6 +7,13 @@
 import type { Operation } from "../linearizability/History.ts"
 import type * as KvModel from "../linearizability/KvModel.ts"
 
+/** A client's request, before its answer. */
+export interface Asked {
+  readonly client: string
+  readonly writes: ReadonlyArray<KvModel.Input>
+  readonly isInSession: boolean
+}
+
 /** Of one key, with what came of it. */
 export interface Part {
   readonly input: KvModel.Input

@@ -3,8 +3,7 @@
  * of this is in the product, and none without `--planted`.
  */
 import * as Effect from "effect/Effect"
-import type { Answer, Call } from "./History.ts"
-import type { Asked } from "./Recorder.ts"
+import type { Answer, Asked, Call } from "./History.ts"
 
 /**
  * A read that answers what was there before; a write that is acknowledged and never sent. And of nodes

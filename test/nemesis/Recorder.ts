@@ -9,20 +9,13 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as FailureMeaning from "../../src/domain/api/FailureMeaning.ts"
 import * as NodeConfigLive from "../../src/layers/node/NodeConfigLive.ts"
-import type * as KvModel from "../linearizability/KvModel.ts"
-import type { Answer, Call, End } from "./History.ts"
+import type { Answer, Asked, Call, End } from "./History.ts"
 import * as Planted from "./Planted.ts"
 
 const { proposalTimeoutMillis: nodePatienceMillis } = NodeConfigLive.defaults
 
 /** Of a call that nobody has heard the end of. */
 export const inFlight = "in flight"
-
-export interface Asked {
-  readonly client: string
-  readonly writes: ReadonlyArray<KvModel.Input>
-  readonly isInSession: boolean
-}
 
 interface Failure {
   readonly _tag: string

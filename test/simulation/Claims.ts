@@ -1,7 +1,31 @@
 /** What a node that is not to be believed says to a member, made to do harm if that member believes it. */
-import type { LogIndex, MemberId, Term } from "../../src/domain/Ids.ts"
+import type {
+  GroupId,
+  Incarnation,
+  LogIndex,
+  MemberId,
+  NodeName,
+  OpeningId,
+  Term
+} from "../../src/domain/Ids.ts"
 import type { Message } from "../../src/domain/raft/Message.ts"
 import type { Status } from "../../src/domain/raft/Status.ts"
+import type { Caller } from "../../src/layers/peer/MemoryNetwork.ts"
+import { clusterId } from "../support/MemoryCluster.ts"
+import { identityOf } from "../support/NodeIdentities.ts"
+
+export const incarnation = "5".repeat(32) as Incarnation
+
+/** A made-up node that claims to be this member of the simulated cluster. */
+export const callerOf = (memberId: MemberId): Caller => ({
+  clusterId,
+  groupId: 0 as GroupId,
+  node: {
+    ...{ memberId, nodeName: `n${memberId}` as NodeName, incarnation },
+    ...{ bootCount: 1, openingId: "0".repeat(32) as OpeningId, endpoint: "", address: "" }
+  },
+  pin: identityOf(254).pin
+})
 
 /** To a leader: the sender has the whole log. */
 export const asFollower = (

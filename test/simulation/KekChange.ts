@@ -13,10 +13,25 @@ import * as SlotTables from "../../src/layers/command/encryption/SlotTables.ts"
 import * as KekProviderNone from "../../src/layers/encryption/KekProviderNone.ts"
 import { EncryptionAdmin } from "../../src/services/encryption/EncryptionAdmin.ts"
 import { KekProvider } from "../../src/services/encryption/KekProvider.ts"
+import type { MemoryCluster } from "../support/MemoryCluster.ts"
 import { kekValue } from "../support/MemoryNode.ts"
 import { tagOf } from "./ClusterCalls.ts"
+import type { Findings } from "./Findings.ts"
 import * as PrefixEncryption from "./PrefixEncryption.ts"
-import type { World } from "./World.ts"
+import type { SimulatedNode } from "./SimulatedNode.ts"
+
+/** The parts of the simulated world that the change uses. */
+interface World {
+  readonly cluster: MemoryCluster
+  readonly findings: Findings
+  readonly names: ReadonlyArray<string>
+  readonly nameOf: ReadonlyMap<number, string>
+  node(name: string): SimulatedNode
+  call<A, E>(
+    name: string,
+    effect: Effect.Effect<A, E, EncryptionAdmin>
+  ): Effect.Effect<Exit.Exit<A, unknown> | "lost">
+}
 
 const next = kekValue + 1
 

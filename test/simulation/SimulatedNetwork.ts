@@ -11,10 +11,10 @@ import type {
   MemoryNetwork,
   Station
 } from "../../src/layers/peer/MemoryNetwork.ts"
+import * as Claims from "./Claims.ts"
 import type { Struck } from "./Findings.ts"
 import type { Sim } from "./Sim.ts"
 import type { SimulatedNode } from "./SimulatedNode.ts"
-import * as Strangers from "./Strangers.ts"
 
 /** Who is at the ends of its links. */
 export interface Ends {
@@ -115,7 +115,7 @@ export class SimulatedNetwork {
   /** Arrives now, from a node with this key that says to be its sender; without one it has the true key. */
   forge(message: Message, shown?: Pin): void {
     const { from } = message
-    const known = this.network.callerOf(from) ?? Strangers.callerOf(from)
+    const known = this.network.callerOf(from) ?? Claims.callerOf(from)
     const caller = shown === undefined ? known : { ...known, pin: shown }
     this.member(message.to)?.processor.scheduleTask(
       () => void this.network.deliver(message, caller)

@@ -7,37 +7,13 @@
  * them is the same as a run without them.
  */
 import * as Context from "effect/Context"
-import type {
-  ClusterId,
-  GroupId,
-  Incarnation,
-  MemberId,
-  NodeName,
-  OpeningId,
-  Term
-} from "../../src/domain/Ids.ts"
+import type { ClusterId, MemberId, NodeName, Term } from "../../src/domain/Ids.ts"
 import type { Introduction } from "../../src/domain/peer/Introduction.ts"
 import { version } from "../../src/domain/Version.ts"
-import type { Caller } from "../../src/layers/peer/MemoryNetwork.ts"
 import { Introductions } from "../../src/services/admission/Introductions.ts"
-import { clusterId } from "../support/MemoryCluster.ts"
-import { identityOf } from "../support/NodeIdentities.ts"
 import { seededNumbers } from "../support/SeededNumbers.ts"
 import * as Claims from "./Claims.ts"
 import type { World } from "./World.ts"
-
-const incarnation = "5".repeat(32) as Incarnation
-
-/** A node that was made up, and says to be this member of the simulated cluster. */
-export const callerOf = (memberId: MemberId): Caller => ({
-  clusterId,
-  groupId: 0 as GroupId,
-  node: {
-    ...{ memberId, nodeName: `n${memberId}` as NodeName, incarnation },
-    ...{ bootCount: 1, openingId: "0".repeat(32) as OpeningId, endpoint: "", address: "" }
-  },
-  pin: identityOf(254).pin
-})
 
 const otherCluster = "d".repeat(32) as ClusterId
 /** Of another cluster that has more members. */
@@ -57,7 +33,7 @@ export function speak(world: World): void {
 
 function speakAsMember(world: World, from: MemberId): void {
   const { findings, network, watch } = world
-  const caller = { ...callerOf(from), clusterId: otherCluster }
+  const caller = { ...Claims.callerOf(from), clusterId: otherCluster }
   for (const { name, raft } of watch.watched()) {
     const status = raft.status()
     if (status.id === from) continue
@@ -72,7 +48,8 @@ function speakAsMember(world: World, from: MemberId): void {
 
 function introduce({ cluster, findings }: World, nodeName: string): void {
   const introduction: Introduction = {
-    ...{ nodeName: nodeName as NodeName, incarnation, listDigest: undefined, hasKek: true },
+    ...{ nodeName: nodeName as NodeName, incarnation: Claims.incarnation },
+    ...{ listDigest: undefined, hasKek: true },
     ...{ address: { host: "127.0.0.1", port: 6_999 }, softwareVersion: version }
   }
   for (const name of cluster.openNames) {

@@ -47,7 +47,7 @@ export class World {
   readonly watch: Watch
   private readonly gate: GateKeepsOut
   readonly cluster: MemoryCluster
-  readonly kek = new KekChange(this)
+  readonly kek: KekChange = new KekChange(this)
   readonly nodes = new Map<string, SimulatedNode>()
   /** By member id; a spare has one once it was admitted. */
   readonly nameOf = new Map<number, string>()

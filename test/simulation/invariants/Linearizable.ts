@@ -6,9 +6,9 @@
  * that is too much work is a finding: nobody has shown that it is right.
  */
 import * as Effect from "effect/Effect"
-import type { Answer, Call } from "../../nemesis/History.ts"
+import type { Answer, Asked, Call } from "../../nemesis/History.ts"
 import * as Judge from "../../nemesis/Judge.ts"
-import { type Asked, Recorder } from "../../nemesis/Recorder.ts"
+import { Recorder } from "../../nemesis/Recorder.ts"
 import type { Findings } from "../Findings.ts"
 
 /** Some hundred milliseconds. */
