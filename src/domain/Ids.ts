@@ -1,15 +1,15 @@
 /**
- * The identifiers of the system, branded so that one cannot be passed for another (SPEC §3, §4, §6).
+ * The identifiers of the system, branded so that the compiler rejects a mix-up (SPEC §3, §4, §6).
  *
- * Numbers on disk and on the wire are big-endian; those of 64 bits are held as JavaScript numbers and
- * every decoder refuses a value above 2^53 − 1, so arithmetic on them is exact.
+ * Numbers on disk and on the wire are big-endian. 64-bit numbers are held as JavaScript numbers, and every
+ * decoder rejects a value above 2^53 − 1, so arithmetic on them is exact.
  */
 import * as Schema from "effect/Schema"
 
-/** Of a node, and of whoever has access. */
+/** The pattern for the names of nodes and clients. */
 export const namePattern = /^[A-Za-z0-9_.-]{1,64}$/
 
-/** The operator's name of a node. */
+/** The name that the operator chose for a node. */
 export const NodeName = Schema.String.check(Schema.isPattern(namePattern)).pipe(
   Schema.brand("NodeName")
 )
@@ -18,11 +18,11 @@ export type NodeName = typeof NodeName.Type
 /** 128 random bits as 32 lower-case hex digits. */
 const Hex128 = Schema.String.check(Schema.isPattern(/^[0-9a-f]{32}$/))
 
-/** Random, written once when a data directory is created: a wiped directory is another incarnation. */
+/** A random id, written once when a data directory is created. A wiped directory is a new incarnation. */
 export const Incarnation = Hex128.pipe(Schema.brand("Incarnation"))
 export type Incarnation = typeof Incarnation.Type
 
-/** Random, created with the cluster and replicated; part of every AAD. */
+/** A random id, created with the cluster and replicated. It is part of every AAD. */
 export const ClusterId = Hex128.pipe(Schema.brand("ClusterId"))
 export type ClusterId = typeof ClusterId.Type
 
@@ -31,13 +31,13 @@ export const Pin = Schema.String.check(Schema.isPattern(/^[0-9a-f]{64}$/)).pipe(
 export type Pin = typeof Pin.Type
 export const isPin: (text: unknown) => text is Pin = Schema.is(Pin)
 
-/** Random, drawn once per opening: tells two openings with equal epochs apart (SPEC §6). */
+/** A random id, generated once per opening. It distinguishes two openings with equal epochs (SPEC §6). */
 export const OpeningId = Hex128.pipe(Schema.brand("OpeningId"))
 export type OpeningId = typeof OpeningId.Type
 
 const unsigned = (max: number) => Schema.Int.check(Schema.isBetween({ minimum: 0, maximum: max }))
 
-/** u16; the service runs group 0. */
+/** The u16 id of a Raft group. The service runs group 0. */
 export const GroupId = unsigned(0xffff).pipe(Schema.brand("GroupId"))
 export type GroupId = typeof GroupId.Type
 
@@ -49,11 +49,11 @@ export type MemberId = typeof MemberId.Type
 export const Term = unsigned(Number.MAX_SAFE_INTEGER).pipe(Schema.brand("Term"))
 export type Term = typeof Term.Type
 
-/** A slot of the log; the first entry has index 1, 0 means "before the log". */
+/** A position in the log. The first entry has index 1, and 0 means "before the log". */
 export const LogIndex = unsigned(Number.MAX_SAFE_INTEGER).pipe(Schema.brand("LogIndex"))
 export type LogIndex = typeof LogIndex.Type
 
-/** Tells the state environments of one node apart; goes up with every snapshot that is staged. */
+/** Distinguishes the state environments of one node. It increases with every staged snapshot. */
 export const StateGeneration = unsigned(Number.MAX_SAFE_INTEGER).pipe(
   Schema.brand("StateGeneration")
 )
@@ -63,23 +63,26 @@ export type StateGeneration = typeof StateGeneration.Type
 export const Revision = unsigned(2 ** 48 - 1).pipe(Schema.brand("Revision"))
 export type Revision = typeof Revision.Type
 
-/** u32; names a DEK; 0 means "none". */
+/** The u32 id of a data key; 0 means "none". */
 export const KeyId = unsigned(0xffffffff).pipe(Schema.brand("KeyId"))
 export type KeyId = typeof KeyId.Type
 
-/** 1..65535; allocated by the replicated writer registry, never reused. */
+/** An id in 1..65535 that the replicated writer registry allocates and never reuses. */
 export const WriterId = Schema.Int.check(Schema.isBetween({ minimum: 1, maximum: 0xffff })).pipe(
   Schema.brand("WriterId")
 )
 export type WriterId = typeof WriterId.Type
 
-/** u16 per (node, raft DEK): goes up once per opening that may seal; 0 = "registered by another". */
+/**
+ * A u16 counter per node and raft data key. It increases once in each opening that may seal entries.
+ * 0 means "registered by another node".
+ */
 export const LocalEpoch = unsigned(0xffff).pipe(Schema.brand("LocalEpoch"))
 export type LocalEpoch = typeof LocalEpoch.Type
 
-/** Names a lease; its first half says whose it is. */
+/** The id of a lease. Its first half identifies the owner. */
 export const LeaseId = Hex128.pipe(Schema.brand("LeaseId"))
 export type LeaseId = typeof LeaseId.Type
 
-/** u64; finds the caller of a proposal; starts at a random number in each opening. */
+/** A u64 that matches a proposal to its caller. It starts at a random number in each opening. */
 export type ProposalId = bigint

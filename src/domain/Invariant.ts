@@ -1,6 +1,6 @@
 /** A broken invariant is a bug: it becomes a defect, and the node stops rather than guess. */
 
-/** Thrown by {@link invariant}; never caught to go on. */
+/** Thrown by {@link invariant}. Code must never catch it and continue. */
 export class InvariantViolated extends Error {
   override readonly name = "InvariantViolated"
 }

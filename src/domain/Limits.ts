@@ -1,9 +1,9 @@
 /**
- * Every bound of the system, and how the bounds depend on each other.
+ * Every limit of the system, and how the limits depend on each other.
  *
- * Bounds of persisted formats are part of the format: a decoder refuses what is beyond them, so
- * lowering one would make a replica halt at an entry that an older release accepted. Raising one needs
- * every member to know first. The relations are asserted when this module is loaded.
+ * The limits of a persisted format are part of that format, and its decoder enforces them. Lowering a limit
+ * would make a replica halt at an entry that an older release accepted. A limit can be raised only after
+ * every member supports the new value. The relations are asserted when this module is loaded.
  */
 import { invariant } from "./Invariant.ts"
 
@@ -12,140 +12,136 @@ export const mebibyte = 1024 * kibibyte
 
 // ── The key-value store (SPEC §7) ────────────────────────────────────────────────────────────────
 
-/** Bytes of a key; at least 1. The store's own prefix and LMDB's 1,978 bytes leave room. */
+/** A key has at least 1 byte. The limit leaves room for the store's prefix within LMDB's 1,978 bytes. */
 export const keyBytesMax = kibibyte
-/** Bytes of a value, before sealing. */
+/** The size of a value before it is sealed. */
 export const valueBytesMax = mebibyte
-/** Bytes of one encoded request. */
+/** The size of one encoded request. */
 export const requestBytesMax = 4 * mebibyte
-/** Compares, then-operations and else-operations of a transaction, each. */
+/** Applies separately to the compares, the then-operations and the else-operations of a transaction. */
 export const transactionOperationsMax = 128
-/** Entries one range answers; the rest is asked for with the continuation. */
+/** The entries that one range request returns. The client fetches the rest with the continuation. */
 export const rangeEntriesMax = 10_000
 /**
- * Bytes of keys and values in one answer, and opened for one request: a range stops before it passes
- * this, a transaction that would is refused. How it relates to a message on the wire is asserted in
- * `api/SealogApi`.
+ * The bytes of keys and values in one response, and the bytes decrypted for one request. A range stops before
+ * it exceeds the limit, and a transaction that would exceed it is rejected. `api/SealogApi` asserts how the
+ * limit relates to a message on the wire.
  */
 export const answerBytesMax = 4 * mebibyte
-/** Bytes of a key that LMDB accepts with the page sizes in use. */
+/** The largest key that LMDB accepts with the page sizes in use. */
 export const lmdbKeyBytesMax = 1978
 
 // ── Encryption (SPEC §4–§6) ──────────────────────────────────────────────────────────────────────
 
-/** Bytes of a wrapped DEK; 61 under a local KEK, more room for what a KMS returns. */
+/** A wrapped data key has 61 bytes under a local KEK. The rest is room for slots and for a KMS's output. */
 export const wrappedDekBytesMax = kibibyte
-/** DEKs a sidecar knows at a time, retired ones excluded. */
+/** The data keys that a sidecar holds at a time. Retired keys do not count. */
 export const dataKeysMax = 1024
-/** Characters of a node name. */
 export const nodeNameBytesMax = 64
 /** Writer ids are 1..65535 and never reused. */
 export const writerIdMax = 0xffff
-/** Local epochs are u16; a leader rotates the raft DEK when one passes {@link epochRotationMark}. */
+/** Local epochs are u16. The leader rotates the raft key when an epoch passes {@link epochRotationMark}. */
 export const localEpochMax = 0xffff
-/** SPEC §6: what is left above it is for the openings that happen before the rotation is through. */
+/** The epochs above this mark are reserved for openings before the rotation completes (SPEC §6). */
 export const epochRotationMark = 0xff00
-/** Every decoder refuses a greater revision. */
+/** Every decoder rejects a greater revision. */
 export const revisionMax = 2 ** 48 - 1
 
 // ── Client sessions (SPEC §7) ────────────────────────────────────────────────────────────────────
 
-/** Sessions that may be open at a time. */
+/** The sessions that may be open at a time. */
 export const sessionsMax = 4096
-/** Results kept of one session; half as many lie between the open writes of a client. */
+/** The results kept per session. The pending writes of a client span at most half as many. */
 export const sessionResultsMax = 128
-/** Bytes of the results kept of one session; the newest is kept in any case. */
+/** The bytes of results kept per session. The newest result is always kept. */
 export const sessionResultBytesMax = mebibyte
 
 // ── Watching, and leases (SPEC §22, §23) ─────────────────────────────────────────────────────────
 
-/** What the changes that are kept may cost: the largest transaction fits, whatever else is forgotten. */
+/** The bounds of the watch history's size. The largest transaction fits once older changes are dropped. */
 export const historyBytesMin = 8 * mebibyte
 export const historyBytesMax = 64 * 1024 * mebibyte
-/** If nobody has said otherwise. */
 export const historyBytesDefault = 64 * mebibyte
-/** Leases that there may be at a time. */
+/** The leases that may exist at a time. */
 export const leasesMax = 16_384
 /**
- * The leases of a removed client live so long at most. The leader notices that some seconds later, so they
- * end within a minute.
+ * The longest that the leases of a removed client live. The leader notices the expiry a few seconds later, so
+ * the leases end within a minute.
  */
 export const orphanedLeaseMillis = 50_000
-/** Keys of one lease: they go in one turn. */
+/** The keys attached to one lease. They are all deleted in one turn. */
 export const leaseKeysMax = 1_024
-/** How long a lease lives without being kept alive. */
+/** The bounds of a lease's time to live. */
 export const leaseMillisMin = 1_000
 export const leaseMillisMax = 30 * 24 * 60 * 60_000
 
-/** Bytes of one value of the state's tables, as stored: a value with its envelope, or a result. */
+/** The stored size of one value in the state's tables: a value with its envelope, or a result. */
 export const stateValueBytesMax = 8 * mebibyte
 
 // ── The log (SPEC §7–§10) ────────────────────────────────────────────────────────────────────────
 
-/** What a proposal envelope and a raft envelope add to a payload. */
+/** The bytes that a proposal envelope and a raft envelope add to a payload. */
 export const proposalOverheadBytes = 9 + 34
-/**
- * Bytes of the data of one entry: a batch closes before it passes this, and a single request of the
- * largest size fits.
- */
+/** The data of one entry. A batch closes before it exceeds this limit, and the largest request fits. */
 export const entryDataBytesMax = 8 * mebibyte
 
-/** Bytes that the answers to one batch may have. */
+/** The total size of the responses to one batch. */
 export const batchAnswerBytesMax = 16 * mebibyte
-/** Bytes of answers that end a run of applied entries: the next entry is of the next run. */
+/** A run of applied entries ends once its responses reach this size. The next entry starts a new run. */
 export const runAnswerBytesMax = 8 * mebibyte
 
 // ── A log in a database (SPEC §25) ───────────────────────────────────────────────────────────────
 
-/** Bytes of the entries and records of one commit: an entry of the largest size fits, with others. */
+/** The entries and records of one commit. The largest entry fits, with room for others. */
 export const sharedCommitBytesMax = 2 * entryDataBytesMax
-/** Characters of the name of such a log. */
+/** The length of a shared log's name, in characters. */
 export const sharedLogNameMax = 255
 
 // ── The disk (SPEC §8) ───────────────────────────────────────────────────────────────────────────
 
-/** Of both environments. */
+/** The page size of both the log environment and the state environment. */
 export const lmdbPageBytes = 8 * kibibyte
 /**
- * Keys and values of applied commits that may wait for the state's commit under way. As much may be
- * in that one, and each run adds to it before it is seen to be too much.
+ * The bytes of applied keys and values that may queue behind the state commit in progress. That commit may
+ * hold as much again. The limit is checked after each run, so one run may exceed it.
  */
 export const stateWaitingBytesMax = 16 * mebibyte
 /**
- * Keys of these commits: they are handed to LMDB in one turn, which nothing else has. A run that begins
- * below it may go beyond.
+ * The number of keys in that queue. They are all passed to LMDB in one turn, which blocks other work. A run
+ * that starts below the limit may exceed it.
  */
 export const stateWaitingCountMax = 8_192
 /**
- * What one run may add to that: the values of its entries, of which one alone may be the largest, and
- * where sessions record them the answers, which end the run behind the entry that passes their bound.
+ * The bytes that one run may add to that queue: the values of its entries, and the responses that sessions
+ * record. A single entry may have the largest size. The run ends after the entry whose responses exceed
+ * their limit.
  */
 export const stateRunBytesMax = entryDataBytesMax + runAnswerBytesMax + batchAnswerBytesMax
-/** Rows of a snapshot written in one commit; as much may be collected meanwhile. */
+/** The snapshot rows written in one commit. As much again may be buffered during the commit. */
 export const stagedBatchBytes = 4 * mebibyte
-/** Free space below which no commit may be allowed to begin: 1,000 pages that it only copies. */
+/** The lowest free-space mark at which commits stop. It is room for 1,000 pages that a commit copies. */
 export const freeBytesHaltMin = 8 * mebibyte
 
 // ── Between members ──────────────────────────────────────────────────────────────────────────────
 
-/** Bytes of a frame: an entry of the largest size, alone in its message, fits. */
+/** The size of a frame. The largest entry fits if it is alone in its message. */
 export const frameBytesMax = entryDataBytesMax + 64 * kibibyte
 /**
- * Bytes of the entries in one append. The founding fits, so a node has all of it or nothing: with a part it
- * would know of fewer voters, who could elect a leader that does not have the rest.
+ * The size of the entries in one append. All founding entries fit, so a node receives all of them or none.
+ * With only some, it would know too few voters, and they could elect a leader that lacks the rest.
  */
 export const appendBytesMax = mebibyte
-/** Voters a cluster is founded with; more can be added later. */
+/** The voters that a cluster can be founded with. More can be added later. */
 export const foundingVotersMax = 7
-/** Nodes of a cluster that are no members yet, as far as this one knows, whose openings are kept. */
+/** The nodes whose openings this node tracks although it does not yet know them as members. */
 export const strangersMax = 64
-/** Sessions of one client that is known by its key. */
+/** The sessions of one client that is identified by its key. */
 export const ownedSessionsMax = 256
-/** Clients that have access. */
+/** The clients that may have access at a time. */
 export const grantsMax = 1_024
-/** Bytes of a snapshot in one frame; larger pieces are cut. */
+/** The snapshot bytes in one frame. Larger pieces are split. */
 export const snapshotFrameBytesMax = 256 * kibibyte
-/** Terms that a message may name: more elections than there will ever be. */
+/** The greatest term that a message may carry. No cluster will ever hold that many elections. */
 export const termMax = 2 ** 48 - 1
 
 invariant(keyBytesMax <= lmdbKeyBytesMax - 64, "a key and the store's prefix fit in an LMDB key")

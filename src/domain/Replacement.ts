@@ -1,14 +1,15 @@
 /**
- * How a member comes back whose data directory cannot be used any more. Each step needs the one before it:
- * its old name is taken until it is removed, an old directory knows that it was a member, and a node is
- * added once it asks.
+ * The steps that bring back a member whose data directory is no longer usable.
+ *
+ * The order matters. The old name is taken until the member is removed, the old directory still records its
+ * membership, and a node can be added only after it has asked to join.
  *
  * Proof: `test/e2e/RemovedMember.test.ts`.
  */
 
-/** Of a node that is no member any more. */
+/** The steps for a node that is no longer a member. */
 export const steps =
   "stop it, empty its data directory, start it with --join, then `member add` it: it comes back as a new member"
 
-/** Of one that still is. */
+/** The steps for a node that is still a member. */
 export const stepsOfMember = `\`member remove\` it, ${steps}`

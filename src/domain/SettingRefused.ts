@@ -1,7 +1,7 @@
-/** A setting of a node that cannot be used. Proof: `test/layers/node/NodeConfigLive.test.ts`. */
+/** The error for an unusable node setting. Proof: `test/layers/node/NodeConfigLive.test.ts`. */
 import * as Schema from "effect/Schema"
 
-const whatIsWrong = {
+const problems = {
   infinite: "is infinite, and every wait has an end; give a time, such as 10 seconds",
   notPositive: "is zero or less; give a time, such as 10 seconds",
   noDuration: "is not a duration; write a number and its unit, such as 10 seconds",
@@ -9,17 +9,17 @@ const whatIsWrong = {
   unknown: "does not exist; check its spelling against `defaultSettings`",
   invalid: "is invalid"
 } as const
-const reasons = Object.keys(whatIsWrong) as ReadonlyArray<keyof typeof whatIsWrong>
+const reasons = Object.keys(problems) as ReadonlyArray<keyof typeof problems>
 
-/** The node was not started: this setting or option cannot be used. */
+/** The node did not start, because this setting or option cannot be used. */
 export class SettingRefused extends Schema.TaggedError<SettingRefused>()("SettingRefused", {
   setting: Schema.String,
   reason: Schema.Literals(reasons),
-  /** The values that are allowed. */
+  /** Describes the allowed values. */
   expected: Schema.optionalKey(Schema.String)
 }) {
   override get message(): string {
     const advice = this.expected === undefined ? "" : `; it must be ${this.expected}`
-    return `the setting ${this.setting} ${whatIsWrong[this.reason]}${advice}`
+    return `the setting ${this.setting} ${problems[this.reason]}${advice}`
   }
 }

@@ -1,11 +1,11 @@
 /**
- * A command that people copy into a shell: each word arrives there as it is, whatever is in it.
+ * Builds a command that people copy into a shell. The shell receives each word unchanged, whatever it holds.
  *
  * Proof: `ShellCommand.test.ts`, `test/security/StrangersText.test.ts`.
  */
 import * as PrintableText from "./PrintableText.ts"
 
-/** One word, in quotes unless a shell reads it as it stands. */
+/** Quotes one word, unless a shell reads it literally. */
 export const word = (text: string): string =>
   /^[\w@%+=:,./-]+$/.test(text)
     ? text

@@ -1,8 +1,8 @@
 /**
- * Which entries of a log are sealed, for who reads the log of a node beside its engine (SPEC §11).
+ * Determines which log entries are sealed, for code that reads a node's log outside its engine (SPEC §11).
  *
- * The state may lag behind the log; what it lacks of the encryption state is taken from the log, as a start
- * would. What must never happen: an entry taken for sealed because of its bytes.
+ * The state may lag behind the log, so the missing encryption commands are replayed from the log, as at
+ * start-up. An entry counts as sealed because of its index, never because of its bytes.
  * Proof: `test/domain/audit/LogAudit.test.ts`, `test/e2e/Admin.test.ts`.
  */
 import * as Result from "effect/Result"
@@ -14,7 +14,7 @@ import type { ClusterId, KeyId, LogIndex, Revision } from "../Ids.ts"
 import * as ProposalEnvelope from "../log/ProposalEnvelope.ts"
 import type { Entry } from "../raft/Entry.ts"
 
-/** Mutable: goes up from what the state has applied. */
+/** Mutable. It starts at the state's applied index and follows the log from there. */
 export class EntrySealing {
   readonly appliedIndex: LogIndex
   private readonly revision: Revision
@@ -23,11 +23,11 @@ export class EntrySealing {
   constructor(state: ReplicatedState.ReplicatedState | undefined) {
     this.appliedIndex = state?.applied.index ?? (0 as LogIndex)
     this.revision = state?.applied.revision ?? (0 as Revision)
-    // The cluster id of a state that is lost decides nothing here.
+    // If the state is lost, any cluster id will do: it does not affect which entries are sealed.
     this.sidecar = state?.sidecar ?? SidecarState.initial("0".repeat(32) as ClusterId)
   }
 
-  /** Is it sealed? Every entry above the applied index is asked about, in order. */
+  /** Returns true if the entry is sealed. Call it for every entry above the applied index, in order. */
   passed({ data, index, kind }: Entry): boolean {
     if (kind !== "normal") return false
     if (SidecarState.isEntrySealed(this.sidecar, index)) return true
@@ -42,6 +42,6 @@ export class EntrySealing {
   }
 }
 
-/** The DEK that a sealed entry names; 0 if its data ends before that. */
+/** Returns the id of the data key that a sealed entry names, or 0 if its data is too short. */
 export const keyIdOf = ({ data }: Entry): KeyId =>
   Envelope.keyIdOf(ProposalEnvelope.bodyOf(data) ?? new Uint8Array())

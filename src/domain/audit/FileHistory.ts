@@ -1,40 +1,41 @@
 /**
- * May the file of a store still have old bytes in clear in its free pages (SPEC §18)?
+ * Decides whether the free pages of a store's file may still hold old plaintext (SPEC §18).
  *
- * LMDB leaves what was in a page that it frees, and in a free page nobody can tell clear from sealed. So only
- * the history of a file says that it has none: it was written anew after the last of them was gone. What must
- * never happen: a file called clean that has held one. Proof: `test/domain/audit/FileHistory.test.ts`.
+ * LMDB does not erase a page that it frees, and plaintext in a free page cannot be distinguished from sealed
+ * bytes. Only the file's history can show that it is clean: it was scrubbed after the last plaintext was
+ * gone. A file that has ever held plaintext is never reported as clean.
+ * Proof: `test/domain/audit/FileHistory.test.ts`.
  */
 import type { LogIndex } from "../Ids.ts"
 
-/** Why a file may; the first that holds is told. */
+/** The reasons why a file may hold plaintext. The first that applies is reported. */
 export const reasons = [
-  /** What is written into it now is in clear. */
+  /** New data is still written to the file as plaintext. */
   "notEncrypted",
-  /** It holds something in clear now, or something that nobody can read. */
+  /** The file currently holds plaintext or unreadable data. */
   "holdsClear",
-  /** It has never been written anew: nobody knows what it has held. */
+  /** The file has never been scrubbed, so its earlier content is unknown. */
   "notWrittenAnew",
-  /** Nobody has said when the last value in clear was gone. */
+  /** No rewrite has recorded when the last plaintext value was gone. */
   "lastClearUnknown",
-  /** It was written anew while there was something in clear still. */
+  /** The file was scrubbed while it still held plaintext. */
   "writtenAnewTooEarly"
 ] as const
 export type Reason = (typeof reasons)[number]
 
 interface History {
-  /** Was the cluster sealed before its first write? Then no file of it has held one in plaintext. */
+  /** True if the cluster was encrypted before its first write, so that no file ever held plaintext. */
   readonly isSealedFromStart: boolean
-  /** What it holds now and is not sealed. */
+  /** The number of items in the file that are not sealed. */
   readonly clearCount: number
   /**
-   * Of the state: the applied index of its content when it was begun; of the log: the first index that it has
-   * held. `undefined`: it was never written anew.
+   * The index of the last scrub, or `undefined` if there was none. For the state, this is the applied index
+   * at which the new file was started. For the log, it is the first index that the new file held.
    */
   readonly writtenAnew: LogIndex | undefined
 }
 
-/** `cleanSince`: the index at which the last value and the last result in clear were gone. */
+/** `cleanSince` is the index at which the last plaintext value and the last plaintext result were gone. */
 export function whyStateMayKeep({
   clearCount,
   cleanSince,
@@ -53,7 +54,7 @@ export function whyStateMayKeep({
   return writtenAnew >= cleanSince ? undefined : "writtenAnewTooEarly"
 }
 
-/** No entry above the marker was ever in clear in a log that has the marker (SPEC §19, I7). */
+/** In a log that has the marker, no entry above the marker was ever plaintext (SPEC §19, I7). */
 export function whyLogMayKeep({
   clearCount,
   cutoverIndex,

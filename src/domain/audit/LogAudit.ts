@@ -1,9 +1,9 @@
 /**
- * Looks at every entry that a log has when the audit begins, a page at a time (SPEC §11, §18).
+ * Inspects every entry that the log holds when the audit begins, one page at a time (SPEC §11, §18).
  *
- * The log lives on meanwhile: entries that it forgets before they are looked at are gone, and those that come
- * are sealed if the log is cut over. What must never happen: an entry in clear that stays and is not
- * counted. Proof: `test/domain/audit/LogAudit.test.ts`.
+ * The log keeps changing during the audit. Entries that are compacted before the audit reaches them no longer
+ * matter, and new entries are sealed if the log is cut over. Every plaintext entry that remains is counted.
+ * Proof: `test/domain/audit/LogAudit.test.ts`.
  */
 import type * as ReplicatedState from "../apply/ReplicatedState.ts"
 import type { LogIndex } from "../Ids.ts"
@@ -16,21 +16,21 @@ import * as Position from "../raft/Position.ts"
 import { EntrySealing, keyIdOf } from "./EntrySealing.ts"
 import { SealCounter } from "./SealCount.ts"
 
-/** Is it about keys and levels? Such an entry has nothing of a user in it. */
-const isOfCluster = ({ data }: Entry): boolean => {
+/** Returns true for a command about keys or levels. Such an entry holds no user data. */
+const isClusterCommand = ({ data }: Entry): boolean => {
   const [opcode] = ProposalEnvelope.bodyOf(data) ?? []
   return opcode !== undefined && Payload.clusterOpcodes.includes(opcode)
 }
 
-/** Of one read of the log. */
+/** The size of one read from the log. */
 const pageBytesMax = 256 * 1024
 
 type Log = Pick<LogReader, "entries" | "firstIndex" | "lastIndex">
 
-/** Mutable: what was found so far. */
+/** Mutable. It accumulates the counts as the audit proceeds. */
 export class LogAudit {
   readonly entries: SealCounter
-  /** What the log had when it was begun. */
+  /** The log's first and last index when the audit began. */
   readonly first: LogIndex
   readonly last: LogIndex
   private readonly log: Log
@@ -51,12 +51,12 @@ export class LogAudit {
     return Position.larger(this.from, this.log.firstIndex()) > last
   }
 
-  /** Entries that it has come by. */
+  /** The number of entries that the audit has passed. */
   get seenCount(): number {
     return this.from - this.first
   }
 
-  /** Looks at one page more. */
+  /** Inspects the next page. */
   next(): void {
     if (this.isComplete) return
     this.from = Position.larger(this.from, this.log.firstIndex())
@@ -71,10 +71,10 @@ export class LogAudit {
     const isSealed = this.sealing.passed(entry)
     const isNew = entry.index > this.sealing.appliedIndex
     if (isSealed) this.entries.sealedUnder(keyIdOf(entry), isNew)
-    else if (entry.kind === "normal" && !isOfCluster(entry)) this.entries.clear()
+    else if (entry.kind === "normal" && !isClusterCommand(entry)) this.entries.clear()
   }
 
-  /** Those in front of the next damaged one: none if that is the next. */
+  /** Reads a page of entries, up to the first damaged entry. Returns none if the next entry is damaged. */
   private readable(until: LogIndex): ReadonlyArray<Entry> {
     if (this.from === until) return []
     try {

@@ -1,19 +1,19 @@
 /**
- * What a member has found in its own files, and what of it is left in clear (SPEC §18).
+ * The result of a member's audit of its own files, and the plaintext that remains in them (SPEC §18).
  *
- * Counts, indices and names of files; no key and no value. What must never happen: a member called clean of
- * which something is not known. Proof: `test/domain/audit/MemberAudit.test.ts`.
+ * It holds counts, indices and file names, but no keys or values. A member is never reported as clean while
+ * anything about it is unknown. Proof: `test/domain/audit/MemberAudit.test.ts`.
  */
 import * as Schema from "effect/Schema"
 import * as Ids from "../Ids.ts"
 import * as FileHistory from "./FileHistory.ts"
 import { SealCount } from "./SealCount.ts"
 
-/** Why something lies in the directory of a node beside the files that it uses. */
+/** The kinds of leftover file that a data directory may hold besides the files in use. */
 export const RemainKind = Schema.Literals(["otherState", "unfinished", "unknown"])
 
 export const Remain = Schema.Struct({
-  /** Below the data directory. */
+  /** The path relative to the data directory. */
   path: Schema.String,
   kind: RemainKind
 })
@@ -27,39 +27,39 @@ export const MemberAudit = Schema.Struct({
   nodeName: Ids.NodeName,
   incarnation: Ids.Incarnation,
   softwareVersion: Schema.String,
-  /** By its clock, when its state was the one that was looked at. */
+  /** The time of the audited state, by the member's clock. */
   atMillis: Schema.Finite,
   appliedIndex: Ids.LogIndex,
   /** 0 = not enabled. */
   storageEnvelopeIndex: Ids.LogIndex,
   /** 0 = not cut over. */
   cutoverIndex: Ids.LogIndex,
-  /** The entries that the log had then; of kind `normal`, the others have nothing of users in them. */
+  /** The log's bounds at that time. `entries` counts only `normal` entries; the others hold no user data. */
   firstIndex: Ids.LogIndex,
   lastIndex: Ids.LogIndex,
   entries: SealCount,
   values: SealCount,
-  /** Recorded for sessions. */
+  /** The results recorded for sessions. */
   results: SealCount,
-  /** Why the free pages of the file may have something in clear; absent if they have not. */
+  /** The reason why the file's free pages may hold plaintext. It is absent if they cannot. */
   logMayKeep: MayKeep,
   stateMayKeep: MayKeep,
-  /** The first 256. */
+  /** The first 256 leftover files. */
   remains: Schema.Array(Remain)
 })
 export type MemberAudit = typeof MemberAudit.Type
 
-/** Something that is in clear, or may be. */
+/** A finding: something that is plaintext, or may be. */
 export type Left =
   | { readonly what: "entries" | "values" | "results"; readonly count: number }
   | { readonly what: "unreadable"; readonly count: number }
   | { readonly what: "logFile" | "stateFile"; readonly reason: FileHistory.Reason }
   | { readonly what: Remain["kind"]; readonly path: string }
 
-/** Nothing is left only if this is empty. */
+/** Lists the findings. The member is clean only if the list is empty. */
 export function leftOf(audit: MemberAudit): ReadonlyArray<Left> {
   const { entries, logMayKeep, remains, results, stateMayKeep, values } = audit
-  const counted: ReadonlyArray<Left & { readonly count: number }> = [
+  const counts: ReadonlyArray<Left & { readonly count: number }> = [
     { what: "entries", count: entries.clearCount },
     { what: "values", count: values.clearCount },
     { what: "results", count: results.clearCount },
@@ -69,7 +69,7 @@ export function leftOf(audit: MemberAudit): ReadonlyArray<Left> {
     }
   ]
   return [
-    ...counted.filter(({ count }) => count > 0),
+    ...counts.filter(({ count }) => count > 0),
     ...(logMayKeep === undefined ? [] : [{ what: "logFile", reason: logMayKeep } as const]),
     ...(stateMayKeep === undefined ? [] : [{ what: "stateFile", reason: stateMayKeep } as const]),
     ...remains.map(({ kind, path }) => ({ what: kind, path }))

@@ -1,7 +1,7 @@
 /**
- * How many of something are in clear, and which keys the sealed ones need (SPEC §18).
+ * Counts how many items are plaintext, and which data keys the sealed items need (SPEC §18).
  *
- * What must never happen: something of which nobody can say whether it is sealed, counted as sealed.
+ * An item that may or may not be sealed is never counted as sealed.
  * Proof: `test/domain/audit/StateAudit.test.ts`.
  */
 import * as Schema from "effect/Schema"
@@ -11,21 +11,21 @@ import * as Ids from "../Ids.ts"
 
 export const SealCount = Schema.Struct({
   clearCount: Schema.Int,
-  /** Damaged, or under a key that the cluster does not have: nobody can say what they are. */
+  /** Items that are damaged or name a key that the cluster lacks. They may or may not be sealed. */
   unreadableCount: Schema.Int,
-  /** By the DEK that has sealed them, ascending by its id. */
+  /** The count for each data key, ascending by key id. */
   sealed: Schema.Array(Schema.Struct({ keyId: Ids.KeyId, count: Schema.Int }))
 })
 export type SealCount = typeof SealCount.Type
 
-/** Mutable. Its memory is bounded by the number of keys, of which a cluster has 1,024 at most. */
+/** Mutable. Its memory is bounded by the number of data keys, which is at most 1,024. */
 export class SealCounter {
   private clearCount = 0
   private unreadableCount = 0
   private readonly sealed = new Map<Ids.KeyId, number>()
   private readonly known: ReadonlySet<Ids.KeyId>
 
-  /** Of what is sealed under keys of that purpose. */
+  /** Counts items that are sealed under keys of this purpose. */
   constructor({ keys }: Pick<SidecarState, "keys">, purpose: KeyPurpose) {
     this.known = new Set(keys.filter((key) => key.purpose === purpose).map(({ id }) => id))
   }
@@ -38,7 +38,7 @@ export class SealCounter {
     this.unreadableCount += 1
   }
 
-  /** An envelope that names no key is none; `isNew`: its key may be one that has yet to be applied. */
+  /** An unknown key makes the item unreadable, unless `isNew` says that the key may not be applied yet. */
   sealedUnder(keyId: Ids.KeyId, isNew = false): void {
     if (keyId === 0 || !(isNew || this.known.has(keyId))) this.unreadable()
     else this.sealed.set(keyId, (this.sealed.get(keyId) ?? 0) + 1)

@@ -1,10 +1,9 @@
 /**
- * Looks at every value, the old ones that watchers may ask for too, and every recorded result of a state, a
- * page at a time (SPEC §5, §8, §18).
+ * Inspects every value, every old value in the watch history and every recorded result in a state, one page
+ * at a time (SPEC §5, §8, §18).
  *
- * Only the headers say what is sealed; nothing is opened. What must never happen: a row that is not looked
- * at; a page whose size grows with the state. Proof: `test/domain/audit/StateAudit.test.ts`,
- * `test/contracts/Audit.ts`.
+ * The audit reads only the headers and decrypts nothing. It skips no row, and the size of a page does not
+ * grow with the state. Proof: `test/domain/audit/StateAudit.test.ts`, `test/contracts/Audit.ts`.
  */
 import * as Result from "effect/Result"
 import type * as ReplicatedState from "../apply/ReplicatedState.ts"
@@ -16,25 +15,25 @@ import * as StateTransaction from "../state/StateTransaction.ts"
 import * as HistoryRecord from "../watch/HistoryRecord.ts"
 import { SealCounter } from "./SealCount.ts"
 
-/** In their order. */
+/** The audited tables, in the order of the audit. */
 export const tables = ["kv", "sessions", "history"] as const
 
-/** Of one read of the state: small enough to take a part of a turn of the thread. */
+/** The size of one read from the state. It is small enough to take only part of a turn of the thread. */
 const page = { limit: 256, bytesMax: 256 * 1024 }
 
-/** Mutable: what was found so far. */
+/** Mutable. It accumulates the counts as the audit proceeds. */
 export class StateAudit {
   readonly values: SealCounter
   readonly results: SealCounter
-  /** Rows that it has come by. */
+  /** The number of rows that the audit has passed. */
   seenCount = 0
   private readonly state: StateTransaction.StateReader
   private readonly groupId: GroupId
   private table: (typeof tables)[number] | undefined = tables[0]
-  /** Where the next page begins; at the beginning of its table if not given. */
+  /** The key at which the next page begins, or `undefined` for the start of the table. */
   private from: Uint8Array | undefined = undefined
 
-  /** Both are of one moment. */
+  /** The reader and the replicated state must be from the same point in time. */
   constructor(
     state: StateTransaction.StateReader,
     { groupId, sidecar }: Pick<ReplicatedState.ReplicatedState, "groupId" | "sidecar">
@@ -49,7 +48,7 @@ export class StateAudit {
     return this.table === undefined
   }
 
-  /** Looks at one page more. */
+  /** Inspects the next page. */
   next(): void {
     const { table } = this
     if (table === undefined) return
@@ -78,7 +77,7 @@ export class StateAudit {
   }
 }
 
-/** `undefined`: it is damaged. */
+/** `stored` is `undefined` for a damaged row. */
 function add(
   counter: SealCounter,
   stored: { readonly isSealed: boolean; readonly bytes: Uint8Array } | undefined

@@ -1,14 +1,14 @@
 /**
- * What a node answers a {@link Challenge}: who it is, what it understands, its epoch, and a proof for
- * each DEK that it can use (SPEC §14). None of it is believed but what the proofs show.
+ * A node's answer to a {@link Challenge}: its identity, the formats that it supports, its epoch, and a proof
+ * for each data key that it can use (SPEC §14). Only the proofs are evidence; the other fields are claims.
  *
  * Proof: `CapabilityAnswer.test.ts`.
  *
  * Shape: `"SEALOGC" ‖ version(1) 0x01 ‖ requestId(8) ‖ clusterId(16) ‖ memberId(8) ‖ nameLength(1) ‖
  * nodeName ‖ incarnation(16) ‖ encryption(1: 0 off, 1 without a KEK, 2 ready) ‖ epoch(4) ‖
  * epochTakenBy(16) ‖ versionLength(1) ‖ softwareVersion ‖ formatCount(1)`, ascending `id(1) ‖ version(1)`
- * each, `proofCount(1)`, ascending `keyId(4) ‖ proof(32)` each. Cluster and member of a node that has
- * none, and the opening that has taken no epoch, are zero. Version 0x02 has `pin(32)` at its end.
+ * each, `proofCount(1)`, ascending `keyId(4) ‖ proof(32)` each. The cluster and member ids are zero for a
+ * non-member, and `epochTakenBy` is zero if this opening has taken no epoch. Version 0x02 appends `pin(32)`.
  */
 import { ByteReader, type Decoded } from "../bytes/ByteReader.ts"
 import { ByteWriter } from "../bytes/ByteWriter.ts"
@@ -22,27 +22,27 @@ export interface KeyProof {
 }
 
 export interface CapabilityAnswer extends WriterIdentity.WriterIdentity {
-  /** Of the challenge. */
+  /** Copied from the challenge. */
   readonly requestId: bigint
-  /** Of a member; `undefined` of a node that is to become one. */
+  /** `undefined` for a node that is still waiting to join. */
   readonly member: { readonly clusterId: ClusterId; readonly id: MemberId } | undefined
   readonly encryption: "off" | "withoutKek" | "ready"
-  /** The newest it has of the raft DEK that was asked for; wider here than an epoch may be. */
+  /** The node's newest epoch under the challenge's raft key. The field is wider than a valid epoch. */
   readonly epoch: number
-  /** This opening, if it has taken that epoch; else the next one it takes is greater. */
+  /** The current opening, if it took that epoch. Otherwise the opening will take a greater epoch. */
   readonly epochTakenBy: OpeningId | undefined
   readonly softwareVersion: string
-  /** The newest version of each format, by its id. */
+  /** The newest supported version of each format, by format id. */
   readonly formats: ReadonlyMap<number, number>
-  /** Of the keys that were asked for, those it can use. */
+  /** A proof for each requested key that the node can use. */
   readonly proofs: ReadonlyArray<KeyProof>
-  /** Of its own key, if it was asked for. */
+  /** The pin of the node's own key, if the challenge requested it. */
   readonly pin?: Pin | undefined
 }
 
 const magic = "SEALOGC"
-const plain = 0x01
-const pinned = 0x02
+const versionWithoutPin = 0x01
+const versionWithPin = 0x02
 const pinBytes = 32
 const none = "0".repeat(32)
 const encryptions = ["off", "withoutKek", "ready"] as const
@@ -51,19 +51,19 @@ const formatsMax = 0xff
 const proofsMax = 2
 const fixedBytes = magic.length + 1 + 8 + 16 + 8 + 1 + 4 + 16 + 3
 
-/** A receiver takes nothing longer. */
+/** A receiver rejects anything longer. */
 export const bytesMax =
   fixedBytes + 17 + 64 + versionBytesMax + 2 * formatsMax + proofsMax * (4 + Proof.bytes) + pinBytes
 
 export function encode(answer: CapabilityAnswer): Buffer {
   const { encryption, epoch, epochTakenBy, formats, member, pin, proofs, softwareVersion } = answer
-  const ofPin = pin === undefined ? 0 : pinBytes
-  const listBytes = 2 * formats.size + proofs.length * (4 + Proof.bytes) + ofPin
+  const pinLength = pin === undefined ? 0 : pinBytes
+  const listBytes = 2 * formats.size + proofs.length * (4 + Proof.bytes) + pinLength
   const writer = ByteWriter.allocate(
     fixedBytes + WriterIdentity.bytesOf(answer) + softwareVersion.length + listBytes
   )
     .ascii(magic)
-    .u8(pin === undefined ? plain : pinned)
+    .u8(pin === undefined ? versionWithoutPin : versionWithPin)
     .u64BigInt(answer.requestId)
     .hex128(member?.clusterId ?? none)
     .u64(member?.id ?? 0)
@@ -81,15 +81,15 @@ export function encode(answer: CapabilityAnswer): Buffer {
   return writer.done()
 }
 
-/** Another version of the protocol is `unknownVersion`. */
+/** Fails with `unknownVersion` for an unsupported protocol version. */
 export function decode(bytes: Uint8Array): Decoded<CapabilityAnswer> {
   const reader = new ByteReader("capability answer", bytes)
   if (reader.bytes(magic.length).toString("latin1") !== magic) reader.refuse("unknownTag")
-  const isPinned = reader.versionUpTo(pinned) === pinned
+  const isPinned = reader.versionUpTo(versionWithPin) === versionWithPin
   const requestId = reader.u64BigInt()
   const clusterId = reader.hex128() as ClusterId
   const id = reader.u64() as MemberId
-  // A cluster without a member in it, or the other way round, is neither.
+  // The cluster id and the member id must be both set or both zero.
   if ((clusterId === none) !== (id === 0)) reader.refuse("outOfRange")
   const { incarnation, nodeName } = WriterIdentity.read(reader)
   const encryption = encryptions[reader.choice(0, 2, "unknownTag")]!

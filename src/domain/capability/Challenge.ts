@@ -1,10 +1,10 @@
 /**
- * What a leader asks a node before the cluster is encrypted further, or before it is let in (SPEC §14).
+ * The challenge that a leader sends to a node before the next encryption step or a join (SPEC §14).
  *
- * It carries the wrapped DEKs that the node must be able to use: the active ones, or those that a
- * bootstrap is about to propose. So a node that lags, or is no member yet, is asked the same: it proves
- * the key it holds under that id, or the one that it unwraps here. What must never happen: a challenge
- * used twice, because a proof of old would do again. Proof: `Challenge.test.ts`.
+ * It carries the wrapped data keys that the node must be able to use: the active keys, or a throwaway key if
+ * the cluster has none yet. A lagging node or a non-member can therefore answer too. The node proves the key
+ * that it holds under that id, or else the key that it unwraps from the challenge. A challenge is never
+ * reused, because an old proof could then be replayed. Proof: `Challenge.test.ts`.
  *
  * Shape: `"SEALOGQ" ‖ version(1) 0x01, or 0x02 to ask for a pin ‖ requestId(8) ‖ nonce(32) ‖ clusterId(16)
  * ‖ keyCount(1)`, then ascending `keyId(4) ‖ purpose(1: 1 storage, 2 raft) ‖ clusterId(16) ‖ length(2) ‖
@@ -16,56 +16,56 @@ import { type DataKeyIdentity, purposeByte } from "../encryption/DataKey.ts"
 import type { ClusterId, KeyId } from "../Ids.ts"
 import * as Limits from "../Limits.ts"
 
-/** A DEK as it is asked for; its cluster id is the one it was created under. */
+/** A data key that the node must prove. Its cluster id is that of the cluster that created the key. */
 export interface AskedKey extends DataKeyIdentity {
   readonly wrapped: Uint8Array
 }
 
 export interface Challenge {
-  /** Random; the answer repeats it. */
+  /** A random id, which the answer repeats. */
   readonly requestId: bigint
-  /** Random, 32 bytes; every proof is over it. */
+  /** 32 random bytes, which every proof covers. */
   readonly nonce: Uint8Array
-  /** Of the one who asks. */
+  /** The cluster of the challenger. */
   readonly clusterId: ClusterId
-  /** At most one for each purpose, ascending by id; none if nothing is to be proven. */
+  /** At most one key per purpose, ascending by id. The list is empty if no proof is needed. */
   readonly keys: ReadonlyArray<AskedKey>
-  /** The answer is to have the pin of the node: for releases that know pins. */
+  /** Requests the node's pin. Only releases that support pins understand such a challenge. */
   readonly asksPin?: boolean
 }
 
 const magic = "SEALOGQ"
-/** Without the question for a pin, and with it: the version says no more than that. */
-const plain = 0x01
-const pinned = 0x02
+/** The two versions differ only in whether the challenge requests a pin. */
+const versionWithoutPin = 0x01
+const versionWithPin = 0x02
 export const nonceBytes = 32
 const keysMax = 2
 const headBytes = magic.length + 1 + 8 + nonceBytes + 16 + 1
 const keyHeadBytes = 4 + 1 + 16 + 2
 
-/** A receiver takes nothing longer before it knows the sender. */
+/** A receiver rejects anything longer from a sender that it has not yet identified. */
 export const bytesMax = headBytes + keysMax * (keyHeadBytes + Limits.wrappedDekBytesMax)
 
 export function encode({ asksPin, clusterId, keys, nonce, requestId }: Challenge): Buffer {
   const keyBytes = keys.reduce((sum, { wrapped }) => sum + keyHeadBytes + wrapped.length, 0)
   const writer = ByteWriter.allocate(headBytes + keyBytes)
     .ascii(magic)
-    .u8(asksPin === true ? pinned : plain)
+    .u8(asksPin === true ? versionWithPin : versionWithoutPin)
     .u64BigInt(requestId)
     .bytes(nonce)
     .hex128(clusterId)
     .u8(keys.length)
-  for (const { clusterId: of, id, purpose, wrapped } of keys) {
-    writer.u32(id).u8(purposeByte(purpose)).hex128(of).u16(wrapped.length).bytes(wrapped)
+  for (const { clusterId: keyClusterId, id, purpose, wrapped } of keys) {
+    writer.u32(id).u8(purposeByte(purpose)).hex128(keyClusterId).u16(wrapped.length).bytes(wrapped)
   }
   return writer.done()
 }
 
-/** Another version of the protocol is `unknownVersion`. */
+/** Fails with `unknownVersion` for an unsupported protocol version. */
 export function decode(bytes: Uint8Array): Decoded<Challenge> {
   const reader = new ByteReader("capability challenge", bytes)
   if (reader.bytes(magic.length).toString("latin1") !== magic) reader.refuse("unknownTag")
-  const asksPin = reader.versionUpTo(pinned) === pinned
+  const asksPin = reader.versionUpTo(versionWithPin) === versionWithPin
   const requestId = reader.u64BigInt()
   const nonce = reader.bytes(nonceBytes)
   const clusterId = reader.hex128() as ClusterId
@@ -74,10 +74,10 @@ export function decode(bytes: Uint8Array): Decoded<Challenge> {
   for (let at = 0; at < count && !reader.isRefused; at++) {
     const id = reader.within("u32", (keys.at(-1)?.id ?? 0) + 1, 0xffffffff) as KeyId
     const purpose = reader.choice(1, 2, "unknownTag") === 1 ? "storage" : "raft"
-    const of = reader.hex128() as ClusterId
+    const keyClusterId = reader.hex128() as ClusterId
     const wrapped = reader.block("u16", 1, Limits.wrappedDekBytesMax)
     if (keys.some((key) => key.purpose === purpose)) reader.refuse("outOfRange")
-    keys.push({ id, purpose, clusterId: of, wrapped })
+    keys.push({ id, purpose, clusterId: keyClusterId, wrapped })
   }
   return reader.end({ requestId, nonce, clusterId, keys, ...(asksPin ? { asksPin } : {}) })
 }

@@ -1,6 +1,6 @@
 /**
- * The formats that a node must understand to take part in encryption, and the versions of this release
- * (SPEC §14). Ids are part of the answer's format: never given again. Proof: `Verdict.test.ts`.
+ * The formats that a node must support to take part in encryption, and their versions in this release
+ * (SPEC §14). The ids are part of the answer's encoding and are never reused. Proof: `Verdict.test.ts`.
  */
 
 import * as Level from "../level/Level.ts"
@@ -20,17 +20,17 @@ export const formats: ReadonlyArray<Format> = [
   { id: 6, name: "snapshot header", version: 2 }
 ]
 
-/** What a member must understand in a cluster of this level (SPEC §15). */
+/** Returns the formats that a member must support in a cluster at this level (SPEC §15). */
 export const ofLevel = (level: number): ReadonlyArray<Format> => [
   { id: 7, name: "row of a member", version: level }
 ]
 
-/** Of this release: the newest version of each format, by its id. */
+/** The newest version of each format that this release supports, by format id. */
 export const own: ReadonlyMap<number, number> = new Map(
   [...formats, ...ofLevel(Level.open)].map(({ id, version }) => [id, version])
 )
 
-/** The first format that is not understood as it must be. */
+/** Returns the first needed format whose supported version is too old, if any. */
 export const tooOld = (
   understood: ReadonlyMap<number, number>,
   needed = formats

@@ -1,21 +1,21 @@
 /**
- * The proof that a node holds a DEK, bound to the question and to the node (SPEC §14).
+ * The proof that a node holds a data key, bound to the challenge and to the node (SPEC §14).
  *
  * HMAC-SHA-256 over `challenge(32) ‖ clusterId(16) ‖ nodeName ‖ incarnation(16) ‖ keyId(4)`, under
- * HKDF-SHA-256 of the DEK with the info `sealog/capability-proof`. Every field but the name has a fixed
- * length, so no two subjects have the same bytes. What must never happen: a proof that another node, or
- * the same node for another question, has made and that is taken here; a comparison whose time tells
- * where two proofs differ. Proof: `Proof.test.ts`.
+ * HKDF-SHA-256 of the data key with the info `sealog/capability-proof`. Every field except the name has a
+ * fixed length, so two different subjects never have the same bytes. A proof from another node, or for
+ * another challenge, is never accepted. The time of a comparison does not reveal where two proofs differ.
+ * Proof: `Proof.test.ts`.
  */
 import { createHmac, timingSafeEqual } from "node:crypto"
 import { ByteWriter } from "../bytes/ByteWriter.ts"
 import type { DataKey } from "../encryption/DataKey.ts"
 import type { ClusterId, Incarnation, NodeName } from "../Ids.ts"
 
-/** Who proves, to whom, for which question. */
+/** The challenge, the challenger's cluster and the node that a proof is bound to. */
 export interface Subject {
   readonly nonce: Uint8Array
-  /** Of the one who asks. */
+  /** The cluster of the challenger. */
   readonly clusterId: ClusterId
   readonly nodeName: NodeName
   readonly incarnation: Incarnation
@@ -36,6 +36,6 @@ export function prove(key: DataKey, { clusterId, incarnation, nodeName, nonce }:
   return createHmac("sha256", key.derived(use).material).update(message).digest()
 }
 
-/** In constant time. */
+/** Verifies a proof in constant time. */
 export const isProof = (key: DataKey, subject: Subject, proof: Uint8Array): boolean =>
   proof.length === bytes && timingSafeEqual(prove(key, subject), proof)

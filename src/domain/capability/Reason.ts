@@ -1,5 +1,6 @@
 /**
- * Why a node cannot take part in encryption (SPEC §14). It crosses RPC: numbers, names and literals.
+ * The reasons why a node cannot take part in encryption (SPEC §14). They cross RPC, so their fields are
+ * numbers, names and literals.
  *
  * Proof: `Verdict.test.ts`.
  */
@@ -30,14 +31,14 @@ export const CapabilityReason = Schema.Union([
   Schema.TaggedStruct("Unreachable", {
     detail: Schema.Literals(Object.keys(unreachable) as ReadonlyArray<UnreachableDetail>)
   }),
-  /** Somebody else answered. */
+  /** A different node answered. */
   Schema.TaggedStruct("WrongIdentity", {
     difference: Schema.Literals(Object.keys(differences) as ReadonlyArray<IdentityDifference>)
   }),
   Schema.TaggedStruct("FormatTooOld", {
     format: Schema.String,
     needed: Schema.Int,
-    /** 0: none. */
+    /** 0 means that the node supports no version of the format. */
     understood: Schema.Int
   }),
   Schema.TaggedStruct("EncryptionOff", {}),
@@ -50,7 +51,7 @@ export const CapabilityReason = Schema.Union([
 ])
 export type CapabilityReason = typeof CapabilityReason.Type
 
-/** What is so, and what to do; said of the node. */
+/** Describes the problem and its fix. "It" in the text refers to the node. */
 export function sentenceOf(reason: CapabilityReason): string {
   switch (reason._tag) {
     case "Unreachable":

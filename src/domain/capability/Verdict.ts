@@ -1,8 +1,8 @@
 /**
- * Can every node take part in encryption, and if not, why (SPEC §14)?
+ * Decides whether each node can take part in encryption, and if not, why (SPEC §14).
  *
- * Judged by the leader from what each node answered, itself included. What must never happen: a node
- * that is not judged, or one that passes without a right proof for every key that was asked for.
+ * The leader judges the answer of every node, including its own. A node passes only with a valid proof for
+ * every requested key.
  * Proof: `Verdict.test.ts`.
  */
 
@@ -14,27 +14,27 @@ import type { CapabilityAnswer } from "./CapabilityAnswer.ts"
 import * as Formats from "./Formats.ts"
 import type { CapabilityReason, IdentityDifference, UnreachableDetail } from "./Reason.ts"
 
-/** Who was asked; no member: a node that is to become one. */
+/** The node that was challenged. `member` is `undefined` for a node that is waiting to join. */
 export interface Asked extends WriterIdentity {
   readonly member: { readonly clusterId: ClusterId; readonly id: MemberId } | undefined
 }
 
-/** What the leader knows beside the answer. */
+/** The facts that the leader has besides the answer. */
 export interface Facts {
-  /** Every key that was asked for. */
+  /** Every key that the challenge requested. */
   readonly keyIds: ReadonlyArray<KeyId>
-  /** Those of the answer's proofs that are right. */
+  /** The keys whose proofs in the answer are valid. */
   readonly proven: ReadonlySet<KeyId>
-  /** What is registered of the node under the raft DEK. */
+  /** The node's row in the writer registry for the raft data key. */
   readonly row: Pick<Row, "lastEpoch" | "openingId"> | undefined
 }
 
-/** What a node answered, and what is wrong with it. */
+/** A node's answer, and the verdict on it. */
 export interface Report {
   readonly nodeName: NodeName
-  /** `undefined` if nothing was answered. */
+  /** `undefined` if the node did not answer. */
   readonly answer: CapabilityAnswer | undefined
-  /** `undefined`: it can take part. */
+  /** `undefined` if the node can take part. */
   readonly reason: CapabilityReason | undefined
 }
 
@@ -44,33 +44,33 @@ export const unreachable = ({ nodeName }: WriterIdentity, detail: UnreachableDet
   reason: { _tag: "Unreachable", detail }
 })
 
-export const judge = (asked: Asked, answer: CapabilityAnswer, facts: Facts): Report => ({
-  nodeName: asked.nodeName,
+export const judge = (node: Asked, answer: CapabilityAnswer, facts: Facts): Report => ({
+  nodeName: node.nodeName,
   answer,
-  reason: identityReason(asked, answer) ?? keysReason(answer, facts) ?? epochReason(answer, facts)
+  reason: identityReason(node, answer) ?? keysReason(answer, facts) ?? epochReason(answer, facts)
 })
 
-/** Can it read what a cluster of this level has? Needs no keys. */
-export const judgeLevel = (asked: Asked, answer: CapabilityAnswer, level: number): Report => ({
-  nodeName: asked.nodeName,
+/** Checks that the node can read the formats of this level. The check needs no keys. */
+export const judgeLevel = (node: Asked, answer: CapabilityAnswer, level: number): Report => ({
+  nodeName: node.nodeName,
   answer,
-  reason: identityReason(asked, answer, Formats.ofLevel(level))
+  reason: identityReason(node, answer, Formats.ofLevel(level))
 })
 
-/** Those that cannot take part. */
+/** Returns the nodes that cannot take part. */
 export const refused = (reports: ReadonlyArray<Pick<Report, "nodeName" | "reason">>) =>
   reports.flatMap(({ nodeName, reason }) => (reason === undefined ? [] : [{ nodeName, reason }]))
 
 function identityReason(
-  asked: Asked,
+  node: Asked,
   answer: CapabilityAnswer,
   needed = Formats.formats
 ): CapabilityReason | undefined {
   const wrong = (difference: IdentityDifference) => ({ _tag: "WrongIdentity", difference }) as const
-  if (answer.member?.clusterId !== asked.member?.clusterId) return wrong("cluster")
-  if (answer.nodeName !== asked.nodeName) return wrong("name")
-  if (answer.incarnation !== asked.incarnation) return wrong("incarnation")
-  if (answer.member?.id !== asked.member?.id) return wrong("member")
+  if (answer.member?.clusterId !== node.member?.clusterId) return wrong("cluster")
+  if (answer.nodeName !== node.nodeName) return wrong("name")
+  if (answer.incarnation !== node.incarnation) return wrong("incarnation")
+  if (answer.member?.id !== node.member?.id) return wrong("member")
   const format = Formats.tooOld(answer.formats, needed)
   if (format === undefined) return undefined
   const { name, understood, version } = format
@@ -83,8 +83,8 @@ function keysReason(
 ): CapabilityReason | undefined {
   if (encryption === "off") return { _tag: "EncryptionOff" }
   if (encryption === "withoutKek") return { _tag: "KekMissing" }
-  const isGiven = (id: KeyId) => proofs.some(({ keyId }) => keyId === id)
-  const missing = keyIds.filter((id) => !isGiven(id))
+  const hasProof = (id: KeyId) => proofs.some(({ keyId }) => keyId === id)
+  const missing = keyIds.filter((id) => !hasProof(id))
   if (missing.length > 0) return { _tag: "KeyNotHeld", keyIds: missing }
   const wrong = keyIds.filter((id) => !proven.has(id))
   return wrong.length > 0 ? { _tag: "ProofWrong", keyIds: wrong } : undefined
@@ -96,12 +96,13 @@ function epochReason(
 ): CapabilityReason | undefined {
   if (epoch > Limits.localEpochMax) return { _tag: "LocalEpochOutOfRange", epoch }
   const registered = row?.lastEpoch ?? 0
-  const isAnothers =
+  const isTakenByOtherOpening =
     row !== undefined &&
     epoch === registered &&
     epochTakenBy !== undefined &&
     epochTakenBy !== row.openingId
-  if (epoch < registered || isAnothers) return { _tag: "EpochBelowRegistry", epoch, registered }
+  if (epoch < registered || isTakenByOtherOpening)
+    return { _tag: "EpochBelowRegistry", epoch, registered }
   const isLast = epoch === Limits.localEpochMax && epochTakenBy === undefined
   return isLast ? { _tag: "EpochExhausted", epoch } : undefined
 }

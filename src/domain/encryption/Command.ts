@@ -2,16 +2,16 @@
  * The commands that change the replicated encryption state: the payloads with opcodes `0x04` (bootstrap)
  * and `0x05` (key lifecycle) (SPEC §7).
  *
- * DEKs travel in them wrapped; key ids are never 0. What must never happen here: a key in clear.
- * An opcode or sub-tag this release does not know is `UnknownOpcode`, apart from `Malformed`, because
- * it means a newer writer. Proof: `Command.test.ts`.
+ * The commands carry data keys only in wrapped form, never as plaintext. Key ids are never 0. An opcode or
+ * sub-tag that this release does not know fails with `UnknownOpcode` instead of `Malformed`, because it
+ * means that a newer release wrote it. Proof: `Command.test.ts`.
  *
  * Shapes, after the opcode; a *delivery* is `keyId(4) ‖ length(2) ‖ wrapped`:
  * - `0x04`: storage delivery ‖ raft delivery ‖ `count(2)` ‖ writers (see {@link WriterIdentity})
  * - `0x05 0x01` rotate: `purpose(1: 1 storage, 2 raft)` ‖ `replaces(4)` ‖ delivery
  * - `0x05 0x02` rewrap: `count(2)` ‖ deliveries
- * - `0x05 0x06` rotate and `0x05 0x07` rewrap in a cluster whose DEKs have been rewrapped before: the same
- *   behind `since(8)`, the index of the entry that did so last
+ * - `0x05 0x06` rotate and `0x05 0x07` rewrap, once the data keys have been rewrapped: `since(8)`, the index
+ *   of the last rewrap, then the same fields
  * - `0x05 0x03` retire, `0x05 0x04` enable-storage-envelope, `0x05 0x05` enable-raft-envelope: `keyId(4)`
  */
 import * as Result from "effect/Result"
@@ -25,21 +25,19 @@ import * as Limits from "../Limits.ts"
 import { type KeyPurpose, purposeByte } from "./DataKey.ts"
 import * as WriterIdentity from "./WriterIdentity.ts"
 
-/**
- * How the DEKs of the cluster were wrapped when it was made: of the last rewrap, absent if there was none.
- */
+/** The index of the last rewrap when the command was built. It is absent if there was no rewrap. */
 interface Since {
   readonly since?: LogIndex
 }
 
-/** A DEK on its way to every replica. */
+/** A wrapped data key that the log delivers to every replica. */
 export interface KeyDelivery {
   readonly keyId: KeyId
   /** Wrapped under the KEK: 1..1024 bytes, exactly 61 under a local KEK. */
   readonly wrapped: Uint8Array
 }
 
-/** The first DEKs, and writer ids for all members. */
+/** Delivers the first data keys, and allocates writer ids for all members. */
 export interface Bootstrap {
   readonly _tag: "Bootstrap"
   readonly storage: KeyDelivery
@@ -48,35 +46,35 @@ export interface Bootstrap {
 }
 
 /**
- * A new active DEK; the old one stays for reading. It names the one it replaces, so that a rotation that
- * is proposed again, because nobody knew what became of it, does not rotate twice.
+ * Makes a new data key active. The old key is kept for reading. The command names the key that it replaces,
+ * so a retry after an unknown outcome does not rotate twice.
  */
 export interface Rotate extends KeyDelivery, Since {
   readonly _tag: "Rotate"
   readonly purpose: KeyPurpose
-  /** Stale unless this is the active DEK of that purpose. */
+  /** The command is stale unless this is the active data key of that purpose. */
   readonly replaces: KeyId
 }
 
-/** All DEKs, wrapped for other KEKs. */
+/** Carries all data keys, wrapped for a different set of KEKs. */
 export interface Rewrap extends Since {
   readonly _tag: "Rewrap"
   readonly keys: ReadonlyArray<KeyDelivery>
 }
 
-/** A DEK that nothing needs any more. */
+/** Removes a data key that is no longer needed. */
 export interface Retire {
   readonly _tag: "Retire"
   readonly keyId: KeyId
 }
 
-/** Phase 0 → 1: values are sealed from here on, under the storage DEK named. */
+/** Phase 0 → 1: from this entry on, values are sealed under the named storage key. */
 export interface EnableStorageEnvelope {
   readonly _tag: "EnableStorageEnvelope"
   readonly storageKeyId: KeyId
 }
 
-/** The cutover marker. Phase 1 → 2: every later entry is sealed. Stale unless that DEK is active. */
+/** The cutover marker. Phase 1 → 2: every later entry is sealed. It is stale unless its key is active. */
 export interface EnableRaftEnvelope {
   readonly _tag: "EnableRaftEnvelope"
   readonly raftKeyId: KeyId
@@ -103,10 +101,10 @@ const subTags = {
   rewrapSince: 7
 } as const
 
-/** A delivery of one wrapped byte. */
+/** The size of a delivery whose wrapped key has one byte. */
 const deliveryBytesMin = 7
 
-/** A payload. Key id 0, or a wrapped key out of bounds, is a bug of the caller. */
+/** Encodes a payload. Key id 0, or a wrapped key of an invalid size, is a bug in the caller. */
 export function encode(command: Command): Buffer {
   const writer = ByteWriter.allocate(bytesOf(command))
   switch (command._tag) {
@@ -136,7 +134,7 @@ export function encode(command: Command): Buffer {
   }
 }
 
-/** A payload that begins with one of {@link opcodes}; wrapped keys are views of it. */
+/** Decodes a payload that begins with one of {@link opcodes}. Wrapped keys share the payload's memory. */
 export function decode(payload: Uint8Array): Result.Result<Command, Malformed | UnknownOpcode> {
   const reader = new ByteReader("encryption command", payload)
   const opcode = reader.u8()
@@ -148,8 +146,8 @@ export function decode(payload: Uint8Array): Result.Result<Command, Malformed | 
 }
 
 /**
- * Is this payload, not sealed, a cutover marker? Looks at two bytes. Never ask it of a sealed body:
- * only the index says what a body is (SPEC §11).
+ * Returns true if this plaintext payload is a cutover marker. It checks only two bytes, so never call it on
+ * a sealed body. Only the entry's index determines whether a body is sealed (SPEC §11).
  */
 export const isEnableRaftEnvelope = (payload: Uint8Array): boolean =>
   payload[0] === opcodes.keyLifecycle && payload[1] === subTags.enableRaftEnvelope

@@ -1,11 +1,10 @@
 /**
- * Key bytes in memory: the data-encryption keys, and the key-encryption key they are wrapped under
- * (SPEC §4).
+ * Key material in memory: the data keys, and the KEK that wraps them (SPEC §4).
  *
- * Why it exists: a key must be usable and never printable. The bytes live in a `KeyObject` only (a raw
- * key would also be 3.5 times slower); the buffer they came in is zeroed; every way to print one of
- * these objects answers `<redacted>`. Best effort, and no more than that: the runtime may have copied
- * the bytes before, and frees the key's memory when it collects the object.
+ * A key must be usable but never printable. Its bytes live only in a `KeyObject` (a raw key would also be 3.5
+ * times slower). The buffer that supplied them is zeroed, and every way of printing a key yields
+ * `<redacted>`. This is best effort: the runtime may already have copied the bytes, and it frees the key's
+ * memory only when it collects the object.
  * Proof: `DataKey.test.ts`.
  */
 import { createSecretKey, hkdfSync, type KeyObject } from "node:crypto"
@@ -17,15 +16,15 @@ import { KekUnavailable } from "./Errors.ts"
 import * as KeySlot from "./KeySlot.ts"
 import * as Nonce from "./Nonce.ts"
 
-/** What a DEK seals: values of the state store, or entries of the log. Never both. */
+/** A data key seals either values in the state store or entries in the log, never both. */
 export type KeyPurpose = "storage" | "raft"
 
-/** Bytes of a DEK and of a KEK: AES-256. */
+/** The size of a data key and of a KEK (AES-256). */
 export const keyBytes = 32
 
 const redacted = "<redacted>"
 
-/** What DEK and KEK have in common: bytes nobody gets to see. */
+/** The base of data keys and KEKs. It keeps the key bytes from being printed. */
 abstract class SecretKey {
   readonly #material: KeyObject
   readonly #nonceKey: KeyObject
@@ -37,12 +36,12 @@ abstract class SecretKey {
     this.#nonceKey = Nonce.keyOf(this.#material)
   }
 
-  /** For `node:crypto`, and nothing else. */
+  /** Pass this only to `node:crypto`. */
   get material(): KeyObject {
     return this.#material
   }
 
-  /** With which this key seals `plaintext` and `aad`, and nothing else. */
+  /** Returns the nonce that this key uses for exactly this `plaintext` and `aad`. */
   nonceOf(aad: Uint8Array, plaintext: Uint8Array): Buffer {
     return Nonce.of(this.#nonceKey, aad, plaintext)
   }
@@ -60,24 +59,24 @@ abstract class SecretKey {
   }
 }
 
-/** Which DEK it is. */
+/** Identifies a data key. */
 export interface DataKeyIdentity {
   readonly id: KeyId
   readonly purpose: KeyPurpose
-  /** The cluster the key was created under: every AAD under the key names this one. */
+  /** The cluster that created the key. Every AAD under the key names this cluster. */
   readonly clusterId: ClusterId
 }
 
-/** A data-encryption key, unwrapped. */
+/** An unwrapped data key. */
 export class DataKey extends SecretKey implements DataKeyIdentity {
   readonly id: KeyId
   readonly purpose: KeyPurpose
   readonly clusterId: ClusterId
-  /** `clusterId` as the 16 bytes of an AAD. Not to be written to. */
+  /** `clusterId` as the 16 bytes that go into an AAD. Do not modify the buffer. */
   readonly clusterIdBytes: Buffer
   readonly #derived = new Map<string, DataKey>()
 
-  /** Takes the 32 bytes, from a buffer of their own (never pooled), and zeroes them there. */
+  /** Copies the 32 bytes and zeroes the source, which must be a dedicated buffer (never pooled). */
   constructor({ clusterId, id, purpose }: DataKeyIdentity, bytes: Uint8Array) {
     super(bytes)
     invariant(bytes.buffer.byteLength === bytes.length, "key bytes are in a buffer of their own")
@@ -89,12 +88,12 @@ export class DataKey extends SecretKey implements DataKeyIdentity {
   }
 
   /**
-   * The key for another use than the DEK's own: HKDF-SHA-256 (RFC 5869) of the DEK with no salt and
-   * `use` as the info. It has the identity of the DEK, and is made once.
+   * Derives a key for a different use: HKDF-SHA-256 (RFC 5869) of this key, with no salt and `use` as the
+   * info. The derived key has this key's identity and is cached.
    */
   derived(use: string): DataKey {
-    const known = this.#derived.get(use)
-    if (known !== undefined) return known
+    const cached = this.#derived.get(use)
+    if (cached !== undefined) return cached
     const bytes = new Uint8Array(hkdfSync("sha256", this.material, "", use, keyBytes))
     const key = new DataKey(this, bytes)
     this.#derived.set(use, key)
@@ -102,41 +101,42 @@ export class DataKey extends SecretKey implements DataKeyIdentity {
   }
 }
 
-/** The key-encryption key: wraps DEKs and nothing else. */
+/** The key-encryption key. It wraps data keys and never seals data. */
 export class KeyEncryptionKey extends SecretKey {
-  /** Tells it from a {@link DataKey}, which must never wrap. */
+  /** Distinguishes the type from {@link DataKey}, which must never wrap a key. */
   readonly purpose = "wrap"
   #pair: KeyObject | undefined
   #slotKey: string | undefined
 
   /**
-   * Copies 32 bytes out of any buffer, also that of `Buffer.from(text, "base64")`, and zeroes them there:
-   * bring them anew for each key. Throws {@link KekUnavailable} if it is given another number of bytes, or
-   * those that an earlier key has left as zeros; from a provider's `load` that is its failure. Of bytes
-   * that come in a `Redacted` the same is true.
+   * Copies 32 bytes from any buffer, including the result of `Buffer.from(text, "base64")`, and zeroes the
+   * source. Pass fresh bytes for each key. Bytes inside a `Redacted` are treated the same way.
+   *
+   * Throws {@link KekUnavailable} if the length is wrong, or if an earlier key has already zeroed these
+   * bytes. Inside a provider's `load`, that error becomes the provider's failure.
    */
-  constructor(given: Uint8Array | Redacted.Redacted<Uint8Array>) {
-    const bytes = Redacted.isRedacted(given) ? Redacted.value(given) : given
+  constructor(source: Uint8Array | Redacted.Redacted<Uint8Array>) {
+    const bytes = Redacted.isRedacted(source) ? Redacted.value(source) : source
     const detail = `${bytes.length} bytes`
     if (bytes.length !== keyBytes) throw unusable({ reason: "wrongSize", detail })
     const isZero = bytes.every((byte) => byte === 0)
-    if (isZero && emptied.has(bytes)) {
+    if (isZero && zeroedBuffers.has(bytes)) {
       throw unusable({
         reason: "missing",
         detail: "an earlier key took these bytes and zeroed them"
       })
     }
     super(bytes)
-    if (!isZero) emptied.add(bytes)
+    if (!isZero) zeroedBuffers.add(bytes)
   }
 
-  /** By which DEKs are sealed for this KEK where it is not (`KeySlot`). */
+  /** The public key that lets a node without this KEK wrap data keys for it (`KeySlot`). */
   get slotKey(): string {
     this.#slotKey ??= KeySlot.publicKeyOf(this.pair)
     return this.#slotKey
   }
 
-  /** What this KEK and the owner of that public key know, and nobody else. Throws of a key that is none. */
+  /** Returns the secret shared with the owner of `publicKey`. Throws if that is not a valid key. */
   agreed(publicKey: string): Buffer {
     return KeySlot.agreed(this.pair, publicKey)
   }
@@ -149,11 +149,11 @@ export class KeyEncryptionKey extends SecretKey {
   }
 }
 
-/** What keys were taken out of. A second one would be all zeros, and seal as if nothing were wrong. */
-const emptied = new WeakSet<Uint8Array>()
+/** Buffers that a KEK has zeroed. A second KEK from such a buffer would silently be all zeros. */
+const zeroedBuffers = new WeakSet<Uint8Array>()
 
 const unusable = (problem: Pick<KekUnavailable, "reason" | "detail">) =>
   new KekUnavailable({ source: "the bytes given", ...problem })
 
-/** The purpose as one byte of AADs and formats: 1 storage, 2 raft. */
+/** Encodes the purpose as one byte for AADs and formats: 1 storage, 2 raft. */
 export const purposeByte = (purpose: KeyPurpose): 1 | 2 => (purpose === "storage" ? 1 : 2)

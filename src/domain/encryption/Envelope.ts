@@ -1,14 +1,14 @@
 /**
- * What the raft envelope and the storage envelope share: the shape, the cipher, and the order in which
- * an envelope is refused (SPEC §5).
+ * The parts that the raft envelope and the storage envelope share: the shape, the cipher, and the order of
+ * the checks that reject an envelope (SPEC §5).
  *
  * Shape: `version 0x01 ‖ flag(1) ‖ keyId(4) ‖ nonce(12) ‖ ciphertext ‖ tag(16)`, AES-256-GCM; 34 bytes
  * more than the plaintext. The tag is always the last 16 bytes: without an explicit length the runtime
  * accepts a tag of 4, which an attacker can guess.
  *
- * What must never happen here: plaintext released before the tag has verified, a key used for another
- * purpose than its own. Proof: `RaftEnvelope.test.ts`, `StorageEnvelope.test.ts` (against another
- * implementation, every flipped bit, every truncation).
+ * Plaintext is never returned before the tag has verified, and a key is used only for its own purpose.
+ * Proof: `RaftEnvelope.test.ts`, `StorageEnvelope.test.ts` (against another implementation, every flipped
+ * bit, every truncation).
  */
 import { createCipheriv, createDecipheriv } from "node:crypto"
 import * as Result from "effect/Result"
@@ -19,16 +19,16 @@ import type { DataKey, KeyPurpose } from "./DataKey.ts"
 import type { EnvelopeReason } from "./Errors.ts"
 import * as Nonce from "./Nonce.ts"
 
-/** Finds an unwrapped DEK: the keystore. */
+/** Looks up an unwrapped data key in the keystore. */
 export type KeyLookup = (keyId: KeyId) => DataKey | undefined
 
-/** AES-256-GCM with the shape above; another suite gets another version. */
+/** AES-256-GCM with the shape above. A different cipher suite needs a different version. */
 export const version = 0x01
-/** Bytes of a tag: the full length of GCM. */
+/** The full length of a GCM tag. */
 export const tagBytes = 16
-/** Version, flag, key id and nonce. */
+/** The size of the version, flag, key id and nonce. */
 export const headerBytes = 6 + Nonce.bytes
-/** What sealing adds. */
+/** The bytes that sealing adds. */
 export const overheadBytes = headerBytes + tagBytes
 
 const algorithm = "aes-256-gcm"
@@ -37,7 +37,7 @@ const flag = 0x00
 
 /**
  * Starts an AAD: `label(1) ‖ version ‖ flag ‖ keyId(4) ‖ clusterId(16) ‖ groupId(2)`, 25 bytes, with
- * room for `moreBytes`. The cluster is the one the key was created under.
+ * room for `moreBytes`. The cluster id is that of the cluster that created the key.
  */
 export const beginAad = (
   label: "F" | "N" | "R" | "S" | "Q",
@@ -52,7 +52,7 @@ export const beginAad = (
     .bytes(key.clusterIdBytes)
     .u16(groupId)
 
-/** What one seal takes beside the plaintext; the nonce is made of all three. */
+/** The inputs for sealing, besides the plaintext. The nonce is derived from all three. */
 export interface Sealing {
   readonly key: DataKey
   readonly aad: Uint8Array
@@ -78,29 +78,29 @@ export function sealInto(
   writer.bytes(cipher.getAuthTag()).done()
 }
 
-/** How an envelope is opened: under which keys, and what it must be bound to. */
+/** The inputs for opening an envelope: the available keys, and the AAD that it must be bound to. */
 export interface Opening {
   readonly purpose: KeyPurpose
   readonly keys: KeyLookup
-  /** The key itself, or the one derived from it for this use. */
+  /** Derives the key for this use from the data key. By default the data key itself is used. */
   readonly use?: (key: DataKey) => DataKey
   readonly aadOf: (key: DataKey) => Uint8Array
 }
 
-/** The plaintext in memory of its own, or why there is none. */
+/** Returns the plaintext in a new buffer, or the reason why the envelope does not open. */
 export function open(
   { aadOf, keys, purpose, use }: Opening,
   sealed: Uint8Array
 ): Result.Result<Buffer, EnvelopeReason> {
   const bytes = asBuffer(sealed)
-  const found = keyOf(bytes, purpose, keys)
-  if (typeof found === "string") return Result.fail(found)
-  const key = use === undefined ? found : use(found)
+  const dataKey = keyOf(bytes, purpose, keys)
+  if (typeof dataKey === "string") return Result.fail(dataKey)
+  const key = use === undefined ? dataKey : use(dataKey)
   const plaintext = decrypt(bytes, key, aadOf(key))
   return plaintext === undefined ? Result.fail("tagMismatch") : Result.succeed(plaintext)
 }
 
-/** The key that opens these bytes, or why they do not even come to be opened. */
+/** Checks the header and returns the key that it names, or the reason to reject it without decrypting. */
 function keyOf(
   sealed: Buffer,
   purpose: KeyPurpose,
@@ -114,7 +114,7 @@ function keyOf(
   return key === undefined || key.purpose !== purpose ? "unknownKeyId" : key
 }
 
-/** The plaintext in memory of its own, or `undefined` if the tag does not verify. */
+/** Returns the plaintext in a new buffer, or `undefined` if the tag does not verify. */
 function decrypt(sealed: Buffer, key: DataKey, aad: Uint8Array): Buffer | undefined {
   const tagFrom = sealed.length - tagBytes
   const nonce = sealed.subarray(6, headerBytes)
@@ -131,6 +131,6 @@ function decrypt(sealed: Buffer, key: DataKey, aad: Uint8Array): Buffer | undefi
   }
 }
 
-/** The key id an envelope names, for errors; 0 if the bytes end before it does. */
+/** Returns the key id in an envelope's header, or 0 if the bytes are too short to hold it. */
 export const keyIdOf = (sealed: Uint8Array): KeyId =>
   (sealed.length < 6 ? 0 : asBuffer(sealed).readUInt32BE(2)) as KeyId

@@ -1,17 +1,18 @@
 /**
- * Why encryption refuses, fails or stops a node (SPEC §5, §11–§17).
+ * The errors with which encryption rejects a request, fails, or stops a node (SPEC §5, §11–§17).
  *
- * All of it crosses RPC, so fields are numbers, names and literals; no key bytes, no user bytes.
+ * They all cross RPC, so their fields are numbers, names and literals. They never hold key or user bytes.
  */
 import * as Schema from "effect/Schema"
 import { NodeName } from "../Ids.ts"
 
 /**
- * Why something sealed does not open (SPEC §5).
+ * The reason why an envelope does not open (SPEC §5).
  *
- * - `truncated`: shorter than an envelope can be. `badVersion`, `badFlag`: not of this release.
- * - `unknownKeyId`: no DEK of that id and of the purpose asked for is in the keystore.
- * - `tagMismatch`: other key bytes, other place, or changed bytes; which of them cannot be told.
+ * - `truncated`: the bytes are too short for an envelope.
+ * - `badVersion`, `badFlag`: this release does not know the version or the flag.
+ * - `unknownKeyId`: the keystore has no data key with that id and the required purpose.
+ * - `tagMismatch`: the key, the location or the bytes differ. The cases cannot be distinguished.
  */
 export const EnvelopeReason = Schema.Literals([
   "truncated",
@@ -30,7 +31,7 @@ const reasonInWords: Record<EnvelopeReason, string> = {
   tagMismatch: "it was changed, moved, or sealed under another key; restore it from a peer"
 }
 
-/** An envelope that is not part of the log does not open. `keyId` is 0 if there are no 6 bytes. */
+/** An envelope outside the log does not open. `keyId` is 0 if it is shorter than 6 bytes. */
 export class EnvelopeRefused extends Schema.TaggedError<EnvelopeRefused>()("EnvelopeRefused", {
   envelope: Schema.Literals(["storage", "wrappedDek"]),
   keyId: Schema.Int,
@@ -64,7 +65,7 @@ export class EncryptionApplyFailed extends Schema.TaggedError<EncryptionApplyFai
   }
 }
 
-/** The sidecar contradicts itself (SPEC §17). `keyId` is the key concerned, 0 if it is none. */
+/** The sidecar contradicts itself (SPEC §17). `keyId` is the affected key, or 0 if no key is affected. */
 export class SidecarInconsistent extends Schema.TaggedError<SidecarInconsistent>()(
   "SidecarInconsistent",
   {
@@ -83,7 +84,7 @@ export class SidecarInconsistent extends Schema.TaggedError<SidecarInconsistent>
   }
 }
 
-/** The sidecar was not written with the applied index beside it (SPEC §17). */
+/** The sidecar and the applied index were not written in the same commit (SPEC §17). */
 export class SidecarOfAnotherCommit extends Schema.TaggedError<SidecarOfAnotherCommit>()(
   "SidecarOfAnotherCommit",
   { appliedIndex: Schema.Int }
@@ -93,27 +94,27 @@ export class SidecarOfAnotherCommit extends Schema.TaggedError<SidecarOfAnotherC
   }
 }
 
-/** What only an enabled encryption makes lies beside a sidecar that says it never was (SPEC §17). */
+/** The state holds a sealed value or a writer, but its sidecar says that encryption is off (SPEC §17). */
 export class SealedStateNotEnabled extends Schema.TaggedError<SealedStateNotEnabled>()(
   "SealedStateNotEnabled",
   { found: Schema.Literals(["value", "writer"]), appliedIndex: Schema.Int }
 ) {
   override get message() {
-    const what = { value: "a sealed value", writer: "a writer of sealed entries" }[this.found]
-    return `the state at ${this.appliedIndex} holds ${what}, and its encryption state says that encryption was never enabled; restore the node from its peers, or from a backup`
+    const finding = { value: "a sealed value", writer: "a writer of sealed entries" }[this.found]
+    return `the state at ${this.appliedIndex} holds ${finding}, and its encryption state says that encryption was never enabled; restore the node from its peers, or from a backup`
   }
 }
 
 // ── Cutover (SPEC §10, §12) ──────────────────────────────────────────────────────────────────────
 
-/** User writes are held off while the cutover is under way, or a second one was asked for. */
+/** A cutover is in progress, so user writes and a second cutover are rejected. */
 export class CutoverInFlight extends Schema.TaggedError<CutoverInFlight>()("CutoverInFlight", {}) {
   override get message() {
     return "the cluster is switching its log to ciphertext; nothing was proposed, try again in a moment"
   }
 }
 
-/** There is no active raft DEK to cut over to. */
+/** There is no active raft data key to cut over to. */
 export class EncryptionNotBootstrapped extends Schema.TaggedError<EncryptionNotBootstrapped>()(
   "EncryptionNotBootstrapped",
   {}
@@ -133,7 +134,7 @@ export class StorageEnvelopeNotEnabled extends Schema.TaggedError<StorageEnvelop
   }
 }
 
-/** User proposals did not finish in time; the barrier is open again and nothing has happened. */
+/** User proposals did not finish in time. The barrier is open again, and nothing has changed. */
 export class DrainTimedOut extends Schema.TaggedError<DrainTimedOut>()("DrainTimedOut", {
   timeoutMillis: Schema.Int
 }) {
@@ -142,7 +143,7 @@ export class DrainTimedOut extends Schema.TaggedError<DrainTimedOut>()("DrainTim
   }
 }
 
-/** The marker may be in the log, and resolves without anybody's help (SPEC §12). */
+/** The marker may be in the log. The outcome is settled without operator action (SPEC §12). */
 export class CutoverOutcomeUnknown extends Schema.TaggedError<CutoverOutcomeUnknown>()(
   "CutoverOutcomeUnknown",
   {}
@@ -152,14 +153,14 @@ export class CutoverOutcomeUnknown extends Schema.TaggedError<CutoverOutcomeUnkn
   }
 }
 
-/** The marker was applied and named a raft DEK that had been rotated away: nothing changed. */
+/** The marker was applied, but its raft data key had already been rotated. Nothing changed. */
 export class RaftDekChanged extends Schema.TaggedError<RaftDekChanged>()("RaftDekChanged", {}) {
   override get message() {
     return "the raft key was rotated while the cutover was under way; nothing has changed, run enable-raft-envelope again"
   }
 }
 
-/** Where a DEK is needed still, or may be. */
+/** A place that still needs a data key, or may need it. */
 export const DekPlace = Schema.Struct({
   nodeName: Schema.optionalKey(Schema.String),
   reason: Schema.Literals([
@@ -167,21 +168,21 @@ export const DekPlace = Schema.Struct({
     ...(["unanswered", "unconfirmed"] as const)
   ]),
   count: Schema.optionalKey(Schema.Int),
-  /** Of reason `active`: the purpose of the key, which members of earlier releases do not send. */
+  /** For reason `active`, the purpose of the key. Members of earlier releases do not send it. */
   detail: Schema.optionalKey(Schema.String),
-  /** Of reason `clients`: those whose access files name an older fingerprint, which is made of this DEK. */
+  /** For reason `clients`, the clients whose access files name an older fingerprint derived from the key. */
   clients: Schema.optionalKey(Schema.Array(Schema.String)),
-  /** It is not known which fingerprint these clients use: they may have new files already. */
+  /** The cluster does not know which fingerprint these clients use. They may already have new files. */
   isUnrecorded: Schema.optionalKey(Schema.Boolean)
 })
 export type DekPlace = typeof DekPlace.Type
 
-const needs: Readonly<Record<DekPlace["reason"], (place: DekPlace) => string>> = {
+const placeDescriptions: Readonly<Record<DekPlace["reason"], (place: DekPlace) => string>> = {
   active: ({ detail: purpose }) =>
     purpose === undefined
       ? "it is an active key, replace it first with `sealog encryption rotate-dek`"
       : `it is the active ${purpose} key, replace it first with \`sealog encryption rotate-dek --purpose ${purpose}\``,
-  clients: (place) => clientsNeed(place),
+  clients: (place) => describeClients(place),
   entries: ({ count, nodeName }) =>
     `${nodeName} has ${count} log entries under it, run \`sealog encryption scrub --again\` first`,
   values: ({ count, nodeName }) =>
@@ -194,7 +195,7 @@ const needs: Readonly<Record<DekPlace["reason"], (place: DekPlace) => string>> =
 
 const namesMax = 20
 
-function clientsNeed({ clients, isUnrecorded = false }: DekPlace): string {
+function describeClients({ clients, isUnrecorded = false }: DekPlace): string {
   if (clients === undefined) {
     return "clients know the cluster by a key that is made of it, run `sealog access renew-key` first, and give them the new fingerprint"
   }
@@ -206,10 +207,10 @@ function clientsNeed({ clients, isUnrecorded = false }: DekPlace): string {
     : `the access files of ${names} still name the old fingerprint that is made of it; put the new one into them, or ${flag}`
 }
 
-const activeClusterKey =
+const activeClusterKeyAdvice =
   "it is the active storage key, and clients know the cluster by a key that is made of it; replace both with `sealog access renew-key`, then give clients the new fingerprint"
 
-/** Nothing was changed. */
+/** The data key is still needed, so it was not retired. Nothing changed. */
 export class DekNeeded extends Schema.TaggedError<DekNeeded>()("DekNeeded", {
   keyId: Schema.Int,
   places: Schema.Array(DekPlace)
@@ -219,15 +220,15 @@ export class DekNeeded extends Schema.TaggedError<DekNeeded>()("DekNeeded", {
     const isClusterKey = this.places.some(
       ({ clients, reason }) => reason === "clients" && clients === undefined
     )
-    const why =
+    const explanation =
       isActive && isClusterKey
-        ? activeClusterKey
-        : this.places.map((place) => needs[place.reason](place)).join("; ")
-    return `key ${this.keyId} is not retired: ${why}`
+        ? activeClusterKeyAdvice
+        : this.places.map((place) => placeDescriptions[place.reason](place)).join("; ")
+    return `key ${this.keyId} is not retired: ${explanation}`
   }
 }
 
-/** There is no such DEK to replace, or to retire. */
+/** The data key to replace or retire does not exist. */
 export class DekUnknown extends Schema.TaggedError<DekUnknown>()("DekUnknown", {
   purpose: Schema.optionalKey(Schema.Literals(["storage", "raft"])),
   keyId: Schema.Int
@@ -238,7 +239,7 @@ export class DekUnknown extends Schema.TaggedError<DekUnknown>()("DekUnknown", {
   }
 }
 
-/** As many DEKs as the replicated encryption state may hold. */
+/** The replicated encryption state already holds the maximum number of data keys. */
 export class TooManyDeks extends Schema.TaggedError<TooManyDeks>()("TooManyDeks", {
   countMax: Schema.Int
 }) {
@@ -247,7 +248,7 @@ export class TooManyDeks extends Schema.TaggedError<TooManyDeks>()("TooManyDeks"
   }
 }
 
-/** The rotation was proposed, and the wait or the node ended before it was resolved (SPEC §18). */
+/** The rotation was proposed, but the wait timed out or the node stopped before the outcome (SPEC §18). */
 export class RotationOutcomeUnknown extends Schema.TaggedError<RotationOutcomeUnknown>()(
   "RotationOutcomeUnknown",
   { purpose: Schema.Literals(["storage", "raft"]), replaces: Schema.Int, cause: Schema.String }
@@ -257,7 +258,7 @@ export class RotationOutcomeUnknown extends Schema.TaggedError<RotationOutcomeUn
   }
 }
 
-/** Encryption has no way back (SPEC §2). */
+/** Encryption cannot be turned off (SPEC §2). */
 export class EncryptionDisableUnsupported extends Schema.TaggedError<EncryptionDisableUnsupported>()(
   "EncryptionDisableUnsupported",
   {}
@@ -272,13 +273,13 @@ export class EncryptionDisableUnsupported extends Schema.TaggedError<EncryptionD
 const ofNode = ({ nodeName }: { readonly nodeName?: NodeName }): string =>
   nodeName === undefined ? "" : ` of node ${nodeName}`
 
-/** The KEK in use does not unwrap these DEKs. */
+/** The KEK in use does not unwrap these data keys. */
 export class KekMismatch extends Schema.TaggedError<KekMismatch>()("KekMismatch", {
   keyIds: Schema.Array(Schema.Int),
   nodeName: Schema.optionalKey(NodeName),
   /**
-   * What was to be opened, if it is not the data keys of a node: a file or a copy by a command, or the node's
-   * own key.
+   * The thing that failed to open: a snapshot file or directory copy passed to a command, or the node's own
+   * key. It is absent for the data keys of a node.
    */
   opening: Schema.optionalKey(
     Schema.Struct({
@@ -301,7 +302,7 @@ export class KekMismatch extends Schema.TaggedError<KekMismatch>()("KekMismatch"
   }
 }
 
-/** There is no usable KEK. `source` says where it was looked for; it names no key. */
+/** There is no usable KEK. `source` says where the node looked, and contains no key material. */
 export class KekUnavailable extends Schema.TaggedError<KekUnavailable>()("KekUnavailable", {
   source: Schema.String,
   reason: Schema.Literals([
@@ -314,13 +315,13 @@ export class KekUnavailable extends Schema.TaggedError<KekUnavailable>()("KekUna
     "notBase64",
     "mistyped"
   ]),
-  /** What was found instead: a mode, a size. No byte of a key. */
+  /** What the source held instead, such as a file mode or a size. It never contains key bytes. */
   detail: Schema.optionalKey(Schema.String),
-  /** Who looked for it. */
+  /** The node that looked for the KEK. */
   nodeName: Schema.optionalKey(NodeName)
 }) {
   override get message() {
-    const cure = {
+    const advice = {
       notConfigured: "configure a KEK source and start the node again",
       missing: "put the KEK there and start the node again",
       unreadable: "let the node's user read it and start the node again",
@@ -331,14 +332,14 @@ export class KekUnavailable extends Schema.TaggedError<KekUnavailable>()("KekUna
       notBase64: "a KEK has exactly 32 bytes; give their text in base64",
       mistyped: "it is not as it was shown; compare that group with what was written down"
     }
-    const found = this.detail === undefined ? "" : `${this.detail}; `
-    return `no key-encryption key${ofNode(this)} from ${this.source} (${this.reason}): ${found}${cure[this.reason]}`
+    const detailText = this.detail === undefined ? "" : `${this.detail}; `
+    return `no key-encryption key${ofNode(this)} from ${this.source} (${this.reason}): ${detailText}${advice[this.reason]}`
   }
 }
 
 // ── Writers and epochs (SPEC §6) ─────────────────────────────────────────────────────────────────
 
-/** All 65535 openings of this node under this DEK are used: it follows, and does not campaign. */
+/** This node has used all 65535 epochs under this data key. It still follows, but does not campaign. */
 export class LocalEpochExhausted extends Schema.TaggedError<LocalEpochExhausted>()(
   "LocalEpochExhausted",
   { keyId: Schema.Int }
@@ -350,7 +351,7 @@ export class LocalEpochExhausted extends Schema.TaggedError<LocalEpochExhausted>
 
 // ── Membership, gate and start-up (SPEC §14, §15, §17) ───────────────────────────────────────────
 
-/** The newest snapshot and the sidecar do not tell one story of the cutover (SPEC §17). */
+/** The newest snapshot and the sidecar disagree about the cutover (SPEC §17). */
 export class EnvelopeCutoverDivergence extends Schema.TaggedError<EnvelopeCutoverDivergence>()(
   "EnvelopeCutoverDivergence",
   {

@@ -1,41 +1,42 @@
 /**
- * The 32 bytes of a key-encryption key, out of what a file or a variable holds (SPEC §4).
+ * Extracts the 32 bytes of a KEK from the content of a file or a variable (SPEC §4).
  *
- * A key comes as it is, or as text: hexadecimal, base64 or base64url, as tools and editors leave them, or the
- * digits of a recovery key, with line ends and other white space, a byte order mark, in UTF-16. It is taken
- * only where it can mean one key. So 32 bytes and a line end are refused: nobody knows whether the line end
- * was put behind a key, or something else into it. What must never happen: a byte of a key in a message, or
- * in a string, which nobody can zero. Proof: `KekContent.test.ts`.
+ * The content is either the raw key or text: hexadecimal, base64, base64url, or the digits of a recovery key.
+ * Text may have white space and a byte order mark, and may be UTF-16, as tools and editors save it.
+ *
+ * Ambiguous content is rejected. For example, 32 bytes and a line end could be a key with a line end
+ * appended, or a key with some other byte inserted. Key bytes never appear in a message, or in a string,
+ * which cannot be zeroed. Proof: `KekContent.test.ts`.
  */
 import * as Result from "effect/Result"
 import { keyBytes } from "./DataKey.ts"
 import * as RecoveryKey from "./RecoveryKey.ts"
 
-/** Why it is no key. */
+/** The reason why the content is not a key. */
 export interface NoKey {
   readonly reason: "wrongSize" | "notBase64" | "mistyped"
-  /** What there is instead, without any byte of it: "33 bytes, the last a line feed". */
+  /** Describes the content without revealing it: "33 bytes, the last a line feed". */
   readonly detail: string
 }
 
-type Read = Result.Result<Buffer, NoKey>
+type KeyResult = Result.Result<Buffer, NoKey>
 
-/** No text of a key is longer. */
+/** The longest text that can hold a key. */
 export const bytesMax = 1024
 
-/** Of a file: 32 bytes are the key, whatever they look like. The key is in a buffer of its own. */
-export function decode(content: Uint8Array): Read {
+/** Decodes a file's content into a new buffer. Exactly 32 bytes are always taken as the raw key. */
+export function decode(content: Uint8Array): KeyResult {
   return content.length === keyBytes ? Result.succeed(ownCopy(content)) : decodeText(content)
 }
 
-/** Of a variable, which holds text only. The key is in a buffer of its own; `content` is the caller's. */
-export function decodeText(content: Uint8Array): Read {
+/** Decodes text, such as a variable's value, into a new buffer. The caller must zero `content`. */
+export function decodeText(content: Uint8Array): KeyResult {
   if (content.length > bytesMax) return refuse("wrongSize", `more than ${bytesMax} bytes`)
   const text = visibleOf(content)
   if (text === undefined || text.length === 0) return refuse("wrongSize", sizeOf(content))
-  const read = keyIn(text)
+  const result = keyIn(text)
   text.fill(0)
-  return Result.mapError(read, ({ detail, reason }) => ({
+  return Result.mapError(result, ({ detail, reason }) => ({
     reason,
     detail: `${sizeOf(content)}: ${detail}`
   }))
@@ -44,14 +45,15 @@ export function decodeText(content: Uint8Array): Read {
 const refuse = (reason: NoKey["reason"], detail: string): Result.Result<never, NoKey> =>
   Result.fail({ reason, detail })
 
-/** At most one reading has 32 bytes: 64 digits, or 43. */
-function keyIn(text: Buffer): Read {
+/** At most one encoding yields 32 bytes: hexadecimal has 64 digits, and base64 has 43. */
+function keyIn(text: Buffer): KeyResult {
   const recovery = RecoveryKey.read(text)
   if (recovery?._tag === "Kek") return Result.succeed(Buffer.from(recovery.bytes.buffer))
   if (recovery !== undefined)
     return refuse("mistyped", `group ${recovery.group} of the recovery key`)
-  const digits = unpadded(text)
-  const base64 = digits === undefined ? undefined : base64s.find((one) => isIn(one, digits))
+  const digits = stripPadding(text)
+  const base64 =
+    digits === undefined ? undefined : base64s.find((encoding) => isIn(encoding, digits))
   if (digits !== undefined && base64 !== undefined && sizeIn(base64, digits) === keyBytes) {
     return Result.succeed(bytesIn(base64, digits))
   }
@@ -65,7 +67,7 @@ function keyIn(text: Buffer): Read {
     : refuse("wrongSize", `base64 of ${sizeIn(base64, digits)} bytes`)
 }
 
-// ── What there is ────────────────────────────────────────────────────────────────────────────────
+// ── Raw content ──────────────────────────────────────────────────────────────────────────────────
 
 const lineFeed = 0x0a
 const carriageReturn = 0x0d
@@ -73,8 +75,8 @@ const carriageReturn = 0x0d
 function sizeOf(content: Uint8Array): string {
   const size = content.length === 1 ? "1 byte" : `${content.length} bytes`
   if (content.at(-1) !== lineFeed) return size
-  const isOfWindows = content.at(-2) === carriageReturn
-  return `${size}, the last ${isOfWindows ? "two a carriage return and a" : "a"} line feed`
+  const isCrLf = content.at(-2) === carriageReturn
+  return `${size}, the last ${isCrLf ? "two a carriage return and a" : "a"} line feed`
 }
 
 function ownCopy(bytes: Uint8Array): Buffer {
@@ -85,7 +87,7 @@ function ownCopy(bytes: Uint8Array): Buffer {
 
 // ── Text ─────────────────────────────────────────────────────────────────────────────────────────
 
-/** Where the characters are: every `step` bytes, with the byte that counts at `low` of them. */
+/** A text encoding. Each character takes `step` bytes, and its ASCII byte is at offset `low`. */
 interface Layout {
   readonly mark: ReadonlyArray<number>
   readonly step: 1 | 2
@@ -108,7 +110,7 @@ function layoutOf(content: Uint8Array): Layout {
 const isWhiteSpace = (byte: number): boolean => byte === 0x20 || (byte >= 0x09 && byte <= 0x0d)
 const isVisible = (byte: number): boolean => byte > 0x20 && byte < 0x7f
 
-/** The characters without white space; `undefined` if there is one beyond ASCII, or none at all. */
+/** Returns the characters without white space, or `undefined` if any is not printable ASCII. */
 function visibleOf(content: Uint8Array): Buffer | undefined {
   const { low, mark, step } = layoutOf(content)
   const text = Buffer.allocUnsafeSlow(content.length)
@@ -127,7 +129,7 @@ function visibleOf(content: Uint8Array): Buffer | undefined {
 
 // ── Digits ───────────────────────────────────────────────────────────────────────────────────────
 
-/** How many bits a character stands for, and which; -1 if it is not of this alphabet. */
+/** The bits per character, and each character's value. The value is -1 outside the alphabet. */
 interface Alphabet {
   readonly bits: 4 | 6
   readonly values: Int8Array
@@ -153,26 +155,26 @@ const sizeIn = ({ bits }: Alphabet, { length }: Uint8Array): number =>
 
 const equalsSign = 0x3d
 
-/** Padding may be missing, as in base64url; `undefined` if what is there is none. */
-function unpadded(text: Buffer): Buffer | undefined {
+/** Strips the padding, which may be missing as in base64url. Returns `undefined` if it is invalid. */
+function stripPadding(text: Buffer): Buffer | undefined {
   const end = text.indexOf(equalsSign)
   if (end < 0) return text
-  const isPadding = text.length % 4 === 0 && text.subarray(end).every((one) => one === equalsSign)
+  const isPadding = text.length % 4 === 0 && text.subarray(end).every((byte) => byte === equalsSign)
   return isPadding && text.length - end <= 2 ? text.subarray(0, end) : undefined
 }
 
-/** In a buffer of its own. Bits that fill no byte are left over. */
+/** Decodes the digits into a new buffer. Trailing bits that do not fill a byte are dropped. */
 function bytesIn(alphabet: Alphabet, digits: Uint8Array): Buffer {
   const bytes = Buffer.allocUnsafeSlow(sizeIn(alphabet, digits))
-  let held = 0
-  let heldBits = 0
+  let pending = 0
+  let pendingBits = 0
   let length = 0
   for (const digit of digits) {
-    held = ((held << alphabet.bits) | alphabet.values[digit]!) & 0xffff
-    heldBits += alphabet.bits
-    if (heldBits < 8) continue
-    heldBits -= 8
-    bytes[length++] = held >> heldBits
+    pending = ((pending << alphabet.bits) | alphabet.values[digit]!) & 0xffff
+    pendingBits += alphabet.bits
+    if (pendingBits < 8) continue
+    pendingBits -= 8
+    bytes[length++] = pending >> pendingBits
   }
   return bytes
 }

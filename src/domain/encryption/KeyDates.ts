@@ -1,13 +1,13 @@
 /**
- * When the data keys were created, by the clock of whoever led then: a record of the table `sidecar`, and the
- * command that adds to it (SPEC §8, §18).
+ * The creation dates of the data keys, by the clock of the leader at the time. This module has the record in
+ * the table `sidecar` and the command that adds to it (SPEC §8, §18).
  *
- * The state has no clock, so a leader dates each key that has no date yet. One from before the level that
- * knows of dates gets that of the day on which it is first seen. What must never happen: a date that changes.
+ * The state machine has no clock, so the leader proposes a date for each key that lacks one. A key created
+ * below `Level.datedKeys` gets the date on which a leader first finds it undated. A date never changes.
  * Proof: `KeyDates.test.ts`.
  *
  * Shapes:
- * - the command, of a payload: `0x0c ‖ 0x01 ‖ createdMillis(8) ‖ count(2)`, then `keyId(4)` each
+ * - the command's payload: `0x0c ‖ 0x01 ‖ createdMillis(8) ‖ count(2)`, then `keyId(4)` each
  * - the record: `version 0x01 ‖ count(2)`, then `keyId(4) ‖ createdMillis(8)` each, ascending
  */
 import * as Result from "effect/Result"
@@ -30,17 +30,17 @@ export const opcode = 0x0c
 const subTag = 0x01
 const version = 0x01
 
-/** Beside the other records of that table. */
+/** The key of this record in the table `sidecar`. */
 export const key: Uint8Array = Buffer.from([4])
 
-/** With the date for those of these keys that have none; keys that are gone are forgotten. */
+/** Adds the date to each of `keyIds` that has none, and drops the dates of retired keys. */
 export function dated(
   before: KeyDates | undefined,
   { createdMillis, keyIds }: Omit<DateKeys, "_tag">,
-  known: ReadonlyArray<{ readonly id: KeyId }>
+  currentKeys: ReadonlyArray<{ readonly id: KeyId }>
 ): KeyDates {
   const dates = new Map<KeyId, number>()
-  for (const { id } of known) {
+  for (const { id } of currentKeys) {
     const date = before?.get(id) ?? (keyIds.includes(id) ? createdMillis : undefined)
     if (date !== undefined) dates.set(id, date)
   }
@@ -61,9 +61,9 @@ export function decodeCommand(
 ): Result.Result<DateKeys, Malformed | UnknownOpcode> {
   const reader = new ByteReader("dates of keys", body)
   reader.choice(opcode, opcode, "unknownTag")
-  const found = reader.u8()
-  if (body.length > 1 && found !== subTag) {
-    return Result.fail(new UnknownOpcode({ opcode, subTag: found }))
+  const actualSubTag = reader.u8()
+  if (body.length > 1 && actualSubTag !== subTag) {
+    return Result.fail(new UnknownOpcode({ opcode, subTag: actualSubTag }))
   }
   const createdMillis = reader.u64()
   const count = reader.count("u16", 4)
@@ -92,7 +92,7 @@ export const decode = (
     reader.version(version)
     const dates = new Map<KeyId, number>()
     let last = 0
-    for (let left = reader.count("u16", 12); left > 0 && !reader.isRefused; left--) {
+    for (let remaining = reader.count("u16", 12); remaining > 0 && !reader.isRefused; remaining--) {
       last = reader.within("u32", last + 1, 0xffffffff)
       dates.set(last as KeyId, reader.u64())
     }

@@ -1,15 +1,15 @@
 /**
- * The slots of a cluster: one for each KEK that opens its DEKs, by the public half of a key pair that is made
- * of the KEK (SPEC §4).
+ * The key slots of a cluster. Each KEK that opens the data keys has one slot, which holds the public half of
+ * a key pair derived from that KEK (SPEC §4).
  *
- * So whoever changes the DEKs needs no KEK but his own: those of others, and the recovery key in its safe,
- * stay where they are. Proof: `SlottedDek.test.ts`.
+ * A node that changes the data keys therefore needs only its own KEK. Other KEKs, and a recovery key in a
+ * safe, stay where they are. Proof: `SlottedDek.test.ts`.
  */
 import { createPrivateKey, createPublicKey, diffieHellman, type KeyObject } from "node:crypto"
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 
-/** What a custodian calls his slot. */
+/** The name that the operator chose for a slot. */
 export const SlotName = Schema.String.check(
   Schema.isPattern(/^[A-Za-z0-9_.-]{1,24}$/, {
     message: "Expected 1 to 24 characters of A-Z a-z 0-9 _ . -"
@@ -18,10 +18,10 @@ export const SlotName = Schema.String.check(
 
 export const isSlotName: (text: unknown) => boolean = Schema.is(SlotName)
 
-/** The public half, as 64 hexadecimal digits. */
+/** The public key of a slot, as 64 hexadecimal digits. */
 export const SlotKey = Schema.String.check(Schema.isPattern(/^[0-9a-f]{64}$/))
 
-/** `node`: nodes start with it. `recovery`: it lies in a safe, and stays when the others are replaced. */
+/** Nodes start with a `node` KEK. A `recovery` KEK is kept offline and stays when the others are replaced. */
 export const kinds = ["node", "recovery"] as const
 
 export const KeySlot = Schema.Struct({
@@ -31,10 +31,10 @@ export const KeySlot = Schema.Struct({
 })
 export type KeySlot = typeof KeySlot.Type
 
-/** As with LUKS 1. */
+/** The same limit as in LUKS 1. */
 export const countMax = 8
 
-/** Of the KEK that a cluster has had before it had slots. */
+/** The slot name for the KEK that a cluster used before it had slots. */
 export const firstName = "kek"
 
 /** `SEQUENCE { version 0, AlgorithmIdentifier X25519, OCTET STRING { OCTET STRING seed } }`. */
@@ -42,7 +42,7 @@ const privateHead = Buffer.from("302e020100300506032b656e04220420", "hex")
 /** `SEQUENCE { AlgorithmIdentifier X25519, BIT STRING key }`. */
 const publicHead = Buffer.from("302a300506032b656e032100", "hex")
 
-/** Of 32 bytes that nobody else has, which it zeroes. */
+/** Builds an X25519 private key from a secret 32-byte seed, and zeroes the seed. */
 export const privateKeyOf = (seed: Uint8Array): KeyObject => {
   const key = Buffer.concat([privateHead, seed])
   seed.fill(0)
@@ -59,10 +59,7 @@ export const publicKeyOf = (privateKey: KeyObject): string =>
     .subarray(publicHead.length)
     .toString("hex")
 
-/**
- * What both ends know, each with its own private half and the other's public one. Throws of a key that is
- * none.
- */
+/** Returns the X25519 secret that both parties can compute. Throws if `publicKey` is not a valid key. */
 export const agreed = (privateKey: KeyObject, publicKey: string): Buffer => {
   const key = Buffer.concat([publicHead, Buffer.from(publicKey, "hex")])
   return diffieHellman({
@@ -71,7 +68,7 @@ export const agreed = (privateKey: KeyObject, publicKey: string): Buffer => {
   })
 }
 
-/** There are bytes that are no public key, or one that everybody agrees with on the same. */
+/** Returns false for an invalid public key, and for a key that yields the same secret with every party. */
 export const isUsable = (publicKey: string): boolean =>
   Result.isSuccess(Result.try(() => agreed(probe, publicKey)))
 

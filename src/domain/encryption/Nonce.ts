@@ -1,18 +1,17 @@
 /**
- * The 12-byte nonces of AES-GCM, made of what they seal, so that none ever seals two things under one
- * key (SPEC §6).
+ * The 12-byte AES-GCM nonces. Each is derived from the data that it seals, so a nonce never seals two
+ * different messages under one key (SPEC §6).
  *
- * Why it exists: one nonce used twice under a key gives away the difference of two plaintexts and the means
- * to forge. Whatever is counted or drawn can come again: from a disk, a cluster or a memory image that was
- * copied and lives on twice. What is made of key, place and content comes again with all of them only, and
- * then the sealed bytes are the same too.
+ * Reusing a nonce under a key reveals the difference of two plaintexts and allows forgery. A counter or a
+ * random generator can repeat when a disk, a cluster or a memory image is cloned. A derived nonce repeats
+ * only if the key, location and content all repeat, and then the sealed bytes are identical too.
  *
- * Shape: the first 12 bytes of HMAC-SHA-256 over `length of the AAD(4) ‖ AAD ‖ plaintext`, under
- * HKDF-SHA-256 of the key that seals, with no salt and the info `sealog/nonce`. The length keeps apart what
- * the AAD ends with and what the plaintext begins with. Who opens reads the nonce from the envelope.
+ * Shape: the first 12 bytes of HMAC-SHA-256 over `length of the AAD(4) ‖ AAD ‖ plaintext`. The HMAC key is
+ * HKDF-SHA-256 of the sealing key, with no salt and the info `sealog/nonce`. The length separates the end of
+ * the AAD from the start of the plaintext. Decryption reads the nonce from the envelope.
  *
- * What must never happen here: a nonce that leaves out any byte of what it seals. Only a key asks for one
- * (`DataKey`), and only an envelope asks the key. Proof: `Nonce.test.ts`.
+ * The nonce must depend on every byte that it seals. Only a key (`DataKey`) calls this module, and only an
+ * envelope asks a key for a nonce. Proof: `Nonce.test.ts`.
  */
 import { createHmac, createSecretKey, hkdfSync, type KeyObject } from "node:crypto"
 
@@ -21,7 +20,7 @@ export const bytes = 12
 
 const hmacKeyBytes = 32
 
-/** The key of all nonces under `material`; its bytes are in the key object alone. */
+/** Derives the HMAC key for all nonces under `material`. Only the key object retains its bytes. */
 export function keyOf(material: KeyObject): KeyObject {
   const derived = new Uint8Array(hkdfSync("sha256", material, "", "sealog/nonce", hmacKeyBytes))
   const key = createSecretKey(derived)
@@ -29,7 +28,7 @@ export function keyOf(material: KeyObject): KeyObject {
   return key
 }
 
-/** For sealing `plaintext` with `aad`; `nonceKey` is {@link keyOf} the key that does. */
+/** Returns the nonce for sealing `plaintext` with `aad`. `nonceKey` is {@link keyOf} the sealing key. */
 export function of(nonceKey: KeyObject, aad: Uint8Array, plaintext: Uint8Array): Buffer {
   const aadLength = Buffer.allocUnsafe(4)
   aadLength.writeUInt32BE(aad.length)

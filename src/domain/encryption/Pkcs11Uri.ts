@@ -1,22 +1,22 @@
 /**
- * Where a key lies in hardware, as RFC 7512 spells it:
+ * Parses the RFC 7512 URI of a key in a hardware token:
  * `pkcs11:token=T;object=O?module-path=/usr/lib/….so&pin-source=/etc/sealog/pin`.
  *
  * Proof: `Pkcs11Uri.test.ts`.
  */
 
 export interface Pkcs11Key {
-  /** The library of the maker. */
+  /** The path of the vendor's PKCS#11 library. */
   readonly module: string
-  /** The label of the token; the first one there is, if it is not given. */
+  /** The label of the token. By default the first token is used. */
   readonly token: string | undefined
   /** The label of the key. */
   readonly object: string
-  /** The file with the PIN; a token may need none. */
+  /** The file that holds the PIN, if the token needs one. */
   readonly pinFile: string | undefined
 }
 
-/** `undefined` if it names no module or no object, or is no such address. */
+/** Returns `undefined` if the text is not a PKCS#11 URI, or lacks the module or the object. */
 export function parse(text: string): Pkcs11Key | undefined {
   const [, path, query = ""] = /^pkcs11:([^?]*)(?:\?(.*))?$/.exec(text) ?? []
   if (path === undefined) return undefined
@@ -28,7 +28,7 @@ export function parse(text: string): Pkcs11Key | undefined {
     const pinFile = attributes.get("pin-source")?.replace(/^file:(?:\/\/)?/, "")
     return { module, object, token: attributes.get("token"), pinFile }
   } catch {
-    // What follows a % is no byte.
+    // The percent-encoding is invalid.
     return undefined
   }
 }
@@ -36,8 +36,8 @@ export function parse(text: string): Pkcs11Key | undefined {
 const attributesOf = (text: string, separator: string) =>
   text
     .split(separator)
-    .filter((one) => one !== "")
-    .map((one): readonly [string, string] => {
-      const [name = "", ...value] = one.split("=")
+    .filter((attribute) => attribute !== "")
+    .map((attribute): readonly [string, string] => {
+      const [name = "", ...value] = attribute.split("=")
       return [name, decodeURIComponent(value.join("="))]
     })

@@ -1,9 +1,9 @@
 /**
  * The sealed form of a payload in the log (SPEC §5).
  *
- * Why it exists: it binds the payload to its place. The leader seals at append, when term and index are
- * known, and both are in the AAD, so an entry that is moved, swapped, replayed or renumbered does not
- * open. It wraps the body of a proposal envelope, never the whole entry.
+ * The envelope binds the payload to its position. The leader seals at append time, when the term and index
+ * are known, and puts both in the AAD. An entry that is moved, swapped, replayed or renumbered therefore does
+ * not open. The envelope covers the body of a proposal envelope, never the whole entry.
  *
  * Shape: {@link Envelope} with flag 0; AAD = `"R" ‖ version ‖ flag ‖ keyId(4) ‖ clusterId(16) ‖
  * groupId(2) ‖ term(8) ‖ index(8)`, 41 bytes. Proof: `RaftEnvelope.test.ts`.
@@ -15,42 +15,40 @@ import type { DataKey } from "./DataKey.ts"
 import * as Envelope from "./Envelope.ts"
 import { RaftUnwrapFailed } from "./Errors.ts"
 
-/** What sealing adds. */
+/** The bytes that sealing adds. */
 export const overheadBytes = Envelope.overheadBytes
 
-/** The place of an entry, to which its envelope is bound. */
+/** The position of an entry, to which its envelope is bound. */
 export interface Place {
   readonly groupId: GroupId
   readonly term: Term
   readonly index: LogIndex
 }
 
-/** How to seal. */
 export interface SealOptions extends Place {
-  /** A DEK of purpose `raft`. */
+  /** A data key of purpose `raft`. */
   readonly key: DataKey
 }
 
-/** `body` sealed, in memory of its own: 34 bytes more. */
+/** Seals `body` into a new buffer, which is 34 bytes longer. */
 export function seal(options: SealOptions, body: Uint8Array): Buffer {
   const sealed = Buffer.allocUnsafe(body.length + Envelope.overheadBytes)
   sealInto(sealed, 0, options, body)
   return sealed
 }
 
-/** Like {@link seal}, into `out` at `from`: with `ProposalEnvelope.allocate`, one buffer per entry. */
+/** Seals into `out` at `from`. With `ProposalEnvelope.allocate`, an entry needs only one buffer. */
 export function sealInto(out: Buffer, from: number, options: SealOptions, body: Uint8Array): void {
   const { key } = options
   invariant(key.purpose === "raft", "an entry is sealed under a raft DEK")
   Envelope.sealInto(out, from, { key, aad: aadOf(key, options) }, body)
 }
 
-/** How to open. */
 export interface OpenOptions extends Place {
   readonly keys: Envelope.KeyLookup
 }
 
-/** The body, if `sealed` was sealed for this very place under a raft DEK that `keys` holds. */
+/** Returns the body if `sealed` was sealed for this position under a raft data key that `keys` holds. */
 export function open(
   options: OpenOptions,
   sealed: Uint8Array

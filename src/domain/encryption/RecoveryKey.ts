@@ -1,9 +1,9 @@
 /**
  * A KEK that a person writes down: 16 random bytes as eight groups of six digits (SPEC §4).
  *
- * Each group is two of the bytes, times eleven. So a digit that is wrong, or two neighbours that have changed
- * places, show in their group. What must never happen: digits that stay in a string. Proof:
- * `RecoveryKey.test.ts`.
+ * Each group is two of the bytes, multiplied by eleven. A wrong digit or two swapped neighbouring digits are
+ * therefore detected, along with their group. Reading a recovery key never puts its digits in a string,
+ * which cannot be zeroed. Proof: `RecoveryKey.test.ts`.
  */
 import { hkdfSync } from "node:crypto"
 import { invariant } from "../Invariant.ts"
@@ -15,7 +15,7 @@ const groupDigits = 6
 const factor = 11
 const use = "sealog/recovery"
 
-/** To be shown once. */
+/** Formats the key for the operator, who sees it only once. */
 export function textOf(entropy: Uint8Array): string {
   invariant(entropy.length === entropyBytes, "a recovery key is made of 16 bytes")
   const bytes = Buffer.from(entropy.buffer, entropy.byteOffset, entropy.length)
@@ -25,7 +25,7 @@ export function textOf(entropy: Uint8Array): string {
   return groups.join("-")
 }
 
-/** The 32 bytes of the KEK. */
+/** Derives the 32 bytes of the KEK. */
 export const kekOf = (entropy: Uint8Array): Uint8Array =>
   new Uint8Array(hkdfSync("sha256", entropy, "", use, keyBytes))
 
@@ -35,21 +35,21 @@ const dash = 0x2d
 
 export type Read =
   | { readonly _tag: "Kek"; readonly bytes: Uint8Array }
-  /** The first group, from 1 on, that is not as it was shown. */
+  /** `group` is the first group that fails its check, counted from 1. */
   | { readonly _tag: "Mistyped"; readonly group: number }
 
-/** Of visible characters; `undefined` if they are no recovery key at all. */
+/** Parses text without white space. Returns `undefined` if it does not look like a recovery key. */
 export function read(text: Uint8Array): Read | undefined {
   const digits = text.filter((byte) => byte !== dash)
   try {
     if (digits.length !== groupCount * groupDigits || !digits.every(isDigit)) return undefined
-    return ofDigits(digits)
+    return decodeDigits(digits)
   } finally {
     digits.fill(0)
   }
 }
 
-function ofDigits(digits: Uint8Array): Read {
+function decodeDigits(digits: Uint8Array): Read {
   const entropy = Buffer.allocUnsafeSlow(entropyBytes)
   try {
     for (let group = 0; group < groupCount; group++) {

@@ -1,9 +1,9 @@
 /**
- * The data of a `registration` entry: a writer announces its epoch under a raft DEK before it seals
- * anything with it (SPEC §6).
+ * The data of a `registration` entry. A writer announces its epoch under a raft data key before it seals
+ * anything with that key (SPEC §6).
  *
- * It is plaintext by kind and holds no user data. Epoch 0 is a registration on behalf of another node
- * and allocates its writer id only.
+ * Entries of this kind are always plaintext and hold no user data. Epoch 0 is a registration on behalf of
+ * another node, and only allocates that node's writer id.
  *
  * Shape: `version 0x01 ‖ keyId(4) ‖ nodeNameLength(1) ‖ nodeName ‖ incarnation(16) ‖ epoch(2) ‖
  * openingId(16)`. Proof: `Registration.test.ts`.
@@ -16,19 +16,19 @@ import { invariant } from "../Invariant.ts"
 import * as Limits from "../Limits.ts"
 import * as WriterIdentity from "./WriterIdentity.ts"
 
-/** Who registers which epoch, and in which opening. */
+/** A writer, the epoch that it registers, and the opening that registers it. */
 export interface Registration extends WriterIdentity.WriterIdentity {
-  /** The raft DEK, never 0. */
+  /** The id of the raft data key, never 0. */
   readonly keyId: KeyId
   /** 0 = on behalf of another node. */
   readonly epoch: LocalEpoch
-  /** Of the opening that registers itself. */
+  /** The opening that proposes the registration. */
   readonly openingId: OpeningId
 }
 
 const version = 0x01
 
-/** At most 104 bytes. */
+/** Encodes to at most 104 bytes. */
 export function encode(registration: Registration): Buffer {
   const { epoch, keyId, openingId } = registration
   invariant(keyId !== 0, "a registration names a raft DEK")
@@ -49,13 +49,13 @@ export function decode(data: Uint8Array): Decoded<Registration> {
   return reader.end({ keyId, nodeName, incarnation, epoch, openingId })
 }
 
-/** Was it made by this opening, for itself? */
+/** Returns true if this opening made the registration for itself. */
 export const isOf = (
   data: Uint8Array,
   { openingId }: { readonly openingId: OpeningId }
 ): boolean => {
   const registration = decode(data)
   if (Result.isFailure(registration)) return false
-  const { epoch, openingId: madeBy } = registration.success
-  return madeBy === openingId && epoch !== 0
+  const { epoch, openingId: authorId } = registration.success
+  return authorId === openingId && epoch !== 0
 }

@@ -1,11 +1,12 @@
 /**
- * The commands that seal anew what the state still has in clear, or under an old storage DEK (SPEC §18).
+ * The commands of a rewrite, which seals the state's plaintext and the rows under an old storage key with the
+ * active storage key (SPEC §18).
  *
- * A step says how far it goes, and not what it finds: each replica goes on where the one before has ended.
+ * A step carries limits but no rows: each replica continues where the previous step ended.
  * Proof: `Payload.test.ts`.
  *
- * Shape, of a payload: `0x09 ‖ 0x01 ‖ keyId(4)` begins; `0x09 ‖ 0x02 ‖ keyId(4) ‖ rowsMax(4) ‖ bytesMax(4)`
- * goes on.
+ * Payload shapes: `0x09 ‖ 0x01 ‖ keyId(4)` begins a rewrite, and `0x09 ‖ 0x02 ‖ keyId(4) ‖ rowsMax(4) ‖
+ * bytesMax(4)` is one step.
  */
 import * as Result from "effect/Result"
 import { ByteReader } from "../bytes/ByteReader.ts"
@@ -14,13 +15,13 @@ import type { Malformed } from "../bytes/Errors.ts"
 import { UnknownOpcode } from "../bytes/Errors.ts"
 import type { KeyId } from "../Ids.ts"
 
-/** Everything is to be under this storage DEK. */
+/** Begins a rewrite of the whole state under this storage key. */
 export interface BeginReseal {
   readonly _tag: "BeginReseal"
   readonly keyId: KeyId
 }
 
-/** Goes through so many rows at most, and no further than the one that reaches so many bytes. */
+/** One step. It visits at most `rowsMax` rows, and stops after the row that reaches `bytesMax`. */
 export interface Reseal {
   readonly _tag: "Reseal"
   readonly keyId: KeyId
@@ -30,19 +31,19 @@ export interface Reseal {
 
 export type ResealCommand = BeginReseal | Reseal
 
-/** What applying one did. All but `Applied` changed nothing. */
+/** The result of applying a command. Only `Applied` changes the state. */
 export type ResealOutcome =
   | {
       readonly _tag: "Applied"
-      /** Rows that were not under that DEK yet. A replica with a damaged row counts fewer. */
+      /** The rows that were not yet under that key. A replica with a damaged row counts fewer. */
       readonly sealedCount: number
     }
   | {
-      readonly _tag: /** It was begun for that DEK before. */
+      readonly _tag: /** A rewrite under that key has already begun. */
         | "AlreadySo"
-        /** That DEK is not the active one (any more), or there is nothing left to do. */
+        /** That key is not the active key, or the rewrite is finished. */
         | "Stale"
-        /** Members of the cluster may not know what this is. */
+        /** Some members may not support this command. */
         | "LevelTooLow"
     }
 

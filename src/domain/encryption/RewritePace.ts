@@ -1,5 +1,5 @@
 /**
- * How fast something goes on that is counted, and how long it still takes: the mean of the last minute.
+ * Measures the speed of a rewrite: the mean rate at which a count grew over the last minute.
  *
  * Proof: `test/domain/encryption/RewritePace.test.ts`.
  */
@@ -11,19 +11,19 @@ interface Sample {
 
 const windowMillis = 60_000
 
-/** Mutable: one for each count. */
+/** Mutable. Use one instance per count. */
 export class RewritePace {
   private samples: ReadonlyArray<Sample> = []
 
-  /** A count that has begun anew is less than it was. */
+  /** Records a sample. A count that has decreased was restarted, so the earlier samples are dropped. */
   look(sample: Sample): void {
     const last = this.samples.at(-1)
-    const kept = last !== undefined && sample.count < last.count ? [] : this.samples
+    const earlier = last !== undefined && sample.count < last.count ? [] : this.samples
     const isRecent = ({ atMillis }: Sample) => atMillis >= sample.atMillis - windowMillis
-    this.samples = [...kept.filter(isRecent), sample]
+    this.samples = [...earlier.filter(isRecent), sample]
   }
 
-  /** A second; `undefined` before there were two looks. */
+  /** Returns the rate per second, or `undefined` until there are two samples. */
   rate(): number | undefined {
     const [first, last] = [this.samples[0], this.samples.at(-1)]
     if (first === undefined || last === undefined || last.atMillis <= first.atMillis) {

@@ -1,11 +1,11 @@
 /**
- * May a DEK be rotated, and has it been already (SPEC §18)? The decision of the leader, from what it has
- * applied.
+ * The leader's decision, from its applied state, on whether a data key may be rotated or already has been
+ * (SPEC §18).
  *
- * Whoever asks means one DEK that is to be active no longer. So a rotation that is asked for again, by
- * one who was not answered or by two at once, is done once: the first makes the others find it done.
- * What must never happen here: a rotation of a DEK that is not the active one. Whatever the leader
- * overlooks, applying decides again (`SidecarState.rotate`). Proof: `Rotation.test.ts`.
+ * A request names the key to replace. A retried request, or two concurrent requests, therefore rotate only
+ * once: the later request finds the rotation done. Only the active key may be rotated. The state machine
+ * checks again on apply, in case the leader missed a change (`SidecarState.rotate`).
+ * Proof: `Rotation.test.ts`.
  */
 import type { KeyId, LogIndex } from "../Ids.ts"
 import * as Limits from "../Limits.ts"
@@ -15,21 +15,21 @@ import { keyOf, type SidecarState } from "./SidecarState.ts"
 
 export interface Facts {
   readonly sidecar: SidecarState
-  /** Is a cutover waiting for the writes in flight, or for its marker? */
+  /** True while a cutover waits for the writes in flight or for its marker. */
   readonly isBarrierClosed: boolean
 }
 
 export interface Asked {
   readonly purpose: KeyPurpose
-  /** The DEK that is to be active no longer. */
+  /** The data key to replace. */
   readonly replaces: KeyId
 }
 
-/** A DEK that was replaced, and by which. */
+/** The data key that replaced the requested key. */
 export interface Rotated {
-  /** Active now. */
+  /** The key that is active now. */
   readonly keyId: KeyId
-  /** Of the entry that brought it. */
+  /** The index of the entry that delivered that key. */
   readonly index: LogIndex
 }
 
@@ -44,21 +44,21 @@ export function decide(
   { isBarrierClosed, sidecar }: Facts,
   { purpose, replaces }: Asked
 ): Decision {
-  if (sidecar.active[purpose] === 0) return refused(new EncryptionNotBootstrapped({}))
+  if (sidecar.active[purpose] === 0) return refuse(new EncryptionNotBootstrapped({}))
   if (keyOf(sidecar, replaces)?.purpose !== purpose) {
-    return refused(new DekUnknown({ purpose, keyId: replaces }))
+    return refuse(new DekUnknown({ purpose, keyId: replaces }))
   }
   const rotated = rotatedOf(sidecar, { purpose, replaces })
   if (rotated !== undefined) return { _tag: "AlreadyRotated", ...rotated }
   if (sidecar.keys.length >= Limits.dataKeysMax) {
-    return refused(new TooManyDeks({ countMax: Limits.dataKeysMax }))
+    return refuse(new TooManyDeks({ countMax: Limits.dataKeysMax }))
   }
-  // It would make the marker stale, and the cutover would have to be begun again.
-  if (purpose === "raft" && isBarrierClosed) return refused(new CutoverInFlight({}))
+  // A rotation now would make the marker stale, and the cutover would have to start again.
+  if (purpose === "raft" && isBarrierClosed) return refuse(new CutoverInFlight({}))
   return { _tag: "Rotate" }
 }
 
-/** By which DEK it was replaced; `undefined` while it is the active one. */
+/** Returns the active key if it has replaced `replaces`, or `undefined` while `replaces` is still active. */
 export function rotatedOf(
   sidecar: SidecarState,
   { purpose, replaces }: Asked
@@ -68,4 +68,4 @@ export function rotatedOf(
   return active && { keyId, index: active.createdIndex }
 }
 
-const refused = (refusal: Refusal): Decision => ({ _tag: "Refused", refusal })
+const refuse = (refusal: Refusal): Decision => ({ _tag: "Refused", refusal })

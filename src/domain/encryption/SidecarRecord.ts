@@ -1,13 +1,13 @@
 /**
- * The bytes of the sidecar: one record of the table `sidecar`, and a part of every snapshot (SPEC §8, §16).
+ * The encoding of the sidecar: a record in the table `sidecar`, and part of every snapshot (SPEC §8, §16).
  *
- * One state has one spelling, so replicas at the same applied index hold equal bytes. What must never happen
- * here: a state that breaks its invariants, written or read. Proof: `SidecarRecord.test.ts`.
+ * Each state has exactly one encoding, so replicas at the same applied index hold equal bytes. A state that
+ * breaks its invariants is never written or read. Proof: `SidecarRecord.test.ts`.
  *
  * Shape: `version ‖ clusterId(16) ‖ activeStorage(4) ‖ activeRaft(4) ‖ storageEnvelopeIndex(8) ‖
  * storageEnvelopeRevision(8) ‖ raftEnvelopeCutoverIndex(8) ‖ keyCount(2)`, then, ascending by id, `id(4) ‖
- * purpose(1) ‖ createdIndex(8) ‖ clusterId(16) ‖ length(2) ‖ wrapped` each. Version 0x01, or 0x02 if all DEKs
- * have been given another wrapping: then `rewrappedIndex(8)` follows the version.
+ * purpose(1) ‖ createdIndex(8) ‖ clusterId(16) ‖ length(2) ‖ wrapped` each. The version is 0x01, or 0x02 once
+ * the data keys have been rewrapped. In version 0x02, `rewrappedIndex(8)` follows the version.
  */
 import * as Result from "effect/Result"
 import { ByteReader } from "../bytes/ByteReader.ts"
@@ -21,18 +21,18 @@ import { type KeyPurpose, purposeByte } from "./DataKey.ts"
 import { SidecarInconsistent } from "./Errors.ts"
 import * as SidecarState from "./SidecarState.ts"
 
-const first = 0x01
-const rewrapped = 0x02
+const firstVersion = 0x01
+const rewrappedVersion = 0x02
 const headerBytes = 51
 const keyHeaderBytes = 31
 
-/** For a snapshot. */
+/** Encodes the sidecar without the record's checksum. */
 export function encode(state: SidecarState.SidecarState): Buffer {
   invariant(problemOf(state) === undefined, "a sidecar that is written is consistent")
   const isRewrapped = state.rewrappedIndex !== 0
   let size = headerBytes + (isRewrapped ? 8 : 0)
   for (const { wrapped } of state.keys) size += keyHeaderBytes + wrapped.length
-  const writer = ByteWriter.allocate(size).u8(isRewrapped ? rewrapped : first)
+  const writer = ByteWriter.allocate(size).u8(isRewrapped ? rewrappedVersion : firstVersion)
   if (isRewrapped) writer.u64(state.rewrappedIndex)
   writer
     .hex128(state.clusterId)
@@ -49,12 +49,12 @@ export function encode(state: SidecarState.SidecarState): Buffer {
   return writer.done()
 }
 
-/** Of a snapshot. Fails with `SidecarInconsistent` if the format holds and an invariant does not. */
+/** Reverses {@link encode}. Fails with `SidecarInconsistent` if well-formed bytes break an invariant. */
 export function decode(
   bytes: Uint8Array
 ): Result.Result<SidecarState.SidecarState, Malformed | SidecarInconsistent> {
   const reader = new ByteReader("sidecar", bytes)
-  const isRewrapped = reader.versionUpTo(rewrapped) === rewrapped
+  const isRewrapped = reader.versionUpTo(rewrappedVersion) === rewrappedVersion
   const rewrappedIndex = (
     isRewrapped ? reader.within("u64", 1, Number.MAX_SAFE_INTEGER) : 0
   ) as LogIndex
@@ -78,11 +78,11 @@ export function decode(
   return problem === undefined ? Result.succeed(state.success) : Result.fail(problem)
 }
 
-/** For the table. */
+/** Encodes the sidecar as a checksummed record for the table. */
 export const encodeRecord = (groupId: GroupId, state: SidecarState.SidecarState): Buffer =>
   Record.encode(identity(groupId), encode(state))
 
-/** Of the table. */
+/** Reverses {@link encodeRecord}. */
 export function decodeRecord(
   groupId: GroupId,
   record: Uint8Array
@@ -96,11 +96,11 @@ export function decodeRecord(
     : Record.corrupted(identity(groupId), "malformed")
 }
 
-/** Which invariant of {@link SidecarState.SidecarState} it breaks, if any. */
+/** Returns the first invariant of {@link SidecarState.SidecarState} that the state breaks, if any. */
 export function problemOf(state: SidecarState.SidecarState): SidecarInconsistent | undefined {
   const { active, raftEnvelopeCutoverIndex, storageEnvelopeIndex } = state
-  const ofKey = keyProblemOf(state, "storage") ?? keyProblemOf(state, "raft")
-  if (ofKey !== undefined) return ofKey
+  const keyProblem = keyProblemOf(state, "storage") ?? keyProblemOf(state, "raft")
+  if (keyProblem !== undefined) return keyProblem
   if (storageEnvelopeIndex !== 0 && active.storage === 0) {
     return new SidecarInconsistent({ reason: "storageEnvelopeWithoutKey", keyId: 0 })
   }
@@ -138,7 +138,7 @@ function readKeys(reader: ByteReader): ReadonlyArray<SidecarState.WrappedKey> {
     const purpose = reader.choice(1, 2, "unknownTag") === 1 ? "storage" : "raft"
     const createdIndex = reader.u64() as LogIndex
     const clusterId = reader.hex128() as ClusterId
-    // A copy: the state outlives the record or snapshot it was read from.
+    // Copied, because the state outlives the record or snapshot that it was read from.
     const wrapped = Uint8Array.from(reader.block("u16", 1, Limits.wrappedDekBytesMax))
     keys.push({ id, purpose, createdIndex, clusterId, wrapped })
   }

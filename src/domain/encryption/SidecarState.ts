@@ -1,88 +1,88 @@
 /**
  * The replicated encryption state, the *sidecar*, and how commands change it (SPEC §2, §8, §11).
  *
- * Why it exists: which key is active and from which index on entries are sealed is decided by the log
- * alone, so every replica at the same applied index holds the same value. Transitions are pure; what
- * they refuse changes nothing and is an outcome, not a failure: the applied index moves on.
+ * The log alone decides which key is active and from which index entries are sealed, so every replica at the
+ * same applied index holds the same sidecar. Transitions are pure. A rejected command changes nothing and is
+ * an outcome, not a failure: the applied index still advances.
  *
- * What must never happen here: a second cutover index, a key id given twice, an entry taken for sealed
- * because of its bytes. Proof: `SidecarState.test.ts`; the bytes: `SidecarRecord.ts`.
+ * The cutover index is set only once, and no two keys share an id. An entry counts as sealed because of its
+ * index, never because of its bytes. Proof: `SidecarState.test.ts`. The encoding is in `SidecarRecord.ts`.
  */
 import type { ClusterId, KeyId, LogIndex, Revision } from "../Ids.ts"
 import * as Limits from "../Limits.ts"
 import type * as Command from "./Command.ts"
 import type { DataKeyIdentity, KeyPurpose } from "./DataKey.ts"
 
-/** A DEK as every replica keeps it. */
+/** A data key in the form that every replica stores. */
 export interface WrappedKey extends DataKeyIdentity {
   readonly wrapped: Uint8Array
-  /** Of the entry that brought it. */
+  /** The index of the entry that delivered the key. */
   readonly createdIndex: LogIndex
 }
 
 /**
- * **Invariants** (checked when one is read, `SidecarRecord.validate`)
+ * **Invariants** (`SidecarRecord.decode` checks them)
  * 1. `keys` is ascending by id, without repetitions.
  * 2. An active id that is not 0 names a key of that purpose; both are 0 or neither is.
  * 3. `raftEnvelopeCutoverIndex` ≠ 0 ⇒ 0 < `storageEnvelopeIndex` < `raftEnvelopeCutoverIndex`.
  * 4. `storageEnvelopeIndex` ≠ 0 ⇒ there are active keys.
  */
 export interface SidecarState {
-  /** The cluster's now; a key remembers the one it was created under. */
+  /** The current cluster id. Each key also records the id of the cluster that created it. */
   readonly clusterId: ClusterId
   readonly keys: ReadonlyArray<WrappedKey>
-  /** The ids new seals use; 0 = none. */
+  /** The ids of the keys that seal new data; 0 = none. */
   readonly active: { readonly storage: KeyId; readonly raft: KeyId }
-  /** Of the entry that enabled it; 0 = off. */
+  /** The index of the entry that enabled the storage envelope; 0 = off. */
   readonly storageEnvelopeIndex: LogIndex
   /**
-   * The revision of the state machine when it was enabled: values above it are sealed. 0 both while it
-   * is off and if nothing had been written before; only the index says which.
+   * The state machine's revision when the storage envelope was enabled. Values above it are sealed. It is 0
+   * both while the envelope is off and if nothing was written before; check `storageEnvelopeIndex` for which.
    */
   readonly storageEnvelopeRevision: Revision
-  /** Of the cutover marker; 0 = not cut over, no entry is sealed. */
+  /** The index of the cutover marker; 0 = not cut over, so no entry is sealed. */
   readonly raftEnvelopeCutoverIndex: LogIndex
-  /** Of the last entry that gave every DEK another wrapping; 0 = there was none. */
+  /** The index of the last entry that rewrapped the data keys; 0 = never rewrapped. */
   readonly rewrappedIndex: LogIndex
 }
 
-/** What applying a command did. All but `Applied` changed nothing. */
+/** The result of applying a command. Only `Applied` changes the state. */
 export type SidecarOutcome =
   | { readonly _tag: "Applied" }
-  /** The cluster has DEKs already. */
+  /** The cluster already has data keys. */
   | { readonly _tag: "AlreadyBootstrapped" }
-  /** Enabled before, by the entry at `index`. */
+  /** The entry at `index` already enabled this envelope. */
   | { readonly _tag: "AlreadyActive"; readonly index: LogIndex }
-  /** It names a DEK that is not the active one of its purpose (any more). */
+  /** The command names a data key that is not the active key of its purpose. */
   | { readonly _tag: "Stale" }
   | { readonly _tag: "NotBootstrapped" }
   | { readonly _tag: "StorageEnvelopeNotEnabled" }
-  /** A new key has the id of a known one. */
+  /** A new key has the id of an existing key. */
   | { readonly _tag: "KeyIdTaken"; readonly keyId: KeyId }
-  /** There are as many keys as a sidecar may hold; retire some. */
+  /** The sidecar already holds the maximum number of keys. */
   | { readonly _tag: "TooManyKeys" }
-  /** A key that is not known was to be retired. */
+  /** The key to retire does not exist. */
   | { readonly _tag: "KeyUnknown"; readonly keyId: KeyId }
-  /** An active key was to be retired. */
+  /** The key to retire is active. */
   | { readonly _tag: "KeyActive"; readonly keyId: KeyId }
-  /** A rewrap does not name exactly the known keys: one came or went since it was made. */
+  /** A rewrap does not list exactly the current keys: a key was added or retired after it was built. */
   | { readonly _tag: "KeysChanged" }
-  /** It was made before all DEKs got the wrapping that they have: a KEK that is gone would open it. */
+  /** The command was built before the last rewrap, so a removed KEK might open its keys. */
   | { readonly _tag: "WrappingChanged" }
 
-/** Unless the outcome is `Applied`, `state` is the very object that was passed in. */
+/** Unless the outcome is `Applied`, `state` is the same object that was passed in. */
 export interface Transition {
   readonly state: SidecarState
   readonly outcome: SidecarOutcome
 }
 
-/** Of the entry being applied, and of the state machine before it. */
+/** The index of the entry being applied, and the state machine's revision before it. */
 export interface ApplyContext {
   readonly index: LogIndex
   readonly revision: Revision
 }
 
-/** Of a new cluster: phase 0. */
+/** Returns the sidecar of a new cluster, in phase 0. */
 export const initial = (clusterId: ClusterId): SidecarState => ({
   clusterId,
   keys: [],
@@ -93,31 +93,31 @@ export const initial = (clusterId: ClusterId): SidecarState => ({
   rewrappedIndex: 0 as LogIndex
 })
 
-/** The phase of SPEC §2. */
+/** Returns the encryption phase (SPEC §2). */
 export function phase(state: SidecarState): 0 | 1 | 2 {
   if (state.raftEnvelopeCutoverIndex !== 0) return 2
   return state.storageEnvelopeIndex !== 0 ? 1 : 0
 }
 
-/** The rule of SPEC §11: strictly above the cutover index, and a cutover index of 0 means none. */
+/** An entry is sealed if its index is strictly above a non-zero cutover index (SPEC §11). */
 export const isEntrySealed = (state: SidecarState, index: LogIndex): boolean =>
   state.raftEnvelopeCutoverIndex !== 0 && index > state.raftEnvelopeCutoverIndex
 
-/** Must a value of this revision be sealed (SPEC §5)? An older one may be: rewritten under seal. */
+/** Returns true if a value of this revision must be sealed (SPEC §5). A rewrite also seals older values. */
 export const isValueSealed = (state: SidecarState, revision: Revision): boolean =>
   state.storageEnvelopeIndex !== 0 && revision > state.storageEnvelopeRevision
 
-/** The known key of this id, active or not. */
+/** Returns the key with this id, whether or not it is active. */
 export const keyOf = (state: SidecarState, keyId: KeyId): WrappedKey | undefined =>
   state.keys.find(({ id }) => id === keyId)
 
-/** The keys that are not known any more. */
+/** Returns the ids of the keys that `before` has and `after` lacks. */
 export const retiredSince = (before: SidecarState, after: SidecarState): ReadonlyArray<KeyId> =>
   before.keys === after.keys
     ? []
     : before.keys.flatMap(({ id }) => (keyOf(after, id) === undefined ? [id] : []))
 
-/** Applies any command; of a bootstrap the part that concerns keys. Writers: `WriterRegistry`. */
+/** Applies any command. For a bootstrap it applies only the keys; `WriterRegistry` applies the writers. */
 export function apply(
   state: SidecarState,
   command: Command.Command,
@@ -139,7 +139,7 @@ export function apply(
   }
 }
 
-/** The first DEKs become active; once in the life of a cluster. */
+/** Activates the first data keys. This happens once in the life of a cluster. */
 export function bootstrap(
   state: SidecarState,
   { raft, storage }: Pick<Command.Bootstrap, "storage" | "raft">,
@@ -151,16 +151,16 @@ export function bootstrap(
   if (storage.keyId === raft.keyId) {
     return refuse(state, { _tag: "KeyIdTaken", keyId: raft.keyId })
   }
-  const first = created(state, { ...storage, purpose: "storage" }, index)
-  const second = created(state, { ...raft, purpose: "raft" }, index)
-  return applied({
+  const first = createKey(state, { ...storage, purpose: "storage" }, index)
+  const second = createKey(state, { ...raft, purpose: "raft" }, index)
+  return accept({
     ...state,
-    keys: ascending([first, second]),
+    keys: sortById([first, second]),
     active: { storage: first.id, raft: second.id }
   })
 }
 
-/** A new DEK becomes the active one of its purpose; the one it replaces stays for reading. */
+/** Makes a new data key the active key of its purpose. The replaced key is kept for reading. */
 export function rotate(
   state: SidecarState,
   delivery: Omit<Command.Rotate, "_tag">,
@@ -172,14 +172,14 @@ export function rotate(
   if (replaces !== state.active[purpose]) return refuse(state, { _tag: "Stale" })
   if (keyOf(state, keyId) !== undefined) return refuse(state, { _tag: "KeyIdTaken", keyId })
   if (state.keys.length >= Limits.dataKeysMax) return refuse(state, { _tag: "TooManyKeys" })
-  return applied({
+  return accept({
     ...state,
-    keys: ascending([...state.keys, created(state, delivery, index)]),
+    keys: sortById([...state.keys, createKey(state, delivery, index)]),
     active: { ...state.active, [purpose]: keyId }
   })
 }
 
-/** The same DEKs for other KEKs: exactly the known ones, each once. */
+/** Replaces the wrapped bytes of the data keys. The command must list each current key exactly once. */
 export function rewrap(
   state: SidecarState,
   { keys, since }: Omit<Command.Rewrap, "_tag">,
@@ -191,16 +191,16 @@ export function rewrap(
     keys.length === state.keys.length && state.keys.every(({ id }) => wrappedOf.has(id))
   if (!isComplete) return refuse(state, { _tag: "KeysChanged" })
   const rewrapped = state.keys.map((key) => ({ ...key, wrapped: ownCopy(wrappedOf.get(key.id)!) }))
-  return applied({ ...state, keys: rewrapped, rewrappedIndex: index })
+  return accept({ ...state, keys: rewrapped, rewrappedIndex: index })
 }
 
-/** Forgets a DEK. Whoever proposes it has proven that nothing needs it (SPEC §18). */
+/** Removes a data key. The proposer has already verified that nothing needs it (SPEC §18). */
 export function retire(state: SidecarState, { keyId }: Omit<Command.Retire, "_tag">): Transition {
   if (keyOf(state, keyId) === undefined) return refuse(state, { _tag: "KeyUnknown", keyId })
   if (state.active.storage === keyId || state.active.raft === keyId) {
     return refuse(state, { _tag: "KeyActive", keyId })
   }
-  return applied({ ...state, keys: state.keys.filter(({ id }) => id !== keyId) })
+  return accept({ ...state, keys: state.keys.filter(({ id }) => id !== keyId) })
 }
 
 /** Phase 0 → 1. */
@@ -214,10 +214,10 @@ export function enableStorageEnvelope(
   }
   if (!isBootstrapped(state)) return refuse(state, { _tag: "NotBootstrapped" })
   if (storageKeyId !== state.active.storage) return refuse(state, { _tag: "Stale" })
-  return applied({ ...state, storageEnvelopeIndex: index, storageEnvelopeRevision: revision })
+  return accept({ ...state, storageEnvelopeIndex: index, storageEnvelopeRevision: revision })
 }
 
-/** Phase 1 → 2: the marker. Its own index becomes the cutover index, once and for ever. */
+/** Phase 1 → 2: applies the marker. Its index becomes the cutover index, permanently. */
 export function enableRaftEnvelope(
   state: SidecarState,
   { raftKeyId }: Omit<Command.EnableRaftEnvelope, "_tag">,
@@ -229,24 +229,24 @@ export function enableRaftEnvelope(
   if (!isBootstrapped(state)) return refuse(state, { _tag: "NotBootstrapped" })
   if (state.storageEnvelopeIndex === 0) return refuse(state, { _tag: "StorageEnvelopeNotEnabled" })
   if (raftKeyId !== state.active.raft) return refuse(state, { _tag: "Stale" })
-  return applied({ ...state, raftEnvelopeCutoverIndex: index })
+  return accept({ ...state, raftEnvelopeCutoverIndex: index })
 }
 
 const isBootstrapped = ({ active }: SidecarState): boolean =>
   active.storage !== 0 && active.raft !== 0
 
-const applied = (state: SidecarState): Transition => ({ state, outcome: { _tag: "Applied" } })
+const accept = (state: SidecarState): Transition => ({ state, outcome: { _tag: "Applied" } })
 
 const refuse = (state: SidecarState, outcome: SidecarOutcome): Transition => ({ state, outcome })
 
-const ascending = (keys: ReadonlyArray<WrappedKey>): ReadonlyArray<WrappedKey> =>
+const sortById = (keys: ReadonlyArray<WrappedKey>): ReadonlyArray<WrappedKey> =>
   keys.toSorted((a, b) => a.id - b.id)
 
-const created = (
+const createKey = (
   { clusterId }: SidecarState,
   { keyId, purpose, wrapped }: Command.KeyDelivery & { readonly purpose: KeyPurpose },
   createdIndex: LogIndex
 ): WrappedKey => ({ id: keyId, purpose, clusterId, wrapped: ownCopy(wrapped), createdIndex })
 
-/** The state outlives the entry that brought the key: it must not keep the entry's memory alive. */
+/** The state outlives the entry that delivered the key, and must not keep that entry's memory alive. */
 const ownCopy = (bytes: Uint8Array): Uint8Array => Uint8Array.from(bytes)

@@ -1,4 +1,4 @@
-/** Why the KEKs of a cluster stay as they are (SPEC §18). */
+/** The reasons for rejecting a change to the key slots of a cluster (SPEC §18). */
 import * as Schema from "effect/Schema"
 import * as KeySlot from "./KeySlot.ts"
 
@@ -11,9 +11,9 @@ const reasons = {
   unusable: "that is no public key; take the one that `sealog encryption slot add` makes of a KEK"
 } as const
 
-/** Nothing was proposed. */
+/** The slot change was rejected. Nothing was proposed. */
 export class SlotRefused extends Schema.TaggedError<SlotRefused>()("SlotRefused", {
-  /** Of the slot that is in the way, or was asked for. */
+  /** The name of the conflicting slot, or of the requested slot. */
   slotName: KeySlot.SlotName,
   reason: Schema.Literals(Object.keys(reasons) as ReadonlyArray<keyof typeof reasons>)
 }) {

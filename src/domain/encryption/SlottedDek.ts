@@ -1,13 +1,14 @@
 /**
- * A DEK that each of several KEKs opens, without any of them having been there when it was sealed (SPEC §4).
+ * A data key that any of several KEKs can open. Sealing it needs only their public keys (SPEC §4).
  *
- * For each slot it is wrapped as a {@link WrappedDek}, under a key that only the KEK of the slot and the key
- * pair in front agree on. That pair is made of the DEK and of the slots: so the same DEK for the same slots
- * always has the same bytes, and no other DEK, or slot, has the same pair. What must never happen: a DEK that
- * a slot opens which is not listed. Proof: `SlottedDek.test.ts`.
+ * For each slot, the data key is wrapped as a {@link WrappedDek}. The wrapping key comes from a key agreement
+ * between the slot's KEK and the key pair whose public half is in the header. That pair is derived from the
+ * data key and the slots. The same key and slots therefore always yield the same bytes, and a different key
+ * or set of slots yields a different pair. Only the listed slots can open the data key.
+ * Proof: `SlottedDek.test.ts`.
  *
  * Shape: `version 0x02 ‖ flags(1: 1 exposed) ‖ publicKey(32) ‖ slotCount(1)`, then `kind(1) ‖ length(1) ‖
- * name ‖ publicKey(32) ‖ wrapped(61)` each. The wrapping key of a slot is HKDF-SHA-256 of what is agreed on,
+ * name ‖ publicKey(32) ‖ wrapped(61)` each. The wrapping key of a slot is HKDF-SHA-256 of the shared secret,
  * with both public keys as the salt and the info `sealog/slot`.
  */
 import { hkdfSync } from "node:crypto"
@@ -20,16 +21,16 @@ import { EnvelopeRefused } from "./Errors.ts"
 import * as KeySlot from "./KeySlot.ts"
 import * as WrappedDek from "./WrappedDek.ts"
 
-/** What anybody can read in it. */
+/** The fields that can be read without a KEK. */
 export interface Slotted {
   readonly slots: ReadonlyArray<KeySlot.KeySlot>
-  /** A KEK that is in no slot any more has opened it: who has that one and an old copy knows this DEK. */
+  /** A removed KEK could once open this key. Anyone with that KEK and an old copy can recover the key. */
   readonly isExposed: boolean
 }
 
 interface Opened extends Slotted {
   readonly publicKey: string
-  /** For each slot, in their order. */
+  /** The wrapped key for each slot, in the order of `slots`. */
   readonly wrapped: ReadonlyArray<Buffer>
 }
 
@@ -56,28 +57,28 @@ export function seal({ isExposed, slots }: Slotted, dek: DataKey): Buffer {
   return writer.done()
 }
 
-/** `undefined` if only one KEK opens it, as before there were slots. */
+/** Returns `undefined` if the key is wrapped under a single KEK, without slots. */
 export const read = (wrapped: Uint8Array): Slotted | undefined =>
   wrapped[0] === version ? Result.getOrUndefined(decode(wrapped)) : undefined
 
-/** Under the KEK itself, or through its slot. */
+/** Unwraps the data key directly under the KEK, or through the KEK's slot. */
 export function unwrap(
   opening: { readonly kek: KeyEncryptionKey; readonly identity: DataKeyIdentity },
   wrapped: Uint8Array
 ): Result.Result<DataKey, EnvelopeRefused> {
   if (wrapped[0] !== version) return WrappedDek.unwrap(opening, wrapped)
   const { identity, kek } = opening
-  const refused = (reason: EnvelopeRefused["reason"]) =>
+  const refuse = (reason: EnvelopeRefused["reason"]) =>
     Result.fail(new EnvelopeRefused({ envelope: "wrappedDek", keyId: identity.id, reason }))
   const decoded = decode(wrapped)
-  if (Result.isFailure(decoded)) return refused("truncated")
-  const { publicKey, slots, wrapped: each } = decoded.success
+  if (Result.isFailure(decoded)) return refuse("truncated")
+  const { publicKey, slots, wrapped: wrappedKeys } = decoded.success
   const at = slots.findIndex((slot) => slot.publicKey === kek.slotKey)
-  if (at < 0) return refused("unknownKeyId")
-  const agreed = Result.try(() => kek.agreed(publicKey))
-  if (Result.isFailure(agreed)) return refused("tagMismatch")
-  const slotKek = kekOf(agreed.success, publicKey, kek.slotKey)
-  return WrappedDek.unwrap({ kek: slotKek, identity }, each[at]!)
+  if (at < 0) return refuse("unknownKeyId")
+  const secret = Result.try(() => kek.agreed(publicKey))
+  if (Result.isFailure(secret)) return refuse("tagMismatch")
+  const slotKek = kekOf(secret.success, publicKey, kek.slotKey)
+  return WrappedDek.unwrap({ kek: slotKek, identity }, wrappedKeys[at]!)
 }
 
 export function decode(wrapped: Uint8Array): Decoded<Opened> {
@@ -87,26 +88,26 @@ export function decode(wrapped: Uint8Array): Decoded<Opened> {
   const publicKey = reader.hex256()
   const count = reader.within("u8", 1, KeySlot.countMax)
   const slots: Array<KeySlot.KeySlot> = []
-  const each: Array<Buffer> = []
+  const wrappedKeys: Array<Buffer> = []
   for (let at = 0; at < count && !reader.isRefused; at++) {
     const kind = KeySlot.kinds[reader.choice(0, KeySlot.kinds.length - 1, "unknownTag")]!
     const name = reader.block("u8", 1, 24).toString("latin1")
     if (!KeySlot.isSlotName(name)) reader.refuse("outOfRange")
     slots.push({ name, kind, publicKey: reader.hex256() })
-    each.push(reader.bytes(WrappedDek.bytes))
+    wrappedKeys.push(reader.bytes(WrappedDek.bytes))
   }
-  return reader.end({ publicKey, slots, isExposed, wrapped: each })
+  return reader.end({ publicKey, slots, isExposed, wrapped: wrappedKeys })
 }
 
-/** Nobody who does not know the DEK can make it. */
+/** Derives the key pair of the header. Deriving it requires the data key. */
 const pairOf = (dek: DataKey, slots: ReadonlyArray<KeySlot.KeySlot>) => {
   const salt = Buffer.from(slots.map(({ publicKey }) => publicKey).join(""), "hex")
   return KeySlot.privateKeyOf(new Uint8Array(hkdfSync("sha256", dek.material, salt, use, keyBytes)))
 }
 
-const kekOf = (agreed: Buffer, ...publicKeys: ReadonlyArray<string>): KeyEncryptionKey => {
+const kekOf = (secret: Buffer, ...publicKeys: ReadonlyArray<string>): KeyEncryptionKey => {
   const salt = Buffer.from(publicKeys.join(""), "hex")
-  const key = new KeyEncryptionKey(new Uint8Array(hkdfSync("sha256", agreed, salt, use, keyBytes)))
-  agreed.fill(0)
+  const key = new KeyEncryptionKey(new Uint8Array(hkdfSync("sha256", secret, salt, use, keyBytes)))
+  secret.fill(0)
   return key
 }

@@ -1,11 +1,11 @@
 /**
- * A DEK as it is stored and replicated: sealed under the KEK (SPEC §4).
+ * A data key in the form that is stored and replicated: sealed under the KEK (SPEC §4).
  *
  * Shape: `version 0x01 ‖ nonce(12) ‖ ciphertext(32) ‖ tag(16)`, 61 bytes, AES-256-GCM; AAD = `"K" ‖
- * clusterId(16) ‖ keyId(4) ‖ purpose(1: 1 storage, 2 raft)`, 22 bytes. So a wrapped key that is put
- * under another id, purpose or cluster does not unwrap.
+ * clusterId(16) ‖ keyId(4) ‖ purpose(1: 1 storage, 2 raft)`, 22 bytes. A wrapped key therefore does not
+ * unwrap under a different id, purpose or cluster.
  *
- * What must never happen here: key bytes left in a buffer, or released before the tag has verified.
+ * Key bytes are never left in a buffer, and never returned before the tag has verified.
  * Proof: `WrappedDek.test.ts`.
  */
 import { createCipheriv, createDecipheriv } from "node:crypto"
@@ -22,14 +22,14 @@ import {
 import { type EnvelopeReason, EnvelopeRefused } from "./Errors.ts"
 import * as Nonce from "./Nonce.ts"
 
-/** Bytes of a wrapped DEK. */
+/** The size of a wrapped data key. */
 export const bytes = 61
 
 const version = 0x01
 const tagBytes = 16
 const algorithm = "aes-256-gcm"
 
-/** Wraps `dek` under `kek`; the same DEK under the same KEK always to the same bytes. */
+/** Wraps `dek` under `kek`. The same two keys always produce the same bytes. */
 export function wrap(kek: KeyEncryptionKey, dek: DataKey): Buffer {
   const aad = aadOf(dek)
   const plaintext = dek.material.export()
@@ -47,17 +47,17 @@ export function wrap(kek: KeyEncryptionKey, dek: DataKey): Buffer {
     .done()
 }
 
-/** The DEK, if `wrapped` was wrapped under `kek` as the key `identity` says. */
+/** Returns the data key if `wrapped` was wrapped under `kek` with this `identity`. */
 export function unwrap(
   { identity, kek }: { readonly kek: KeyEncryptionKey; readonly identity: DataKeyIdentity },
   wrapped: Uint8Array
 ): Result.Result<DataKey, EnvelopeRefused> {
   const sealed = asBuffer(wrapped)
-  if (sealed.length === 0) return refused(identity, "truncated")
-  if (sealed[0] !== version) return refused(identity, "badVersion")
-  if (sealed.length < bytes) return refused(identity, "truncated")
-  // Version 1 has one length. Bytes after it make the last 16 another tag than the one that was made.
-  if (sealed.length > bytes) return refused(identity, "tagMismatch")
+  if (sealed.length === 0) return refuse(identity, "truncated")
+  if (sealed[0] !== version) return refuse(identity, "badVersion")
+  if (sealed.length < bytes) return refuse(identity, "truncated")
+  // Version 1 has a fixed length. With extra bytes, the last 16 are no longer the original tag.
+  if (sealed.length > bytes) return refuse(identity, "tagMismatch")
   const ciphertextFrom = 1 + Nonce.bytes
   const nonce = sealed.subarray(1, ciphertextFrom)
   const decipher = createDecipheriv(algorithm, kek.material, nonce, { authTagLength: tagBytes })
@@ -68,7 +68,7 @@ export function unwrap(
     decipher.final()
   } catch {
     unverified.fill(0)
-    return refused(identity, "tagMismatch")
+    return refuse(identity, "tagMismatch")
   }
   return Result.succeed(new DataKey(identity, unverified))
 }
@@ -76,7 +76,7 @@ export function unwrap(
 const aadOf = ({ clusterId, id, purpose }: DataKeyIdentity): Buffer =>
   ByteWriter.allocate(22).ascii("K").hex128(clusterId).u32(id).u8(purposeByte(purpose)).done()
 
-const refused = (
+const refuse = (
   { id }: DataKeyIdentity,
   reason: EnvelopeReason
 ): Result.Result<never, EnvelopeRefused> =>

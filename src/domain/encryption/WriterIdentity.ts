@@ -1,5 +1,5 @@
 /**
- * Who seals entries: a node in one incarnation (SPEC §3, §6), and how formats spell it.
+ * The identity of a writer, which is a node in one incarnation, and its encoding (SPEC §3, §6).
  *
  * Shape: `length(1) ‖ nodeName ‖ incarnation(16)`. Proof: `Registration.test.ts`.
  */
@@ -8,27 +8,25 @@ import type { ByteWriter } from "../bytes/ByteWriter.ts"
 import type { Incarnation, NodeName } from "../Ids.ts"
 import * as Limits from "../Limits.ts"
 
-/** A wiped node that returns under its name is another writer. */
+/** A wiped node that returns under the same name is a different writer. */
 export interface WriterIdentity {
   readonly nodeName: NodeName
   readonly incarnation: Incarnation
 }
 
-/** The smallest: a name of one character. */
+/** The encoded size with a one-character name. */
 export const bytesMin = 18
 
-/** Are they one writer? */
 export const equals = (a: WriterIdentity, b: WriterIdentity): boolean =>
   a.nodeName === b.nodeName && a.incarnation === b.incarnation
 
-/** Bytes that {@link write} writes. */
+/** Returns the number of bytes that {@link write} writes. */
 export const bytesOf = ({ nodeName }: WriterIdentity): number => 17 + nodeName.length
 
-/** Writes name and incarnation. */
 export const write = (writer: ByteWriter, { incarnation, nodeName }: WriterIdentity): ByteWriter =>
   writer.u8(nodeName.length).ascii(nodeName).hex128(incarnation)
 
-/** Refuses a name that the operator could not have chosen as `outOfRange`. */
+/** Rejects an invalid node name as `outOfRange`. */
 export function read(reader: ByteReader): WriterIdentity {
   const name = reader.block("u8", 1, Limits.nodeNameBytesMax).toString("latin1")
   if (!/^[A-Za-z0-9_.-]*$/.test(name)) reader.refuse("outOfRange")

@@ -1,9 +1,9 @@
 /**
- * The bytes of the writer registry: records of the table `writers`, and a part of every snapshot
+ * The encoding of the writer registry: records in the table `writers`, and a part of every snapshot
  * (SPEC §6, §8, §16).
  *
- * The table has one record per writer and one per row, because a registration changes one of each;
- * {@link changed} says which. Every record is checksummed together with its key.
+ * The table has one record per writer and one per row, because a registration changes at most one of each.
+ * {@link changed} returns those records. Every record is checksummed together with its key.
  * Proof: `WriterRecord.test.ts`.
  *
  * Shapes:
@@ -34,7 +34,7 @@ const version = 0x01
 const prefixes = { writer: 0x01, row: 0x02 } as const
 const rowBytes = 26
 
-/** The records that make a table of `before` one of `after`, a later state of the same registry. */
+/** Returns the records to write to turn `before` into `after`, a later state of the same registry. */
 export function changed(
   groupId: GroupId,
   before: WriterRegistry.WriterRegistry,
@@ -47,7 +47,7 @@ export function changed(
   ]
 }
 
-/** The whole table in any order, decoded; a gap in it is `missing`. */
+/** Decodes the whole table from records in any order. A gap in the writer ids fails as `missing`. */
 export function decodeTable(
   groupId: GroupId,
   records: Iterable<TableRecord>
@@ -71,7 +71,7 @@ export function decodeTable(
     : Record.corrupted({ label: "writers", groupId }, "missing")
 }
 
-/** The whole registry, for a snapshot. */
+/** Encodes the whole registry as one value. */
 export function encode({ rows, writers }: WriterRegistry.WriterRegistry): Buffer {
   let size = 7 + rowBytes * rows.length
   for (const identity of writers) size += WriterIdentity.bytesOf(identity)
@@ -82,7 +82,7 @@ export function encode({ rows, writers }: WriterRegistry.WriterRegistry): Buffer
   return writer.done()
 }
 
-/** The whole registry, of a snapshot. */
+/** Reverses {@link encode}. */
 export function decode(bytes: Uint8Array): Decoded<WriterRegistry.WriterRegistry> {
   const reader = new ByteReader("writer registry", bytes)
   reader.version(version)
@@ -123,12 +123,12 @@ function decodeRecord(
   key: Uint8Array,
   body: Buffer
 ): Decoded<WriterRegistry.Writer | WriterRegistry.Row> {
-  const names = new ByteReader("key of a writer record", key)
-  const isRow = names.within("u8", prefixes.writer, prefixes.row) === prefixes.row
-  const keyId = (isRow ? names.within("u32", 1, 0xffffffff) : 0) as KeyId
-  const writerId = names.within("u16", 1, Limits.writerIdMax) as WriterId
-  const named = names.end({ keyId, writerId })
-  if (Result.isFailure(named)) return Result.fail(named.failure)
+  const keyReader = new ByteReader("key of a writer record", key)
+  const isRow = keyReader.within("u8", prefixes.writer, prefixes.row) === prefixes.row
+  const keyId = (isRow ? keyReader.within("u32", 1, 0xffffffff) : 0) as KeyId
+  const writerId = keyReader.within("u16", 1, Limits.writerIdMax) as WriterId
+  const decodedKey = keyReader.end({ keyId, writerId })
+  if (Result.isFailure(decodedKey)) return Result.fail(decodedKey.failure)
 
   const reader = new ByteReader("writer record", body)
   reader.version(version)

@@ -1,34 +1,34 @@
 /**
- * Which writer id belongs to whom, and which epochs each has used under which raft DEK (SPEC §6).
+ * Maps writers to their ids, and records the epochs that each has used under each raft data key (SPEC §6).
  *
- * Why it exists: no two openings may ever hold the same epoch under one DEK, so an epoch that did not
- * grow, and comes from another opening, tells of a restored or cloned disk, and is refused. A member of a
- * release that makes its nonces of writer id, epoch and a counter relies on it too. Ids are allocated in
- * log order and never reused. Replicated and pure: refusals are outcomes and change nothing.
+ * Two openings must never hold the same epoch under one data key. If a different opening registers an epoch
+ * that has not increased, its disk was restored or cloned, and the registration is rejected. Releases that
+ * build nonces from the writer id, the epoch and a counter also rely on this rule.
  *
- * What must never happen here: one writer id for two identities, one (DEK, writer, epoch) for two
- * openings. Proof: `WriterRegistry.test.ts`; the bytes: `WriterRecord.ts`.
+ * Writer ids are allocated in log order, and an id never belongs to two identities. The registry is
+ * replicated and pure: a rejection is an outcome and changes nothing.
+ * Proof: `WriterRegistry.test.ts`. The encoding is in `WriterRecord.ts`.
  */
 import type { KeyId, LocalEpoch, OpeningId, WriterId } from "../Ids.ts"
 import * as Limits from "../Limits.ts"
 import type { Registration } from "./Registration.ts"
 import * as WriterIdentity from "./WriterIdentity.ts"
 
-/** An allocated writer id. */
+/** A writer with its allocated id. */
 export interface Writer extends WriterIdentity.WriterIdentity {
   readonly writerId: WriterId
 }
 
-/** Names a row. */
+/** Identifies a row. */
 export interface RowKey {
   readonly keyId: KeyId
   readonly writerId: WriterId
 }
 
-/** What is known of a writer under a raft DEK. */
+/** The epochs that one writer has registered under one raft data key. */
 export interface Row extends RowKey {
   readonly firstEpoch: LocalEpoch
-  /** The greatest epoch registered, by the opening named. */
+  /** The greatest registered epoch. `openingId` is the opening that registered it. */
   readonly lastEpoch: LocalEpoch
   readonly openingId: OpeningId
 }
@@ -44,14 +44,14 @@ export interface WriterRegistry {
   readonly rows: ReadonlyArray<Row>
 }
 
-/** What a registration did. The last two changed nothing. */
+/** The result of a registration. The last two outcomes are rejections and change nothing. */
 export type RegisterOutcome =
-  /** On behalf of another node: it has this writer id now, or had it. */
+  /** A registration on behalf of another node, which now has this writer id or already had it. */
   | { readonly _tag: "Allocated"; readonly writerId: WriterId }
-  /** The writer's first epoch under this DEK. */
+  /** The writer registered its first epoch under this data key. */
   | { readonly _tag: "Inserted"; readonly writerId: WriterId }
   | { readonly _tag: "Advanced"; readonly writerId: WriterId }
-  /** The same opening again: re-elected. */
+  /** The same opening registered again, after it was re-elected. */
   | { readonly _tag: "Unchanged"; readonly writerId: WriterId }
   | {
       readonly _tag: "LocalEpochRollback"
@@ -60,42 +60,43 @@ export type RegisterOutcome =
     }
   | { readonly _tag: "WriterIdsExhausted" }
 
-/** Of a refusal and of `Unchanged`, `registry` is the very object that was passed in. */
+/** After a rejection or `Unchanged`, `registry` is the same object that was passed in. */
 export interface Transition {
   readonly registry: WriterRegistry
   readonly outcome: RegisterOutcome
 }
 
-/** Of a new cluster. */
+/** The registry of a new cluster. */
 export const empty: WriterRegistry = { writers: [], rows: [] }
 
-/** The id allocated to this name and incarnation. */
+/** Returns the id allocated to this name and incarnation. */
 export const writerIdOf = (
   registry: WriterRegistry,
   identity: WriterIdentity.WriterIdentity
 ): WriterId | undefined =>
   registry.writers.find((writer) => WriterIdentity.equals(writer, identity))?.writerId
 
-/** What is known of this writer under this DEK. */
+/** Returns the epochs of this writer under this data key. */
 export const rowOf = (registry: WriterRegistry, { keyId, writerId }: RowKey): Row | undefined =>
   registry.rows.find((row) => row.keyId === keyId && row.writerId === writerId)
 
-/** Gives a writer its id, or finds the one it has. For every member at bootstrap, and at a join. */
+/** Allocates a writer id, or returns the existing id. Runs for every member at bootstrap, and on a join. */
 export function allocate(
   registry: WriterRegistry,
   { incarnation, nodeName }: WriterIdentity.WriterIdentity
 ): Transition {
-  const known = writerIdOf(registry, { nodeName, incarnation })
-  if (known !== undefined) return to(registry, { _tag: "Allocated", writerId: known })
+  const existingId = writerIdOf(registry, { nodeName, incarnation })
+  if (existingId !== undefined)
+    return transition(registry, { _tag: "Allocated", writerId: existingId })
   if (registry.writers.length >= Limits.writerIdMax) {
-    return to(registry, { _tag: "WriterIdsExhausted" })
+    return transition(registry, { _tag: "WriterIdsExhausted" })
   }
   const writerId = (registry.writers.length + 1) as WriterId
   const writers = [...registry.writers, { writerId, nodeName, incarnation }]
-  return to({ ...registry, writers }, { _tag: "Allocated", writerId })
+  return transition({ ...registry, writers }, { _tag: "Allocated", writerId })
 }
 
-/** Applies a registration; epoch 0 allocates only. Whether its DEK is known is the caller's to ask. */
+/** Applies a registration. Epoch 0 only allocates an id. The caller must check that the data key exists. */
 export function register(registry: WriterRegistry, registration: Registration): Transition {
   const allocated = allocate(registry, registration)
   const { outcome } = allocated
@@ -105,24 +106,24 @@ export function register(registry: WriterRegistry, registration: Registration): 
   const row = rowOf(registry, { keyId, writerId })
   if (row === undefined) {
     const inserted = { keyId, writerId, firstEpoch: epoch, lastEpoch: epoch, openingId }
-    return to(withRow(allocated.registry, inserted), { _tag: "Inserted", writerId })
+    return transition(withRow(allocated.registry, inserted), { _tag: "Inserted", writerId })
   }
   if (epoch > row.lastEpoch) {
     const advanced = { ...row, lastEpoch: epoch, openingId }
-    return to(withRow(registry, advanced), { _tag: "Advanced", writerId })
+    return transition(withRow(registry, advanced), { _tag: "Advanced", writerId })
   }
   return epoch === row.lastEpoch && openingId === row.openingId
-    ? to(registry, { _tag: "Unchanged", writerId })
-    : to(registry, { _tag: "LocalEpochRollback", writerId, lastEpoch: row.lastEpoch })
+    ? transition(registry, { _tag: "Unchanged", writerId })
+    : transition(registry, { _tag: "LocalEpochRollback", writerId, lastEpoch: row.lastEpoch })
 }
 
-/** Has a registered epoch passed the mark at which a leader rotates the raft DEK by itself? */
+/** Returns true if an epoch has passed the mark at which the leader rotates the raft key automatically. */
 export const needsRotation = (registry: WriterRegistry, raftKeyId: KeyId): boolean =>
   registry.rows.some(
     ({ keyId, lastEpoch }) => keyId === raftKeyId && lastEpoch > Limits.epochRotationMark
   )
 
-/** Ascending by key id, then by writer id. */
+/** Orders rows by key id, then by writer id. */
 export const compareRows = (a: RowKey, b: RowKey): number =>
   a.keyId - b.keyId || a.writerId - b.writerId
 
@@ -131,7 +132,7 @@ function withRow(registry: WriterRegistry, row: Row): WriterRegistry {
   return { ...registry, rows: [...others, row].sort(compareRows) }
 }
 
-const to = (registry: WriterRegistry, outcome: RegisterOutcome): Transition => ({
+const transition = (registry: WriterRegistry, outcome: RegisterOutcome): Transition => ({
   registry,
   outcome
 })

@@ -1,74 +1,80 @@
 /**
- * The level of a cluster: what every member of it can read (SPEC §15).
+ * The level of a cluster: the formats that all of its members can read (SPEC §15).
  *
- * What an earlier release cannot read is proposed only above the level that it came with. A cluster rises by
- * an entry of its log, once every member has said that it can; an earlier release refuses the directory from
- * then on (`FormatVersionUnknown`). There is no way down. Proof: `Level.test.ts`, `test/e2e/Upgrade.test.ts`.
+ * A format that an earlier release cannot read is proposed only once the cluster has reached the level that
+ * introduced it. A log entry raises the level after every member has confirmed its support. From then on, an
+ * earlier release rejects the data directory (`FormatVersionUnknown`). A level cannot be lowered.
+ * Proof: `Level.test.ts`, `test/e2e/Upgrade.test.ts`.
  *
- * 1: as released first. 2: the rows of members have the pins of their keys. 3: clients have access by theirs.
- * 4: the key by which they know the cluster can be another one, and some may save it and nothing else. 5:
- * what the state has in clear, or under an old key, can be sealed anew. 6: several KEKs open the data keys,
- * and they can be changed. 7: the small results of a session are one record. 8: a large entry lies in the log
- * in pieces. 9: changes can be watched, and keys have leases. 10: members seal their own keys, grants record
- * which key of the cluster their clients use, and a cluster stays closed without a grant. 11, still open: the
- * state knows how much time leases have left, and when data keys were created.
+ * 1. The formats of the first release.
+ * 2. Each member's row has the pin of its key.
+ * 3. Clients are granted access by the pins of their keys.
+ * 4. The cluster key can be replaced, and the role `backup` may only save snapshots.
+ * 5. A rewrite can seal the state's plaintext and the rows under an old key.
+ * 6. Several KEKs can open the data keys, and KEKs can be replaced.
+ * 7. The small results of a session share one record.
+ * 8. The log stores a large entry in pieces.
+ * 9. Changes can be watched, and keys can have leases.
+ * 10. Members seal their own keys, grants record which cluster key their clients use, and a cluster stays
+ *     closed after its last grant is removed.
+ * 11. Still open: the state records the remaining time of leases and the creation dates of data keys.
  *
- * Shape of the command: `0x07 ‖ 0x01 ‖ level(1) ‖ count(2)`, then `memberId(8) ‖ pin(32)` each, ascending: of
- * every member, since all get theirs at once.
+ * Shape of the command: `0x07 ‖ 0x01 ‖ level(1) ‖ count(2)`, then `memberId(8) ‖ pin(32)` each, ascending. It
+ * lists every member, because all members get their pins at once.
  */
 import { ByteReader, type Decoded } from "../bytes/ByteReader.ts"
 import { ByteWriter } from "../bytes/ByteWriter.ts"
 import * as PinTable from "../peer/PinTable.ts"
 
-/** Of a cluster that nobody has raised, and of every directory of the first release. */
+/** The level of a cluster that was never raised, and of every directory of the first release. */
 export const first = 1
-/** The newest level that is closed. New clusters begin there, and `upgrade finish` reaches it. */
+/** The newest level whose formats are final. New clusters start at it, and `upgrade finish` reaches it. */
 export const newest = 10
 /**
- * The level that this release is still changing. Only tests reach it (`LevelLimit`), because a later commit
- * may not read it. The same as {@link newest} while there is none.
+ * The level whose formats are still changing. Only tests reach it (`LevelLimit`), because a later commit may
+ * be unable to read it. It equals {@link newest} while no level is open.
  */
 export const open = 11
 /**
- * Each release that reads a level above 1 reads the levels up to this one. So a member of such a cluster need
- * not be asked about them.
+ * Every release that reads a level above 1 reads all levels up to this one. A member of a cluster above level
+ * 1 therefore need not confirm its support for them.
  */
 export const commonToPinned = 9
-/** From this one on members have pins. */
+/** From this level on, members have pins. */
 export const pinned = 2
-/** From this one on the state knows who has access. */
+/** From this level on, the state records which clients have access. */
 export const accessible = 3
-/** From this one on it knows of which data key the key of the cluster is made, and the role `backup`. */
+/** From this level on, the state records the cluster key's data key, and the role `backup` exists. */
 export const renewable = 4
-/** From this one on the state can be sealed anew. */
+/** From this level on, the state can be rewritten. */
 export const resealable = 5
-/** From this one on KEKs have slots. */
+/** From this level on, KEKs have slots. */
 export const slotted = 6
-/** From this one on the small results of a session are gathered. */
+/** From this level on, the small results of a session share one record. */
 export const gathered = 7
-/** From this one on a large entry lies in pieces. */
+/** From this level on, the log stores a large entry in pieces. */
 export const pieced = 8
-/** From this one on changes are kept for those who watch, and keys go with leases. */
+/** From this level on, changes are kept for watchers, and keys can expire with leases. */
 export const watchable = 9
-/** From this one on members seal their own keys, and a member's pin can change. */
+/** From this level on, members seal their own keys, and a member's pin can change. */
 export const sealedKeys = 10
 
-/** From this one on a grant records by which key its client knows the cluster. */
+/** From this level on, a grant records which cluster key its client uses. */
 export const seenKeys = 10
 
 /**
- * From this level on a cluster that has had access control stays closed without a grant, and the leases of a
- * removed client end within a minute.
+ * From this level on, a cluster that has had access control stays closed after its last grant is removed, and
+ * the leases of a removed client end within a minute.
  */
 export const closable = 10
 
-/** From this level on the state knows when data keys were created. */
+/** From this level on, the state records when data keys were created. */
 export const datedKeys = 11
 
-/** From this level on a new leader knows how much time leases have left. */
+/** From this level on, a new leader knows the remaining time of each lease. */
 export const timedLeases = 11
 
-/** This level and the later ones up to `last`. */
+/** Returns the levels from `level` to `last`, inclusive. */
 export const between = (level: number, last: number): ReadonlyArray<number> =>
   Array.from({ length: last - level + 1 }, (_, above) => level + above)
 
@@ -78,7 +84,7 @@ export interface RaiseLevel {
   readonly pins: PinTable.PinTable
 }
 
-/** `Stale`: the members are other ones by now, or it is not the next level. */
+/** `Stale` means that the membership has changed, or that the level is not the next level. */
 export type LevelOutcome = { readonly _tag: "Applied" | "AlreadyActive" | "Stale" }
 
 export const opcode = 0x07

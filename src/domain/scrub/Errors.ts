@@ -1,8 +1,8 @@
-/** Why the files of members are not written anew (SPEC §18). Each can be mended, and the command repeated. */
+/** The errors of a scrub (SPEC §18). The operator can fix each cause and run the command again. */
 import * as Schema from "effect/Schema"
 import { LogIndex, NodeName } from "../Ids.ts"
 
-/** New entries would be in clear too. */
+/** The log is not cut over, so a new file would receive plaintext entries too. */
 export class ScrubTooEarly extends Schema.TaggedError<ScrubTooEarly>()("ScrubTooEarly", {}) {
   override get message() {
     return "the entries of the log are not sealed yet, so a new file would hold new ones in clear; give `sealog encryption enable-raft-envelope` first"
@@ -15,7 +15,7 @@ const reasons = {
   silent: "does not answer, start it, or take it out with `sealog member remove`"
 } as const
 
-/** Members without which it is not begun, or does not go on. */
+/** These members prevent the scrub from starting or continuing. */
 export class ScrubHeldUp extends Schema.TaggedError<ScrubHeldUp>()("ScrubHeldUp", {
   cutoverIndex: LogIndex,
   nodes: Schema.Array(
@@ -27,11 +27,11 @@ export class ScrubHeldUp extends Schema.TaggedError<ScrubHeldUp>()("ScrubHeldUp"
   )
 }) {
   override get message() {
-    const held = this.nodes.map(({ detail, nodeName, reason }) => {
-      const more = detail === undefined ? "" : ` (${detail})`
-      return `${nodeName} ${reasons[reason]}${more}`
+    const problems = this.nodes.map(({ detail, nodeName, reason }) => {
+      const detailText = detail === undefined ? "" : ` (${detail})`
+      return `${nodeName} ${reasons[reason]}${detailText}`
     })
-    return `the files cannot be written anew: ${held.join("; ")}; then give the command again`
+    return `the files cannot be written anew: ${problems.join("; ")}; then give the command again`
   }
 }
 
@@ -39,7 +39,7 @@ export class ScrubHeldUp extends Schema.TaggedError<ScrubHeldUp>()("ScrubHeldUp"
 export class ScrubSpaceLow extends Schema.TaggedError<ScrubSpaceLow>()("ScrubSpaceLow", {
   nodeName: NodeName,
   neededBytes: Schema.Int,
-  /** Beside what the node keeps free. */
+  /** The free space beyond the node's reserve. */
   freeBytes: Schema.Int
 }) {
   override get message() {
@@ -55,14 +55,14 @@ const failures = {
     "writes come faster than its disk can copy them; give the command again when there are fewer"
 } as const
 
-/** The files in use are the old ones, or one of them is. */
+/** The scrub did not finish. At least one of the two files in use is still the old file. */
 export class ScrubNotDone extends Schema.TaggedError<ScrubNotDone>()("ScrubNotDone", {
   nodeName: NodeName,
   reason: Schema.Literals(["behind", "disk", "inProgress", "outpaced"]),
   detail: Schema.optionalKey(Schema.String)
 }) {
   override get message() {
-    const more = this.detail === undefined ? "" : ` (${this.detail})`
-    return `node ${this.nodeName} has not written its files anew: ${failures[this.reason]}${more}`
+    const detailText = this.detail === undefined ? "" : ` (${this.detail})`
+    return `node ${this.nodeName} has not written its files anew: ${failures[this.reason]}${detailText}`
   }
 }

@@ -1,23 +1,23 @@
 /**
- * Which members are to write their files anew, in which order, and what stands against it (SPEC §18).
+ * Plans a scrub: which members scrub their files, in which order, and what prevents it (SPEC §18).
  *
- * What must never happen here: a plan while a member needs entries that the others would forget; one that a
- * disk has no room for. Proof: `test/domain/scrub/ScrubPlan.test.ts`.
+ * There is no plan while a member still needs entries that the others would discard, or while a disk lacks
+ * room for the new files. Proof: `test/domain/scrub/ScrubPlan.test.ts`.
  */
 import * as Result from "effect/Result"
 import type { LogIndex, MemberId, NodeName } from "../Ids.ts"
 import * as Position from "../raft/Position.ts"
 import { ScrubHeldUp, ScrubSpaceLow, ScrubTooEarly } from "./Errors.ts"
 
-/** What a member says of itself. */
+/** A member's report on its own files. */
 export interface Readiness {
-  /** Both files were written anew after the cutover, or have never held plaintext. */
+  /** Both files were scrubbed after the cutover, or have never held plaintext. */
   readonly isClean: boolean
-  /** What the new files take beside the old ones, about. */
+  /** An estimate of the space that the new files need beside the old files. */
   readonly neededBytes: number
-  /** Beside what the node keeps free. */
+  /** The free space beyond the node's reserve. */
   readonly freeBytes: number
-  /** When it last gave a snapshot file out; absent if it has not since its start. */
+  /** When the member last served a snapshot file. It is absent if it has served none since it started. */
   readonly savedAtMillis?: number
 }
 
@@ -25,12 +25,12 @@ type Unanswered = Pick<ScrubHeldUp["nodes"][number], "detail"> & {
   readonly reason: "outdated" | "silent"
 }
 
-/** As the leader sees it. */
+/** The leader's view of a member. */
 export interface Seen {
   readonly id: MemberId
   readonly nodeName: NodeName
   readonly isLeader: boolean
-  /** Up to where it has the log. */
+  /** The last log index that the member is known to have. */
   readonly match: LogIndex
   readonly answer: Readiness | Unanswered
 }
@@ -44,13 +44,13 @@ export interface Planned {
 
 export type Refusal = ScrubHeldUp | ScrubSpaceLow | ScrubTooEarly
 
-/** Of both files, `undefined` of a first one. */
+/** The index of each file's last scrub, or `undefined` for a file that was never scrubbed. */
 export interface WrittenAnew {
   readonly log: LogIndex | undefined
   readonly state: LogIndex | undefined
 }
 
-/** `sealedSince`: the index from which on the state has had nothing that a new file must not hold. */
+/** `sealedSince` is the index from which the state has held nothing that a scrub must remove. */
 export const isClean = (
   { log, state }: WrittenAnew,
   { cutoverIndex, sealedSince }: { readonly cutoverIndex: LogIndex; readonly sealedSince: LogIndex }
@@ -58,7 +58,7 @@ export const isClean = (
 
 const isAnswered = (answer: Seen["answer"]): answer is Readiness => "isClean" in answer
 
-/** The newest snapshot file that any of them has given out. */
+/** Returns the time of the newest snapshot file that any of the members has served. */
 export function lastSavedOf(members: ReadonlyArray<Seen>): number | undefined {
   const times = members.flatMap(({ answer }) =>
     isAnswered(answer) ? (answer.savedAtMillis ?? []) : []
@@ -66,11 +66,11 @@ export function lastSavedOf(members: ReadonlyArray<Seen>): number | undefined {
   return times.length === 0 ? undefined : Math.max(...times)
 }
 
-/** Up to this entry the log is in clear, or under a raft DEK that is active no more: it is forgotten. */
+/** Returns the last index that a scrub discards. Entries up to it are plaintext or under an old raft key. */
 export const forgottenThrough = (cutoverIndex: LogIndex, raftKeySince: LogIndex): LogIndex =>
   cutoverIndex === 0 ? cutoverIndex : Position.larger(cutoverIndex, raftKeySince)
 
-/** The leader comes last: so it hands over to a member that is done, and only once. */
+/** The leader goes last, so it transfers leadership only once, and to a member that is already scrubbed. */
 export function planOf(
   members: ReadonlyArray<Seen>,
   {
@@ -85,16 +85,16 @@ export function planOf(
     return match < through ? [{ nodeName, reason: "lagging" }] : []
   })
   if (nodes.length > 0) return Result.fail(new ScrubHeldUp({ cutoverIndex, nodes }))
-  const planned: Array<Planned> = []
+  const plan: Array<Planned> = []
   for (const { answer, id, nodeName } of members.toSorted(leaderLast)) {
     if (!isAnswered(answer)) continue
     const { freeBytes, isClean, neededBytes } = answer
     if ((again || !isClean) && freeBytes < neededBytes) {
       return Result.fail(new ScrubSpaceLow({ nodeName, neededBytes, freeBytes }))
     }
-    planned.push({ id, nodeName, isClean, neededBytes })
+    plan.push({ id, nodeName, isClean, neededBytes })
   }
-  return Result.succeed(planned)
+  return Result.succeed(plan)
 }
 
 const leaderLast = (a: Seen, b: Seen): number =>

@@ -1,8 +1,8 @@
 /**
- * Do the newest snapshot and the sidecar tell one story of the cutover (SPEC §17)?
+ * Checks that the newest snapshot and the sidecar agree about the cutover (SPEC §17).
  *
- * Why it exists: which entries are sealed is decided by one index. If the snapshot a node would restore
- * from and the state it runs on name different ones, some entry would be misread.
+ * A single index decides which entries are sealed. If the snapshot that a node would restore from and the
+ * state that it runs on name different indices, the node would misread some entry.
  * Proof: `CutoverDivergence.test.ts`, over all small positions.
  */
 import { EnvelopeCutoverDivergence } from "../encryption/Errors.ts"
@@ -11,7 +11,7 @@ import type { LogIndex } from "../Ids.ts"
 export interface CutoverStory {
   /** The last index in the snapshot, and the cutover index in its header (0 = not cut over). */
   readonly snapshot: { readonly index: LogIndex; readonly cutover: LogIndex }
-  /** The sidecar's cutover index (0 = not cut over), and the applied index it is of. */
+  /** The sidecar's cutover index (0 = not cut over), and the applied index of that sidecar. */
   readonly sidecar: { readonly cutover: LogIndex; readonly applied: LogIndex }
 }
 
@@ -22,9 +22,9 @@ export function problemOf({
   const { applied, cutover: own } = sidecar
   const { cutover: header, index } = snapshot
   const isDifferent = header !== 0 && own !== 0 && header !== own
-  /** The snapshot has the marker in it, and its header does not know. */
+  /** The snapshot includes the marker, but its header records no cutover. */
   const isMissingInHeader = own !== 0 && own <= index && header === 0
-  /** The state has applied the marker of the snapshot, and does not know. */
+  /** The state has applied the snapshot's marker, but its sidecar records no cutover. */
   const isMissingInSidecar = header !== 0 && applied >= header && own === 0
   if (!isDifferent && !isMissingInHeader && !isMissingInSidecar) return undefined
   return new EnvelopeCutoverDivergence({

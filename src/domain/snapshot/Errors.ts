@@ -1,7 +1,7 @@
-/** What can be wrong with a snapshot (SPEC §16). */
+/** The errors for an unusable snapshot (SPEC §16). */
 import * as Schema from "effect/Schema"
 
-/** The bytes are not a snapshot, or not a whole and undamaged one. */
+/** The bytes are not a snapshot, or the snapshot is incomplete or damaged. */
 export class SnapshotCorrupted extends Schema.TaggedError<SnapshotCorrupted>()(
   "SnapshotCorrupted",
   {
@@ -32,13 +32,13 @@ export class SnapshotVersionUnknown extends Schema.TaggedError<SnapshotVersionUn
 ) {
   override get message() {
     const { version } = this
-    const shown =
+    const versionText =
       version > 0x20 && version < 0x7f ? String.fromCharCode(version) : `byte ${version}`
-    return `this snapshot has version ${shown}, which this release does not know; upgrade this node and try again`
+    return `this snapshot has version ${versionText}, which this release does not know; upgrade this node and try again`
   }
 }
 
-/** The chunks of a snapshot are whole, and what they hold is not what its header says. */
+/** The chunks of a snapshot are intact, but their content does not match its header. */
 export class SnapshotInconsistent extends Schema.TaggedError<SnapshotInconsistent>()(
   "SnapshotInconsistent",
   {

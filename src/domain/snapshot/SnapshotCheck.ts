@@ -1,9 +1,9 @@
 /**
- * Is a state that was made from a snapshot what the snapshot said it is (SPEC §16)?
+ * Checks that the state built from a snapshot matches what the snapshot declared (SPEC §16).
  *
- * The chunks were whole, or it would not have come here; this asks whether their content agrees with
- * itself: header, applied index, sidecar, cluster. What must never happen: a state installed that the
- * next opening would refuse. Proof: `SnapshotCheck.test.ts`.
+ * The chunks have already passed their checksums. This check compares the header, the applied index, the
+ * sidecar and the cluster id. A node must never install a state that its next opening would reject.
+ * Proof: `SnapshotCheck.test.ts`.
  */
 import * as Result from "effect/Result"
 import * as ReplicatedState from "../apply/ReplicatedState.ts"
@@ -12,15 +12,15 @@ import type { StateReader } from "../state/StateTransaction.ts"
 import { SnapshotInconsistent } from "./Errors.ts"
 import type { SnapshotOf } from "./SnapshotStream.ts"
 
-/** What a snapshot must be. */
+/** The values that the state must match. */
 export interface Expected {
   readonly groupId: GroupId
   readonly clusterId: ClusterId
-  /** What its header and its first chunk say. */
+  /** The values declared in the snapshot's header and first chunk. */
   readonly of: SnapshotOf
 }
 
-/** The replicated state that is in these rows. */
+/** Loads the replicated state from these rows, and returns it if it matches. */
 export function check(
   reader: StateReader,
   { clusterId, groupId, of }: Expected

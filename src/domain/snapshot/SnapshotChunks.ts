@@ -1,19 +1,19 @@
 /**
- * The stream of a snapshot, made piece by piece from one moment of a state (SPEC §16).
+ * Produces the stream of a snapshot, piece by piece, from a point-in-time view of the state (SPEC §16).
  *
- * Plain and synchronous: whoever sends it pulls a piece when there is room for one, and as much of the
- * state as a chunk holds is in memory. What must never happen here: a row left out, or one of another
- * moment. Proof: `SnapshotChunks.test.ts`, `test/layers/engine/SnapshotTransfer.test.ts`.
+ * The code is synchronous. The sender pulls a piece when it has room, so only about one chunk of the state
+ * is in memory. The stream contains every row of that view and no other row.
+ * Proof: `SnapshotChunks.test.ts`, `test/layers/engine/SnapshotTransfer.test.ts`.
  */
 import { behind, type Row, type StateReader, type Table } from "../state/StateTransaction.ts"
 import { SnapshotEncoder, type SnapshotOf, tablesInOrder } from "./SnapshotStream.ts"
 
-/** Rows read at a time: small ones by number, large ones by bytes. */
+/** The size of one read. The count limits small rows, and the bytes limit large rows. */
 const page = { limit: 1024, bytesMax: 256 * 1024 } as const
 
 export const tablesOfFile = tablesInOrder.filter((table) => table !== "history")
 
-/** Mutable: makes one stream. The reader answers as of one moment until it ends. */
+/** Mutable. It produces one stream. The reader's view must not change until the stream ends. */
 export class SnapshotChunks {
   private readonly reader: StateReader
   private readonly encoder: SnapshotEncoder
@@ -23,14 +23,14 @@ export class SnapshotChunks {
   private last: Uint8Array | undefined = undefined
   private state: "header" | "rows" | "ended" = "header"
 
-  /** Without the history for a file: whoever has watched reads a restored cluster anew. */
+  /** A snapshot file omits the watch history, because watchers must read a restored cluster from scratch. */
   constructor(reader: StateReader, of: SnapshotOf, { isForFile = false } = {}) {
     this.reader = reader
     this.tables = [...(isForFile ? tablesOfFile : tablesInOrder)]
     this.encoder = new SnapshotEncoder(of)
   }
 
-  /** The next piece; `undefined` after the last. */
+  /** Returns the next piece, or `undefined` after the last. */
   next(): Buffer | undefined {
     switch (this.state) {
       case "header":
@@ -61,7 +61,7 @@ export class SnapshotChunks {
     }
   }
 
-  /** Of the first table that is not through. */
+  /** Returns the next row of the current table, or `undefined` at its end. */
   private nextRow(): Row | undefined {
     if (this.at === this.rows.length) {
       const from = this.last === undefined ? undefined : behind(this.last)

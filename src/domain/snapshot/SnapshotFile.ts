@@ -1,20 +1,19 @@
 /**
- * A snapshot as a file that is kept apart from the cluster (SPEC §16): the stream of a snapshot, encrypted
- * under a key of the file's own.
+ * The format of a snapshot file, which is stored outside the cluster (SPEC §16). It is the snapshot stream,
+ * encrypted under a key that is generated for the file.
  *
- * The state holds the names of keys in plaintext, and a copy that leaves the machines must not. Frames are
- * numbered and the last one is marked, so that no part can be left out, moved or taken from another file.
- * What must never happen here: a file accepted as whole that lacks its end; bytes used before their tag has
- * verified. Proof: `SnapshotFile.test.ts`.
+ * The state holds the names of keys in plaintext, but a copy that leaves the machines must not. Frames are
+ * numbered and the last frame is marked, so no frame can be dropped, moved or taken from another file. A file
+ * without its last frame is never accepted as complete, and no bytes are used before their tag has verified.
+ * Proof: `SnapshotFile.test.ts`.
  *
  * Shapes: `"SEALFIL" ‖ version(1) ‖ length(4) ‖ head`, then frames `length(4) ‖ isLast(1) ‖ content`. The
- * version is 0x01, and from level 10 on the level of the cluster.
+ * version is 0x01 below level 10, and otherwise the level of the cluster.
  * Head: `clusterId(16) ‖ savedAtMillis(8) ‖ index(8) ‖ revision(8) ‖ slotCount(1)`, then `kind(1) ‖
- * length(2) ‖ slot` each, and what a later release puts behind them. Slot of kind 1, the KEKs: `keyId(4)` ‖
- * the key of the file as a wrapped DEK. Slots of kind 2 and 3: the proofs, 32 bytes each, and the signature
+ * length(2) ‖ slot` each, then any fields of a later release. A slot of kind 1, for the KEKs, is `keyId(4)` ‖
+ * the file's key as a wrapped data key. Kind 2 holds the proofs, 32 bytes each, and kind 3 the signature
  * (`SnapshotProof`); earlier releases skip both. Encrypted content is an {@link Envelope}; AAD = `"F" ‖ …` ‖
- * SHA-256 of all before the first frame ‖ `number(8) ‖ isLast(1)`. Without a slot of kind 1 the content is
- * plaintext.
+ * SHA-256 of everything before the first frame ‖ `number(8) ‖ isLast(1)`. A file without slots is plaintext.
  */
 import { createHash } from "node:crypto"
 import * as Result from "effect/Result"
@@ -29,22 +28,22 @@ import * as Level from "../level/Level.ts"
 import { SnapshotCorrupted, SnapshotVersionUnknown } from "./Errors.ts"
 import * as SnapshotProof from "./SnapshotProof.ts"
 
-/** The way to the key of a file: it is wrapped as the DEKs of its cluster were. */
+/** The file's key, wrapped in the same way as the data keys of its cluster. */
 export interface Slot {
   readonly keyId: KeyId
   readonly wrapped: Uint8Array
 }
 
-/** What the file says of itself, readable without a key. */
+/** The file's metadata, which can be read without a key. */
 export interface Head {
-  /** Of the cluster then; the first one for every level that has no version of its own. */
+  /** The cluster's level when the file was saved. Levels below 10 are all read back as 1. */
   readonly level: number
-  /** Of the cluster that it is a snapshot of. */
+  /** The cluster that saved the snapshot. */
   readonly clusterId: ClusterId
   readonly savedAtMillis: number
   readonly index: LogIndex
   readonly revision: Revision
-  /** `undefined`: the file is plaintext. */
+  /** `undefined` if the file is plaintext. */
   readonly slot: Slot | undefined
   readonly origin: SnapshotProof.Origin
 }
@@ -56,10 +55,10 @@ const beginBytes = 12
 const kekKind = 0x01
 const proofKind = 0x02
 const signatureKind = 0x03
-/** Of a head; a later release may have more ways to the key. */
+/** The limit leaves room for the additional slots of a later release. */
 const headBytesMax = 64 * Limits.kibibyte
 const frameHeadBytes = 5
-/** A chunk of a snapshot with the largest row, and what sealing adds. */
+/** The limit fits a snapshot chunk with the largest row, plus the overhead of sealing. */
 const contentBytesMax = 8 * Limits.mebibyte
 const groupId = 0 as GroupId
 
@@ -92,7 +91,7 @@ const slotsOf = ({ origin: { proofs, signature }, slot }: Head): ReadonlyArray<S
   return slots
 }
 
-/** A release that does not read the level then says so, and not that the file is damaged. */
+/** A release that cannot read the level then reports an unknown version instead of a damaged file. */
 const versionOf = (level: number): number => (level < Level.sealedKeys ? firstVersion : level)
 
 const isKnown = (version: number): boolean =>
@@ -114,19 +113,19 @@ function encodeHead(head: Head): Buffer {
   return writer.done()
 }
 
-/** What is proven and signed: the beginning of the same file without proofs and signature. */
+/** Returns the bytes that proofs and the signature cover: the head, encoded without either of them. */
 export const provable = (head: Head): Buffer =>
   encodeHead({ ...head, origin: SnapshotProof.unknown })
 
-/** Mutable: writes one file. */
+/** Mutable. It writes one file. */
 export class SnapshotFileWriter {
-  /** What the file begins with. */
+  /** The bytes before the first frame. */
   readonly begin: Buffer
   private readonly digest: Buffer
   private readonly key: DataKey | undefined
   private frameNumber = 0
 
-  /** The key is the one that the slot of the head has wrapped. */
+  /** `key` must be the key that is wrapped in the head's slot. */
   constructor(head: Head, key: DataKey | undefined) {
     this.begin = encodeHead(head)
     this.digest = digestOf(this.begin)
@@ -151,14 +150,14 @@ export class SnapshotFileWriter {
 
 type Refusal = SnapshotCorrupted | SnapshotVersionUnknown
 
-/** Mutable: reads one file, in pieces of any size, and is not used after it has failed. */
+/** Mutable. It reads one file from pieces of any size. Do not use it after a failure. */
 export class SnapshotFileReader {
   private readonly waiting = new ByteQueue()
   private digest: Buffer | undefined = undefined
   private frameNumber = 0
   private hasEnded = false
 
-  /** Has the end come, and nothing behind it? */
+  /** True if the last frame has been read and no bytes follow it. */
   get isComplete(): boolean {
     return this.hasEnded && this.waiting.length === 0
   }
@@ -167,26 +166,26 @@ export class SnapshotFileReader {
     this.waiting.push(bytes)
   }
 
-  /** To be asked first; `undefined` until it is there. */
+  /** Call this before `next`. Returns `undefined` until the whole head has arrived. */
   head(): Result.Result<Head | undefined, Refusal> {
     const { waiting } = this
-    const known = waiting.peek(Math.min(waiting.length, beginBytes))
-    const begin = known.subarray(0, magic.length).toString("latin1")
+    const prefix = waiting.peek(Math.min(waiting.length, beginBytes))
+    const begin = prefix.subarray(0, magic.length).toString("latin1")
     if (!magic.startsWith(begin)) return corrupted("notASnapshot")
-    if (known.length < beginBytes) return Result.succeed(undefined)
-    const found = known[magic.length]!
-    if (!isKnown(found)) return Result.fail(new SnapshotVersionUnknown({ version: found }))
-    const length = known.readUInt32BE(8)
+    if (prefix.length < beginBytes) return Result.succeed(undefined)
+    const version = prefix[magic.length]!
+    if (!isKnown(version)) return Result.fail(new SnapshotVersionUnknown({ version: version }))
+    const length = prefix.readUInt32BE(8)
     if (length > headBytesMax) return corrupted("outOfRange")
     if (waiting.length < beginBytes + length) return Result.succeed(undefined)
-    const whole = waiting.take(beginBytes + length)
-    this.digest = digestOf(whole)
-    return decodeHead(found, whole.subarray(beginBytes))
+    const headBytes = waiting.take(beginBytes + length)
+    this.digest = digestOf(headBytes)
+    return decodeHead(version, headBytes.subarray(beginBytes))
   }
 
   /**
-   * The content of the next frame, in memory of its own if it was sealed; `undefined` until it is there,
-   * and after the last. `key`: that of the slot in the head.
+   * Returns the content of the next frame, in a new buffer if it was sealed. Returns `undefined` until the
+   * whole frame has arrived, and after the last frame. `key` is the key from the head's slot.
    */
   next(key: DataKey | undefined): Result.Result<Buffer | undefined, SnapshotCorrupted> {
     const { digest, waiting } = this
@@ -203,13 +202,13 @@ export class SnapshotFileReader {
     const opened =
       key === undefined
         ? Result.succeed(content)
-        : openedBy(key, aadOf(key, digest, number, isLast), content)
+        : openFrame(key, aadOf(key, digest, number, isLast), content)
     if (Result.isSuccess(opened)) this.hasEnded = isLast
     return opened
   }
 }
 
-const openedBy = (
+const openFrame = (
   key: DataKey,
   aad: Buffer,
   content: Buffer
@@ -241,7 +240,7 @@ function decodeHead(level: number, bytes: Buffer): Result.Result<Head, SnapshotC
     slot = { keyId: content.readUInt32BE(0) as KeyId, wrapped: Buffer.from(content.subarray(4)) }
   }
   if (reader.isRefused) return corrupted("malformed")
-  // A later release may have other ways to the key; such a file is not plaintext.
+  // A later release may store the key in a new kind of slot. Such a file must not be read as plaintext.
   if (slotCount > 0 && slot === undefined) return corrupted("slotUnknown")
   return Result.succeed({ level, clusterId, savedAtMillis, index, revision, slot, origin })
 }

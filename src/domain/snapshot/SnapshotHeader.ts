@@ -1,14 +1,14 @@
 /**
- * What a snapshot begins with: which index it stands for, and where the log was cut over (SPEC §16).
+ * The header of a snapshot: its applied index, and the index at which the log was cut over (SPEC §16).
  *
- * Why it exists: a node that installs a snapshot must know from which index on entries are sealed before
- * it applies the next one. v1 says nothing of a cutover and is written while there was none; v2 is
- * written ever after. What must never happen: a snapshot of before and after the cutover that look
- * alike, or fields of a newer release taken for the body. Proof: `SnapshotHeader.test.ts`.
+ * A node that installs a snapshot must know from which index entries are sealed before it applies the next
+ * entry. v1 has no cutover field and is written before the cutover; v2 is written after it. Snapshots from
+ * before and after the cutover therefore never look alike. Fields that a newer release adds are never
+ * mistaken for the body. Proof: `SnapshotHeader.test.ts`.
  *
  * Shapes: v1 `"SEALSNP1" ‖ ceiling(8)`, 16 bytes; v2 `"SEALSNP2" ‖ length(2) ‖ ceiling(8) ‖ cutover(8)`,
- * 26 bytes, the length being that of what follows it: 16, or more if a newer release added fields,
- * which are skipped.
+ * 26 bytes. The length counts the fields that follow it: 16, or more if a newer release added fields, which
+ * the decoder skips.
  */
 import * as Result from "effect/Result"
 import { asBuffer, ByteReader } from "../bytes/ByteReader.ts"
@@ -17,7 +17,6 @@ import type { LogIndex } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
 import { SnapshotCorrupted, SnapshotVersionUnknown } from "./Errors.ts"
 
-/** What the header says. */
 export interface SnapshotHeader {
   /** The applied index of the snapshot; at least 1. */
   readonly ceiling: LogIndex
@@ -25,20 +24,20 @@ export interface SnapshotHeader {
   readonly cutover: LogIndex
 }
 
-/** The header, and where the body begins. */
+/** The header, and the offset at which the body begins. */
 export interface Decoded {
   readonly header: SnapshotHeader
   readonly bodyFrom: number
 }
 
-/** No header is longer: enough of a stream to decode it, unless its end comes before. */
+/** The size of the longest header. This many bytes of a stream are always enough to decode it. */
 export const bytesMax = 8 + 2 + 0xffff
 
 const magic = "SEALSNP"
 const versions = { one: 0x31, two: 0x32 } as const
 const fieldBytes = 16
 
-/** 16 bytes (v1) iff `cutover` is 0, else 26 (v2). */
+/** Encodes v1 (16 bytes) if `cutover` is 0, and v2 (26 bytes) otherwise. */
 export function encode({ ceiling, cutover }: SnapshotHeader): Buffer {
   invariant(ceiling >= 1, "a snapshot stands for at least one entry")
   invariant(cutover <= ceiling, "a snapshot knows no cutover after its index")
@@ -55,9 +54,9 @@ export function encode({ ceiling, cutover }: SnapshotHeader): Buffer {
 }
 
 /**
- * The header at the beginning of `bytes`, which may go on with the body. Fails with `notASnapshot`;
- * `truncated`; `outOfRange`: an index that cannot be; `notCanonical`: a v2 without a cutover;
- * `SnapshotVersionUnknown`.
+ * Decodes the header at the start of `bytes`, which may continue with the body. Fails with
+ * `SnapshotVersionUnknown`, or with the reason `notASnapshot`, `truncated`, `outOfRange` (an impossible
+ * index) or `notCanonical` (a v2 header without a cutover).
  */
 export function decode(
   bytes: Uint8Array

@@ -1,9 +1,9 @@
 /**
- * What a snapshot says beside its keys and values: collected as its rows come, and made into the beginning
- * of a new cluster (SPEC §16).
+ * Collects a snapshot's metadata (everything but its keys and values) as the rows arrive, and turns it into
+ * the initial state of a restored cluster (SPEC §16).
  *
- * What must never happen: a restored cluster that anybody could take for the old one, or that gives a
- * revision or a key id again. Proof: `SnapshotState.test.ts`, `test/e2e/Snapshot.test.ts`.
+ * A restored cluster can never be mistaken for the old cluster, and never reuses a revision or a key id.
+ * Proof: `SnapshotState.test.ts`, `test/e2e/Snapshot.test.ts`.
  */
 import * as Result from "effect/Result"
 import * as ReplicatedState from "../apply/ReplicatedState.ts"
@@ -16,27 +16,27 @@ import * as Membership from "../raft/Membership.ts"
 import type { StateReader, Table } from "../state/StateTransaction.ts"
 import { type TableRow, tablesInOrder } from "./SnapshotStream.ts"
 
-/** What the old cluster may have written after the snapshot; revisions that were told are not told again. */
+/** A restore skips this many revisions, because the old cluster may have issued them after the snapshot. */
 const revisionsAhead = 1_000_000_000
 
-/** Those that come behind the small ones. */
+/** Returns true for the tables that grow with use. They follow the small tables in a snapshot. */
 export const isLarge = (table: Table): boolean =>
   tablesInOrder.indexOf(table) >= tablesInOrder.indexOf("sessions")
 
-/** Mutable: the rows of the small tables. */
+/** Mutable. It holds the rows of the small tables. */
 export class SnapshotState {
   private readonly rows = new Map<Table, Array<TableRow>>()
   private loaded: ReplicatedState.ReplicatedState | undefined
 
-  /** Keeps none of the store, or of what grows with its use. */
+  /** Keeps the row, unless it belongs to a large table. */
   add(row: TableRow): void {
     if (isLarge(row.table)) return
-    const known = this.rows.get(row.table)
-    if (known === undefined) this.rows.set(row.table, [row])
-    else known.push(row)
+    const tableRows = this.rows.get(row.table)
+    if (tableRows === undefined) this.rows.set(row.table, [row])
+    else tableRows.push(row)
   }
 
-  /** To be asked once every row before those of the store has come. */
+  /** Call this only after every row of the small tables has been added. */
   load(
     groupId: GroupId
   ): Result.Result<ReplicatedState.ReplicatedState | undefined, ReplicatedState.LoadFailure> {
@@ -53,25 +53,25 @@ export class SnapshotState {
   }
 }
 
-/** Who the restored cluster is. */
+/** The identity and settings of the restored cluster. */
 export interface NewLife {
   readonly clusterId: ClusterId
-  /** Its only member. */
+  /** The only member of the restored cluster. */
   readonly member: Omit<Member, "id">
-  /** Its own active keys, if the old one had any. */
+  /** The new active data keys, if the old cluster had data keys. */
   readonly keys: { readonly storage: WrappedKey; readonly raft: WrappedKey } | undefined
   /**
-   * Clients go on with the access files that they have. Only if nobody has the machines of the old cluster:
-   * they could speak in its name.
+   * Clients keep their access files. This is safe only if no attacker has the machines of the old cluster,
+   * because those machines could impersonate the restored cluster.
    */
   readonly keepsAccess: boolean
-  /** At least; what the old cluster has stored stays readable. */
+  /** The minimum level. A higher level of the old cluster is kept, so that its data stays readable. */
   readonly level: number
 }
 
 /**
- * The state from which a new cluster goes on: of the old one it has the store and the keys that open it,
- * and no member, writer, session, or client.
+ * Returns the initial state of the restored cluster. It keeps the old store and the data keys that open it.
+ * It drops the old members, writers and sessions, and the clients unless `keepsAccess` is set.
  */
 export function begun(
   old: ReplicatedState.ReplicatedState,
@@ -97,20 +97,20 @@ export function begun(
       : { clusterKeyId: keys?.storage.id ?? (0 as KeyId) })
   }
   state.seals = { storage: 0, raft: 0 }
-  // Who has watched the old cluster has to read anew.
+  // Watchers of the old cluster must read the store again.
   const since = (state.applied.revision + 1) as Revision
   state.history = old.history && { ...old.history, oldest: since, since, bytes: 0 }
-  const own = keys === undefined ? [] : [keys.storage, keys.raft]
+  const newKeys = keys === undefined ? [] : [keys.storage, keys.raft]
   state.sidecar = {
     ...old.sidecar,
     clusterId,
-    keys: [...old.sidecar.keys, ...own].toSorted((a, b) => a.id - b.id),
+    keys: [...old.sidecar.keys, ...newKeys].toSorted((a, b) => a.id - b.id),
     ...(keys && { active: { storage: keys.storage.id, raft: keys.raft.id } })
   }
   return state
 }
 
-/** The rows of a state, as a snapshot has them; those of the store come behind. */
+/** Returns the rows of a replicated state in snapshot order. The rows of the store must follow them. */
 export function rowsOf(state: ReplicatedState.ReplicatedState): ReadonlyArray<TableRow> {
   const rows: Array<TableRow> = []
   state.save(

@@ -1,18 +1,18 @@
 /**
  * A snapshot as a stream of checksummed chunks: all rows of the state of one applied index (SPEC §16).
  *
- * The rows are those of the state environment, byte for byte: values as they are stored, sealed or
- * not, with the wrapped DEKs, the writer registry, the sessions and the members beside them. Both
- * sides hold a chunk at a time. What must never happen here: a snapshot taken for whole that lost
- * chunks, or its end; chunks of two snapshots mixed; a row out of order, which could be a row twice.
+ * The rows are those of the state environment, byte for byte. They include the values as stored, sealed or
+ * not, the wrapped data keys, the writer registry, the sessions and the members. Each side holds one chunk at
+ * a time. The decoder rejects a missing chunk, a chunk of another snapshot, and a row out of order, which
+ * could be a duplicate. A stream without its end is never complete.
  * Proof: `SnapshotStream.test.ts`.
  *
  * Shapes: the stream is the header ({@link SnapshotHeader}), then chunks `length(4) ‖ number(4) ‖
  * payload ‖ checksum(4)`; the length is that of the payload, the checksum the CRC-32 of
  * `"sealog/snapshot"` ‖ header ‖ number ‖ payload. The payloads together are `term(8)`, then rows
  * `table(1) ‖ keyLength(2) ‖ key ‖ valueLength(4) ‖ value`, then the end `0xff ‖ rowCount(8)`. No row
- * is split. Tables: 1 applied, 2 sidecar, 3 members, 4 writers, 5 sessions, 6 kv, in this order; keys
- * ascend.
+ * is split. Tables: 1 applied, 2 sidecar, 3 members, 4 writers, 5 sessions, 6 kv, 7 leases, 8 history, in
+ * this order; keys ascend.
  */
 import { crc32 } from "node:zlib"
 import * as Result from "effect/Result"
@@ -26,9 +26,9 @@ import { keyBytesMax, type Row, type Table } from "../state/StateTransaction.ts"
 import { SnapshotCorrupted, type SnapshotVersionUnknown } from "./Errors.ts"
 import * as SnapshotHeader from "./SnapshotHeader.ts"
 
-/** What a snapshot stands for. */
+/** The position in the log that a snapshot represents. */
 export interface SnapshotOf extends SnapshotHeader.SnapshotHeader {
-  /** Of the entry at the ceiling. */
+  /** The term of the entry at the ceiling. */
   readonly term: Term
 }
 
@@ -37,7 +37,7 @@ export interface TableRow extends Row {
   readonly table: Table
 }
 
-/** The order of the tables in a snapshot: what a reader needs first comes first. */
+/** The order of the tables in a snapshot. The tables that a reader needs first come first. */
 export const tablesInOrder: ReadonlyArray<Table> = [
   "applied",
   "sidecar",
@@ -54,14 +54,14 @@ const rowHeaderBytes = 7
 const chunkHeaderBytes = 8
 const checksumBytes = 4
 
-/** A chunk is closed when it has this much; one that holds a large row is larger. */
+/** A chunk is closed once it reaches this size. A chunk that ends with a large row is larger. */
 const chunkBytes = 256 * Limits.kibibyte
-/** Of a payload: a full chunk, and the largest row. */
+/** A payload can hold a full chunk plus the largest row. */
 const payloadBytesMax = chunkBytes + rowHeaderBytes + keyBytesMax + Limits.stateValueBytesMax
 
-/** Mutable: writes one snapshot. Rows come in the order of the format. */
+/** Mutable. It writes one snapshot. Rows must be added in the order of the format. */
 export class SnapshotEncoder {
-  /** What the stream begins with. */
+  /** The first bytes of the stream. */
   readonly header: Buffer
   private parts: Array<Buffer> = []
   private partBytes = 0
@@ -73,7 +73,7 @@ export class SnapshotEncoder {
     this.addPart(ByteWriter.allocate(8).u64(term).done())
   }
 
-  /** Takes a row; the chunk it has filled, if it has. */
+  /** Adds a row. Returns a chunk if the row has filled it. */
   add({ key, table, value }: TableRow): Buffer | undefined {
     invariant(value.length <= Limits.stateValueBytesMax, "a value of the state is within its limit")
     const row = ByteWriter.allocate(rowHeaderBytes + key.length + value.length)
@@ -88,7 +88,7 @@ export class SnapshotEncoder {
     return this.partBytes >= chunkBytes ? this.chunk() : undefined
   }
 
-  /** The last chunk. */
+  /** Returns the last chunk. */
   end(): Buffer {
     this.addPart(ByteWriter.allocate(9).u8(endMark).u64(this.rowCount).done())
     return this.chunk()
@@ -115,7 +115,7 @@ export class SnapshotEncoder {
 
 type Refusal = SnapshotCorrupted | SnapshotVersionUnknown
 
-/** Mutable: reads one snapshot, in pieces of any size, and is not used after it has failed. */
+/** Mutable. It reads one snapshot from pieces of any size. Do not use it after a failure. */
 export class SnapshotDecoder {
   private readonly waiting = new ByteQueue()
   private chunkNumber = 0
@@ -125,18 +125,18 @@ export class SnapshotDecoder {
   private term: Term | undefined = undefined
   private ended = false
 
-  /** What the snapshot stands for, once its first chunk has come. */
+  /** The snapshot's position, available once its first chunk has arrived. */
   get of(): SnapshotOf | undefined {
     const { header, term } = this
     return header === undefined || term === undefined ? undefined : { ...header.is, term }
   }
 
-  /** Has the end come? Only then it may be installed. */
+  /** True once the end has arrived. Only a complete snapshot may be installed. */
   get isComplete(): boolean {
     return this.ended && this.waiting.length === 0
   }
 
-  /** The rows of the chunks that these bytes complete. */
+  /** Returns the rows of the chunks that these bytes complete. */
   push(bytes: Uint8Array): Result.Result<ReadonlyArray<TableRow>, Refusal> {
     const { waiting } = this
     waiting.push(bytes)
@@ -150,15 +150,15 @@ export class SnapshotDecoder {
       if (length > payloadBytesMax) return corrupted("outOfRange")
       const size = chunkHeaderBytes + length + checksumBytes
       if (waiting.length < size) return Result.succeed(rows)
-      const read = this.readChunk(waiting.take(size), this.header.bytes)
-      if (Result.isFailure(read)) return Result.fail(read.failure)
-      // Not as arguments: a chunk may hold more rows than a call can have.
-      for (const row of read.success) rows.push(row)
+      const chunkRows = this.readChunk(waiting.take(size), this.header.bytes)
+      if (Result.isFailure(chunkRows)) return Result.fail(chunkRows.failure)
+      // Do not spread: a chunk may hold more rows than a call can take as arguments.
+      for (const row of chunkRows.success) rows.push(row)
     }
     return Result.succeed(rows)
   }
 
-  /** As long as it may only be that more is to come, it is waited for. */
+  /** A truncated header is not an error while more bytes could still complete it. */
   private readHeader(): Refusal | undefined {
     const { waiting } = this
     const decoded = SnapshotHeader.decode(waiting.peek(waiting.length))

@@ -1,25 +1,25 @@
 /**
- * A copy of the state that is made while the state changes (SPEC §18): which rows come next, and which must
- * be copied again.
+ * Tracks a copy of the state that is made while the state changes: which rows come next, and which must be
+ * copied again (SPEC §18).
  *
- * It goes through the tables in the order of a snapshot. What changes behind it is noted, by its key, and
- * copied again; what changes before it, it will meet. So the copy is the state as soon as everything was met
- * and nothing is noted, and only what changes while a page is written is copied twice. What must never happen
- * here: a change that is neither noted nor met. Proof: `test/domain/snapshot/StateCopy.test.ts`.
+ * A cursor scans the tables in snapshot order. A change behind the cursor is noted by key and copied again,
+ * and the scan will reach a change ahead of it. No change is missed. The copy therefore equals the state once
+ * the scan is complete and no key is noted. Only rows that change after they were copied are copied twice.
+ * Proof: `test/domain/snapshot/StateCopy.test.ts`.
  */
 import type { Changes } from "../state/Changes.ts"
 import { keyText } from "../state/Changes.ts"
 import { behind, type StateReader, type Table } from "../state/StateTransaction.ts"
 import { tablesInOrder } from "./SnapshotStream.ts"
 
-/** `value` is `undefined` where the key has no row any more. */
+/** `value` is `undefined` if the row has been deleted. */
 export interface CopiedRow {
   readonly table: Table
   readonly key: Uint8Array
   readonly value: Uint8Array | undefined
 }
 
-/** Of one page: it is read in one turn, on the thread that serves users. */
+/** A page is small because it is read in one turn, on the thread that serves users. */
 const pageBytesMax = 256 * 1024
 const pageRowsMax = 1024
 
@@ -30,20 +30,20 @@ export class StateCopy {
   private from: Uint8Array | undefined = undefined
   private fromText = ""
   private readonly noted = new Map<Table, Map<string, Uint8Array>>()
-  /** Keys that must be copied again. */
+  /** The number of keys that must be copied again. */
   notedCount = 0
 
-  /** `reader`: of the state as it is at each call. */
+  /** `reader` must show the current state at each call. */
   constructor(reader: StateReader) {
     this.reader = reader
   }
 
-  /** Has it met every row? What is noted may be left. */
+  /** True once the scan has passed every row. Noted keys may remain. */
   get isThrough(): boolean {
     return this.tableAt === tablesInOrder.length
   }
 
-  /** Called with each commit, before anything else is copied. */
+  /** Call this for each commit, before anything else is copied. */
   changed(changes: Changes): void {
     changes.forEach((table, text, { key }) => {
       if (!this.isBehind(table, text)) return
@@ -57,7 +57,7 @@ export class StateCopy {
     })
   }
 
-  /** The next rows that it has not met; none at the end of a table. */
+  /** Returns the next page of the scan. The page is empty at the end of a table. */
   next(): ReadonlyArray<CopiedRow> {
     const table = tablesInOrder[this.tableAt]
     if (table === undefined) return []
@@ -70,7 +70,7 @@ export class StateCopy {
     return rows.map(({ key, value }) => ({ table, key, value }))
   }
 
-  /** Some of what is noted, as it is now, and no longer noted. */
+  /** Returns a page of noted rows with their current values, and clears their notes. */
   again(): ReadonlyArray<CopiedRow> {
     const rows: Array<CopiedRow> = []
     let bytes = 0
