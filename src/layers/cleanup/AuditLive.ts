@@ -1,9 +1,9 @@
 /**
- * Looks at everything that this node keeps, in turns of its thread (SPEC §18).
+ * Audits everything that this node stores, in short turns on its thread (SPEC §18).
  *
- * The state is that of one moment, and everything acknowledged before is in it. What must never happen: a
- * node that answers nobody while it looks; memory that grows with what it looks at. Proof:
- * `test/contracts/Audit.ts`, `test/e2e/Audit.test.ts`.
+ * The audit reads a point-in-time view of the state, which includes every write acknowledged before it began.
+ * The node keeps serving during the audit, and the audit's memory does not grow with the data.
+ * Proof: `test/contracts/Audit.ts`, `test/e2e/Audit.test.ts`.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -29,10 +29,10 @@ import { StateStore } from "../../services/storage/StateStore.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as ThreadTurns from "../ThreadTurns.ts"
 
-/** Between two turns, as long as one: half of the thread is for whoever else needs it. */
+/** The pause between two turns. It is as long as a turn, which leaves half of the thread for other work. */
 const restMillis = 4
 
-/** What is looked at page by page. */
+/** An audit that proceeds one page at a time. */
 interface Paged {
   readonly isComplete: boolean
   readonly seenCount: number
@@ -46,10 +46,10 @@ const make = Effect.gen(function* () {
   const store = yield* StateStore
   const { passes } = (yield* Telemetry).counters
   const thread = yield* ThreadTurns.make
-  // Each holds the pages of its moment: several at once would take the disk.
+  // Audits run one at a time. Each pins the pages of its view, so several could fill the disk.
   const turn = yield* Semaphore.make(1)
 
-  const lookedAt = <A extends Paged>(audit: A, seenBefore: number): Effect.Effect<A> =>
+  const runAudit = <A extends Paged>(audit: A, seenBefore: number): Effect.Effect<A> =>
     Effect.gen(function* () {
       while (!audit.isComplete) {
         yield* thread.run((isOver) =>
@@ -66,7 +66,7 @@ const make = Effect.gen(function* () {
     })
 
   const read = Effect.gen(function* () {
-    // A node whose state cannot be written or read stops by itself.
+    // A node that cannot write or read its state stops anyway.
     yield* Effect.orDie(store.flush)
     const { reader } = yield* store.snapshot
     const atMillis = yield* Clock.currentTimeMillis
@@ -83,9 +83,9 @@ const make = Effect.gen(function* () {
       }),
       () => Effect.sync(() => delete passes.audit)
     )
-    const { entries, first, last } = yield* lookedAt(logAudit, 0)
+    const { entries, first, last } = yield* runAudit(logAudit, 0)
     const stateAudit = new StateAudit.StateAudit(reader, state)
-    const { results, values } = yield* lookedAt(stateAudit, entryCount)
+    const { results, values } = yield* runAudit(stateAudit, entryCount)
     const counts = { entries: entries.count, values: values.count, results: results.count }
     return {
       clusterId,
@@ -108,7 +108,7 @@ const make = Effect.gen(function* () {
   return Audit.of({ read: turn.withPermit(Effect.scoped(read)), confirmed: yield* makeConfirmed })
 })
 
-/** Why the files of the log and of the state may have plaintext left that no count sees. */
+/** Returns the reasons why the log file and the state file may hold plaintext that the counts miss. */
 function filesMayKeep(
   { members, resealing, sidecar }: ReplicatedState.ReplicatedState,
   { entries, results, values }: Record<"entries" | "results" | "values", SealCount>,
@@ -117,13 +117,13 @@ function filesMayKeep(
   const { isSealedFromStart } = members
   const logMayKeep = FileHistory.whyLogMayKeep({
     isSealedFromStart,
-    clearCount: notSealed(entries),
+    clearCount: unsealedCount(entries),
     cutoverIndex: sidecar.raftEnvelopeCutoverIndex,
     writtenAnew: writtenAnew.log
   })
   const stateMayKeep = FileHistory.whyStateMayKeep({
     isSealedFromStart,
-    clearCount: notSealed(values) + notSealed(results),
+    clearCount: unsealedCount(values) + unsealedCount(results),
     storageEnvelopeIndex: sidecar.storageEnvelopeIndex,
     writtenAnew: writtenAnew.state,
     cleanSince: resealing?.clearUntil || undefined
@@ -134,10 +134,10 @@ function filesMayKeep(
   }
 }
 
-const notSealed = ({ clearCount, unreadableCount }: SealCount): number =>
+const unsealedCount = ({ clearCount, unreadableCount }: SealCount): number =>
   clearCount + unreadableCount
 
-/** How often a leader is looked for while there is none. */
+/** The retry interval while there is no leader. */
 const pauseMillis = 100
 
 const makeConfirmed = Effect.gen(function* () {

@@ -1,8 +1,8 @@
 /**
- * Makes every replica forget a DEK, on the leader, unless the replicated state itself needs it (SPEC §18).
+ * On the leader, removes a data key from every replica, unless the replicated state needs it (SPEC §18).
  *
- * What must never happen: a client that cannot connect any more because the key by which it knows the
- * cluster is gone. Proof: `test/e2e/RetireDek.test.ts`, `test/layers/administration/AccessAdmin.test.ts`.
+ * Retiring a key never locks out a client whose cluster key is derived from it, unless the caller asks for
+ * that. Proof: `test/e2e/RetireDek.test.ts`, `test/layers/administration/AccessAdmin.test.ts`.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -31,8 +31,8 @@ const make = Effect.gen(function* () {
   const isClusterKey = (keyId: KeyId) =>
     ClusterKeyId.clusterKeyIdOf(applied.members, sidecar.state()) === keyId
   /**
-   * Without clients the key of the cluster is just renewed. It is renewed before the DEK is retired, so a
-   * client that is added at this moment either gets the new fingerprint or is seen by the next check.
+   * Renews the cluster key if no client uses it. This happens before the data key is retired, so a client
+   * that is added concurrently either gets the new fingerprint or is seen by the next check.
    */
   const renewUnused = Effect.fnUntraced(function* (keyId: KeyId, term: Term) {
     const { access, level } = applied.members
@@ -73,13 +73,13 @@ const make = Effect.gen(function* () {
     retire: Effect.fnUntraced(function* (keyId, options = {}) {
       const term = yield* requireReplaced(keyId)
       yield* renewUnused(keyId, term)
-      const isRefused = (places: ReadonlyArray<DekPlace>) =>
+      const failIfNeeded = (places: ReadonlyArray<DekPlace>) =>
         places.length > 0 ? Effect.fail(new DekNeeded({ keyId, places })) : Effect.void
-      yield* Effect.flatMap(placesOf(keyId, options), isRefused)
-      // One program of a client may have the new file, and another one be connected with the old.
+      yield* Effect.flatMap(placesOf(keyId, options), failIfNeeded)
+      // One process of a client may have the new access file while another is still connected with the old.
       if (applied.members.access.size > 0 && options.locksOutClients !== true) {
         yield* Effect.sleep(SeenKeys.notedWithinMillis)
-        yield* Effect.flatMap(placesOf(keyId, options), isRefused)
+        yield* Effect.flatMap(placesOf(keyId, options), failIfNeeded)
       }
       const outcome = yield* coordinator.administer(Command.encode({ _tag: "Retire", keyId }), {
         term

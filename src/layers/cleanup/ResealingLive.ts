@@ -1,10 +1,10 @@
 /**
- * The rewrite on the leader: one small entry after the other, with pauses that leave most of the node to its
- * users (SPEC §18).
+ * Drives a rewrite on the leader. It proposes one small entry at a time, with pauses that leave most of the
+ * node's time to users (SPEC §18).
  *
- * Where it is stands in the replicated state, so the next leader goes on. What must never happen: a rewrite
- * that holds up users, or a cutover; a node that stops because a step was refused. Proof:
- * `test/layers/cleanup/Resealing.test.ts`.
+ * The progress is part of the replicated state, so the next leader continues the rewrite. A rewrite never
+ * blocks users or a cutover, and a rejected step never stops the node.
+ * Proof: `test/layers/cleanup/Resealing.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
@@ -30,16 +30,13 @@ import * as LeadingTerm from "../administration/LeadingTerm.ts"
 import * as LevelRise from "../administration/LevelRise.ts"
 import * as MonotonicClock from "../MonotonicClock.ts"
 
-/** What one entry has every replica go through: some milliseconds of its thread. */
+/** The limits of one step, which takes a few milliseconds of each replica's thread. */
 const rowsMax = 1_024
 const bytesMax = 256 * Limits.kibibyte
-/**
- * Of the time, the part that steps may take: the rest is the users'. Rows that are sealed already cost
- * little.
- */
+/** The share of time that steps may take. It is higher while they only pass rows that are already sealed. */
 const share = { sealing: 0.1, passing: 0.5 }
 const pauseMillis = { min: 10, max: 1_000 }
-const lookMillis = 1_000
+const checkIntervalMillis = 1_000
 
 const make = Effect.gen(function* () {
   const applied = yield* AppliedState
@@ -48,7 +45,7 @@ const make = Effect.gen(function* () {
   const coordinator = yield* Coordinator
   const leading = yield* LeadingTerm.make
   const raiseLevel = yield* LevelRise.make
-  const goOn = yield* makeGoOn
+  const runSteps = yield* makeRunSteps
   const pace = new RewritePace()
   const nowMillis = yield* MonotonicClock.now
 
@@ -59,19 +56,19 @@ const make = Effect.gen(function* () {
   })
   const { appliedBeyond } = yield* RaftEngine
   // Only an applied entry starts a rewrite.
-  const nextLook = Effect.suspend(() =>
+  const nextCheck = Effect.suspend(() =>
     applied.resealing?.endedIndex === 0 ? Effect.void : appliedBeyond(applied.position.index)
-  ).pipe(Effect.andThen(Effect.sleep(lookMillis)))
-  yield* Effect.forkScoped(Effect.forever(Effect.andThen(measure, nextLook)))
-  // Refused for now, or no leader: the next look goes on.
-  const patient = Effect.catch(goOn, (cause) => Effect.logDebug("the rewrite waits", cause))
-  const begun = Latch.makeUnsafe(false)
-  const due = Effect.raceFirst(begun.await, nextLook)
+  ).pipe(Effect.andThen(Effect.sleep(checkIntervalMillis)))
+  yield* Effect.forkScoped(Effect.forever(Effect.andThen(measure, nextCheck)))
+  // If a step is rejected or leadership is lost, the next check continues the rewrite.
+  const runOrLog = Effect.catch(runSteps, (cause) => Effect.logDebug("the rewrite waits", cause))
+  const startSignal = Latch.makeUnsafe(false)
+  const wakeUp = Effect.raceFirst(startSignal.await, nextCheck)
   const loop = Effect.andThen(
-    due,
+    wakeUp,
     Effect.andThen(
-      Effect.sync(() => begun.closeUnsafe()),
-      patient
+      Effect.sync(() => startSignal.closeUnsafe()),
+      runOrLog
     )
   )
   yield* Effect.forkScoped(Effect.forever(loop))
@@ -92,7 +89,7 @@ const make = Effect.gen(function* () {
       )
       const { resealing } = applied
       invariant(resealing !== undefined, `a rewrite has begun after ${outcome._tag}`)
-      begun.openUnsafe()
+      startSignal.openUnsafe()
       const { begunIndex: index, keyId } = resealing
       return { keyId, index, wasAlreadyBegun: outcome._tag === "AlreadySo" }
     }),
@@ -105,17 +102,16 @@ const make = Effect.gen(function* () {
   })
 })
 
-/** Rotations that may overtake one call. */
+/** The number of concurrent rotations that one call tolerates. */
 const staleTimesMax = 8
 
 /**
- * Step after step, while this node leads and nothing holds it up.
+ * Proposes steps for as long as this node leads and nothing blocks the rewrite.
  *
- * A rewrite ends at a step that finds no row, and others write all the time. What they write is sealed
- * already. So once a step had nothing to seal, the next two are proposed at once: no write comes between
- * them.
+ * A rewrite ends at a step that finds no row, but users may keep adding rows, which are already sealed. So
+ * after a step that had nothing to seal, the next two steps are proposed together, with no write between.
  */
-const makeGoOn = Effect.gen(function* () {
+const makeRunSteps = Effect.gen(function* () {
   const applied = yield* AppliedState
   const sidecar = yield* Sidecar
   const coordinator = yield* Coordinator
@@ -124,12 +120,12 @@ const makeGoOn = Effect.gen(function* () {
   const space = yield* FreeSpace
   const nowMillis = yield* MonotonicClock.now
 
-  /** What is to be proposed next; nothing if it is over, or has to wait. */
+  /** Returns the next command to propose, or `undefined` if the rewrite is finished or must wait. */
   const next = (): ResealCommand | undefined => {
     const { resealing } = applied
     if (resealing?.endedIndex !== 0 || barrier.state().isClosed) return undefined
     const keyId = sidecar.state().active.storage
-    // Somebody has rotated: what it has come by is under an old DEK again.
+    // The storage key was rotated, so the rows already rewritten are under an old key again.
     if (resealing.keyId !== keyId) return { _tag: "BeginReseal", keyId }
     return { _tag: "Reseal", keyId, rowsMax, bytesMax }
   }
@@ -143,9 +139,9 @@ const makeGoOn = Effect.gen(function* () {
     const refusal = space.reserve(reservedBytes)
     if (refusal !== undefined) return Effect.fail(refusal)
     const startedAt = nowMillis()
-    const proposed = coordinator.reseal(command, { term: intake.term })
+    const propose = coordinator.reseal(command, { term: intake.term })
     return Effect.all(
-      Array.from({ length: stepCount }, () => proposed),
+      Array.from({ length: stepCount }, () => propose),
       { concurrency: 2 }
     ).pipe(
       Effect.ensuring(Effect.sync(() => space.release(reservedBytes))),
@@ -154,24 +150,24 @@ const makeGoOn = Effect.gen(function* () {
           isSealing = outcomes.some(
             (outcome) => outcome._tag === "Applied" && outcome.sealedCount > 0
           )
-          const due =
+          const delayMillis =
             (nowMillis() - startedAt) * (1 / (isSealing ? share.sealing : share.passing) - 1)
-          return Effect.sleep(Math.min(pauseMillis.max, Math.max(pauseMillis.min, due)))
+          return Effect.sleep(Math.min(pauseMillis.max, Math.max(pauseMillis.min, delayMillis)))
         })
       ),
       Effect.as(true)
     )
   })
-  return Effect.repeat(step, { while: (isGoing) => isGoing })
+  return Effect.repeat(step, { while: (shouldContinue) => shouldContinue })
 })
 
-type Seen = Pick<Progress, "begunIndex" | "endedIndex" | "keyId" | "seenCount">
+type RewriteProgress = Pick<Progress, "begunIndex" | "endedIndex" | "keyId" | "seenCount">
 
-/** What a rewrite would have brought, of a cluster in which nothing was ever in plaintext. */
+/** Reports a finished rewrite for a cluster that has never held plaintext. */
 const sealedFromStart = (
   { isSealedFromStart }: Members,
   { keys, storageEnvelopeIndex: index }: SidecarState
-): Seen | undefined => {
+): RewriteProgress | undefined => {
   const key = keys.find(
     ({ createdIndex, purpose }) => purpose === "storage" && createdIndex < index
   )
@@ -180,9 +176,9 @@ const sealedFromStart = (
     : undefined
 }
 
-/** Rows that it has seen may be gone by now, and new ones there. */
+/** The total is an estimate, because rows may be deleted and added during the rewrite. */
 const statusOf = (
-  { begunIndex, endedIndex, keyId, seenCount }: Seen,
+  { begunIndex, endedIndex, keyId, seenCount }: RewriteProgress,
   storedCount: number,
   rate: number | undefined
 ) => {

@@ -1,9 +1,10 @@
 /**
- * Scrubs this node while it serves: the log forgets, the state is written anew, and last the log (SPEC §18).
+ * Scrubs this node while it serves: compacts the log, then copies the state and the log into new files
+ * (SPEC §18).
  *
- * The log comes last and is short by then, because its writes wait for it. What must never happen: an entry
- * forgotten that a member needs, which the leader has seen to; a leader that pauses though another one could
- * lead. Proof: `test/layers/cleanup/Scrub.test.ts`, `test/e2e/Scrub.test.ts`.
+ * Log writes wait while the log is copied, so the log goes last, when it is short. No entry that a member
+ * needs is discarded; the leader checks that when it plans the scrub. A leader first transfers leadership if
+ * another member can take it. Proof: `test/layers/cleanup/Scrub.test.ts`, `test/e2e/Scrub.test.ts`.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -32,13 +33,13 @@ import { StateStore } from "../../services/storage/StateStore.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as StateRenewal from "./StateRenewal.ts"
 
-/** For the log, which is short by then, and for what is written meanwhile. */
+/** Extra space for the compacted log, and for the writes that arrive during the scrub. */
 const spareBytes = 64 * Limits.mebibyte
 
-/** Of a log that is written while its writes wait. */
+/** The largest log that a scrub copies, because log writes wait for the copy. */
 const logBytesMax = 48 * Limits.mebibyte
 
-/** A new file is a little larger where values do not fill its pages as they did. */
+/** A new file may be a little larger, because the values may fill its pages less densely. */
 const neededBytesFor = (usedBytes: number): number => Math.ceil(1.25 * usedBytes) + spareBytes
 
 const make = Effect.gen(function* () {
@@ -49,18 +50,18 @@ const make = Effect.gen(function* () {
   const log = yield* RaftLogStore
   const space = yield* FreeSpace
   const store = yield* StateStore
-  const renew = yield* makeRenew
+  const scrubFiles = yield* makeScrubFiles
   const { counters, report } = yield* Telemetry
-  const alone = yield* Semaphore.make(1)
+  const scrubLock = yield* Semaphore.make(1)
 
   const cutoverIndex = () => sidecar.state().raftEnvelopeCutoverIndex
-  const written = () => ({ log: log.writtenAnew(), state: store.writtenAnew() })
+  const scrubIndices = () => ({ log: log.writtenAnew(), state: store.writtenAnew() })
   const readiness = (): ScrubPlan.Readiness => ({
     isClean:
       applied.members.isSealedFromStart ||
-      ScrubPlan.isClean(written(), {
+      ScrubPlan.isClean(scrubIndices(), {
         cutoverIndex: cutoverIndex(),
-        // Before a rewrite nobody knows; then it is as of the cutover that a new file is better than the old.
+        // Until a rewrite records when the last plaintext was gone, the cutover is the best available index.
         sealedSince: applied.resealing?.clearUntil || cutoverIndex()
       }),
     neededBytes: neededBytesFor(store.sizeOf().usedBytes),
@@ -70,7 +71,7 @@ const make = Effect.gen(function* () {
       : { savedAtMillis: counters.snapshotSavedAtMillis })
   })
   const answer = (wasClean: boolean) => {
-    const { log: logIndex = 0 as LogIndex, state: stateIndex = 0 as LogIndex } = written()
+    const { log: logIndex = 0 as LogIndex, state: stateIndex = 0 as LogIndex } = scrubIndices()
     return { wasClean, logIndex, stateIndex }
   }
   const run = Effect.fnUntraced(function* (again: boolean) {
@@ -86,18 +87,18 @@ const make = Effect.gen(function* () {
     if (freeBytes < neededBytes) {
       return yield* new ScrubSpaceLow({ nodeName, neededBytes, freeBytes })
     }
-    yield* renew(
-      sealedBefore(log.reader, { from: through, until: applied.position.index, raftKey })
+    yield* scrubFiles(
+      lastUnderOldKey(log.reader, { from: through, until: applied.position.index, raftKey })
     )
-    const done = answer(false)
-    report({ _tag: "Scrubbed", logIndex: done.logIndex, stateIndex: done.stateIndex })
-    return done
+    const result = answer(false)
+    report({ _tag: "Scrubbed", logIndex: result.logIndex, stateIndex: result.stateIndex })
+    return result
   })
 
   return Scrub.of({
     readiness,
     run: ({ again }) =>
-      Effect.flatMap(alone.withPermitsIfAvailable(1)(run(again)), Effect.fromOption).pipe(
+      Effect.flatMap(scrubLock.withPermitsIfAvailable(1)(run(again)), Effect.fromOption).pipe(
         Effect.catchTag("NoSuchElementError", () =>
           Effect.fail(new ScrubNotDone({ nodeName, reason: "inProgress" }))
         )
@@ -106,7 +107,7 @@ const make = Effect.gen(function* () {
 })
 
 interface Span {
-  /** Of the entry that brought the key, or of the cutover. */
+  /** The index of the entry that delivered the raft key, or of the cutover if that is later. */
   readonly from: LogIndex
   readonly until: LogIndex
   readonly raftKey: SidecarState.WrappedKey | undefined
@@ -115,10 +116,10 @@ interface Span {
 const pageBytesMax = 256 * 1024
 
 /**
- * The last entry under an earlier raft DEK. Writes that were under way when the DEK was rotated lie behind
- * the rotation, and are sealed under the earlier one still.
+ * Returns the index of the last entry under an earlier raft key. Writes that were in flight during a rotation
+ * follow the rotation in the log, but are still sealed under the earlier key.
  */
-function sealedBefore(
+function lastUnderOldKey(
   log: Pick<RaftLogStore["Service"]["reader"], "entries" | "firstIndex">,
   { from, raftKey, until }: Span
 ): LogIndex {
@@ -135,8 +136,8 @@ function sealedBefore(
   return through
 }
 
-/** The steps, each of which may be the last: the next attempt begins anew. */
-const makeRenew = Effect.gen(function* () {
+/** Runs the steps of a scrub. It is safe to stop after any step; the next attempt starts from the first. */
+const makeScrubFiles = Effect.gen(function* () {
   const compaction = yield* LogCompaction
   const engine = yield* RaftEngine
   const log = yield* RaftLogStore
@@ -147,10 +148,10 @@ const makeRenew = Effect.gen(function* () {
     Context.add(RaftLogStore, log),
     Context.add(StateStore, store)
   )
-  /** What fails so stops the node, whoever met it first. */
+  /** Passes a storage failure to the engine, so that the node stops as if the engine had hit it. */
   const orStopped = <A>(write: Effect.Effect<A, EngineFailure>): Effect.Effect<A, NodeStopped> =>
     Effect.catch(write, (failure) => engine.betweenRounds(Effect.fail(failure)))
-  /** Nobody may be there to take over: then its users wait a little. */
+  /** If no member can take over, this node stays leader and its users see a short pause. */
   const handOver = Effect.suspend(() => {
     const successor = successorOf(engine.status())
     return successor === undefined
@@ -159,19 +160,19 @@ const makeRenew = Effect.gen(function* () {
   })
   const notDone = (reason: ScrubNotDone["reason"], detail?: string) =>
     new ScrubNotDone({ nodeName, reason, ...(detail === undefined ? {} : { detail }) })
-  /** Tells whoever asks how far it is. */
-  const renewed = Effect.suspend(() => {
+  /** Copies the state, and publishes the progress in the telemetry counters. */
+  const copyState = Effect.suspend(() => {
     const { rowCount } = store.sizeOf()
     passes.scrub = { seenCount: 0, rowCount }
-    const met = (count: number) => {
+    const addProgress = (count: number) => {
       passes.scrub = { seenCount: (passes.scrub?.seenCount ?? 0) + count, rowCount }
     }
     return Effect.ensuring(
-      StateRenewal.renew(groupId, met),
+      StateRenewal.renew(groupId, addProgress),
       Effect.sync(() => delete passes.scrub)
     )
   })
-  const state: Effect.Effect<void, ScrubFailure> = renewed.pipe(
+  const scrubState: Effect.Effect<void, ScrubFailure> = copyState.pipe(
     Effect.provideContext(context),
     Effect.catchTags({
       DataDirectoryFailure: ({ message }) => Effect.fail(notDone("disk", message)),
@@ -186,10 +187,10 @@ const makeRenew = Effect.gen(function* () {
     yield* handOver
     yield* orStopped(store.flush)
     yield* orStopped(compaction.forget(through))
-    yield* state
+    yield* scrubState
     yield* handOver
     yield* orStopped(compaction.forget(through))
-    // Of a member that is far behind with applying: its writes would wait for long.
+    // The log is still long if this member is far behind in applying, and its writes would wait too long.
     if (log.bytes() > logBytesMax) return yield* notDone("outpaced")
     yield* orStopped(log.writeAnew)
   })

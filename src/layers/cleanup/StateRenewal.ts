@@ -1,10 +1,11 @@
 /**
- * Writes the state into a new file while entries go on being applied, and lets that one count (SPEC §18).
+ * Scrubs the state: copies it into a new file while entries are applied, then switches to it (SPEC §18).
  *
- * What changes meanwhile is copied again, until so little is left that the engine can wait for it: then the
- * rest is copied between two rounds, and one commit of the log says that the new state counts. What must
- * never happen: a reader or an entry that sees an older state; a copy that lacks a change; memory that grows
- * with the state. Proof: `test/layers/cleanup/StateRenewal.test.ts`.
+ * Rows that change during the copy are copied again, until so few remain that the engine can wait for them.
+ * The rest is then copied between two rounds of the engine, and one log commit makes the new state current.
+ *
+ * The copy misses no change, and readers and entries never see an older state. Memory does not grow with the
+ * state. Proof: `test/layers/cleanup/StateRenewal.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
@@ -20,13 +21,13 @@ import { type Staging, StateStore } from "../../services/storage/StateStore.ts"
 import * as MonotonicClock from "../MonotonicClock.ts"
 import * as WorkTurn from "../WorkTurn.ts"
 
-/** Keys that are copied while the engine waits. */
+/** The most keys that may remain for the final copy, during which the engine waits. */
 const restCountMax = 256
-/** With so many to be copied again, they come before rows that were never copied. */
+/** Once this many keys must be copied again, they take priority over the scan. */
 const notedCountSoft = 32_768
-/** With so many, writers are faster than this disk can copy. */
+/** If more keys than this must be copied again, writes are faster than this disk can copy them. */
 const notedCountMax = 1_048_576
-/** How long it may take to catch up with them. */
+/** The time allowed for catching up with writes after the scan is complete. */
 const catchUpMillisMax = 120_000
 
 /** Entries are applied faster than their changes can be copied. Nothing was changed. */
@@ -34,7 +35,7 @@ export interface Outpaced {
   readonly _tag: "Outpaced"
 }
 
-/** A snapshot has taken the place of the state, or is about to. Nothing was changed. */
+/** A snapshot has replaced the state, or is about to. Nothing was changed. */
 export interface Replaced {
   readonly _tag: "Replaced"
 }
@@ -48,22 +49,22 @@ type Failure =
   | SpaceLow
   | StateWriteFailure
 
-/** Until so little is left to copy that the engine can wait for it. */
-const copied = Effect.fnUntraced(function* (
+/** Copies until so little remains that the engine can wait for the rest. */
+const copyBulk = Effect.fnUntraced(function* (
   copy: StateCopy,
   staging: Staging,
-  met: (rowCount: number) => void
+  onProgress: (rowCount: number) => void
 ) {
   const turn = yield* WorkTurn.make
   const nowMillis = yield* MonotonicClock.now
-  let throughAt: number | undefined
+  let scanEndedAt: number | undefined
   while (!copy.isThrough || copy.notedCount > restCountMax) {
-    const isAgain = copy.isThrough || copy.notedCount >= notedCountSoft
-    const rows = turn.portion(() => (isAgain ? copy.again() : copy.next()))
+    const isRecopy = copy.isThrough || copy.notedCount >= notedCountSoft
+    const rows = turn.portion(() => (isRecopy ? copy.again() : copy.next()))
     yield* staging.write(rows)
-    if (!isAgain) met(rows.length)
-    if (copy.isThrough) throughAt ??= nowMillis()
-    const isLate = throughAt !== undefined && nowMillis() - throughAt > catchUpMillisMax
+    if (!isRecopy) onProgress(rows.length)
+    if (copy.isThrough) scanEndedAt ??= nowMillis()
+    const isLate = scanEndedAt !== undefined && nowMillis() - scanEndedAt > catchUpMillisMax
     if (isLate || copy.notedCount > notedCountMax) {
       return yield* Effect.fail<Outpaced>({ _tag: "Outpaced" })
     }
@@ -71,15 +72,15 @@ const copied = Effect.fnUntraced(function* (
   }
 })
 
-/** Between two rounds, so that nothing changes. `of`: the generation that was copied. */
-const finished = Effect.fnUntraced(function* (
+/** Copies the rest and installs the copy. It runs between two rounds, so the state cannot change. */
+const finishCopy = Effect.fnUntraced(function* (
   copy: StateCopy,
   staging: Staging,
-  of: StateGeneration
+  sourceGeneration: StateGeneration
 ) {
   const log = yield* RaftLogStore
   const store = yield* StateStore
-  if (log.snapshotPointer().generation !== of || !staging.isFirst()) {
+  if (log.snapshotPointer().generation !== sourceGeneration || !staging.isFirst()) {
     return yield* Effect.fail<Replaced>({ _tag: "Replaced" })
   }
   while (copy.notedCount > 0) yield* staging.write(copy.again())
@@ -87,16 +88,19 @@ const finished = Effect.fnUntraced(function* (
   yield* store.install(staging, log.replaceState(staging.generation))
 })
 
-type Refused = DataDirectoryFailure | Replaced | SpaceLow
+type Refusal = DataDirectoryFailure | Replaced | SpaceLow
 
-const refused = (failure: Refused): Effect.Effect<Result.Result<void, Refused>> =>
+const asResult = (failure: Refusal): Effect.Effect<Result.Result<void, Refusal>> =>
   Effect.succeed(Result.fail(failure))
 
-const renewed = Effect.fnUntraced(function* (groupId: GroupId, met: (rowCount: number) => void) {
+const scrubState = Effect.fnUntraced(function* (
+  groupId: GroupId,
+  onProgress: (rowCount: number) => void
+) {
   const { betweenRounds } = yield* RaftEngine
   const log = yield* RaftLogStore
   const store = yield* StateStore
-  const { generation: of } = log.snapshotPointer()
+  const { generation: sourceGeneration } = log.snapshotPointer()
   const staging = yield* store.stage
   const applied = yield* Effect.fromResult(ReplicatedState.appliedOf(store.reader, groupId))
   if (applied !== undefined) staging.begunAt(applied.index)
@@ -105,24 +109,27 @@ const renewed = Effect.fnUntraced(function* (groupId: GroupId, met: (rowCount: n
     Effect.sync(() => store.watch((changes) => copy.changed(changes))),
     (end) => Effect.sync(end)
   )
-  yield* copied(copy, staging, met)
-  const rest = finished(copy, staging, of).pipe(
+  yield* copyBulk(copy, staging, onProgress)
+  const rest = finishCopy(copy, staging, sourceGeneration).pipe(
     Effect.provideService(RaftLogStore, log),
     Effect.provideService(StateStore, store),
-    // Of these only a failed write stops the node.
-    Effect.map((): Result.Result<void, Refused> => Result.void),
+    // Only a failed write may stop the node, so the other failures are returned as values.
+    Effect.map((): Result.Result<void, Refusal> => Result.void),
     Effect.catchTags({
-      DataDirectoryFailure: refused,
-      Replaced: refused,
-      SpaceLow: refused
+      DataDirectoryFailure: asResult,
+      Replaced: asResult,
+      SpaceLow: asResult
     })
   )
   yield* Effect.flatMap(betweenRounds(rest), Effect.fromResult)
 })
 
-/** Whatever ends it before the new state counts leaves the old one. `met`: so many rows more are copied. */
+/**
+ * A failure or interruption before the switch leaves the old state in use. `onProgress` receives the number
+ * of rows in each page of the scan.
+ */
 export const renew = (
   groupId: GroupId,
-  met: (rowCount: number) => void = () => {}
+  onProgress: (rowCount: number) => void = () => {}
 ): Effect.Effect<void, Failure, RaftEngine | RaftLogStore | StateStore> =>
-  Effect.scoped(renewed(groupId, met))
+  Effect.scoped(scrubState(groupId, onProgress))

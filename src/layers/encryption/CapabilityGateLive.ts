@@ -1,10 +1,9 @@
 /**
- * The capability gate: every voter and learner is asked, at once, and this node in the same way
- * (SPEC §14).
+ * The capability gate. It challenges every voter and learner concurrently, including this node (SPEC §14).
  *
- * What must never happen: a member left out, an answer of old taken for a new one, a wait without a
- * bound. Proof: `test/layers/encryption/CapabilityGate.test.ts`, the simulator
- * (`invariants/GateKeepsOut.ts`), and with real nodes `test/e2e/CapabilityGate.test.ts`.
+ * No member is skipped, an old answer is never accepted for a new challenge, and every wait has a time-out.
+ * Proof: `test/layers/encryption/CapabilityGate.test.ts`, the simulator (`invariants/GateKeepsOut.ts`), and
+ * with real nodes `test/e2e/CapabilityGate.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -36,8 +35,8 @@ import * as LatestConfiguration from "../administration/LatestConfiguration.ts"
 import * as RunningClock from "../RunningClock.ts"
 import * as CapabilityRefusal from "./CapabilityRefusal.ts"
 
-/** Members asked at a time. */
-const askedMax = 64
+/** The number of members that are challenged at a time. */
+const concurrencyMax = 64
 
 const make = Effect.gen(function* () {
   const applied = yield* AppliedState
@@ -48,8 +47,8 @@ const make = Effect.gen(function* () {
   const judge = yield* makeJudge
   const keystore = yield* Keystore
   const latestApplied = yield* LatestConfiguration.makeApplied
-  /** Before there is a DEK: one that is used for nothing else shows whether all have one KEK. */
-  const drawn = Effect.suspend(() =>
+  /** Before the cluster has data keys, a throwaway key shows whether all members have the same KEK. */
+  const throwawayKeys = Effect.suspend(() =>
     Effect.map(
       keystore.draw({ purpose: "storage", clusterId, taken: new Set() }),
       ({ keyId, wrapped }): Challenge["keys"] => [
@@ -57,16 +56,16 @@ const make = Effect.gen(function* () {
       ]
     )
   ).pipe(
-    // A node without a KEK answers so itself.
+    // If this node has no KEK, its own answer reports that.
     Effect.catch(() => Effect.succeed<Challenge["keys"]>([]))
   )
-  const asked = Effect.gen(function* () {
+  const keysToProve = Effect.gen(function* () {
     const { active, keys } = sidecar.state()
     const isActive = (id: number) => id === active.storage || id === active.raft
-    return keys.length === 0 ? yield* drawn : keys.filter(({ id }) => isActive(id))
+    return keys.length === 0 ? yield* throwawayKeys : keys.filter(({ id }) => isActive(id))
   })
-  const questionOf = (keys: Challenge["keys"]) => drawnQuestion(csprng, clusterId, keys)
-  const challenge = Effect.map(asked, questionOf)
+  const challengeFor = (keys: Challenge["keys"]) => createChallenge(csprng, clusterId, keys)
+  const challenge = Effect.map(keysToProve, challengeFor)
   const report = (node: Candidate, question: Challenge) =>
     Effect.matchEffect(ask(node, question), {
       onFailure: (detail) => Effect.succeed(Verdict.unreachable(node, detail)),
@@ -77,46 +76,49 @@ const make = Effect.gen(function* () {
     const { nodeName } = node
     if (reason !== undefined) return yield* new PeerNotEncryptionCapable({ nodeName, reason })
   })
-  const surveyed = Effect.fnUntraced(function* (question: Challenge) {
+  const surveyMembers = Effect.fnUntraced(function* (question: Challenge) {
     yield* latestApplied
     const members = applied.members.byId.values()
-    const asking = [...members].map((member) => ({ ...member, memberId: member.id }))
-    const reports = yield* Effect.forEach(asking, (member) => report(member, question), {
-      concurrency: askedMax
+    const candidates = [...members].map((member) => ({ ...member, memberId: member.id }))
+    const reports = yield* Effect.forEach(candidates, (member) => report(member, question), {
+      concurrency: concurrencyMax
     })
-    return reports.map(surveyedOf)
+    return reports.map(toSurveyed)
   })
-  const survey = Effect.flatMap(challenge, surveyed)
+  const survey = Effect.flatMap(challenge, surveyMembers)
   return CapabilityGate.of({
     ...(yield* makePins),
     checkNode,
     survey,
-    surveyOf: (keys) => surveyed(questionOf(keys)),
+    surveyOf: (keys) => surveyMembers(challengeFor(keys)),
     check: Effect.flatMap(survey, CapabilityRefusal.unlessAble)
   })
 })
 
-/** Who can read what a level brings, and by which pin it is known. */
+/** Checks that nodes can read the formats of a level, and collects their pins. */
 const makePins = Effect.gen(function* () {
   const applied = yield* AppliedState
   const csprng = yield* Csprng
   const { clusterId } = yield* Opening
   const ask = yield* makeAsk
   const latestApplied = yield* LatestConfiguration.makeApplied
-  /** Twice: a release that knows no pins does not understand the question for one, and is to say so. */
+  /** Asks twice, because a release without pins cannot decode a pin request but must report its formats. */
   const pinReport = Effect.fnUntraced(function* (node: Candidate, level: number) {
-    const asked = Effect.fnUntraced(function* (asksPin: boolean) {
-      const question = { ...drawnQuestion(csprng, clusterId, []), asksPin }
+    const sendChallenge = Effect.fnUntraced(function* (asksPin: boolean) {
+      const question = { ...createChallenge(csprng, clusterId, []), asksPin }
       const member = node.memberId === undefined ? undefined : { clusterId, id: node.memberId }
       return yield* Effect.match(ask(node, question), {
         onFailure: (detail) => Verdict.unreachable(node, detail),
         onSuccess: (answer) => Verdict.judgeLevel({ ...node, member }, answer, level)
       })
     })
-    const first = yield* asked(false)
-    return first.reason === undefined ? yield* asked(true) : first
+    const first = yield* sendChallenge(false)
+    return first.reason === undefined ? yield* sendChallenge(true) : first
   })
-  /** Of a member that may be down: a stolen KEK is replaced just then, which needs a level. */
+  /**
+   * Returns the recorded pin of an unreachable member, if that member is sure to support the level. Replacing
+   * a stolen KEK may need a higher level, and must work while a member is down.
+   */
   const knownPinOf = ({ pin }: Member, level: number): Pin | undefined =>
     applied.members.level >= Level.pinned && level <= Level.commonToPinned ? pin : undefined
   const pins = Effect.fnUntraced(function* (level: number) {
@@ -125,16 +127,16 @@ const makePins = Effect.gen(function* () {
       applied.members.byId.values(),
       Effect.fnUntraced(function* (member) {
         const report = yield* pinReport({ ...member, memberId: member.id }, level)
-        const isAway = report.reason?._tag === "Unreachable"
-        const known = isAway ? knownPinOf(member, level) : undefined
+        const isUnreachable = report.reason?._tag === "Unreachable"
+        const recordedPin = isUnreachable ? knownPinOf(member, level) : undefined
         const { id } = member
-        return known === undefined
+        return recordedPin === undefined
           ? { ...report, id, pin: report.answer?.pin }
-          : { ...report, id, pin: known, reason: undefined }
+          : { ...report, id, pin: recordedPin, reason: undefined }
       }),
-      { concurrency: askedMax }
+      { concurrency: concurrencyMax }
     )
-    yield* CapabilityRefusal.unlessAble(reports.map(surveyedOf))
+    yield* CapabilityRefusal.unlessAble(reports.map(toSurveyed))
     return new Map(reports.map(({ id, pin }) => [id, pin!]))
   })
   const pinOf = Effect.fnUntraced(function* (node: Candidate) {
@@ -146,7 +148,7 @@ const makePins = Effect.gen(function* () {
   return { pins, pinOf }
 })
 
-const drawnQuestion = (
+const createChallenge = (
   { bytes }: Csprng["Service"],
   clusterId: ClusterId,
   keys: Challenge["keys"]
@@ -156,13 +158,13 @@ const drawnQuestion = (
   ...{ clusterId, keys }
 })
 
-const surveyedOf = ({ answer, nodeName, reason }: Verdict.Report): Surveyed => ({
+const toSurveyed = ({ answer, nodeName, reason }: Verdict.Report): Surveyed => ({
   nodeName,
   softwareVersion: answer?.softwareVersion,
   reason
 })
 
-/** This node answers for itself; any other one in time. */
+/** Answers locally for this node, and sends the challenge to any other node with a time-out. */
 const makeAsk = Effect.gen(function* () {
   const capability = yield* Capability
   const challenges = yield* MemberChallenge
@@ -198,8 +200,8 @@ const makeJudge = Effect.gen(function* () {
     const writerId = WriterRegistry.writerIdOf(registry, node)
     const row = raft && writerId && WriterRegistry.rowOf(registry, { keyId: raft.id, writerId })
     const member = memberId === undefined ? undefined : { clusterId, id: memberId }
-    const asked = { nodeName, incarnation, member }
-    return Verdict.judge(asked, answer, { keyIds: keys.map((key) => key.id), proven, row })
+    const expected = { nodeName, incarnation, member }
+    return Verdict.judge(expected, answer, { keyIds: keys.map((key) => key.id), proven, row })
   })
 })
 

@@ -1,5 +1,5 @@
 /**
- * This node's own answer: what it is, its epoch, and what its keystore proves (SPEC §14).
+ * This node's answer to a capability challenge: its identity, its epoch and its key proofs (SPEC §14).
  *
  * Proof: `test/contracts/MemberChallenge.ts`, `test/e2e/CapabilityGate.test.ts`.
  */
@@ -16,38 +16,38 @@ import { Capability } from "../../services/encryption/Capability.ts"
 import { Keystore } from "../../services/encryption/Keystore.ts"
 import { NodeIdentity } from "../../services/storage/NodeIdentity.ts"
 
-/** What a node is that answers. */
-interface Answering extends WriterIdentity {
+/** The node that answers. */
+interface Responder extends WriterIdentity {
   readonly member: CapabilityAnswer["member"]
   readonly newestEpoch: Opening["Service"]["newestEpoch"]
-  /** `undefined` of a node that never has peers. */
+  /** Returns `undefined` for a node that never has peers. */
   readonly pin: () => Pin | undefined
 }
 
-/** Of a member, and of a node that is none yet. */
+/** Builds the service for a member, or for a node that is waiting to join. */
 export const answering = (
   keystore: Keystore["Service"],
-  { incarnation, member, newestEpoch, nodeName, pin }: Answering
+  { incarnation, member, newestEpoch, nodeName, pin }: Responder
 ): Capability["Service"] => ({
   answer: ({ asksPin, keys, requestId, ...question }) =>
     Effect.map(keystore.prove({ ...question, nodeName, incarnation }, keys), (proofs) => {
       const raft = keys.find(({ purpose }) => purpose === "raft")
       const { epoch, takenBy } = raft ? newestEpoch(raft.id) : noEpoch
-      const shown = asksPin === true ? pin() : undefined
+      const reportedPin = asksPin === true ? pin() : undefined
       return {
         ...{ requestId, nodeName, incarnation, member, epoch, proofs },
         encryption: keystore.encryption,
         epochTakenBy: takenBy,
         softwareVersion: version,
         formats: Formats.own,
-        ...(shown === undefined ? {} : { pin: shown })
+        ...(reportedPin === undefined ? {} : { pin: reportedPin })
       }
     })
 })
 
 const noEpoch = { epoch: 0, takenBy: undefined }
 
-/** Of a fresh directory that waits to be let in: it has never sealed anything. */
+/** Builds the service for a new data directory that is waiting to join. It has never sealed anything. */
 export const ofNewcomer = Effect.gen(function* () {
   const keystore = yield* Keystore
   const pin = yield* ownPin
@@ -55,9 +55,9 @@ export const ofNewcomer = Effect.gen(function* () {
     answering(keystore, { ...node, pin, member: undefined, newestEpoch: () => noEpoch })
 })
 
-/** That of its newest key, which its row is to have. */
-const ownPin = Effect.map(Effect.serviceOption(NodeIdentity), (found) => {
-  const identity = Option.getOrUndefined(found)
+/** Returns the pin of the node's newest key, which belongs in its member row. */
+const ownPin = Effect.map(Effect.serviceOption(NodeIdentity), (service) => {
+  const identity = Option.getOrUndefined(service)
   return () => identity?.sealing?.newestPin() ?? identity?.pin
 })
 

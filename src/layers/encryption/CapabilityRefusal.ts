@@ -1,5 +1,5 @@
 /**
- * What the capability gate refuses: every node that cannot take part, with its reason (SPEC §14).
+ * Turns a survey into the gate's error, which lists each node that cannot take part and why (SPEC §14).
  *
  * Proof: `test/layers/encryption/CapabilityGate.test.ts`.
  */

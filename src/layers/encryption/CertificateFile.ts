@@ -1,10 +1,10 @@
 /**
- * The certificate that a node's operator gives it, taken anew when its files change (SPEC §21): nobody has
- * to tell the node.
+ * The TLS certificate that the operator provides. The node reloads it automatically when its files change
+ * (SPEC §21).
  *
- * What must never happen: a certificate shown without its key, as between the two halves of a renewal; a
- * node that stops because one cannot be renewed. Proof: `test/layers/encryption/CertificateFile.test.ts`,
- * `test/e2e/Certificate.test.ts`.
+ * A certificate is never served without its matching key, even if only one file has been replaced so far. A
+ * failed reload never stops the node.
+ * Proof: `test/layers/encryption/CertificateFile.test.ts`, `test/e2e/Certificate.test.ts`.
  */
 import { createPrivateKey, X509Certificate } from "node:crypto"
 import * as Data from "effect/Data"
@@ -22,7 +22,7 @@ export interface Paths {
   readonly key: string
 }
 
-const cures = {
+const problems = {
   ...SecretFile.cures,
   unreadable: "it cannot be read",
   noCertificate: "it has no certificate as PEM, which begins with -----BEGIN CERTIFICATE-----",
@@ -30,29 +30,29 @@ const cures = {
   otherKey: "it is the key of another certificate"
 }
 
-/** Nothing is shown that was not shown before. */
+/** The certificate or its key cannot be used. A running node keeps serving the previous certificate. */
 export class CertificateUnusable extends Data.TaggedError("CertificateUnusable")<{
   readonly path: string
-  readonly reason: keyof typeof cures
+  readonly reason: keyof typeof problems
 }> {
   override get message() {
-    return `${this.path} cannot be used for TLS: ${cures[this.reason]}`
+    return `${this.path} cannot be used for TLS: ${problems[this.reason]}`
   }
 }
 
-/** Of a file; longer than a key, or a chain, that there is. */
+/** The size limit for either file. It exceeds any real key or chain. */
 const bytesMax = 64 * 1024
 
-/** How often the files are looked at. */
+/** The interval at which the files are checked for changes. */
 const watchMillis = 10_000
 
-/** Between what marks one certificate there is no dash. */
+/** The base64 between a certificate's markers never contains a dash. */
 const blocks = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g
 
 const textOf = (content: Buffer): string =>
   Result.getOrElse(SavedText.decode(content.subarray(0, bytesMax)), () => "")
 
-/** In memory that nobody clears: so it is with every key that is shown behind a handshake. */
+/** The key stays in memory that is never zeroed, like every key that is used in a TLS handshake. */
 const keyOf = (content: Buffer): Result.Result<PrivateKey, SecretFile.Unusable<"noKey">> =>
   Result.try({
     try: () => createPrivateKey(textOf(content)),
@@ -68,13 +68,13 @@ interface Chain {
 const noCertificate = { reason: "noCertificate" } as const
 
 const chainOf = (content: Buffer): Result.Result<Chain, typeof noCertificate> => {
-  const found = textOf(content).match(blocks)
-  if (found === null) return Result.fail(noCertificate)
+  const pems = textOf(content).match(blocks)
+  if (pems === null) return Result.fail(noCertificate)
   return Result.try({
     try: () => {
-      const all = found.map((pem) => new X509Certificate(pem))
+      const all = pems.map((pem) => new X509Certificate(pem))
       const endsAtMillis = Math.min(...all.map(({ validTo }) => Date.parse(validTo)))
-      return { chain: `${found.join("\n")}\n`, endsAtMillis, first: all[0]! }
+      return { chain: `${pems.join("\n")}\n`, endsAtMillis, first: all[0]! }
     },
     catch: () => noCertificate
   })
@@ -83,7 +83,7 @@ const chainOf = (content: Buffer): Result.Result<Chain, typeof noCertificate> =>
 const read = Effect.fnUntraced(function* (paths: Paths) {
   const unusable =
     (path: string) =>
-    ({ reason }: { readonly reason: keyof typeof cures }) =>
+    ({ reason }: { readonly reason: keyof typeof problems }) =>
       new CertificateUnusable({ path, reason })
   const { value } = yield* SecretFile.read(paths.certificate, bytesMax, chainOf, {
     isPublic: true
@@ -98,25 +98,25 @@ const read = Effect.fnUntraced(function* (paths: Paths) {
 
 const isSame = (a: Certificate, b: Certificate) => a.chain === b.chain && a.key.equals(b.key)
 
-/** Fails if it cannot be used now; later the last one that could be is kept. */
-const watched = Effect.fnUntraced(function* (paths: Paths) {
+/** Fails if the files are unusable at start-up. After that, it keeps the last usable certificate. */
+const watch = Effect.fnUntraced(function* (paths: Paths) {
   let current = yield* read(paths)
   let problem: string | undefined
-  const look = Effect.gen(function* () {
-    const found = yield* Effect.result(read(paths))
+  const reload = Effect.gen(function* () {
+    const result = yield* Effect.result(read(paths))
     const before = problem
-    problem = Result.isFailure(found) ? found.failure.message : undefined
+    problem = Result.isFailure(result) ? result.failure.message : undefined
     if (problem !== undefined && problem !== before) {
       yield* TelemetryLive.log({ _tag: "CertificateNotRenewed", problem })
     }
-    if (Result.isFailure(found) || isSame(found.success, current)) return
-    current = found.success
+    if (Result.isFailure(result) || isSame(result.success, current)) return
+    current = result.success
     const endsAt = new Date(current.endsAtMillis).toISOString()
     yield* TelemetryLive.log({ _tag: "CertificateRenewed", endsAt })
   })
-  yield* Effect.forkScoped(Effect.forever(Effect.andThen(Effect.sleep(watchMillis), look)))
+  yield* Effect.forkScoped(Effect.forever(Effect.andThen(Effect.sleep(watchMillis), reload)))
   return ServerCertificate.of({ current: () => current })
 })
 
 export const layer = (paths: Paths): Layer.Layer<ServerCertificate, CertificateUnusable> =>
-  Layer.effect(ServerCertificate, watched(paths))
+  Layer.effect(ServerCertificate, watch(paths))

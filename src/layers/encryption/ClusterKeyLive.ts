@@ -1,6 +1,6 @@
 /**
- * The key of the cluster, derived from its first storage DEK until it is renewed. Rotations of DEKs do not
- * change it, so the fingerprint in access files stays valid (SPEC §21).
+ * The cluster key, derived from the first storage data key until the cluster key is renewed. Rotating a data
+ * key does not change it, so the fingerprint in access files stays valid (SPEC §21).
  *
  * Proof: `test/layers/administration/AccessAdmin.test.ts`.
  */
@@ -20,30 +20,30 @@ const make = Effect.gen(function* () {
   const applied = yield* AppliedState
   const keystore = yield* Keystore
   const sidecar = yield* Sidecar
-  const made = new Map<KeyId, NodeKey.PrivateKey>()
+  const derivedKeys = new Map<KeyId, NodeKey.PrivateKey>()
   const hostNames = new Map<KeyId, string>()
-  const madeOf = (keyId: KeyId): NodeKey.PrivateKey | undefined => {
-    const known = made.get(keyId)
-    if (known !== undefined) return known
+  const deriveKey = (keyId: KeyId): NodeKey.PrivateKey | undefined => {
+    const cached = derivedKeys.get(keyId)
+    if (cached !== undefined) return cached
     const seed = keystore.get(keyId)?.derived(use).material.export()
     if (seed === undefined) return undefined
     const key = NodeKey.ofSeed(seed)
     seed.fill(0)
-    made.set(keyId, key)
+    derivedKeys.set(keyId, key)
     return key
   }
   const hostNameOf = (keyId: KeyId): string | undefined => {
-    const known = hostNames.get(keyId)
-    const key = known === undefined ? madeOf(keyId) : undefined
+    const cached = hostNames.get(keyId)
+    const key = cached === undefined ? deriveKey(keyId) : undefined
     if (key !== undefined) hostNames.set(keyId, NodeKey.hostNameOf(NodeKey.pinOf(key)))
     return hostNames.get(keyId)
   }
   return ClusterKey.of({
     current: () => {
       const keyId = ClusterKeyId.clusterKeyIdOf(applied.members, sidecar.state())
-      return keyId === undefined ? undefined : madeOf(keyId)
+      return keyId === undefined ? undefined : deriveKey(keyId)
     },
-    all: () => ClusterKeyId.storageKeysOf(sidecar.state()).flatMap(({ id }) => madeOf(id) ?? []),
+    all: () => ClusterKeyId.storageKeysOf(sidecar.state()).flatMap(({ id }) => deriveKey(id) ?? []),
     keyIdOf: (hostName) =>
       ClusterKeyId.storageKeysOf(sidecar.state()).find(({ id }) => hostNameOf(id) === hostName)?.id
   })

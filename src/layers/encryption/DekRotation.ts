@@ -1,11 +1,11 @@
 /**
- * Rotating a DEK on the leader: decided by `domain/encryption/Rotation`, drawn here, proposed in the
- * term in which it was decided (SPEC §18).
+ * Rotates a data key on the leader. `domain/encryption/Rotation` decides, and this module generates the key
+ * and proposes it in the term of that decision (SPEC §18).
  *
- * Asks no gate: whoever has DEKs has the KEK they are wrapped under (SPEC §17). What must never happen:
- * two rotations for one that was asked for. So the command names the DEK it replaces, and is stale once
- * that has happened; and whoever is not told what became of it is told that name. Proof:
- * `test/layers/encryption/DekRotation.test.ts`, `test/layers/encryption/DekRotationCluster.test.ts`.
+ * A rotation skips the capability gate, because every member with data keys has a KEK that opens them
+ * (SPEC §17). One request must never rotate twice. The command therefore names the key that it replaces, and
+ * is stale once that key is replaced. If the outcome is unknown, the error names that key for the retry.
+ * Proof: `test/layers/encryption/DekRotation.test.ts`, `test/layers/encryption/DekRotationCluster.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Command from "../../domain/encryption/Command.ts"
@@ -29,9 +29,9 @@ import { Sidecar } from "../../services/engine/Sidecar.ts"
 import { Coordinator } from "../../services/requests/Coordinator.ts"
 import * as LeadingTerm from "../administration/LeadingTerm.ts"
 
-/** Draws of an id that another key was given meanwhile, or for KEKs that were changed meanwhile. */
-const drawnTimesMax = 8
-const isDrawnAgain: ReadonlySet<string> = new Set(["KeyIdTaken", "WrappingChanged"])
+/** The retries with a new key, after another key took the id or the KEKs changed. */
+const retriesMax = 8
+const retryableOutcomes: ReadonlySet<string> = new Set(["KeyIdTaken", "WrappingChanged"])
 
 type Methods = Pick<EncryptionAdmin["Service"], "rotateDek" | "activeDek">
 
@@ -42,15 +42,15 @@ export const make = Effect.gen(function* () {
   const leading = yield* LeadingTerm.make
   const propose = yield* makePropose
 
-  const rotateDek: Methods["rotateDek"] = Effect.fnUntraced(function* ({ purpose, ...given }) {
+  const rotateDek: Methods["rotateDek"] = Effect.fnUntraced(function* ({ purpose, ...options }) {
     const term = yield* leading
     const state = sidecar.state()
-    const asked = { purpose, replaces: given.replaces ?? state.active[purpose] }
+    const request = { purpose, replaces: options.replaces ?? state.active[purpose] }
     const facts = { sidecar: state, isBarrierClosed: barrier.state().isClosed }
-    const decision = Rotation.decide(facts, asked)
+    const decision = Rotation.decide(facts, request)
     if (decision._tag === "Refused") return yield* Effect.fail(decision.refusal)
-    if (decision._tag === "AlreadyRotated") return answerOf(asked, decision, true)
-    return yield* propose(asked, term)
+    if (decision._tag === "AlreadyRotated") return answerOf(request, decision, true)
+    return yield* propose(request, term)
   })
   const activeDek: Methods["activeDek"] = (purpose) =>
     Effect.flatMap(engine.readIndex, () => {
@@ -62,49 +62,49 @@ export const make = Effect.gen(function* () {
   return { rotateDek, activeDek } satisfies Methods
 })
 
-/** Draws a DEK and proposes it; returns what applying it did. */
+/** Generates a data key, proposes it, and returns the result of applying it. */
 const makePropose = Effect.gen(function* () {
   const sidecar = yield* Sidecar
   const coordinator = yield* Coordinator
-  const drawn = yield* makeDrawn
-  const once = Effect.fnUntraced(function* (asked: Rotation.Asked, term: Term) {
-    const { body, keyId } = yield* drawn(asked)
+  const drawKey = yield* makeDrawn
+  const proposeOnce = Effect.fnUntraced(function* (request: Rotation.Asked, term: Term) {
+    const { body, keyId } = yield* drawKey(request)
     const outcome = yield* coordinator.administer(body, { term })
     return { keyId, outcome }
   })
-  return (asked: Rotation.Asked, term: Term): Effect.Effect<DekRotated, RotateFailure> =>
-    once(asked, term).pipe(
+  return (request: Rotation.Asked, term: Term): Effect.Effect<DekRotated, RotateFailure> =>
+    proposeOnce(request, term).pipe(
       Effect.repeat({
-        while: ({ outcome }) => isDrawnAgain.has(outcome._tag),
-        times: drawnTimesMax
+        while: ({ outcome }) => retryableOutcomes.has(outcome._tag),
+        times: retriesMax
       }),
       Effect.catchTags({
-        // Its entry may be on this disk, or on others': the next leader may commit it.
-        NodeStopped: ({ message }) => leftOpen(asked, message),
+        // The entry may be on this disk or on another member's, so the next leader may commit it.
+        NodeStopped: ({ message }) => failAsUnknown(request, message),
         ProposalTimedOut: ({ timeoutMillis }) =>
-          leftOpen(asked, `no answer within ${timeoutMillis} ms`)
+          failAsUnknown(request, `no answer within ${timeoutMillis} ms`)
       }),
       Effect.flatMap(({ keyId, outcome }) => {
         const state = sidecar.state()
         if (outcome._tag === "Applied") {
           const index = SidecarState.keyOf(state, keyId)?.createdIndex
           invariant(index !== undefined, "a DEK that has just been made active is known")
-          return Effect.succeed(answerOf(asked, { keyId, index }, false))
+          return Effect.succeed(answerOf(request, { keyId, index }, false))
         }
-        // What was decided before it was proposed is decided again from what is applied now.
-        const again = Rotation.decide({ sidecar: state, isBarrierClosed: false }, asked)
-        if (again._tag === "Refused") return Effect.fail(again.refusal)
+        // The state changed after the first decision, so decide again from the applied state.
+        const decision = Rotation.decide({ sidecar: state, isBarrierClosed: false }, request)
+        if (decision._tag === "Refused") return Effect.fail(decision.refusal)
         invariant(
-          again._tag === "AlreadyRotated",
+          decision._tag === "AlreadyRotated",
           `not rotated, though it could be: ${outcome._tag}`
         )
-        return Effect.succeed(answerOf(asked, again, true))
+        return Effect.succeed(answerOf(request, decision, true))
       })
     )
 })
 
-const leftOpen = (asked: Rotation.Asked, cause: string) =>
-  Effect.fail(new RotationOutcomeUnknown({ ...asked, cause }))
+const failAsUnknown = (request: Rotation.Asked, cause: string) =>
+  Effect.fail(new RotationOutcomeUnknown({ ...request, cause }))
 
 const answerOf = (
   { replaces: replacedKeyId }: Rotation.Asked,
@@ -112,19 +112,19 @@ const answerOf = (
   wasAlreadyRotated: boolean
 ): DekRotated => ({ keyId, index, replacedKeyId, wasAlreadyRotated })
 
-/** A new DEK, and the command that makes it the active one. */
+/** Generates a new data key, and the command that makes it active. */
 export const makeDrawn = Effect.gen(function* () {
   const sidecar = yield* Sidecar
   const keystore = yield* Keystore
   return ({ purpose, replaces }: Rotation.Asked) => {
     const { clusterId, keys, rewrappedIndex } = sidecar.state()
     const taken = new Set<KeyId>(keys.map(({ id }) => id))
-    const known = keys.find(({ id }) => id === replaces)
-    const beside = known === undefined ? {} : { beside: known.wrapped }
+    const replacedKey = keys.find(({ id }) => id === replaces)
+    const beside = replacedKey === undefined ? {} : { beside: replacedKey.wrapped }
     const since = rewrappedIndex === 0 ? {} : { since: rewrappedIndex }
-    return Effect.map(keystore.draw({ purpose, clusterId, taken, ...beside }), (drawn) => ({
-      keyId: drawn.keyId,
-      body: Command.encode({ _tag: "Rotate", ...since, purpose, replaces, ...drawn })
+    return Effect.map(keystore.draw({ purpose, clusterId, taken, ...beside }), (newKey) => ({
+      keyId: newKey.keyId,
+      body: Command.encode({ _tag: "Rotate", ...since, purpose, replaces, ...newKey })
     }))
   }
 })

@@ -1,8 +1,8 @@
 /**
- * Phase 0 → 1, and the status of encryption on this node (SPEC §2, §4).
+ * Enables the storage envelope (phase 0 → 1), and reports this node's encryption status (SPEC §2, §4).
  *
- * Asked of the leader only, and proposed in the term in which it was asked. What must never happen: two
- * sets of DEKs. The state machine refuses a second bootstrap, so two callers cannot make one.
+ * Only the leader accepts the request, and it proposes in the term in which the request arrived. A cluster
+ * never gets two sets of data keys, even with two callers: the state machine rejects a second bootstrap.
  * Proof: `test/layers/encryption/EncryptionAdmin.test.ts`, `EncryptionAdminLeader.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -37,7 +37,7 @@ import * as LeadingTerm from "../administration/LeadingTerm.ts"
 import * as DekRotation from "./DekRotation.ts"
 import * as SlotChange from "./SlotChange.ts"
 
-/** Rotations that may overtake one call. */
+/** The number of concurrent rotations that one call tolerates. */
 const staleTimesMax = 8
 
 const make = Effect.gen(function* () {
@@ -51,7 +51,7 @@ const make = Effect.gen(function* () {
   const turns = yield* AdministrationTurn
   const { begin } = yield* Resealing
 
-  /** A rotation that came between makes it stale: then it is proposed for the new key. */
+  /** A concurrent rotation makes the command stale. It is then proposed again with the new key. */
   const propose = (term: Term, turn: Turn) =>
     Effect.suspend(() => {
       const storageKeyId = sidecar.state().active.storage
@@ -59,8 +59,8 @@ const make = Effect.gen(function* () {
       return coordinator.administer(body, { term, keep: turn.keep })
     }).pipe(Effect.repeat({ while: ({ _tag }) => _tag === "Stale", times: staleTimesMax }))
 
-  /** Everything in the term it began in: the gate has asked the members of no other leader. */
-  const enabledIn = Effect.fnUntraced(function* (turn: Turn) {
+  /** Runs within one term, because another leader could add a member that the gate has not checked. */
+  const enableInTurn = Effect.fnUntraced(function* (turn: Turn) {
     const term = yield* leading
     const before = sidecar.state().storageEnvelopeIndex
     if (before !== 0) return { index: before, wasAlreadyActive: true }
@@ -75,17 +75,19 @@ const make = Effect.gen(function* () {
     ...rotation,
     ...(yield* SlotChange.make(rotation)),
     rewrite: begin,
-    // Before the turn too: whoever does not lead has no say in whose it is.
+    // Check leadership before taking the turn too, because only the leader may grant or deny a turn.
     enableStorageEnvelope: Effect.andThen(
       leading,
-      Effect.acquireUseRelease(turns.take("encryption"), enabledIn, ({ end }) => Effect.sync(end))
+      Effect.acquireUseRelease(turns.take("encryption"), enableInTurn, ({ end }) =>
+        Effect.sync(end)
+      )
     ),
     status,
     readStatus: Effect.sync(status)
   })
 })
 
-/** Draws both DEKs and proposes them; a bootstrap that came first wins. */
+/** Generates both data keys and proposes them. If another bootstrap is applied first, it wins. */
 const makeBootstrap = Effect.gen(function* () {
   const applied = yield* AppliedState
   const sidecar = yield* Sidecar
@@ -144,14 +146,14 @@ const makeStatus = Effect.gen(function* () {
         const row = { id, purpose, isActive, createdIndex, ageEntries }
         return {
           ...row,
-          ...known({ sealCount, isExposed, createdMillis: applied.keyDates?.get(id) })
+          ...definedFields({ sealCount, isExposed, createdMillis: applied.keyDates?.get(id) })
         }
       }),
       storageEnvelopeIndex: state.storageEnvelopeIndex,
       cutoverIndex: state.raftEnvelopeCutoverIndex,
       isBarrierClosed: barrier.state().isClosed,
       isWrapFlagSet: wrapFlag.isSet(),
-      ...known({
+      ...definedFields({
         barrierClosedMillis: barrier.closedMillis(),
         writerId,
         localEpoch: opening.currentEpoch(active.raft),
@@ -165,7 +167,7 @@ const makeStatus = Effect.gen(function* () {
   }
 })
 
-/** Which KEKs open the DEKs, as far as the keystore knows. */
+/** Reports which KEKs open the data keys, as far as the keystore knows. */
 const makeSlots = Effect.gen(function* () {
   const engine = yield* RaftEngine
   const { slots } = yield* Keystore
@@ -179,16 +181,16 @@ const makeSlots = Effect.gen(function* () {
       const [first] = keys
       if (slots === undefined || first === undefined) return undefined
       const own = slots.own(first.wrapped)?.name
-      // Its own key is sealed for these KEKs too.
+      // The node's own key must also be sealed for these KEKs.
       const isOwnKeyPast = identity?.sealing?.isSealedFor(first.wrapped) ?? true
       const isPast = engine.status().firstIndex > index && isOwnKeyPast
-      return { slots: slots.of(first.wrapped).slots, index, isPast, ...known({ own }) }
+      return { slots: slots.of(first.wrapped).slots, index, isPast, ...definedFields({ own }) }
     }
   }
 })
 
-/** What is not known is absent. */
-const known = <Fields extends object>(fields: Fields) =>
+/** Omits the fields whose value is `undefined`. */
+const definedFields = <Fields extends object>(fields: Fields) =>
   Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined)) as {
     readonly [Name in keyof Fields]?: Exclude<Fields[Name], undefined>
   }

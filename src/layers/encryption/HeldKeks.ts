@@ -1,8 +1,8 @@
 /**
- * The KEKs that the source of a node has given, and what they open (SPEC §4).
+ * The KEKs that a node has loaded from its KEK source, and the data keys that they unwrap (SPEC §4).
  *
- * The source is asked at start, and again when there is a key that none of them opens: what is there may have
- * been replaced since. Proof: `test/layers/encryption/HeldKeks.test.ts`.
+ * The source is read at start-up. It is read again when no held KEK opens a key, because the KEK in the
+ * source may have been replaced. Proof: `test/layers/encryption/HeldKeks.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
@@ -14,7 +14,7 @@ import * as SlottedDek from "../../domain/encryption/SlottedDek.ts"
 import type { KeyId } from "../../domain/Ids.ts"
 import type { KekProvider } from "../../services/encryption/KekProvider.ts"
 
-/** Beside the first one, which stays: without slots it is the KEK of the cluster. */
+/** The KEKs held besides the start-up KEK, which is always kept: without slots, it is the cluster's KEK. */
 const laterMax = 3
 
 export interface Unwrapped {
@@ -23,28 +23,28 @@ export interface Unwrapped {
 }
 
 export interface HeldKeks {
-  /** The newest first, the one of the start last; none if the source had none then. */
+  /** Returns the KEKs, newest first and the start-up KEK last. Empty if the node started without a KEK. */
   readonly all: () => ReadonlyArray<KeyEncryptionKey>
   readonly unwrap: (rows: ReadonlyArray<AskedKey>) => Effect.Effect<Unwrapped>
   /**
-   * Those that open this wrapped key. The source is asked again if nodes can start with a KEK that is not
-   * held: while a KEK is replaced, the new one may be there already.
+   * Returns the KEKs that open this wrapped key. Reads the source again if a `node` slot has a KEK that is
+   * not held, because during a KEK rotation the source may already have the new KEK.
    */
   readonly opening: (wrapped: Uint8Array) => Effect.Effect<ReadonlyArray<KeyEncryptionKey>>
 }
 
 export const make = Effect.fnUntraced(function* (provider: KekProvider["Service"]) {
-  const first = yield* loaded(provider)
-  const begun = first === undefined ? [] : [first]
-  let keks = begun
+  const first = yield* loadKek(provider)
+  const initialKeks = first === undefined ? [] : [first]
+  let keks = initialKeks
 
-  /** Those that are there stay in any case. */
-  const askAgain = Effect.map(
-    Effect.orElseSucceed(loaded(provider), () => undefined),
-    (found) => {
-      if (found === undefined || keks.some((known) => known.slotKey === found.slotKey)) return
-      const later = keks.slice(0, keks.length - begun.length)
-      keks = [found, ...later].slice(0, laterMax).concat(begun)
+  /** Reads the source again. If that fails, the held KEKs stay as they are. */
+  const reload = Effect.map(
+    Effect.orElseSucceed(loadKek(provider), () => undefined),
+    (kek) => {
+      if (kek === undefined || keks.some((other) => other.slotKey === kek.slotKey)) return
+      const later = keks.slice(0, keks.length - initialKeks.length)
+      keks = [kek, ...later].slice(0, laterMax).concat(initialKeks)
     }
   )
   const held: HeldKeks = {
@@ -52,26 +52,26 @@ export const make = Effect.fnUntraced(function* (provider: KekProvider["Service"
     opening: (wrapped) =>
       Effect.gen(function* () {
         const slots = SlottedDek.read(wrapped)?.slots
-        if (slots === undefined) return begun
+        if (slots === undefined) return initialKeks
         const isHeld = ({ publicKey }: KeySlot) => keks.some(({ slotKey }) => slotKey === publicKey)
         const isComplete = slots.every((slot) => slot.kind === "recovery" || isHeld(slot))
-        if (!isComplete && keks.length > 0) yield* askAgain
+        if (!isComplete && keks.length > 0) yield* reload
         return keks.filter(({ slotKey }) => slots.some(({ publicKey }) => publicKey === slotKey))
       }),
     unwrap: (rows) =>
       Effect.suspend(() => {
-        const tried = keks
-        const found = unwrapAll(tried, rows)
-        if (found.mismatched.length === 0 || tried.length === 0) return Effect.succeed(found)
-        // Somebody else who asks at the same time may have been given the new one.
-        return Effect.map(askAgain, () => (keks === tried ? found : unwrapAll(keks, rows)))
+        const triedKeks = keks
+        const result = unwrapAll(triedKeks, rows)
+        if (result.mismatched.length === 0 || triedKeks.length === 0) return Effect.succeed(result)
+        // Compare the lists, because a concurrent caller may have loaded the new KEK.
+        return Effect.map(reload, () => (keks === triedKeks ? result : unwrapAll(keks, rows)))
       })
   }
   return held
 })
 
-/** What a `KeyEncryptionKey` refuses while a provider makes it is a failure of that provider. */
-const loaded = ({ load, source }: KekProvider["Service"]) =>
+/** Loads the KEK. An error thrown by the `KeyEncryptionKey` constructor becomes the provider's failure. */
+const loadKek = ({ load, source }: KekProvider["Service"]) =>
   Effect.catchDefect(load, (defect) =>
     defect instanceof KekUnavailable
       ? Effect.fail(new KekUnavailable({ ...defect, source }))
@@ -85,14 +85,17 @@ function unwrapAll(
   const mismatched: Array<KeyId> = []
   const unwrapped: Array<DataKey> = []
   for (const identity of rows) {
-    const key = openedBy(keks, identity)
+    const key = unwrapWithAny(keks, identity)
     if (key === undefined) mismatched.push(identity.id)
     else unwrapped.push(key)
   }
   return { mismatched, unwrapped }
 }
 
-function openedBy(keks: ReadonlyArray<KeyEncryptionKey>, identity: AskedKey): DataKey | undefined {
+function unwrapWithAny(
+  keks: ReadonlyArray<KeyEncryptionKey>,
+  identity: AskedKey
+): DataKey | undefined {
   for (const kek of keks) {
     const key = SlottedDek.unwrap({ kek, identity }, identity.wrapped)
     if (Result.isSuccess(key)) return key.success

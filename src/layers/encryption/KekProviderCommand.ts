@@ -1,10 +1,10 @@
 /**
- * The KEK from a command of the local configuration that prints it (SPEC §4): so whatever keeps keys, and has
- * a program of its own, can be the custodian.
+ * Loads the KEK from the output of a locally configured command (SPEC §4). Any key manager that has a
+ * command-line tool can therefore hold the KEK.
  *
- * What must never happen: a command that anybody but who configures this machine has written; a wait without
- * an end; a process that is left behind; a byte of the KEK in an error. What the command complains of goes to
- * stderr as it is. Proof: `test/layers/encryption/KekProviderCommand.test.ts`.
+ * The command must come only from this machine's configuration. It has a time-out, and its processes are
+ * killed when that expires. An error never contains bytes of the KEK. The command's stderr is passed through
+ * unchanged. Proof: `test/layers/encryption/KekProviderCommand.test.ts`.
  */
 import { spawn } from "node:child_process"
 import * as Effect from "effect/Effect"
@@ -17,11 +17,11 @@ import { KekProvider } from "../../services/encryption/KekProvider.ts"
 import * as RunningClock from "../RunningClock.ts"
 
 export interface Options {
-  /** For `/bin/sh -c`. */
+  /** The command line, run with `/bin/sh -c`. */
   readonly command: string
-  /** After that it is ended; 30 s. */
+  /** The command is killed after this time. The default is 30 s. */
   readonly timeoutMillis?: number
-  /** Of the command; that of this process if left out. */
+  /** The command's environment. The default is the environment of this process. */
   readonly environment?: NodeJS.ProcessEnv
 }
 
@@ -29,21 +29,21 @@ type Unusable = Pick<KekUnavailable, "reason" | "detail">
 
 const defaultTimeoutMillis = 30_000
 
-/** What it prints; one byte more than a KEK has is enough to see that it is none. */
-const printed = ({
+/** Returns the command's stdout. It keeps one byte more than the longest KEK text, to detect excess. */
+const runCommand = ({
   command,
   environment = process.env
 }: Options): Effect.Effect<Buffer, Unusable> =>
   Effect.callback((resume) => {
     const content = Buffer.allocUnsafeSlow(KekContent.bytesMax + 1)
     let length = 0
-    // A group of its own: what the shell has begun ends with it.
+    // The command gets its own process group, so that killing the group also kills the shell's children.
     const child = spawn("/bin/sh", ["-c", command], {
       stdio: ["ignore", "pipe", "inherit"],
       detached: true,
       env: environment
     })
-    const failed = (detail: string) => {
+    const fail = (detail: string) => {
       content.fill(0)
       resume(Effect.fail({ reason: "unreachable", detail }))
     }
@@ -51,10 +51,10 @@ const printed = ({
       length += piece.copy(content, length)
       piece.fill(0)
     })
-    child.once("error", ({ message }) => failed(message))
+    child.once("error", ({ message }) => fail(message))
     child.once("close", (code, signal) => {
       if (code === 0) resume(Effect.succeed(content.subarray(0, length)))
-      else failed(code === null ? `it was ended by ${signal}` : `it ended with code ${code}`)
+      else fail(code === null ? `it was ended by ${signal}` : `it ended with code ${code}`)
     })
     return Effect.sync(() => {
       content.fill(0)
@@ -66,14 +66,14 @@ const killGroup = (pid: number) => {
   try {
     process.kill(-pid, "SIGKILL")
   } catch {
-    // It has ended meanwhile.
+    // The group has already exited.
   }
 }
 
-const decoded = (content: Buffer): Result.Result<KeyEncryptionKey, Unusable> => {
-  const read = KekContent.decode(content)
+const decodeKek = (content: Buffer): Result.Result<KeyEncryptionKey, Unusable> => {
+  const result = KekContent.decode(content)
   content.fill(0)
-  return Result.map(read, (bytes) => new KeyEncryptionKey(bytes))
+  return Result.map(result, (bytes) => new KeyEncryptionKey(bytes))
 }
 
 export const layer = (options: Options): Layer.Layer<KekProvider> => {
@@ -82,13 +82,13 @@ export const layer = (options: Options): Layer.Layer<KekProvider> => {
   const timedOut: Unusable = { reason: "unreachable", detail: `no answer in ${timeoutMillis} ms` }
   return Layer.succeed(KekProvider, {
     source,
-    load: printed(options).pipe(
+    load: runCommand(options).pipe(
       (answer) =>
         RunningClock.timeoutOrElse(answer, {
           duration: timeoutMillis,
           orElse: () => Effect.fail(timedOut)
         }),
-      Effect.flatMap((content) => Effect.fromResult(decoded(content))),
+      Effect.flatMap((content) => Effect.fromResult(decodeKek(content))),
       Effect.mapError((problem) => new KekUnavailable({ source, ...problem }))
     )
   })

@@ -1,9 +1,9 @@
 /**
- * The KEK from an environment variable, as text: for tests and CI only (SPEC §4).
+ * Loads the KEK as text from an environment variable. Use it only for tests and CI (SPEC §4).
  *
- * The variable is deleted once it was read, so that no child process inherits it. The text it held
- * stays in this process's memory until the runtime collects it, and on Linux in `/proc/PID/environ`:
- * that is why a file is the way for everything else. Proof: `KekProviderEnvironment.test.ts`.
+ * The variable is deleted after it is read, so that no child process inherits it. Its text stays in this
+ * process's memory until the runtime collects it, and on Linux it stays in `/proc/PID/environ`. Use a file
+ * everywhere else. Proof: `KekProviderEnvironment.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -17,7 +17,7 @@ type Unusable = Pick<KekUnavailable, "reason" | "detail">
 
 export interface Options {
   readonly variable: string
-  /** The environment of this process if left out. */
+  /** The default is the environment of this process. */
   readonly environment?: NodeJS.ProcessEnv
 }
 
@@ -30,12 +30,12 @@ function readVariable({
   if (text === undefined) return Result.fail({ reason: "missing" })
   const content = Buffer.allocUnsafeSlow(Buffer.byteLength(text))
   content.write(text)
-  const read = KekContent.decodeText(content)
+  const result = KekContent.decodeText(content)
   content.fill(0)
-  return Result.map(read, (bytes) => new KeyEncryptionKey(bytes))
+  return Result.map(result, (bytes) => new KeyEncryptionKey(bytes))
 }
 
-/** Reading it is once only: a second load finds the variable gone. */
+/** The KEK can be loaded only once, because the first load deletes the variable. */
 export const layer = (options: Options): Layer.Layer<KekProvider> => {
   const source = `environment variable ${options.variable}`
   return Layer.succeed(KekProvider, {

@@ -1,9 +1,9 @@
 /**
- * The KEK from a file (SPEC §4): 32 bytes, or their text.
+ * Loads the KEK from a file that holds 32 raw bytes or their text encoding (SPEC §4).
  *
- * Its group may read it, because that is how systemd and Kubernetes hand a secret to a service: an access
- * list for one user shows in the mode as rights of the group. The log says so. What must never happen: a
- * KEK accepted from a file that everybody can read, or that others can replace; key bytes left in a buffer.
+ * The file may be group-readable, because systemd and Kubernetes pass secrets to a service that way: an ACL
+ * for one user appears in the mode as group permissions. The node logs an event in that case. A file that is
+ * world-readable, or writable by anyone but its owner, is rejected. No key bytes are left in a buffer.
  * Proof: `test/layers/encryption/KekProvider.test.ts`.
  */
 import * as Config from "effect/Config"
@@ -42,7 +42,7 @@ export const layer = ({ path }: { readonly path: string }): Layer.Layer<KekProvi
   return Layer.succeed(KekProvider, { source, load })
 }
 
-/** The same, with a path that is read from the configuration: `{ path: Config.String("KEK_FILE") }`. */
+/** Like {@link layer}, but reads the path from the configuration: `{ path: Config.String("KEK_FILE") }`. */
 export const layerConfig = (
   options: Config.Wrap<{ readonly path: string }>
 ): Layer.Layer<KekProvider, Config.ConfigError> =>

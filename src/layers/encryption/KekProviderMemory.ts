@@ -1,8 +1,7 @@
 /**
- * A KEK from memory, for tests and embedders.
+ * Provides a KEK from memory, for tests and embedders.
  *
- * What must never happen: a byte of the key in an error. Proof:
- * `test/layers/encryption/KekProviderMemory.test.ts`.
+ * An error never contains bytes of the key. Proof: `test/layers/encryption/KekProviderMemory.test.ts`.
  */
 import * as Config from "effect/Config"
 import * as Effect from "effect/Effect"
@@ -14,19 +13,19 @@ import { KekUnavailable } from "../../domain/encryption/Errors.ts"
 import * as KekContent from "../../domain/encryption/KekContent.ts"
 import { KekProvider } from "../../services/encryption/KekProvider.ts"
 
-/** 32 bytes, as they are or redacted; or their redacted text in hexadecimal or base64. */
+/** The KEK as 32 bytes, optionally redacted, or as redacted hexadecimal or base64 text. */
 export interface Options {
   readonly bytes: Uint8Array | Redacted.Redacted<Uint8Array | string>
 }
 
-/** Copies the 32 bytes each time; the caller zeroes its own. `load` fails of another number of them. */
+/** Copies the bytes on each load, so the caller must zero the original. `load` fails on a wrong length. */
 export const layer = ({ bytes }: Options): Layer.Layer<KekProvider> =>
   Layer.succeed(KekProvider, {
     source,
     load: Effect.suspend(() => Effect.fromResult(keyOf(bytes)))
   })
 
-/** The same, with a key that is read from the configuration: `{ bytes: Config.Redacted("KEK") }`. */
+/** Like {@link layer}, but reads the key from the configuration: `{ bytes: Config.Redacted("KEK") }`. */
 export const layerConfig = (options: {
   readonly bytes: Config.Config<Redacted.Redacted<Uint8Array | string>>
 }): Layer.Layer<KekProvider, Config.ConfigError> =>
@@ -34,30 +33,30 @@ export const layerConfig = (options: {
 
 const source = "memory"
 
-const refused = (problem: Pick<KekUnavailable, "reason" | "detail">) =>
+const refuse = (problem: Pick<KekUnavailable, "reason" | "detail">) =>
   Result.fail(new KekUnavailable({ source, ...problem }))
 
-function keyOf(given: Options["bytes"]): Result.Result<KeyEncryptionKey, KekUnavailable> {
-  if (!Redacted.isRedacted(given)) return ofBytes(given)
-  const held = Result.try(() => Redacted.value(given))
-  if (Result.isFailure(held)) return refused({ reason: "missing", detail: "it has been wiped" })
-  return typeof held.success === "string" ? ofText(held.success) : ofBytes(held.success)
+function keyOf(input: Options["bytes"]): Result.Result<KeyEncryptionKey, KekUnavailable> {
+  if (!Redacted.isRedacted(input)) return fromBytes(input)
+  const value = Result.try(() => Redacted.value(input))
+  if (Result.isFailure(value)) return refuse({ reason: "missing", detail: "it has been wiped" })
+  return typeof value.success === "string" ? fromText(value.success) : fromBytes(value.success)
 }
 
-function ofBytes(bytes: Uint8Array): Result.Result<KeyEncryptionKey, KekUnavailable> {
+function fromBytes(bytes: Uint8Array): Result.Result<KeyEncryptionKey, KekUnavailable> {
   const { length } = bytes
-  if (length !== keyBytes) return refused({ reason: "wrongSize", detail: `${length} bytes` })
+  if (length !== keyBytes) return refuse({ reason: "wrongSize", detail: `${length} bytes` })
   const copy = Buffer.allocUnsafeSlow(length)
   copy.set(bytes)
   return Result.succeed(new KeyEncryptionKey(copy))
 }
 
-function ofText(text: string): Result.Result<KeyEncryptionKey, KekUnavailable> {
+function fromText(text: string): Result.Result<KeyEncryptionKey, KekUnavailable> {
   const content = Buffer.allocUnsafeSlow(Buffer.byteLength(text))
   content.write(text)
-  const read = KekContent.decodeText(content)
+  const result = KekContent.decodeText(content)
   content.fill(0)
-  return Result.isSuccess(read)
-    ? Result.succeed(new KeyEncryptionKey(read.success))
-    : refused(read.failure)
+  return Result.isSuccess(result)
+    ? Result.succeed(new KeyEncryptionKey(result.success))
+    : refuse(result.failure)
 }

@@ -1,4 +1,4 @@
-/** No KEK: the node serves plaintext, and refuses to start on encrypted state. */
+/** Provides no KEK. The node serves plaintext, and refuses to start on an encrypted state. */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { KekProvider } from "../../services/encryption/KekProvider.ts"

@@ -1,7 +1,8 @@
 /**
- * The KEK from hardware: what a key in a PKCS#11 token makes, which never leaves it (SPEC §4).
+ * Derives the KEK from a key that never leaves its PKCS#11 hardware token (SPEC §4).
  *
- * The token is asked once, when the node starts. Proof: `test/layers/encryption/KekProviderPkcs11.test.ts`.
+ * The node uses the token when it starts, and again only while the cluster's KEKs are being changed.
+ * Proof: `test/layers/encryption/KekProviderPkcs11.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -10,7 +11,7 @@ import type { Pkcs11Key } from "../../domain/encryption/Pkcs11Uri.ts"
 import { KekProvider } from "../../services/encryption/KekProvider.ts"
 import * as Pkcs11Token from "./Pkcs11Token.ts"
 
-/** Needs the package `pkcs11js`, and the library that the maker of the token gives. */
+/** Requires the package `pkcs11js` and the token vendor's library. */
 export const layer = (key: Pkcs11Key): Layer.Layer<KekProvider> =>
   Layer.succeed(KekProvider, {
     source: Pkcs11Token.sourceOf(key),

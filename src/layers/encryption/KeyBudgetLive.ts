@@ -1,10 +1,10 @@
 /**
- * The leader replaces an active DEK by itself before it has sealed too much, or is too old, and notes when
- * keys were created (SPEC §6, §18).
+ * On the leader, rotates an active data key automatically when it reaches its usage or age limit, and records
+ * when keys were created (SPEC §6, §18).
  *
- * It names the DEK, as an operator's rotation does: of two leaders, or an operator beside, one rotates. What
- * must never happen: a node that stops because a key could not be drawn. Proof:
- * `test/layers/encryption/KeyBudget.test.ts`.
+ * The rotation names the key that it replaces, as an operator's rotation does. If two leaders, or a leader
+ * and an operator, try at once, only one rotation happens. A failure to generate a key never stops the node.
+ * Proof: `test/layers/encryption/KeyBudget.test.ts`.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -18,7 +18,7 @@ import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { Coordinator } from "../../services/requests/Coordinator.ts"
 import * as DekRotation from "./DekRotation.ts"
 
-const lookMillis = 60_000
+const checkIntervalMillis = 60_000
 
 const make = Effect.gen(function* () {
   const applied = yield* AppliedState
@@ -37,12 +37,12 @@ const make = Effect.gen(function* () {
       ? Effect.void
       : coordinator.dateKeys({ keyIds, createdMillis: clock.currentTimeMillisUnsafe() }, { term })
   }
-  let isWarned = false
-  const look = Effect.gen(function* () {
+  let hasWarned = false
+  const check = Effect.gen(function* () {
     const intake = engine.intake()
     if (intake._tag === "Shut") return
-    if (keyAgeMaxMillis > 0 && !isWarned && applied.members.level < Level.datedKeys) {
-      isWarned = true
+    if (keyAgeMaxMillis > 0 && !hasWarned && applied.members.level < Level.datedKeys) {
+      hasWarned = true
       yield* Effect.logWarning(
         `keys are not replaced by their age: the cluster is at level ${applied.members.level}, and keys have dates from level ${Level.datedKeys} on`
       )
@@ -58,9 +58,13 @@ const make = Effect.gen(function* () {
       if (isOld || count >= keySealsMax) yield* rotateDek({ purpose, replaces })
     }
   })
-  // The next look makes it good.
-  const patient = Effect.catch(look, (cause) => Effect.logWarning("a key was not rotated", cause))
-  yield* Effect.forkScoped(Effect.forever(Effect.andThen(Effect.sleep(lookMillis), patient)))
+  // A failure is only logged, because the next check retries.
+  const checkOrWarn = Effect.catch(check, (cause) =>
+    Effect.logWarning("a key was not rotated", cause)
+  )
+  yield* Effect.forkScoped(
+    Effect.forever(Effect.andThen(Effect.sleep(checkIntervalMillis), checkOrWarn))
+  )
 })
 
 export const layer = Layer.effectDiscard(make)

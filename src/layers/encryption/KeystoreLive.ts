@@ -1,8 +1,8 @@
 /**
- * The keystore: DEKs unwrapped by the KEK, in a map of this process (SPEC §4).
+ * The keystore: an in-memory map of the data keys that the KEK has unwrapped (SPEC §4).
  *
- * What must never happen: a DEK kept that did not unwrap under its own identity, or bytes of one that
- * outlive their wrapping. Proof: `test/layers/encryption/Keystore.test.ts`.
+ * A data key is kept only if it unwrapped under its own identity. The bytes of a newly generated key are not
+ * kept after it is wrapped. Proof: `test/layers/encryption/Keystore.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -34,18 +34,20 @@ const make = Effect.gen(function* () {
   yield* Effect.addFinalizer(() => Effect.sync(() => keys.clear()))
   const noKek = new KekUnavailable({ source: provider.source, reason: "notConfigured", ...owner })
 
-  /** Held, or unwrapped for this once. */
-  const usable = (asked: ReadonlyArray<AskedKey>): Effect.Effect<ReadonlyArray<DataKey>> => {
-    const held = asked.flatMap(({ id, purpose }) => {
+  /** Returns the requested keys that the keystore holds or can unwrap. Newly unwrapped keys are not kept. */
+  const usableKeys = (
+    requested: ReadonlyArray<AskedKey>
+  ): Effect.Effect<ReadonlyArray<DataKey>> => {
+    const held = requested.flatMap(({ id, purpose }) => {
       const key = keys.get(id)
       return key?.purpose === purpose ? [key] : []
     })
-    const others = asked.filter(({ id }) => !keys.has(id))
+    const others = requested.filter(({ id }) => !keys.has(id))
     if (others.length === 0) return Effect.succeed(held)
     return Effect.map(keks.unwrap(others), ({ unwrapped }) => [...held, ...unwrapped])
   }
   const draw = yield* makeDraw
-  const drawn = ({ beside, ...drawing }: Drawing) =>
+  const drawWrapped = ({ beside, ...drawing }: Drawing) =>
     Effect.suspend((): Effect.Effect<FileKey, KekUnavailable> => {
       const first = keks.all().at(-1)
       if (first === undefined) return Effect.fail(noKek)
@@ -71,30 +73,30 @@ const make = Effect.gen(function* () {
       }),
     forget: (keyId) => void keys.delete(keyId),
     slots: KeystoreSlots.make({ keks: keks.all, held: (id) => keys.get(id), draw }),
-    prove: (subject, asked) =>
-      Effect.map(usable(asked), (found) =>
-        found.map((key) => ({ keyId: key.id, proof: Proof.prove(key, subject) }))
+    prove: (subject, requested) =>
+      Effect.map(usableKeys(requested), (dataKeys) =>
+        dataKeys.map((key) => ({ keyId: key.id, proof: Proof.prove(key, subject) }))
       ),
-    proven: (subject, asked, proofs) =>
-      Effect.map(usable(asked), (found) => {
-        const isRight = (key: DataKey) =>
+    proven: (subject, requested, proofs) =>
+      Effect.map(usableKeys(requested), (dataKeys) => {
+        const isProven = (key: DataKey) =>
           proofs.some(({ keyId, proof }) => keyId === key.id && Proof.isProof(key, subject, proof))
-        return new Set(found.filter(isRight).map(({ id }) => id))
+        return new Set(dataKeys.filter(isProven).map(({ id }) => id))
       }),
     drawFileKey: (clusterId, beside) =>
-      drawn({ purpose: "storage", clusterId, taken: new Set(), ...(beside && { beside }) }),
+      drawWrapped({ purpose: "storage", clusterId, taken: new Set(), ...(beside && { beside }) }),
     proveFile: (provable, wrapped) =>
-      Effect.map(keks.opening(wrapped), (opening) =>
-        opening.map((kek) => SnapshotProof.prove(SnapshotProof.keyOf(kek), provable))
+      Effect.map(keks.opening(wrapped), (openingKeks) =>
+        openingKeks.map((kek) => SnapshotProof.prove(SnapshotProof.keyOf(kek), provable))
       ),
     draw: (options) =>
-      Effect.map(drawn(options), ({ key, wrapped }) => ({ keyId: key.id, wrapped }))
+      Effect.map(drawWrapped(options), ({ key, wrapped }) => ({ keyId: key.id, wrapped }))
   })
 })
 
 type Drawing = Parameters<Keystore["Service"]["draw"]>[0]
 
-/** Its id is never 0, and never one that is known already (SPEC §4). */
+/** Generates a data key whose id is neither 0 nor already taken (SPEC §4). */
 const makeDraw = Effect.map(
   Csprng,
   ({ bytes }) =>
@@ -116,5 +118,5 @@ const makeDraw = Effect.map(
     }
 )
 
-/** Fails with `KekUnavailable` if the KEK's source is there and cannot be used. */
+/** Fails with `KekUnavailable` if a KEK source is configured but unusable. */
 export const layer = Layer.effect(Keystore, make)

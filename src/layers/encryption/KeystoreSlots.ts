@@ -1,8 +1,8 @@
 /**
- * Which KEKs open the DEKs of a cluster, as {@link KeystoreLive} wraps them (SPEC §4).
+ * The slot operations of {@link KeystoreLive}: which KEKs open the data keys of a cluster (SPEC §4).
  *
- * What must never happen: a DEK that is wrapped for a slot and that its KEK does not open. Proof:
- * `test/layers/encryption/SlotChange.test.ts`.
+ * A data key that is wrapped for a slot can always be opened by that slot's KEK.
+ * Proof: `test/layers/encryption/SlotChange.test.ts`.
  */
 import type { DataKey, KeyEncryptionKey, KeyPurpose } from "../../domain/encryption/DataKey.ts"
 import * as KeySlot from "../../domain/encryption/KeySlot.ts"
@@ -12,7 +12,7 @@ import { invariant } from "../../domain/Invariant.ts"
 import type { KeystoreSlots } from "../../services/encryption/Keystore.ts"
 
 interface Parts {
-  /** The newest first; the last is the one that the node has started with. */
+  /** Returns the KEKs, newest first. The last is the KEK that the node started with. */
   readonly keks: () => ReadonlyArray<KeyEncryptionKey>
   readonly held: (id: KeyId) => DataKey | undefined
   readonly draw: (drawing: {
@@ -23,10 +23,10 @@ interface Parts {
 }
 
 export const make = ({ draw, held, keks }: Parts): KeystoreSlots => {
-  /** Before there were slots all nodes had one KEK: the one that this node has started with. */
+  /** A key without slots is wrapped under the KEK that all nodes share, which this node started with. */
   const of = (wrapped: Uint8Array): SlottedDek.Slotted => {
-    const known = SlottedDek.read(wrapped)
-    if (known !== undefined) return known
+    const slotted = SlottedDek.read(wrapped)
+    if (slotted !== undefined) return slotted
     const publicKey = keks().at(-1)?.slotKey
     const first = { name: KeySlot.firstName, kind: "node" } as const
     return { slots: publicKey === undefined ? [] : [{ ...first, publicKey }], isExposed: false }
@@ -46,9 +46,9 @@ export const make = ({ draw, held, keks }: Parts): KeystoreSlots => {
         const dek = held(keyId)
         invariant(dek !== undefined, "a node has unwrapped every DEK of its cluster")
         const before = of(wrapped)
-        const isLeft = ({ publicKey }: KeySlot.KeySlot) =>
+        const isRemoved = ({ publicKey }: KeySlot.KeySlot) =>
           slots.every((slot) => slot.publicKey !== publicKey)
-        const isExposed = before.isExposed || before.slots.some(isLeft)
+        const isExposed = before.isExposed || before.slots.some(isRemoved)
         return { keyId, wrapped: SlottedDek.seal({ slots, isExposed }, dek) }
       }),
     probe: (clusterId, taken, slots) => {

@@ -1,8 +1,9 @@
 /**
- * A key that hardware keeps and never gives out, through the library of its maker (PKCS#11).
+ * Uses a non-extractable key in a hardware token, through the vendor's PKCS#11 library.
  *
- * All it is asked for is an HMAC, which is the KEK (SPEC §4). What must never happen: a key that can be read
- * from the token; a PIN left in a buffer. Proof: `test/layers/encryption/KekProviderPkcs11.test.ts`.
+ * The token computes a single HMAC, and the result is the KEK (SPEC §4). A key generated here can never be
+ * read from the token, and the PIN is never left in a buffer.
+ * Proof: `test/layers/encryption/KekProviderPkcs11.test.ts`.
  */
 import { createRequire } from "node:module"
 import * as Effect from "effect/Effect"
@@ -19,7 +20,7 @@ interface Attribute {
   readonly value?: number | string | boolean
 }
 
-/** What is used of `pkcs11js`, which only those install who have such a token. */
+/** The parts of `pkcs11js` that are used here. The package is optional: only users of a token install it. */
 interface Library {
   readonly load: (module: string) => void
   readonly C_Initialize: () => void
@@ -48,7 +49,7 @@ type Package = { readonly PKCS11: new () => Library } & Readonly<Record<string, 
 const use = Buffer.from("sealog/kek")
 const pinBytesMax = 256
 
-/** Somebody logged in. */
+/** An open session with the token, logged in if there is a PIN. */
 interface Session {
   readonly constants: Package
   readonly library: Library
@@ -57,39 +58,39 @@ interface Session {
 
 const unusable = (reason: Unusable["reason"], detail: string): Unusable => ({ reason, detail })
 
-const packageOf = (): Result.Result<Package, Unusable> =>
+const loadPackage = (): Result.Result<Package, Unusable> =>
   Result.try({
     try: () => createRequire(import.meta.url)("pkcs11js") as Package,
     catch: () => unusable("unreachable", "the package pkcs11js is not installed")
   })
 
-const pinOf = (path: string | undefined): Effect.Effect<string, Unusable> =>
+const readPin = (path: string | undefined): Effect.Effect<string, Unusable> =>
   path === undefined
     ? Effect.succeed("")
-    : SecretFile.read<string, never>(path, pinBytesMax, pinIn).pipe(
+    : SecretFile.read<string, never>(path, pinBytesMax, decodePin).pipe(
         Effect.mapBoth({
           onFailure: ({ reason }): Unusable => unusable(reason, `the PIN in ${path}`),
           onSuccess: ({ value }) => value
         })
       )
 
-/** As editors save it. A token locks itself after some wrong ones, so nothing is tried that is none. */
-const pinIn = (content: Buffer): Result.Result<string, SecretFile.Unusable<never>> => {
+/** Decodes the PIN as editors save it. An empty PIN is never tried, because wrong PINs lock the token. */
+const decodePin = (content: Buffer): Result.Result<string, SecretFile.Unusable<never>> => {
   const pin = Result.getOrElse(SavedText.decode(content), () => "").trim()
   return pin === ""
     ? Result.fail({ reason: "unreadable", detail: "it holds no text" })
     : Result.succeed(pin)
 }
 
-/** The token is closed again when it returns; its library is asked on this thread. */
-const within = <A>(
+/** Runs `body` in a session, then closes the token. The library calls block this thread. */
+const withSession = <A>(
   { module, pinFile, token }: Pkcs11Key,
   body: (session: Session) => Result.Result<A, Unusable>
 ): Effect.Effect<A, Unusable> =>
   Effect.gen(function* () {
-    const constants = yield* Effect.fromResult(packageOf())
-    const pin = yield* pinOf(pinFile)
-    const asked = Result.try({
+    const constants = yield* Effect.fromResult(loadPackage())
+    const pin = yield* readPin(pinFile)
+    const result = Result.try({
       try: () => {
         const library = new constants.PKCS11()
         library.load(module)
@@ -97,7 +98,7 @@ const within = <A>(
         try {
           const slot = library
             .C_GetSlotList(true)
-            .find((one) => token === undefined || labelOf(library, one) === token)
+            .find((candidate) => token === undefined || labelOf(library, candidate) === token)
           if (slot === undefined) return Result.fail(unusable("missing", `no token ${token ?? ""}`))
           const flags = constants.CKF_SERIAL_SESSION! | constants.CKF_RW_SESSION!
           const session = library.C_OpenSession(slot, flags)
@@ -109,13 +110,16 @@ const within = <A>(
       },
       catch: (cause) => unusable("unreachable", cause instanceof Error ? cause.message : "")
     })
-    return yield* Effect.fromResult(Result.flatMap(asked, (answer) => answer))
+    return yield* Effect.fromResult(Result.flatMap(result, (answer) => answer))
   })
 
 const labelOf = (library: Library, slot: Handle): string =>
   library.C_GetTokenInfo(slot).label.replace(/[\s\0]+$/, "")
 
-const found = ({ constants, library, session }: Session, label: string): ReadonlyArray<Handle> => {
+const findKeys = (
+  { constants, library, session }: Session,
+  label: string
+): ReadonlyArray<Handle> => {
   library.C_FindObjectsInit(session, [
     { type: constants.CKA_CLASS!, value: constants.CKO_SECRET_KEY! },
     { type: constants.CKA_LABEL!, value: label }
@@ -125,30 +129,30 @@ const found = ({ constants, library, session }: Session, label: string): Readonl
   return keys
 }
 
-/** The 32 bytes that only this key makes. */
+/** Derives the 32 bytes of the KEK, which only this token key can produce. */
 export const kekOf = (key: Pkcs11Key): Effect.Effect<Uint8Array, Unusable> =>
-  within(key, (opened) => {
-    const keys = found(opened, key.object)
+  withSession(key, (tokenSession) => {
+    const keys = findKeys(tokenSession, key.object)
     const [only] = keys
     if (only === undefined || keys.length > 1) {
       const count = keys.length === 0 ? "no key" : "more than one key"
       return Result.fail(unusable("missing", `${count} ${key.object} in the token`))
     }
-    const { constants, library, session } = opened
+    const { constants, library, session } = tokenSession
     library.C_SignInit(session, { mechanism: constants.CKM_SHA256_HMAC!, parameter: null }, only)
     const kek = library.C_Sign(session, use, Buffer.alloc(32))
-    const own = new Uint8Array(kek)
+    const copy = new Uint8Array(kek)
     kek.fill(0)
-    return Result.succeed(own)
+    return Result.succeed(copy)
   })
 
-/** Makes the key in the token, which never gives it out. Refused if it has one of that name. */
+/** Generates a non-extractable key in the token. Fails if the token already has a key with that label. */
 export const generate = (key: Pkcs11Key): Effect.Effect<void, Unusable> =>
-  within(key, (opened) => {
-    if (found(opened, key.object).length > 0) {
+  withSession(key, (tokenSession) => {
+    if (findKeys(tokenSession, key.object).length > 0) {
       return Result.fail(unusable("unreachable", `the token has a key ${key.object} already`))
     }
-    const { constants: is, library, session } = opened
+    const { constants: is, library, session } = tokenSession
     const mechanism = { mechanism: is.CKM_GENERIC_SECRET_KEY_GEN!, parameter: null }
     library.C_GenerateKey(session, mechanism, [
       { type: is.CKA_CLASS!, value: is.CKO_SECRET_KEY! },
@@ -164,7 +168,7 @@ export const generate = (key: Pkcs11Key): Effect.Effect<void, Unusable> =>
     return Result.succeed(undefined)
   })
 
-/** As it is told of a source. */
+/** Describes the KEK source for messages. */
 export const sourceOf = ({ object, token }: Pkcs11Key): string =>
   `key ${object} of the PKCS#11 token${token === undefined ? "" : ` ${token}`}`
 

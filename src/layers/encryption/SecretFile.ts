@@ -1,9 +1,9 @@
 /**
- * Reads a small file with a secret in it, which others may not read and only its owner may write.
+ * Reads a small file that holds a secret.
  *
- * Its group may read it, because that is how systemd and Kubernetes hand a secret to a service. What must
- * never happen: a secret taken from a file that everybody can read, or that others can replace; its bytes
- * left in a buffer. Proof: `test/layers/encryption/KekProvider.test.ts`.
+ * A file that is world-readable, or writable by anyone but its owner, is rejected. It may be group-readable,
+ * because systemd and Kubernetes pass secrets to a service that way. The read buffer is always zeroed.
+ * Proof: `test/layers/encryption/KekProvider.test.ts`.
  */
 import { constants } from "node:fs"
 import { open } from "node:fs/promises"
@@ -12,23 +12,23 @@ import * as Result from "effect/Result"
 
 export interface Unusable<Reason> {
   readonly reason: Reason | "missing" | "tooOpen" | "unreadable"
-  /** What was found instead; no byte of the secret. */
+  /** What the file held instead. It never contains bytes of the secret. */
   readonly detail?: string
 }
 
-/** Reading by others; writing by anybody but the owner. */
+/** The forbidden mode bits: read by others, and write by the group or by others. */
 const tooOpenMask = 0o026
 
 export const octal = (mode: number): string => `0${(mode & 0o777).toString(8).padStart(3, "0")}`
 
-/** What to do about a file that is there for nobody, or for too many. */
+/** The messages for a file that is missing or whose permissions are too open. */
 export const cures = {
   missing: "there is no such file",
   tooOpen: "others than its owner and its group can get at it; give it mode 0600"
 } as const
 
 interface Options {
-  /** It is no secret, and read like one all the same. */
+  /** The file is not secret, so its permissions are not checked. */
   readonly isPublic?: boolean
 }
 
@@ -38,8 +38,8 @@ interface Content<A> {
 }
 
 /**
- * `decode` is given at most one byte more than `bytesMax`, so that a longer file is seen, and keeps nothing
- * of them.
+ * `decode` receives at most `bytesMax + 1` bytes, so that it can detect a longer file. It must not keep a
+ * reference to the buffer.
  */
 export const read = <A, Reason>(
   path: string,
@@ -59,7 +59,7 @@ async function contentOf<A, Reason>(
   { isPublic = false }: Options
 ): Promise<Result.Result<Content<A>, Unusable<Reason>>> {
   try {
-    // Not waiting: a named pipe would block until somebody writes to it.
+    // Without O_NONBLOCK, opening a named pipe would block until a writer opens it.
     const file = await open(path, constants.O_RDONLY | constants.O_NONBLOCK)
     const content = Buffer.allocUnsafeSlow(bytesMax + 1)
     try {

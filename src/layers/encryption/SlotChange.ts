@@ -1,15 +1,15 @@
 /**
- * Changes which KEKs open a cluster, on its leader (SPEC §18).
+ * Adds and removes the KEK slots of a cluster, on its leader (SPEC §18).
  *
- * Every DEK is sealed again for the remaining slots, which needs none of their KEKs. What must never happen:
- * - a node that cannot start again: each member proves first that it can start with a remaining slot;
- * - a slot that is lost because two were changed at once: the entry names the change before it;
- * - a DEK in use that a removed KEK has opened: both active DEKs are replaced after a removal;
- * - a removed KEK and an old copy that are enough to impersonate the cluster to clients: the key of the
- *   cluster is renewed too.
+ * Every data key is rewrapped for the new set of slots, which needs only their public keys. Guarantees:
+ * - Every node can restart: before a removal, each member proves that it has the KEK of a remaining slot.
+ * - Concurrent changes never lose a slot: each entry names the change before it.
+ * - A removed KEK has never opened an active data key: both active keys are rotated after a removal.
+ * - A removed KEK and an old copy are not enough to impersonate the cluster to clients: the cluster key is
+ *   renewed too.
  *
- * A call that failed half way is completed by the next one. Proof:
- * `test/layers/encryption/SlotChange.test.ts`, `test/e2e/RotateKek.test.ts`,
+ * If a call fails halfway, the next call completes it.
+ * Proof: `test/layers/encryption/SlotChange.test.ts`, `test/e2e/RotateKek.test.ts`,
  * `test/security/OldBackup.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -39,7 +39,7 @@ import * as LeadingTerm from "../administration/LeadingTerm.ts"
 import * as LevelRise from "../administration/LevelRise.ts"
 import type * as DekRotation from "./DekRotation.ts"
 
-/** Rotations, or other changes, that may overtake one call. */
+/** The number of concurrent rotations or other key changes that one call tolerates. */
 const staleTimesMax = 8
 
 type Methods = Pick<EncryptionAdmin["Service"], "addSlot" | "removeSlots">
@@ -58,12 +58,12 @@ export const make = Effect.fnUntraced(function* ({
   const rewrap = yield* makeRewrap
   const renewClusterKey = yield* makeRenewClusterKey
 
-  const known = Effect.gen(function* () {
+  const currentSlots = Effect.gen(function* () {
     const [first] = sidecar.state().keys
     if (first === undefined) return yield* new EncryptionNotBootstrapped({})
     return slots?.of(first.wrapped).slots ?? []
   })
-  /** In the turn in which no member comes in: it would be asked for a KEK that is about to go. */
+  /** Holds the administration turn, so that no member joins with a KEK that is about to be removed. */
   const inTurn = <A, E, R>(change: (turn: Turn, term: Term) => Effect.Effect<A, E, R>) =>
     Effect.acquireUseRelease(
       turns.take("encryption"),
@@ -72,26 +72,26 @@ export const make = Effect.fnUntraced(function* ({
     )
   const addSlot: Methods["addSlot"] = Effect.fnUntraced(function* (slot) {
     yield* leading
-    yield* known
+    yield* currentSlots
     if (applied.members.level < Level.slotted) yield* raiseLevel(Level.slotted)
     return yield* inTurn((turn, term) =>
       Effect.gen(function* () {
-        const before = yield* known
+        const before = yield* currentSlots
         const problem = problemOf(before, slot, slots !== undefined)
         if (problem !== undefined) return yield* problem
         const wasAlreadyThere = before.some(({ name }) => name === slot.name)
-        if (!wasAlreadyThere) yield* rewrap({ turn, term }, (now) => [...now, slot])
+        if (!wasAlreadyThere) yield* rewrap({ turn, term }, (current) => [...current, slot])
         return { index: sidecar.state().rewrappedIndex, wasAlreadyThere }
       })
     )
   })
 
-  /** Did a removed KEK open it? */
+  /** Returns true if a removed KEK could once open this data key. */
   const isExposed = (keyId: KeyId): boolean => {
     const key = SidecarState.keyOf(sidecar.state(), keyId)
     return key !== undefined && slots?.of(key.wrapped).isExposed === true
   }
-  const renewActive = Effect.fnUntraced(function* (purpose: KeyPurpose) {
+  const rotateIfExposed = Effect.fnUntraced(function* (purpose: KeyPurpose) {
     const replaces = sidecar.state().active[purpose]
     if (isExposed(replaces)) yield* rotateDek({ purpose, replaces })
   })
@@ -99,30 +99,30 @@ export const make = Effect.fnUntraced(function* ({
     yield* leading
     const removed = yield* inTurn((turn, term) =>
       Effect.gen(function* () {
-        const before = yield* known
-        const isLeft = ({ name }: KeySlot.KeySlot) => !names.includes(name)
-        const left = before.filter(isLeft)
-        const gone = before.filter((slot) => !isLeft(slot)).map(({ name }) => name)
-        if (gone.length === 0) return gone
-        if (!left.some(({ kind }) => kind === "node")) {
-          return yield* new SlotRefused({ slotName: gone[0]!, reason: "lastSlot" })
+        const before = yield* currentSlots
+        const isKept = ({ name }: KeySlot.KeySlot) => !names.includes(name)
+        const remaining = before.filter(isKept)
+        const removedNames = before.filter((slot) => !isKept(slot)).map(({ name }) => name)
+        if (removedNames.length === 0) return removedNames
+        if (!remaining.some(({ kind }) => kind === "node")) {
+          return yield* new SlotRefused({ slotName: removedNames[0]!, reason: "lastSlot" })
         }
-        yield* requireStarts(left)
-        yield* rewrap({ turn, term }, (now) => now.filter(isLeft))
-        return gone
+        yield* requireStarts(remaining)
+        yield* rewrap({ turn, term }, (current) => current.filter(isKept))
+        return removedNames
       })
     )
-    yield* renewActive("storage")
+    yield* rotateIfExposed("storage")
     const fingerprint = yield* renewClusterKey(isExposed)
-    // Last: this node cannot seal entries until it is registered for the new raft DEK.
-    yield* renewActive("raft")
+    // This comes last, because this node cannot seal entries until it has registered for the new raft key.
+    yield* rotateIfExposed("raft")
     return { index: sidecar.state().rewrappedIndex, removed, ...(fingerprint && { fingerprint }) }
   })
   return { addSlot, removeSlots } satisfies Methods
 })
 
 /**
- * Derives the key of the cluster from the active storage DEK if the present one is exposed. Clients that know
+ * Derives the cluster key from the active storage key if the current cluster key is exposed. Clients that use
  * the old key are still served. Returns the fingerprint.
  */
 const makeRenewClusterKey = Effect.gen(function* () {
@@ -132,8 +132,8 @@ const makeRenewClusterKey = Effect.gen(function* () {
   const sidecar = yield* Sidecar
   const leading = yield* LeadingTerm.make
   return Effect.fnUntraced(function* (isExposed: (keyId: KeyId) => boolean) {
-    const known = ClusterKeyId.clusterKeyIdOf(applied.members, sidecar.state())
-    if (known !== undefined && isExposed(known)) {
+    const clusterKeyId = ClusterKeyId.clusterKeyIdOf(applied.members, sidecar.state())
+    if (clusterKeyId !== undefined && isExposed(clusterKeyId)) {
       const term = yield* leading
       const keyId = sidecar.state().active.storage
       yield* coordinator.changeAccess({ _tag: "RenewClusterKey", keyId }, { term })
@@ -148,45 +148,44 @@ const problemOf = (
   slot: KeySlot.KeySlot,
   hasSlots: boolean
 ): SlotRefused | undefined => {
-  const refused = (slotName: string, reason: SlotRefused["reason"]) =>
+  const refuse = (slotName: string, reason: SlotRefused["reason"]) =>
     new SlotRefused({ slotName, reason })
-  if (!hasSlots) return refused(slot.name, "unsupported")
-  const named = before.find(({ name }) => name === slot.name)
-  const same = before.find(({ publicKey }) => publicKey === slot.publicKey)
-  if (named !== undefined && named !== same) return refused(slot.name, "nameTaken")
-  if (same !== undefined) return named === undefined ? refused(same.name, "keyTaken") : undefined
-  if (before.length >= KeySlot.countMax) return refused(slot.name, "tooMany")
-  return KeySlot.isUsable(slot.publicKey) ? undefined : refused(slot.name, "unusable")
+  if (!hasSlots) return refuse(slot.name, "unsupported")
+  const sameName = before.find(({ name }) => name === slot.name)
+  const sameKey = before.find(({ publicKey }) => publicKey === slot.publicKey)
+  if (sameName !== undefined && sameName !== sameKey) return refuse(slot.name, "nameTaken")
+  if (sameKey !== undefined)
+    return sameName === undefined ? refuse(sameKey.name, "keyTaken") : undefined
+  if (before.length >= KeySlot.countMax) return refuse(slot.name, "tooMany")
+  return KeySlot.isUsable(slot.publicKey) ? undefined : refuse(slot.name, "unusable")
 }
 
-/** Every member takes a KEK of these slots from its source, this node first. */
+/** Fails unless every member, including this node, can load the KEK of one of these slots. */
 const makeRequireStarts = Effect.gen(function* () {
   const gate = yield* CapabilityGate
   const keystore = yield* Keystore
   const sidecar = yield* Sidecar
   const { nodeName: self } = yield* Opening
-  return Effect.fnUntraced(function* (left: Slots) {
+  return Effect.fnUntraced(function* (remaining: Slots) {
     const { clusterId, keys } = sidecar.state()
     invariant(keystore.slots !== undefined, "a keystore that has slots can make them")
-    const probe = keystore.slots.probe(clusterId, new Set(keys.map(({ id }) => id)), left)
-    const refused = Verdict.refused(yield* gate.surveyOf([probe]))
-    // Without one of these KEKs this node cannot judge the proofs of the others.
-    const isJudge = refused.every(({ nodeName }) => nodeName !== self)
-    const nodes = refused.filter(({ reason }) => isJudge || reason._tag !== "ProofWrong")
+    const probe = keystore.slots.probe(clusterId, new Set(keys.map(({ id }) => id)), remaining)
+    const failures = Verdict.refused(yield* gate.surveyOf([probe]))
+    // If this node has none of these KEKs, it cannot verify the proofs of the other nodes.
+    const canVerify = failures.every(({ nodeName }) => nodeName !== self)
+    const nodes = failures.filter(({ reason }) => canVerify || reason._tag !== "ProofWrong")
     if (nodes.length > 0) return yield* new SlotNeeded({ nodes })
   })
 })
 
-/**
- * Seals every DEK for the slots that `change` makes of those that are there; returns when that is applied.
- */
+/** Rewraps every data key for the slots that `change` returns, and waits until the entry is applied. */
 const makeRewrap = Effect.gen(function* () {
   const coordinator = yield* Coordinator
   const { slots } = yield* Keystore
   const sidecar = yield* Sidecar
   return Effect.fnUntraced(function* (
     { term, turn }: { readonly term: Term; readonly turn: Turn },
-    change: (now: Slots) => Slots
+    change: (current: Slots) => Slots
   ) {
     invariant(slots !== undefined, "a keystore that has slots can change them")
     const propose = Effect.suspend(() => {

@@ -1,9 +1,8 @@
 /**
- * What of a node's own files is in clear (SPEC §18): one pass over its log and its state.
+ * Finds the plaintext in a node's own files, in one pass over its log and its state (SPEC §18).
  *
- * It reads in pages of bounded size, and gives the thread back between them. What must never happen:
- * something in clear that is not counted. Proof: `test/contracts/Audit.ts`, run against LMDB and memory;
- * `test/e2e/Audit.test.ts`.
+ * The audit reads pages of bounded size, and yields the thread between them. It counts all plaintext.
+ * Proof: `test/contracts/Audit.ts`, run against LMDB and memory; `test/e2e/Audit.test.ts`.
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
@@ -12,11 +11,11 @@ import type { MemberAudit } from "../../domain/audit/MemberAudit.ts"
 export class Audit extends Context.Service<
   Audit,
   {
-    /** Takes as long as it takes; one at a time, whoever comes meanwhile waits. */
+    /** Runs an audit, with no time-out. Audits run one at a time, so a concurrent caller waits. */
     readonly read: Effect.Effect<MemberAudit>
     /**
-     * Has this node applied all that the cluster had decided when it was asked? `false` if nobody could tell
-     * it within `NodeConfig.surveyTimeoutMillis`.
+     * Returns true once this node has applied everything that the cluster had committed at the time of the
+     * call. Returns false if no leader confirms that within `NodeConfig.surveyTimeoutMillis`.
      */
     readonly confirmed: Effect.Effect<boolean>
   }

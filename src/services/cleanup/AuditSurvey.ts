@@ -1,8 +1,7 @@
 /**
- * The audits of every member, put together by the one that is asked (SPEC §18).
+ * Collects the audits of all members. Any node can do so (SPEC §18).
  *
- * What must never happen: a member that is left out because it does not answer. Proof:
- * `test/layers/front/AuditSurvey.test.ts`.
+ * A member that does not answer is still listed. Proof: `test/layers/front/AuditSurvey.test.ts`.
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
@@ -11,7 +10,7 @@ import type { ClusterAudit } from "../../domain/api/AuditApi.ts"
 export class AuditSurvey extends Context.Service<
   AuditSurvey,
   {
-    /** Waits for each member as long as that shows that it is there. */
+    /** Waits for each member's audit for as long as that member stays responsive. */
     readonly read: Effect.Effect<ClusterAudit>
   }
 >()("sealog/AuditSurvey") {}

@@ -1,8 +1,8 @@
 /**
- * {@link Scrub} for every member, one after the other, from any of them (SPEC §18).
+ * Runs {@link Scrub} on every member in turn. Any member can serve the calls (SPEC §18).
  *
- * Who asks goes through the plan by itself: so one member at a time is without its part of the work, and what
- * was interrupted goes on. Proof: `test/layers/front/ClusterScrub.test.ts`, `test/e2e/Scrub.test.ts`.
+ * The caller steps through the plan itself. Only one member is busy at a time, and an interrupted scrub can
+ * be resumed. Proof: `test/layers/front/ClusterScrub.test.ts`, `test/e2e/Scrub.test.ts`.
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
@@ -13,26 +13,26 @@ import type { Planned, Readiness, Refusal } from "../../domain/scrub/ScrubPlan.t
 import type { Scrubbed, ScrubFailure } from "./Scrub.ts"
 
 interface Options {
-  /** Also a member that is clean. */
+  /** Scrubs a member even if it is already clean. */
   readonly again: boolean
 }
 
 export class ClusterScrub extends Context.Service<
   ClusterScrub,
   {
-    /** Of this node. */
+    /** Returns the readiness of this node. */
     readonly readiness: () => Readiness
-    /** By the leader, who knows which entries a member still needs. */
+    /** The leader makes the plan, because it knows which entries each member still needs. */
     readonly plan: (options: Options) => Effect.Effect<
       {
         readonly cutoverIndex: LogIndex
         readonly members: ReadonlyArray<Planned>
-        /** Of the last snapshot file that a member knows of. */
+        /** The time of the newest snapshot file that any member knows of. */
         readonly savedAtMillis?: number
       },
       LeaderLost | NodeStopped | NotLeader | Refusal
     >
-    /** Returns when that member is done; interrupted, it stops. */
+    /** Returns when that member has finished. Interrupting the call stops the member's scrub. */
     readonly member: (
       member: MemberId,
       options: Options

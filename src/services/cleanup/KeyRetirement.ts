@@ -1,5 +1,5 @@
 /**
- * Forgetting a DEK that nothing needs any more (SPEC §18).
+ * Retires a data key that is no longer needed (SPEC §18).
  *
  * Proof: `test/e2e/RetireDek.test.ts`.
  */
@@ -13,18 +13,18 @@ import type { ProposeFailure } from "../requests/Coordinator.ts"
 export type RetireFailure = DekNeeded | DekUnknown | LeaderLost | ProposeFailure
 
 export interface RetireOptions {
-  /** Retires it although the access files of some clients still name the fingerprint that is made of it. */
+  /** Retires the key even if some access files still name the fingerprint that is derived from it. */
   readonly locksOutClients?: boolean
 }
 
 export class KeyRetirement extends Context.Service<
   KeyRetirement,
   {
-    /** Fails if the cluster does not have that DEK, or if it is active. Asks no other member. */
+    /** Fails if the data key does not exist or is active. It does not contact other members. */
     readonly requireReplaced: (keyId: KeyId) => Effect.Effect<void, RetireFailure>
     /**
-     * Of the node itself: the caller has proven that no member needs the DEK. The service in front of it,
-     * which users call, asks every member first.
+     * In the node's own layer, the caller must have verified that no member needs the data key. The front
+     * layer, which users call, checks with every member first.
      */
     readonly retire: (keyId: KeyId, options?: RetireOptions) => Effect.Effect<void, RetireFailure>
   }

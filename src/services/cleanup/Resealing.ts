@@ -1,6 +1,6 @@
 /**
- * Sealing anew what the state has in clear or under an old storage DEK (SPEC §18): begun by an operator,
- * gone on with by whoever leads.
+ * The rewrite, which seals the state's plaintext and the rows under old keys with the active storage key
+ * (SPEC §18). An operator begins it, and the current leader continues it.
  *
  * Proof: `test/layers/cleanup/Resealing.test.ts`.
  */
@@ -14,9 +14,9 @@ import type { MembershipChangeInProgress } from "../../domain/members/Errors.ts"
 import type { ProposeFailure } from "../requests/Coordinator.ts"
 
 export interface RewriteBegun {
-  /** The storage DEK that everything is to be under. */
+  /** The storage key that the rewrite seals everything with. */
   readonly keyId: KeyId
-  /** Of the entry that began it. */
+  /** The index of the entry that began the rewrite. */
   readonly index: LogIndex
   readonly wasAlreadyBegun: boolean
 }
@@ -30,9 +30,9 @@ export type RewriteFailure =
 export class Resealing extends Context.Service<
   Resealing,
   {
-    /** Idempotent for the active DEK. Raises the cluster to the level that knows of it, if need be. */
+    /** Idempotent for the active key. Raises the cluster to `Level.resealable` first if necessary. */
     readonly begin: Effect.Effect<RewriteBegun, RewriteFailure>
-    /** As this node has applied it; `undefined` if nobody has asked for it yet. */
+    /** Returns the progress that this node has applied, or `undefined` if no rewrite has begun. */
     readonly status: () => RewriteStatus | undefined
   }
 >()("sealog/Resealing") {}

@@ -1,9 +1,9 @@
 /**
- * Writes the two files of this node anew, so that they hold nothing that is gone (SPEC §8, §18).
+ * Scrubs this node: copies its log and its state into new files that hold no deleted data (SPEC §8, §18).
  *
- * LMDB keeps old bytes in the pages that it has freed: of entries from before the cutover, and of values that
- * were sealed since. The node serves meanwhile. Proof: `test/layers/cleanup/Scrub.test.ts`,
- * `test/e2e/Scrub.test.ts`.
+ * LMDB keeps old bytes in the pages that it has freed. These include entries from before the cutover, and
+ * the plaintext of values that were sealed later. The node keeps serving during a scrub.
+ * Proof: `test/layers/cleanup/Scrub.test.ts`, `test/e2e/Scrub.test.ts`.
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
@@ -12,13 +12,13 @@ import type { LogIndex } from "../../domain/Ids.ts"
 import type { ScrubNotDone, ScrubSpaceLow, ScrubTooEarly } from "../../domain/scrub/Errors.ts"
 import type { Readiness } from "../../domain/scrub/ScrubPlan.ts"
 
-/** As the files say it of themselves. */
+/** The result of a scrub. The indices are those recorded in the files. */
 export interface Scrubbed {
-  /** They were, and nothing was done. */
+  /** The files were already clean, so nothing was done. */
   readonly wasClean: boolean
-  /** The first entry that the file of the log has held. */
+  /** The first index that the log file has held. */
   readonly logIndex: LogIndex
-  /** The applied index that the file of the state was begun with. */
+  /** The applied index at which the state file was started. */
   readonly stateIndex: LogIndex
 }
 
@@ -29,9 +29,9 @@ export class Scrub extends Context.Service<
   {
     readonly readiness: () => Readiness
     /**
-     * Forgets the log up to the cutover, which every member must have, then writes the state and the log
-     * anew. A leader hands over first. Unless `again`, only what is not clean. May be interrupted, and asked
-     * for anew.
+     * Compacts the log up to the cutover, which every member must already have, then copies the state and the
+     * log into new files. A leader transfers leadership first. A clean node is skipped unless `again` is set.
+     * The call may be interrupted and repeated.
      */
     readonly run: (options: { readonly again: boolean }) => Effect.Effect<Scrubbed, ScrubFailure>
   }

@@ -1,4 +1,4 @@
-/** What this node answers a leader that asks whether it can take part in encryption (SPEC §14). */
+/** Answers a leader's challenge, which checks that this node can take part in encryption (SPEC §14). */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
 import type { CapabilityAnswer } from "../../domain/capability/CapabilityAnswer.ts"

@@ -1,6 +1,6 @@
 /**
- * Is every member able to take part in encryption (SPEC §14)? Asked before bootstrap and before both
- * enables; nothing is proposed if it fails.
+ * Checks that every member can take part in encryption (SPEC §14). The check runs before the bootstrap and
+ * before either envelope is enabled. If it fails, nothing is proposed.
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
@@ -14,18 +14,18 @@ import type {
 } from "../../domain/members/Errors.ts"
 import type { Member } from "../../domain/members/Member.ts"
 
-/** A node that is to come in, or to get a vote. */
+/** A node that is about to join, or to be promoted to voter. */
 export interface Candidate extends Omit<Member, "id"> {
-  /** `undefined` of one that is no member yet. */
+  /** `undefined` for a node that is not yet a member. */
   readonly memberId: MemberId | undefined
 }
 
-/** What one node answered. */
+/** The result of the check for one node. */
 export interface Surveyed {
   readonly nodeName: NodeName
-  /** `undefined` if nothing was answered. */
+  /** `undefined` if the node did not answer. */
   readonly softwareVersion: string | undefined
-  /** `undefined`: it can take part. */
+  /** `undefined` if the node can take part. */
   readonly reason: CapabilityReason | undefined
 }
 
@@ -33,20 +33,20 @@ export class CapabilityGate extends Context.Service<
   CapabilityGate,
   {
     /**
-     * Asks the members of the latest configuration in the log, both halves of a joint one, once it is
-     * applied: `MembershipChangeInProgress` if that takes too long. Each proves the active DEKs, or if
-     * there are none, that it could use such.
+     * Challenges the members of the latest configuration in the log, including both halves of a joint
+     * configuration. Waits until that configuration is applied, and fails with `MembershipChangeInProgress`
+     * if that takes too long. Each member proves the active data keys, or a throwaway key if there are none.
      */
     readonly survey: Effect.Effect<ReadonlyArray<Surveyed>, MembershipChangeInProgress>
-    /** The same, but each proves these keys, which it may have to unwrap first. */
+    /** Like `survey`, but each member proves these keys, which it may have to unwrap first. */
     readonly surveyOf: (
       keys: Challenge["keys"]
     ) => Effect.Effect<ReadonlyArray<Surveyed>, MembershipChangeInProgress>
-    /** One node alone, asked like the others: a member, or one that waits to become one. */
+    /** Challenges a single node: a member, or a node that is waiting to join. */
     readonly checkNode: (node: Candidate) => Effect.Effect<void, PeerNotEncryptionCapable>
     /**
-     * Asks the members of the latest configuration whether they can read what the newest level brings, and
-     * for their pins. Needs no keys, and no KEK.
+     * Checks that the members of the latest configuration can read the formats of `level`, and returns their
+     * pins. It needs neither data keys nor a KEK.
      */
     readonly pins: (
       level: number
@@ -54,9 +54,9 @@ export class CapabilityGate extends Context.Service<
       ReadonlyMap<MemberId, Pin>,
       CapabilityCheckFailed | MembershipChangeInProgress
     >
-    /** The same of one node that is to come in. */
+    /** Like `pins`, for a single joining node and the cluster's current level. */
     readonly pinOf: (node: Candidate) => Effect.Effect<Pin, PeerNotEncryptionCapable>
-    /** The survey, refused if any of them cannot take part. */
+    /** Runs the survey, and fails if any member cannot take part. */
     readonly check: Effect.Effect<void, CapabilityCheckFailed | MembershipChangeInProgress>
   }
 >()("sealog/CapabilityGate") {}

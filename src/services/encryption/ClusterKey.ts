@@ -1,7 +1,7 @@
 /**
- * The key by which clients know the cluster, whichever of its nodes they talk to (SPEC §21).
+ * The cluster key, with which every node identifies the cluster to clients (SPEC §21).
  *
- * Made of a data key, which every member has and nobody else: so it is never stored, sent or replicated.
+ * It is derived from a data key, which only the members have, so it is never stored, sent or replicated.
  */
 import * as Context from "effect/Context"
 import type { KeyId } from "../../domain/Ids.ts"
@@ -10,14 +10,14 @@ import type { PrivateKey } from "../../domain/peer/NodeKey.ts"
 export class ClusterKey extends Context.Service<
   ClusterKey,
   {
-    /** `undefined` before there are data keys. The same object as long as it is the same key. */
+    /** Returns `undefined` until there are data keys. Returns the same object until the key changes. */
     readonly current: () => PrivateKey | undefined
     /**
-     * With the keys that clients may know from before a renewal: these clients are served until they have new
-     * files, which does not help anybody who has stolen such a key.
+     * Returns the current key and the keys from before a renewal. Clients that use an old key are served
+     * until they have new access files, which gives no advantage to an attacker who has stolen that key.
      */
     readonly all: () => ReadonlyArray<PrivateKey>
-    /** The DEK behind the key that a client asks for by this name. `undefined`: the cluster has none. */
+    /** Returns the data key behind the cluster key that a client requests by this host name, if any. */
     readonly keyIdOf: (hostName: string) => KeyId | undefined
   }
 >()("sealog/ClusterKey") {}

@@ -1,4 +1,4 @@
-/** The operator's side of encryption: phases and their status (SPEC §2, §12). */
+/** The operator's interface to encryption: phases, keys and status (SPEC §2, §12). */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
 import type { EncryptionStatus } from "../../domain/api/AdminApi.ts"
@@ -23,22 +23,22 @@ import type { ProposeFailure } from "../requests/Coordinator.ts"
 export type { EncryptionStatus } from "../../domain/api/AdminApi.ts"
 
 export interface StorageEnvelopeEnabled {
-  /** The index of the entry that enabled it. */
+  /** The index of the entry that enabled the storage envelope. */
   readonly index: LogIndex
   readonly wasAlreadyActive: boolean
 }
 
 export interface RotateRequest {
   readonly purpose: KeyPurpose
-  /** The DEK that is to be active no longer; the one that is active now, if not given. */
+  /** The data key to replace. The default is the key that is active now. */
   readonly replaces?: KeyId
 }
 
-/** The DEK that is active now, and the index of the entry that brought it. */
+/** The data key that is active now, and the index of the entry that delivered it. */
 export interface DekRotated extends Rotation.Rotated {
-  /** For reading only, from that index on. */
+  /** From that index on, this key is used only for reading. */
   readonly replacedKeyId: KeyId
-  /** It was not active any more: rotated by somebody else, or by this call when it was made before. */
+  /** The key had already been replaced, by another caller or by an earlier attempt of this call. */
   readonly wasAlreadyRotated: boolean
 }
 
@@ -47,22 +47,22 @@ export type RotateFailure =
   | LeaderLost
   | Rotation.Refusal
   | KekUnavailable
-  /** Proposed, and not known to be applied: asked again for the same DEK, it is rotated once. */
+  /** The rotation was proposed, but may not be applied. A retry that names the same key rotates only once. */
   | RotationOutcomeUnknown
-  /** Only of a client. */
+  /** Only a client fails with this error. */
   | AccessDenied
 
 export interface SlotAdded {
-  /** Of the entry that has changed the slots last. */
+  /** The index of the last entry that changed the slots. */
   readonly index: LogIndex
   readonly wasAlreadyThere: boolean
 }
 
 export interface SlotsRemoved {
   readonly index: LogIndex
-  /** By this call. */
+  /** The names of the slots that this call removed. */
   readonly removed: ReadonlyArray<string>
-  /** By which clients know the cluster from now on; absent in answers of earlier releases. */
+  /** The fingerprint that clients must use from now on. Earlier releases do not return it. */
   readonly fingerprint?: Pin
 }
 
@@ -78,7 +78,7 @@ export type SlotFailure =
 export class EncryptionAdmin extends Context.Service<
   EncryptionAdmin,
   {
-    /** Phase 0 → 1; draws the DEKs first if there are none. Idempotent. */
+    /** Phase 0 → 1. Generates the data keys first if there are none. Idempotent. */
     readonly enableStorageEnvelope: Effect.Effect<
       StorageEnvelopeEnabled,
       | ProposeFailure
@@ -89,38 +89,35 @@ export class EncryptionAdmin extends Context.Service<
       | AccessDenied
     >
     /**
-     * Makes a new DEK the active one of its purpose, in any phase that has DEKs; what the old one has
-     * sealed stays readable (SPEC §18). Idempotent for a DEK that is named.
+     * Makes a new data key the active key of its purpose, in any phase that has data keys. Data sealed under
+     * the old key stays readable (SPEC §18). Idempotent if the request names the key to replace.
      */
     readonly rotateDek: (request: RotateRequest) => Effect.Effect<DekRotated, RotateFailure>
-    /** The DEK that new seals use, as of a read index: whom a rotation is to replace. */
+    /** Returns the active data key as of a read index. Pass it to a rotation as the key to replace. */
     readonly activeDek: (
       purpose: KeyPurpose
     ) => Effect.Effect<KeyId, ReadRejection | EncryptionNotBootstrapped | AccessDenied>
-    /**
-     * Gives the cluster another KEK, by its public half: from then on nodes can start with it too.
-     * Idempotent.
-     */
+    /** Adds a KEK to the cluster by its public key, so that nodes can also start with it. Idempotent. */
     readonly addSlot: (slot: KeySlot) => Effect.Effect<SlotAdded, SlotFailure>
     /**
-     * The KEKs of these slots open nothing new any more: the DEKs are sealed for the other slots, both active
-     * DEKs are replaced, and so is the key by which clients know the cluster. Refused unless every member can
-     * start with a remaining slot. Call it again after a failure to complete it.
+     * Removes these slots, so that their KEKs cannot open new data. Rewraps the data keys for the other
+     * slots, rotates both active data keys, and renews the cluster key. Fails unless every member can start
+     * with a remaining slot. After a failure, call it again to complete the removal.
      */
     readonly removeSlots: (
       names: ReadonlyArray<string>
     ) => Effect.Effect<SlotsRemoved, SlotFailure | RotateFailure | SlotNeeded>
     /**
-     * Begins to seal anew whatever the state has in clear or under an old DEK; it goes on by itself, and the
-     * status says how far it is. Idempotent for the DEK that is active.
+     * Begins a rewrite, which seals the state's plaintext and the rows under old keys with the active storage
+     * key. It continues in the background, and the status shows its progress. Idempotent for the active key.
      */
     readonly rewrite: Effect.Effect<RewriteBegun, RewriteFailure | LeaderLost | AccessDenied>
     /**
-     * Of this node alone; `EncryptionSurvey` has every member. Of a client: what {@link readStatus} has told
-     * it last, which it asks for once when it connects.
+     * Returns the status of this node; `EncryptionSurvey` covers every member. On a client, it returns the
+     * last result of {@link readStatus}, which the client calls once when it connects.
      */
     readonly status: () => EncryptionStatus
-    /** The same as it is now, of the node that a client talks to. */
+    /** Reads the current status. On a client, this is the status of the node that it is connected to. */
     readonly readStatus: Effect.Effect<EncryptionStatus, NotLeader | AccessDenied>
   }
 >()("sealog/EncryptionAdmin") {}

@@ -1,8 +1,8 @@
 /**
- * The status of every member, and that of its encryption, put together by the one that is asked (SPEC §12).
+ * Collects the node status and the encryption status of every member. Any node can do so (SPEC §12).
  *
- * What must never happen: a member that is left out because it does not answer, or one that holds up
- * the answers of the others. Proof: `test/layers/front/EncryptionSurvey.test.ts`.
+ * A member that does not answer is still listed, and does not delay the answers of the others.
+ * Proof: `test/layers/front/EncryptionSurvey.test.ts`.
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
@@ -12,11 +12,11 @@ export class EncryptionSurvey extends Context.Service<
   EncryptionSurvey,
   {
     /**
-     * Of each member that this node has applied, ascending by id, itself included. Takes
-     * `NodeConfig.surveyTimeoutMillis` at most.
+     * Returns the encryption status of each member in this node's applied configuration, including this node,
+     * ascending by id. Takes at most `NodeConfig.surveyTimeoutMillis`.
      */
     readonly read: Effect.Effect<ReadonlyArray<SurveyedNode>>
-    /** Of each other member that answers within the same time, as it says itself. */
+    /** Returns the status reported by each other member that answers within the same time-out. */
     readonly statuses: Effect.Effect<ReadonlyArray<NodeStatus>>
   }
 >()("sealog/EncryptionSurvey") {}

@@ -1,8 +1,9 @@
 /**
- * Where the key-encryption key comes from (SPEC §4): a file, an environment variable, later a KMS.
+ * The source of the KEK: a file, an environment variable, a command or a hardware token (SPEC §4).
  *
- * The KEK never enters the data directory, a log line or an error. An embedder may write one for its
- * own key service: the node starts once `load` has returned, so it retries and gives up by itself.
+ * The KEK never appears in the data directory, a log line or an error. An embedder may write a provider for
+ * its own key service. The node waits for `load` before it starts, so the provider must handle its own
+ * retries and time-outs.
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
@@ -12,13 +13,13 @@ import type { KekUnavailable } from "../../domain/encryption/Errors.ts"
 export class KekProvider extends Context.Service<
   KekProvider,
   {
-    /** Where it comes from, for messages: `"file /etc/sealog/kek"`. Names no key. */
+    /** Describes the source for messages: `"file /etc/sealog/kek"`. It contains no key material. */
     readonly source: string
-    /** Nobody has said where a KEK comes from: encryption is off on this node. */
+    /** True if no KEK source is configured, so that encryption is off on this node. */
     readonly isOff?: boolean
     /**
-     * Read at start-up, and again only while the KEKs of the cluster are changed. `undefined` if this node
-     * has none: it then serves plaintext only.
+     * Runs at start-up, and again only while the cluster's KEKs are being changed. Returns `undefined` if
+     * this node has no KEK, in which case it serves only plaintext.
      */
     readonly load: Effect.Effect<KeyEncryptionKey | undefined, KekUnavailable>
   }

@@ -1,17 +1,17 @@
 /**
- * The certificate that a node shows to whoever does not ask for the key of the cluster (SPEC §21): that of
- * whoever runs it, which browsers and scrapers trust.
+ * The operator's TLS certificate, which browsers and scrapers trust. A node presents it to callers that do
+ * not request the cluster key (SPEC §21).
  *
- * Optional. It may change while the node runs.
+ * The service is optional, and the certificate may change while the node runs.
  */
 import * as Context from "effect/Context"
 import type { PrivateKey } from "../../domain/peer/NodeKey.ts"
 
 export interface Certificate {
   readonly key: PrivateKey
-  /** PEM, with those that lead to an authority behind it. */
+  /** The certificate as PEM, followed by its intermediate certificates. */
   readonly chain: string
-  /** When the first of them ends. */
+  /** The earliest expiry time in the chain. */
   readonly endsAtMillis: number
 }
 
