@@ -8,7 +8,7 @@ import * as FileSystem from "effect/FileSystem"
 import type { PlatformError } from "effect/PlatformError"
 import * as Stdio from "effect/Stdio"
 import * as Stream from "effect/Stream"
-import * as Progress from "./Progress.ts"
+import * as ProgressMeter from "../operations/ProgressMeter.ts"
 
 export interface Input {
   /** For people. */
@@ -21,7 +21,7 @@ export interface Input {
 /** Whoever waits at a terminal sees how far it is read. */
 const watched = <E>(bytes: Stream.Stream<Uint8Array, E>, total?: number) =>
   Stream.unwrap(
-    Effect.map(Progress.make({ unit: "bytes", total }), ({ add }) =>
+    Effect.map(ProgressMeter.count({ unit: "bytes", total }), ({ add }) =>
       Stream.tap(bytes, ({ length }) => Effect.sync(() => add(length)))
     )
   )

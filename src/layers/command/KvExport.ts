@@ -13,9 +13,8 @@ import { type ExportSummary, ExportWriter } from "../../domain/kv/ExportFormat.t
 import * as Span from "../../domain/kv/Span.ts"
 import type { RangeOptions, RangePage } from "../../services/requests/KvStore.ts"
 import * as NewFile from "../operations/NewFile.ts"
+import * as ProgressMeter from "../operations/ProgressMeter.ts"
 import * as SystemReason from "../operations/SystemReason.ts"
-import * as Output from "./Output.ts"
-import * as Progress from "./Progress.ts"
 
 export class ExportFileExists extends Data.TaggedError("ExportFileExists")<{
   readonly path: string
@@ -59,15 +58,22 @@ export const toFile = Effect.fnUntraced(function* (source: Source, path: string)
   ).pipe(Effect.mapError((error) => (error instanceof PlatformError ? failed(error) : error)))
 })
 
-/** Writes every key to stdout. */
-export const toStdout = (source: Source) => exportAll(source, writeStdout)
+/** Writes every key through `write`. `name` identifies the destination in a failure. */
+export const toWriter = (
+  source: Source,
+  name: string,
+  write: (text: string) => Effect.Effect<void, Error>
+) =>
+  exportAll(source, (text) =>
+    Effect.mapError(write(text), (cause) => new ExportWriteFailure({ to: name, cause }))
+  )
 
 const exportAll = Effect.fnUntraced(function* <E>(
   source: Source,
   write: (text: string) => Effect.Effect<void, E>
 ) {
   const writer = new ExportWriter()
-  const progress = yield* Progress.make({ unit: "keys", totalIs: "about" }, source.keyCount)
+  const progress = yield* ProgressMeter.count({ unit: "keys", totalIs: "about" }, source.keyCount)
   let page = yield* source.range({ span: Span.all, limit: pageEntries })
   // Not before: a refused export writes nothing.
   yield* write(writer.header())
@@ -90,6 +96,3 @@ const exportAll = Effect.fnUntraced(function* <E>(
   const summary: ExportSummary = { count, ...revisions }
   return summary
 }, Effect.scoped)
-
-const writeStdout = (text: string) =>
-  Effect.mapError(Output.part(text), (cause) => new ExportWriteFailure({ to: "stdout", cause }))

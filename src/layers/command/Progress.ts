@@ -10,6 +10,7 @@ import * as Option from "effect/Option"
 import type * as Scope from "effect/Scope"
 import * as PrintableText from "../../domain/PrintableText.ts"
 import * as MonotonicClock from "../MonotonicClock.ts"
+import * as ProgressMeter from "../operations/ProgressMeter.ts"
 import * as Output from "./Output.ts"
 import { CommandProcess } from "./Process.ts"
 
@@ -21,18 +22,8 @@ const clearLine = "\r\u001b[K"
 /** Of a terminal that does not say how wide it is. */
 const usualColumns = 80
 
-export interface Progress {
-  /** So much more is done. */
-  readonly add: (count: number) => void
-}
-
-export interface Task {
-  readonly unit: "bytes" | "entries" | "keys" | "rows"
-  /** Absent where nobody knows it before the end. */
-  readonly total?: number | undefined
-  /** Of a total that is not exact. */
-  readonly totalIs?: "about" | "at most"
-}
+export type Progress = ProgressMeter.Counter
+export type Task = ProgressMeter.Task
 
 /** What somebody else has done who is waited for. */
 export interface Seen extends Task {
@@ -165,3 +156,7 @@ export const during =
 
 /** Of a question that is answered at once, but for an election, a node that hangs, or a cutover. */
 export const untilAnswered = during("waits for an answer")
+
+/** Shows on the terminal what `work` reports to its `ProgressMeter`. */
+export const metered = <A, E, R>(work: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
+  Effect.provideService(work, ProgressMeter.ProgressMeter, { count: make, wait })

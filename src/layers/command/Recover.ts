@@ -9,6 +9,7 @@ import { AnswerTellsFailure, jsonOf } from "./Failure.ts"
 import * as Flags from "./Flags.ts"
 import * as KekSource from "./KekSource.ts"
 import * as Output from "./Output.ts"
+import * as Progress from "./Progress.ts"
 import * as Snapshot from "./Snapshot.ts"
 
 export const command = Command.make(
@@ -27,7 +28,7 @@ export const command = Command.make(
   Effect.fnUntraced(function* ({ directory, into, keepsAccess, ...given }) {
     const { recover } = yield* Effect.promise(() => import("./Recovery.ts"))
     const made = yield* Effect.provide(
-      Effect.scoped(recover({ directory, into, keepsAccess })),
+      Progress.metered(Effect.scoped(recover({ directory, into, keepsAccess }))),
       yield* KekSource.layerOf(given)
     )
     const { clusterId, head, incomplete, kept, keyCount, survivor } = made

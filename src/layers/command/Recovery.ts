@@ -28,10 +28,10 @@ import { LocalStore } from "../../services/storage/LocalStore.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 import * as Node from "../node/Node.ts"
+import * as ProgressMeter from "../operations/ProgressMeter.ts"
 import * as LocalSocket from "../socket/LocalSocket.ts"
 import * as Ballast from "../storage/Ballast.ts"
 import * as DataDirectoryLock from "../storage/DataDirectoryLock.ts"
-import * as Progress from "./Progress.ts"
 import * as SnapshotRestore from "./SnapshotRestore.ts"
 
 export interface Options {
@@ -94,7 +94,7 @@ export const recover = Effect.fnUntraced(function* ({ directory, into, keepsAcce
     Effect.provide(Node.layerCutOff({ directory: copy, nodeName })),
     Effect.scoped,
     silently,
-    Progress.during(`makes a new cluster of what ${nodeName} has`)
+    ProgressMeter.during(`makes a new cluster of what ${nodeName} has`)
   )
   const { halt: cause, kept } = restored
   if (cause === undefined) return { ...restored, survivor, incomplete: undefined }
@@ -134,7 +134,7 @@ const copied = Effect.fnUntraced(function* (directory: string, copy: string) {
   // Nothing is removed while it is written.
   yield* Effect.uninterruptible(copying).pipe(
     Effect.provide(DataDirectoryLock.layer({ directory })),
-    Progress.during(`copies ${directory}`)
+    ProgressMeter.during(`copies ${directory}`)
   )
 })
 

@@ -153,7 +153,7 @@ const inspect = Command.make(
   "inspect",
   { file },
   Effect.fnUntraced(function* ({ file: path }) {
-    const head = yield* SnapshotReading.headOf(path)
+    const head = yield* Progress.metered(SnapshotReading.headOf(path))
     const how = head.slot === undefined ? "in clear" : "sealed; its KEK opens it"
     yield* Output.answer({ json: jsonOf(head), text: `${textOf(head)}; ${how}` })
   })
@@ -164,7 +164,10 @@ const verify = Command.make(
   { file, ...authenticationFlags, ...KekSource.flags },
   Effect.fnUntraced(function* ({ file: path, ...given }) {
     const { verify } = yield* Effect.promise(() => import("./SnapshotVerify.ts"))
-    const found = yield* Effect.provide(verify(path, given), yield* KekSource.layerOf(given))
+    const found = yield* Effect.provide(
+      Progress.metered(verify(path, given)),
+      yield* KekSource.layerOf(given)
+    )
     const who = found.authenticated ? "; its cluster made it" : `; ${unauthenticatedNote}`
     yield* Output.answer({
       json: found,
@@ -201,7 +204,7 @@ const restore = Command.make(
     const { restore } = yield* Effect.promise(() => import("./SnapshotRestore.ts"))
     const input = yield* SnapshotReading.opened(path)
     const made = yield* Effect.provide(
-      restore({ input, directory, nodeName, keepsAccess, authentication: given }),
+      Progress.metered(restore({ input, directory, nodeName, keepsAccess, authentication: given })),
       yield* KekSource.layerOf(given)
     )
     const { clusterId, head, isAuthenticated: authenticated, keyCount } = made
@@ -238,7 +241,9 @@ const rewrap = Command.make(
     if (kek === undefined) return yield* new EncryptionNotBootstrapped({})
     const { slots } = kek
     const made = yield* Effect.provide(
-      rewrap({ path, out, slots, authentication: given, prove: provenBy(client) }),
+      Progress.metered(
+        rewrap({ path, out, slots, authentication: given, prove: provenBy(client) })
+      ),
       yield* KekSource.layerOf(given)
     )
     const names = slots.map(({ name }) => name)

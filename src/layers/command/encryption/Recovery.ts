@@ -12,6 +12,7 @@ import * as Client from "../Client.ts"
 import * as Flags from "../Flags.ts"
 import * as KekSource from "../KekSource.ts"
 import * as Output from "../Output.ts"
+import * as Progress from "../Progress.ts"
 import * as Snapshot from "../Snapshot.ts"
 
 /** There has to be something to open, and one thing at a time. */
@@ -39,7 +40,7 @@ const verify = Command.make(
     const { ofDirectory, ofFile } = yield* Effect.promise(() => import("../RecoveryDrill.ts"))
     const opened =
       directory === undefined
-        ? yield* ofFile(file!, kek, fingerprint)
+        ? yield* Progress.metered(ofFile(file!, kek, fingerprint))
         : { ...(yield* ofDirectory(directory, kek)), authenticated: undefined }
     const { authenticated, clusterId, dataKeys } = opened
     const note = authenticated === false ? `; ${Snapshot.unauthenticatedNote}` : ""

@@ -53,7 +53,7 @@ const readFrom = Effect.fnUntraced(function* (path: string) {
     bytesMax,
     tooLarge: () => new ValueInputTooLarge({ from, bytesMax })
   })
-  return yield* Effect.mapError(read, (error) =>
+  return yield* Effect.mapError(Progress.metered(read), (error) =>
     error._tag === "ValueInputTooLarge" ? error : failed(error)
   )
 })

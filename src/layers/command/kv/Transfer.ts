@@ -16,6 +16,7 @@ import * as Flags from "../Flags.ts"
 import * as KvExport from "../KvExport.ts"
 import * as KvImport from "../KvImport.ts"
 import * as Output from "../Output.ts"
+import * as Progress from "../Progress.ts"
 
 const textOf = ({ count, firstRevision, lastRevision }: ExportSummary) =>
   firstRevision === lastRevision
@@ -44,11 +45,11 @@ export const exportation = Command.make(
     }
     const out = Option.getOrUndefined(given.out)
     if (out === undefined || out === "-") {
-      const summary = yield* KvExport.toStdout(source)
+      const summary = yield* Progress.metered(KvExport.toWriter(source, "stdout", Output.part))
       // stdout is the export, and its last line says the same.
       return yield* Output.complain(told(summary))
     }
-    const summary = yield* KvExport.toFile(source, out)
+    const summary = yield* Progress.metered(KvExport.toFile(source, out))
     yield* Output.answer({
       json: { out, ...summary },
       text: `${told(summary)}, to ${out}`
@@ -89,7 +90,9 @@ export const importation = Command.make(
     if (Option.isSome(given.from) && Option.isSome(file)) return yield* new TwoInputs()
     const from = Option.orElse(given.from, () => file)
     const format = given.format === "jsonl" ? KvImport.ownLines : KvImport.exported
-    const imported = yield* KvImport.from(client, Option.getOrUndefined(from), format)
+    const imported = yield* Progress.metered(
+      KvImport.from(client, Option.getOrUndefined(from), format)
+    )
     yield* Output.answer({
       json: imported,
       text: `imported ${imported.count} keys, revision ${imported.revision}`

@@ -48,7 +48,7 @@ const description = Effect.fnUntraced(function* (file: Option.Option<string>) {
     bytesMax: descriptionBytesMax,
     tooLarge: () => new DescriptionTooLarge({ bytesMax: descriptionBytesMax })
   })
-  const bytes = yield* Effect.mapError(read, (error) =>
+  const bytes = yield* Effect.mapError(Progress.metered(read), (error) =>
     error._tag === "DescriptionTooLarge" ? error : failed(error)
   )
   const text = yield* Effect.fromResult(SavedText.decode(bytes))

@@ -1,0 +1,51 @@
+/**
+ * Lets the caller of a single long task, such as an export, show how far the task is.
+ *
+ * The default meter shows nothing; the command line provides a meter that draws on the terminal. Work with
+ * several steps reports events instead (see `Procedure`). Proof: `test/e2e/Progress.test.ts`.
+ */
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import type * as Scope from "effect/Scope"
+
+export interface Task {
+  readonly unit: "bytes" | "entries" | "keys" | "rows"
+  /** Absent if the total is unknown until the end. */
+  readonly total?: number | undefined
+  /** Set if the total is not exact. */
+  readonly totalIs?: "about" | "at most"
+}
+
+export interface Counter {
+  /** Adds to the amount of work that is done. */
+  readonly add: (count: number) => void
+}
+
+export interface ProgressMeter {
+  /** Shows a count until the scope closes. `total` runs only if the count is shown. */
+  readonly count: <E>(
+    task: Task,
+    total?: Effect.Effect<number | undefined, E>
+  ) => Effect.Effect<Counter, never, Scope.Scope>
+  /** Shows an activity that has no count, until the scope closes. */
+  readonly wait: (activity: string) => Effect.Effect<void, never, Scope.Scope>
+}
+
+const silent: ProgressMeter = {
+  count: () => Effect.succeed({ add: () => {} }),
+  wait: () => Effect.void
+}
+
+export const ProgressMeter: Context.Reference<ProgressMeter> = Context.Reference(
+  "sealog/ProgressMeter",
+  { defaultValue: () => silent }
+)
+
+export const count: ProgressMeter["count"] = (task, total) =>
+  Effect.flatMap(ProgressMeter, (meter) => meter.count(task, total))
+
+/** Shows `activity` while `work` runs. */
+export const during =
+  (activity: string) =>
+  <A, E, R>(work: Effect.Effect<A, E, R>): Effect.Effect<A, E, Exclude<R, Scope.Scope>> =>
+    Effect.flatMap(ProgressMeter, ({ wait }) => Effect.scoped(Effect.andThen(wait(activity), work)))
