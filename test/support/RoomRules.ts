@@ -10,7 +10,6 @@ export const rooms: Readonly<Record<string, ReadonlyArray<string>>> = {
   administration: [],
   cutover: [],
   locks: [],
-  operations: [],
   program: [],
   socket: [],
   storage: [],
@@ -44,9 +43,9 @@ export const rooms: Readonly<Record<string, ReadonlyArray<string>>> = {
     "front",
     "database-log"
   ],
+  operations: ["socket", "storage", "encryption", "node"],
   command: [
     "locks",
-    "operations",
     "socket",
     "storage",
     "telemetry",
@@ -57,7 +56,8 @@ export const rooms: Readonly<Record<string, ReadonlyArray<string>>> = {
     "admission",
     "front",
     "http",
-    "node"
+    "node",
+    "operations"
   ]
 }
 

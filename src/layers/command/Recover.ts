@@ -26,7 +26,7 @@ export const command = Command.make(
     keepsAccess: Snapshot.keepsAccess
   },
   Effect.fnUntraced(function* ({ directory, into, keepsAccess, ...given }) {
-    const { recover } = yield* Effect.promise(() => import("./Recovery.ts"))
+    const { recover } = yield* Effect.promise(() => import("../operations/Recovery.ts"))
     const made = yield* Effect.provide(
       Progress.metered(Effect.scoped(recover({ directory, into, keepsAccess }))),
       yield* KekSource.layerOf(given)

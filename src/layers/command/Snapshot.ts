@@ -13,6 +13,7 @@ import { type Head, SnapshotFileReader } from "../../domain/snapshot/SnapshotFil
 import * as SnapshotProof from "../../domain/snapshot/SnapshotProof.ts"
 import type * as RpcClientSocket from "../client/RpcClientSocket.ts"
 import * as NewFile from "../operations/NewFile.ts"
+import * as SnapshotReading from "../operations/SnapshotReading.ts"
 import * as SystemReason from "../operations/SystemReason.ts"
 import * as RpcConnection from "../wire/Connection.ts"
 import * as Client from "./Client.ts"
@@ -20,7 +21,6 @@ import * as Flags from "./Flags.ts"
 import * as KekSource from "./KekSource.ts"
 import * as Output from "./Output.ts"
 import * as Progress from "./Progress.ts"
-import * as SnapshotReading from "./SnapshotReading.ts"
 
 /** What is there of it is removed, but for a pipe. */
 export class SnapshotNotWritten extends Data.TaggedError("SnapshotNotWritten")<{
@@ -163,7 +163,7 @@ const verify = Command.make(
   "verify",
   { file, ...authenticationFlags, ...KekSource.flags },
   Effect.fnUntraced(function* ({ file: path, ...given }) {
-    const { verify } = yield* Effect.promise(() => import("./SnapshotVerify.ts"))
+    const { verify } = yield* Effect.promise(() => import("../operations/SnapshotVerify.ts"))
     const found = yield* Effect.provide(
       Progress.metered(verify(path, given)),
       yield* KekSource.layerOf(given)
@@ -201,7 +201,7 @@ const restore = Command.make(
   },
   Effect.fnUntraced(function* ({ file: path, ...given }) {
     const { directory, keepsAccess, nodeName } = given
-    const { restore } = yield* Effect.promise(() => import("./SnapshotRestore.ts"))
+    const { restore } = yield* Effect.promise(() => import("../operations/SnapshotRestore.ts"))
     const input = yield* SnapshotReading.opened(path)
     const made = yield* Effect.provide(
       Progress.metered(restore({ input, directory, nodeName, keepsAccess, authentication: given })),
@@ -235,7 +235,7 @@ const rewrap = Command.make(
     ...Client.flags
   },
   Effect.fnUntraced(function* ({ file: path, out, ...given }) {
-    const { rewrap } = yield* Effect.promise(() => import("./SnapshotRewrap.ts"))
+    const { rewrap } = yield* Effect.promise(() => import("../operations/SnapshotRewrap.ts"))
     const client = yield* Client.connect(given)
     const { kek } = yield* client.encryptionStatus
     if (kek === undefined) return yield* new EncryptionNotBootstrapped({})

@@ -3,7 +3,7 @@
  * sealed.
  *
  * What must never happen: a file of somebody else overwritten, or one left that is not whole. Proof:
- * `test/layers/command/KvTransfer.test.ts`.
+ * `test/layers/operations/KvTransfer.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as FileSystem from "effect/FileSystem"

@@ -37,7 +37,9 @@ const verify = Command.make(
   Effect.fnUntraced(function* ({ directory, file, fingerprint, ...given }) {
     const kek = yield* KekSource.load(given)
     if ((directory === undefined) === (file === undefined)) return yield* new NothingToOpen()
-    const { ofDirectory, ofFile } = yield* Effect.promise(() => import("../RecoveryDrill.ts"))
+    const { ofDirectory, ofFile } = yield* Effect.promise(
+      () => import("../../operations/RecoveryDrill.ts")
+    )
     const opened =
       directory === undefined
         ? yield* Progress.metered(ofFile(file!, kek, fingerprint))

@@ -28,10 +28,10 @@ import { LocalStore } from "../../services/storage/LocalStore.ts"
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 import * as Node from "../node/Node.ts"
-import * as ProgressMeter from "../operations/ProgressMeter.ts"
 import * as LocalSocket from "../socket/LocalSocket.ts"
 import * as Ballast from "../storage/Ballast.ts"
 import * as DataDirectoryLock from "../storage/DataDirectoryLock.ts"
+import * as ProgressMeter from "./ProgressMeter.ts"
 import * as SnapshotRestore from "./SnapshotRestore.ts"
 
 export interface Options {

@@ -22,7 +22,7 @@ import {
   type TableRow
 } from "../../domain/snapshot/SnapshotStream.ts"
 import { KekProvider } from "../../services/encryption/KekProvider.ts"
-import * as NewFile from "../operations/NewFile.ts"
+import * as NewFile from "./NewFile.ts"
 import * as SnapshotReading from "./SnapshotReading.ts"
 import * as SnapshotVerify from "./SnapshotVerify.ts"
 

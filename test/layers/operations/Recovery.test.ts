@@ -9,9 +9,9 @@ import type {
   MemberId,
   NodeName
 } from "../../../src/domain/Ids.ts"
-import * as Recovery from "../../../src/layers/command/Recovery.ts"
 import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
 import * as NodeMemory from "../../../src/layers/node/NodeMemory.ts"
+import * as Recovery from "../../../src/layers/operations/Recovery.ts"
 import { MemoryDisk } from "../../../src/layers/storage/MemoryDisk.ts"
 import { LocalStore } from "../../../src/services/storage/LocalStore.ts"
 

@@ -3,7 +3,7 @@
  *
  * Holds a few batches at a time; each is one transaction of puts. Doing it again writes the same. What
  * must never happen: success for an export that is not whole, or an older value of a key written behind
- * a newer one. Proof: `test/layers/command/KvTransfer.test.ts`, `test/e2e/KvTransfer.test.ts`.
+ * a newer one. Proof: `test/layers/operations/KvTransfer.test.ts`, `test/e2e/KvTransfer.test.ts`.
  */
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
@@ -16,8 +16,8 @@ import { type ExportedEntry, ExportReader } from "../../domain/kv/ExportFormat.t
 import { KeyValueReader } from "../../domain/kv/KeyValueLines.ts"
 import * as Limits from "../../domain/Limits.ts"
 import type { TxnOptions } from "../../services/requests/KvStore.ts"
-import * as SystemReason from "../operations/SystemReason.ts"
 import * as InputFile from "./InputFile.ts"
+import * as SystemReason from "./SystemReason.ts"
 
 /** What was to be imported could not be read. */
 export class ImportReadFailure extends Data.TaggedError("ImportReadFailure")<{

@@ -8,7 +8,7 @@ import * as FileSystem from "effect/FileSystem"
 import type { PlatformError } from "effect/PlatformError"
 import * as Stdio from "effect/Stdio"
 import * as Stream from "effect/Stream"
-import * as ProgressMeter from "../operations/ProgressMeter.ts"
+import * as ProgressMeter from "./ProgressMeter.ts"
 
 export interface Input {
   /** For people. */

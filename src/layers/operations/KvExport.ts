@@ -3,7 +3,7 @@
  *
  * Holds one page at a time. Each is of its own moment: the revisions at the end of an export say whether
  * they are all of one. What must never happen: an export that is counted as written before the file has
- * it, or said to be of one moment when it is not. Proof: `test/layers/command/KvTransfer.test.ts`,
+ * it, or said to be of one moment when it is not. Proof: `test/layers/operations/KvTransfer.test.ts`,
  * `test/e2e/KvTransfer.test.ts`.
  */
 import * as Data from "effect/Data"
@@ -12,9 +12,9 @@ import { PlatformError } from "effect/PlatformError"
 import { type ExportSummary, ExportWriter } from "../../domain/kv/ExportFormat.ts"
 import * as Span from "../../domain/kv/Span.ts"
 import type { RangeOptions, RangePage } from "../../services/requests/KvStore.ts"
-import * as NewFile from "../operations/NewFile.ts"
-import * as ProgressMeter from "../operations/ProgressMeter.ts"
-import * as SystemReason from "../operations/SystemReason.ts"
+import * as NewFile from "./NewFile.ts"
+import * as ProgressMeter from "./ProgressMeter.ts"
+import * as SystemReason from "./SystemReason.ts"
 
 export class ExportFileExists extends Data.TaggedError("ExportFileExists")<{
   readonly path: string

@@ -23,8 +23,8 @@ import {
   type TableRow
 } from "../../domain/snapshot/SnapshotStream.ts"
 import { KekProvider } from "../../services/encryption/KekProvider.ts"
-import * as SystemReason from "../operations/SystemReason.ts"
 import * as InputFile from "./InputFile.ts"
+import * as SystemReason from "./SystemReason.ts"
 
 /** Nothing was made of it. */
 export class SnapshotFileUnreadable extends Data.TaggedError("SnapshotFileUnreadable")<{
