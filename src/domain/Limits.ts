@@ -152,7 +152,7 @@ invariant(
 )
 invariant(
   keyBytesMax + valueBytesMax <= answerBytesMax,
-  "an answer has room for the largest key and value, so that every range gets on"
+  "an answer has room for the largest key and value, so that every range makes progress"
 )
 invariant(
   requestBytesMax + proposalOverheadBytes + kibibyte <= entryDataBytesMax,
@@ -163,7 +163,7 @@ invariant(transactionOperationsMax <= 0xff, "the counts of a transaction fit in 
 invariant(epochRotationMark < localEpochMax, "a rotation begins before the epochs are exhausted")
 invariant(
   dataKeysMax * (wrappedDekBytesMax + kibibyte) <= entryDataBytesMax,
-  "a rewrap of every DEK fits in an entry"
+  "a rewrap of every data key fits in an entry"
 )
-invariant(wrappedDekBytesMax <= 0xffff, "the length of a wrapped DEK fits in 2 bytes")
+invariant(wrappedDekBytesMax <= 0xffff, "the length of a wrapped data key fits in 2 bytes")
 invariant(revisionMax <= Number.MAX_SAFE_INTEGER, "a revision is exact")

@@ -2,10 +2,11 @@
 import * as Schema from "effect/Schema"
 
 const problems = {
-  infinite: "is infinite, and every wait has an end; give a time, such as 10 seconds",
-  notPositive: "is zero or less; give a time, such as 10 seconds",
+  infinite: "is infinite, but every wait needs a limit; use a finite duration, such as 10 seconds",
+  notPositive: "is zero or less; use a positive duration, such as 10 seconds",
   noDuration: "is not a duration; write a number and its unit, such as 10 seconds",
-  givenTwice: "is given as a duration and in milliseconds, and the two differ; leave one out",
+  givenTwice:
+    "is set both as a duration and in milliseconds, and the two differ; remove one of them",
   unknown: "does not exist; check its spelling against `defaultSettings`",
   invalid: "is invalid"
 } as const

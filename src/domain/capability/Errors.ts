@@ -12,7 +12,7 @@ export class CapabilityCheckFailed extends Schema.TaggedError<CapabilityCheckFai
     const details = this.nodes
       .map(({ nodeName, reason }) => `${nodeName}: ${sentenceOf(reason)}`)
       .join("; ")
-    return `not every node can take part, nothing was proposed (${details}); mend these nodes and try again`
+    return `not every node can take part, so nothing was proposed (${details}); fix these nodes and try again`
   }
 }
 
@@ -24,10 +24,10 @@ export class SlotNeeded extends Schema.TaggedError<SlotNeeded>()("SlotNeeded", {
     const details = this.nodes.map(({ nodeName, reason }) => {
       const problem =
         reason._tag === "KeyNotHeld"
-          ? "its source of the KEK has one of a slot that is to go"
+          ? "its KEK source does not hold the KEK of a remaining slot"
           : sentenceOf(reason)
       return `${nodeName}: ${problem}`
     })
-    return `not every node could start again with the slots that would be left, so they stay (${details.join("; ")}); put a KEK that stays where these nodes take theirs from, and try again`
+    return `no slot was removed, because not every node could restart with the remaining slots (${details.join("; ")}); put the KEK of a remaining slot into the KEK source of these nodes, and try again`
   }
 }

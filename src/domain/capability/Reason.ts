@@ -10,18 +10,18 @@ import * as Replacement from "../Replacement.ts"
 const keyIds = { keyIds: Schema.Array(Schema.Int) }
 
 const unreachable = {
-  noAddress: "its peers know no address of it; remove it, or start it with --peer-listen",
+  noAddress: "its peers have no address for it; remove it, or start it with --peer-listen",
   noConnection: "no connection could be made; start it, or remove it",
-  otherKey: "another node answers at its address; look at what runs there",
-  silent: "it did not answer in time; see that it runs and is not overloaded",
-  unreadable: "its answer cannot be read; run releases that know each other"
+  otherKey: "another node answers at its address; check what is running there",
+  silent: "it did not answer in time; check that it is running and not overloaded",
+  unreadable: "its answer cannot be read; run compatible releases on all nodes"
 } as const
 
 const differences = {
   cluster: "it belongs to another cluster",
-  member: "it is another member",
-  name: "a node of another name answers there",
-  incarnation: "its data directory is another one"
+  member: "it is a different member",
+  name: "a node with a different name answers at its address",
+  incarnation: "it has a different data directory"
 } as const
 
 export type UnreachableDetail = keyof typeof unreachable
@@ -59,17 +59,17 @@ export function sentenceOf(reason: CapabilityReason): string {
     case "WrongIdentity":
       return `${differences[reason.difference]}; check the addresses of the members`
     case "FormatTooOld":
-      return `it knows version ${reason.understood} of the ${reason.format}, and ${reason.needed} is needed; upgrade it`
+      return `it supports version ${reason.understood} of the ${reason.format}, but version ${reason.needed} is needed; upgrade it`
     case "EncryptionOff":
       return "it has no key-encryption key; restart it with --kek-file and the KEK of the other nodes"
     case "KekMissing":
-      return "its source of the key-encryption key gave none; mend that and restart it"
+      return "its KEK source returned no key; fix the source and restart the node"
     case "KeyNotHeld":
       return `its KEK does not unwrap the keys ${reason.keyIds.join(", ")}; restart it with the KEK of the other nodes`
     case "ProofWrong":
-      return `it holds other bytes under the key ids ${reason.keyIds.join(", ")}; ${Replacement.stepsOfMember}`
+      return `it holds different keys under the key ids ${reason.keyIds.join(", ")}; ${Replacement.stepsOfMember}`
     case "LocalEpochOutOfRange":
-      return `it says local epoch ${reason.epoch}, which is not within 0..65535; it is damaged or of another release`
+      return `it reports local epoch ${reason.epoch}, which is not within 0..65535; it is damaged or runs an incompatible release`
     case "EpochBelowRegistry":
       return `its local epoch ${reason.epoch} is behind the registered ${reason.registered}: its disk was restored or cloned; ${Replacement.stepsOfMember}`
     case "EpochExhausted":

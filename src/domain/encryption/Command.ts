@@ -243,7 +243,7 @@ const deliveryBytesOf = ({ wrapped }: KeyDelivery): number => 6 + wrapped.length
 
 function writeDelivery(writer: ByteWriter, { keyId, wrapped }: KeyDelivery): ByteWriter {
   const isWithin = wrapped.length >= 1 && wrapped.length <= Limits.wrappedDekBytesMax
-  invariant(isWithin, "a wrapped DEK is within its limits")
+  invariant(isWithin, "a wrapped data key is within its limits")
   return writeKeyId(writer, keyId).u16(wrapped.length).bytes(wrapped)
 }
 

@@ -123,7 +123,7 @@ export class KeyEncryptionKey extends SecretKey {
     if (isZero && zeroedBuffers.has(bytes)) {
       throw unusable({
         reason: "missing",
-        detail: "an earlier key took these bytes and zeroed them"
+        detail: "an earlier key already used these bytes and zeroed them"
       })
     }
     super(bytes)

@@ -51,7 +51,7 @@ export class RaftUnwrapFailed extends Schema.TaggedError<RaftUnwrapFailed>()("Ra
   reason: EnvelopeReason
 }) {
   override get message() {
-    return `entry ${this.index} of term ${this.term} in group ${this.groupId} does not open under key ${this.keyId} (${this.reason}): ${reasonInWords[this.reason]}; the node replays this entry when it is started again`
+    return `entry ${this.index} of term ${this.term} in group ${this.groupId} does not open under key ${this.keyId} (${this.reason}): ${reasonInWords[this.reason]}; the node replays this entry when it restarts`
   }
 }
 
@@ -61,7 +61,7 @@ export class EncryptionApplyFailed extends Schema.TaggedError<EncryptionApplyFai
   { groupId: Schema.Int, index: Schema.Int, term: Schema.Int, reason: Schema.String }
 ) {
   override get message() {
-    return `the encryption command at index ${this.index} of term ${this.term} in group ${this.groupId} cannot be applied here: ${this.reason}; mend that and start the node again, it replays this entry`
+    return `the encryption command at index ${this.index} of term ${this.term} in group ${this.groupId} cannot be applied here: ${this.reason}; fix that and restart the node, which then replays this entry`
   }
 }
 
@@ -90,7 +90,7 @@ export class SidecarOfAnotherCommit extends Schema.TaggedError<SidecarOfAnotherC
   { appliedIndex: Schema.Int }
 ) {
   override get message() {
-    return `the replicated encryption state of this node is not the one of its applied index ${this.appliedIndex}; restore \`state\` as a whole, or the node from its peers`
+    return `the replicated encryption state of this node does not match its applied index ${this.appliedIndex}; restore \`state\` as a whole, or restore the node from its peers`
   }
 }
 
@@ -101,7 +101,7 @@ export class SealedStateNotEnabled extends Schema.TaggedError<SealedStateNotEnab
 ) {
   override get message() {
     const finding = { value: "a sealed value", writer: "a writer of sealed entries" }[this.found]
-    return `the state at ${this.appliedIndex} holds ${finding}, and its encryption state says that encryption was never enabled; restore the node from its peers, or from a backup`
+    return `the state at ${this.appliedIndex} holds ${finding}, but its encryption state says that encryption was never enabled; restore the node from its peers, or from a backup`
   }
 }
 
@@ -120,7 +120,7 @@ export class EncryptionNotBootstrapped extends Schema.TaggedError<EncryptionNotB
   {}
 ) {
   override get message() {
-    return "the cluster has no data-encryption keys yet; run enable-storage-envelope first, it creates them"
+    return "the cluster has no data keys yet; run enable-storage-envelope first to create them"
   }
 }
 
@@ -139,7 +139,7 @@ export class DrainTimedOut extends Schema.TaggedError<DrainTimedOut>()("DrainTim
   timeoutMillis: Schema.Int
 }) {
   override get message() {
-    return `writes in flight did not finish within ${this.timeoutMillis} ms; nothing has changed, try again when writes finish in time`
+    return `writes in flight did not finish within ${this.timeoutMillis} ms; nothing has changed, try again once writes complete faster`
   }
 }
 
@@ -149,7 +149,7 @@ export class CutoverOutcomeUnknown extends Schema.TaggedError<CutoverOutcomeUnkn
   {}
 ) {
   override get message() {
-    return "the cutover may still happen; ask for the encryption status, or run enable-raft-envelope again: it reports a cutover that has happened"
+    return "the cutover may still happen; check the encryption status, or run enable-raft-envelope again, which reports whether the cutover has already happened"
   }
 }
 
@@ -190,25 +190,25 @@ const placeDescriptions: Readonly<Record<DekPlace["reason"], (place: DekPlace) =
   results: ({ count, nodeName }) =>
     `${nodeName} has ${count} recorded results under it, run \`sealog encryption rewrite\` first`,
   unanswered: ({ detail, nodeName }) => `${nodeName} may need it and does not answer (${detail})`,
-  unconfirmed: () => "no leader confirms who the members are, ask again"
+  unconfirmed: () => "no leader confirmed the list of members, try again"
 }
 
 const namesMax = 20
 
 function describeClients({ clients, isUnrecorded = false }: DekPlace): string {
   if (clients === undefined) {
-    return "clients know the cluster by a key that is made of it, run `sealog access renew-key` first, and give them the new fingerprint"
+    return "clients identify the cluster by a key derived from it, run `sealog access renew-key` first, and give them the new fingerprint"
   }
   const others = clients.length > namesMax ? ` and ${clients.length - namesMax} others` : ""
   const names = `${clients.slice(0, namesMax).join(", ")}${others}`
   const flag = "retire the key with --lock-out-clients"
   return isUnrecorded
-    ? `the access files of ${names} may still name the old fingerprint that is made of it, and the cluster cannot tell: see that they have the new one, then ${flag}`
-    : `the access files of ${names} still name the old fingerprint that is made of it; put the new one into them, or ${flag}`
+    ? `the access files of ${names} may still name the old fingerprint derived from it, which the cluster cannot check: make sure that they have the new fingerprint, then ${flag}`
+    : `the access files of ${names} still name the old fingerprint derived from it; put the new fingerprint into them, or ${flag}`
 }
 
 const activeClusterKeyAdvice =
-  "it is the active storage key, and clients know the cluster by a key that is made of it; replace both with `sealog access renew-key`, then give clients the new fingerprint"
+  "it is the active storage key, and clients identify the cluster by a key derived from it; replace both with `sealog access renew-key`, then give clients the new fingerprint"
 
 /** The data key is still needed, so it was not retired. Nothing changed. */
 export class DekNeeded extends Schema.TaggedError<DekNeeded>()("DekNeeded", {
@@ -244,7 +244,7 @@ export class TooManyDeks extends Schema.TaggedError<TooManyDeks>()("TooManyDeks"
   countMax: Schema.Int
 }) {
   override get message() {
-    return `the cluster has ${this.countMax} data keys, and none can be added; retire those that nothing needs with \`sealog encryption retire-dek\``
+    return `the cluster has ${this.countMax} data keys, which is the maximum; retire unused keys with \`sealog encryption retire-dek\``
   }
 }
 
@@ -254,7 +254,7 @@ export class RotationOutcomeUnknown extends Schema.TaggedError<RotationOutcomeUn
   { purpose: Schema.Literals(["storage", "raft"]), replaces: Schema.Int, cause: Schema.String }
 ) {
   override get message() {
-    return `the ${this.purpose} key ${this.replaces} may or may not be rotated (${this.cause}); run rotate-dek --purpose ${this.purpose} --replaces ${this.replaces}: it rotates that key only if it is active still`
+    return `the ${this.purpose} key ${this.replaces} may or may not be rotated (${this.cause}); run rotate-dek --purpose ${this.purpose} --replaces ${this.replaces}: it rotates that key only if it is still active`
   }
 }
 
@@ -264,7 +264,7 @@ export class EncryptionDisableUnsupported extends Schema.TaggedError<EncryptionD
   {}
 ) {
   override get message() {
-    return "encryption cannot be turned off; write the data out with `sealog kv export` and load it into a new cluster with `sealog kv import`"
+    return "encryption cannot be turned off; export the data with `sealog kv export` and load it into a new cluster with `sealog kv import`"
   }
 }
 
@@ -292,11 +292,11 @@ export class KekMismatch extends Schema.TaggedError<KekMismatch>()("KekMismatch"
     if (this.opening !== undefined) {
       const { kind, path } = this.opening
       if (kind === "nodeKey") {
-        return `the key-encryption key${ofNode(this)} does not open the node's own key, ${path}; start the node with the KEK that it has used last`
+        return `the key-encryption key${ofNode(this)} does not open the node's own key, ${path}; start the node with the KEK that it used last`
       }
       return kind === "snapshot"
-        ? `the KEK does not open the snapshot ${path}: it is another KEK, or the file was changed. Pass the KEK that the snapshot was saved with, or take another copy of the file. With that KEK \`sealog snapshot rewrap\` makes a snapshot that the present KEKs open`
-        : `the KEK does not open the data keys ${this.keyIds.join(", ")} in ${path}: it is another KEK, or the files were changed. Pass a KEK that the cluster had when that copy was made`
+        ? `the KEK does not open the snapshot ${path}: it is the wrong KEK, or the file was changed. Pass the KEK that the snapshot was saved with, or use another copy of the file. With that KEK, \`sealog snapshot rewrap\` creates a snapshot that the current KEKs can open`
+        : `the KEK does not open the data keys ${this.keyIds.join(", ")} in ${path}: it is the wrong KEK, or the files were changed. Pass a KEK that the cluster had when that copy was made`
     }
     return `the key-encryption key${ofNode(this)} does not unwrap data keys ${this.keyIds.join(", ")}; start the node with the KEK they were wrapped under`
   }
@@ -325,12 +325,12 @@ export class KekUnavailable extends Schema.TaggedError<KekUnavailable>()("KekUna
       notConfigured: "configure a KEK source and start the node again",
       missing: "put the KEK there and start the node again",
       unreadable: "let the node's user read it and start the node again",
-      unreachable: "see that the key service answers and start the node again",
+      unreachable: "make sure that the key service is reachable and start the node again",
       tooOpen:
-        "others than its owner and its group can get at it; give it mode 0600, or 0440 for a group, and if it was read, replace it with `sealog encryption rotate-kek`",
-      wrongSize: "a KEK has exactly 32 bytes; give these and nothing else, or their text in base64",
-      notBase64: "a KEK has exactly 32 bytes; give their text in base64",
-      mistyped: "it is not as it was shown; compare that group with what was written down"
+        "other users can read or change it; set its mode to 0600, or 0440 for a group, and if they may have read it, replace it with `sealog encryption rotate-kek`",
+      wrongSize: "a KEK has exactly 32 bytes; provide only those bytes, or their base64 encoding",
+      notBase64: "a KEK has exactly 32 bytes; provide their base64 encoding",
+      mistyped: "that group is mistyped; compare it with your written copy"
     }
     const detailText = this.detail === undefined ? "" : `${this.detail}; `
     return `no key-encryption key${ofNode(this)} from ${this.source} (${this.reason}): ${detailText}${advice[this.reason]}`

@@ -40,7 +40,7 @@ export function seal(options: SealOptions, body: Uint8Array): Buffer {
 /** Seals into `out` at `from`. With `ProposalEnvelope.allocate`, an entry needs only one buffer. */
 export function sealInto(out: Buffer, from: number, options: SealOptions, body: Uint8Array): void {
   const { key } = options
-  invariant(key.purpose === "raft", "an entry is sealed under a raft DEK")
+  invariant(key.purpose === "raft", "an entry is sealed under a raft data key")
   Envelope.sealInto(out, from, { key, aad: aadOf(key, options) }, body)
 }
 

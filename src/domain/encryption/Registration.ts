@@ -31,7 +31,7 @@ const version = 0x01
 /** Encodes to at most 104 bytes. */
 export function encode(registration: Registration): Buffer {
   const { epoch, keyId, openingId } = registration
-  invariant(keyId !== 0, "a registration names a raft DEK")
+  invariant(keyId !== 0, "a registration names a raft data key")
   invariant(epoch <= Limits.localEpochMax, "an epoch fits in 2 bytes and is never truncated")
   const writer = ByteWriter.allocate(23 + WriterIdentity.bytesOf(registration))
   WriterIdentity.write(writer.u8(version).u32(keyId), registration)

@@ -3,12 +3,14 @@ import * as Schema from "effect/Schema"
 import * as KeySlot from "./KeySlot.ts"
 
 const reasons = {
-  keyTaken: "the same KEK is in that slot already; give another one, or leave it",
-  lastSlot: "no node could start any more; add a slot for another KEK first",
-  nameTaken: "it has another KEK; choose another name, or remove that slot first",
-  tooMany: `a cluster has ${KeySlot.countMax} slots at most; remove one first`,
-  unsupported: "the nodes have a keystore of their own, which has no slots",
-  unusable: "that is no public key; take the one that `sealog encryption slot add` makes of a KEK"
+  keyTaken: "this slot already has the same KEK; use a different KEK, or keep the existing slot",
+  lastSlot: "no node could start without it; add a slot for another KEK first",
+  nameTaken:
+    "this slot already has a different KEK; choose another name, or remove that slot first",
+  tooMany: `a cluster can have at most ${KeySlot.countMax} slots; remove a slot first`,
+  unsupported: "the nodes use a custom keystore that does not support slots",
+  unusable:
+    "the public key is not valid; use `sealog encryption slot add`, which derives it from a KEK"
 } as const
 
 /** The slot change was rejected. Nothing was proposed. */

@@ -40,7 +40,10 @@ const slotBytes = (name: string): number => 2 + name.length + 32 + WrappedDek.by
 const use = "sealog/slot"
 
 export function seal({ isExposed, slots }: Slotted, dek: DataKey): Buffer {
-  invariant(slots.length > 0 && slots.length <= KeySlot.countMax, "a DEK has a slot, and not many")
+  invariant(
+    slots.length > 0 && slots.length <= KeySlot.countMax,
+    "the slot count is within its limits"
+  )
   const pair = pairOf(dek, slots)
   const publicKey = KeySlot.publicKeyOf(pair)
   const size = slots.reduce((sum, { name }) => sum + slotBytes(name), headBytes)

@@ -43,7 +43,7 @@ export function seal(options: SealOptions, value: Uint8Array): Buffer {
 /** Seals into `out` at `from`. With `Value.allocate`, a value needs only one buffer. */
 export function sealInto(out: Buffer, from: number, options: SealOptions, value: Uint8Array): void {
   const { key } = options
-  invariant(key.purpose === "storage", "a value is sealed under a storage DEK")
+  invariant(key.purpose === "storage", "a value is sealed under a storage data key")
   Envelope.sealInto(out, from, { key, aad: aadOf(key, options) }, value)
 }
 

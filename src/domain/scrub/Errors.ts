@@ -5,14 +5,14 @@ import { LogIndex, NodeName } from "../Ids.ts"
 /** The log is not cut over, so a new file would receive plaintext entries too. */
 export class ScrubTooEarly extends Schema.TaggedError<ScrubTooEarly>()("ScrubTooEarly", {}) {
   override get message() {
-    return "the entries of the log are not sealed yet, so a new file would hold new ones in clear; give `sealog encryption enable-raft-envelope` first"
+    return "the entries of the log are not sealed yet, so a scrubbed file would receive new plaintext entries; run `sealog encryption enable-raft-envelope` first"
   }
 }
 
 const reasons = {
-  lagging: "still needs entries that are to be forgotten, let it catch up",
-  outdated: "runs a release that does not know this command, upgrade it",
-  silent: "does not answer, start it, or take it out with `sealog member remove`"
+  lagging: "still needs entries that the scrub would discard, let it catch up",
+  outdated: "runs a release that does not support this command, upgrade it",
+  silent: "does not answer, start it or remove it with `sealog member remove`"
 } as const
 
 /** These members prevent the scrub from starting or continuing. */
@@ -31,7 +31,7 @@ export class ScrubHeldUp extends Schema.TaggedError<ScrubHeldUp>()("ScrubHeldUp"
       const detailText = detail === undefined ? "" : ` (${detail})`
       return `${nodeName} ${reasons[reason]}${detailText}`
     })
-    return `the files cannot be written anew: ${problems.join("; ")}; then give the command again`
+    return `cannot scrub the files: ${problems.join("; ")}; then run the command again`
   }
 }
 
@@ -43,16 +43,16 @@ export class ScrubSpaceLow extends Schema.TaggedError<ScrubSpaceLow>()("ScrubSpa
   freeBytes: Schema.Int
 }) {
   override get message() {
-    return `node ${this.nodeName} needs ${this.neededBytes} bytes for new files and has ${this.freeBytes}, beside what it keeps free; free some disk space, then give the command again`
+    return `node ${this.nodeName} needs ${this.neededBytes} bytes for new files but has only ${this.freeBytes} beyond its free-space reserve; free some disk space, then run the command again`
   }
 }
 
 const failures = {
-  behind: "it is being sent the state by the leader; give the command again when it has caught up",
-  disk: "its disk has refused",
-  inProgress: "it is doing so already, for another command",
+  behind: "it is receiving a snapshot from the leader; run the command again when it has caught up",
+  disk: "a disk operation failed",
+  inProgress: "another scrub is already running on it",
   outpaced:
-    "writes come faster than its disk can copy them; give the command again when there are fewer"
+    "writes arrive faster than its disk can copy them; run the command again when the load is lower"
 } as const
 
 /** The scrub did not finish. At least one of the two files in use is still the old file. */
@@ -63,6 +63,6 @@ export class ScrubNotDone extends Schema.TaggedError<ScrubNotDone>()("ScrubNotDo
 }) {
   override get message() {
     const detailText = this.detail === undefined ? "" : ` (${this.detail})`
-    return `node ${this.nodeName} has not written its files anew: ${failures[this.reason]}${detailText}`
+    return `node ${this.nodeName} did not scrub its files: ${failures[this.reason]}${detailText}`
   }
 }

@@ -21,7 +21,7 @@ export class SnapshotCorrupted extends Schema.TaggedError<SnapshotCorrupted>()(
   }
 ) {
   override get message() {
-    return `these bytes are not a usable snapshot (${this.reason}); take another one, or fetch it again`
+    return `these bytes are not a usable snapshot (${this.reason}); use another snapshot, or fetch this one again`
   }
 }
 
@@ -47,6 +47,6 @@ export class SnapshotInconsistent extends Schema.TaggedError<SnapshotInconsisten
   }
 ) {
   override get message() {
-    return `the snapshot of index ${this.ceiling} contradicts itself (${this.reason}) and is not installed; it is fetched again, and if that does not help, check the member it comes from`
+    return `the snapshot of index ${this.ceiling} contradicts itself (${this.reason}) and is not installed; it will be fetched again, and if the error persists, check the member that sends it`
   }
 }

@@ -40,7 +40,7 @@ const fieldBytes = 16
 /** Encodes v1 (16 bytes) if `cutover` is 0, and v2 (26 bytes) otherwise. */
 export function encode({ ceiling, cutover }: SnapshotHeader): Buffer {
   invariant(ceiling >= 1, "a snapshot stands for at least one entry")
-  invariant(cutover <= ceiling, "a snapshot knows no cutover after its index")
+  invariant(cutover <= ceiling, "a snapshot's cutover is not after its index")
   if (cutover === 0) {
     return ByteWriter.allocate(16).ascii(magic).u8(versions.one).u64(ceiling).done()
   }

@@ -25,8 +25,8 @@ export interface Paths {
 const problems = {
   ...SecretFile.cures,
   unreadable: "it cannot be read",
-  noCertificate: "it has no certificate as PEM, which begins with -----BEGIN CERTIFICATE-----",
-  noKey: "it has no private key as PEM that opens without a password",
+  noCertificate: "it contains no PEM certificate, which begins with -----BEGIN CERTIFICATE-----",
+  noKey: "it contains no PEM private key that opens without a password",
   otherKey: "it is the key of another certificate"
 }
 

@@ -88,7 +88,7 @@ const makePropose = Effect.gen(function* () {
         const state = sidecar.state()
         if (outcome._tag === "Applied") {
           const index = SidecarState.keyOf(state, keyId)?.createdIndex
-          invariant(index !== undefined, "a DEK that has just been made active is known")
+          invariant(index !== undefined, "a data key that has just been made active is known")
           return Effect.succeed(answerOf(request, { keyId, index }, false))
         }
         // The state changed after the first decision, so decide again from the applied state.

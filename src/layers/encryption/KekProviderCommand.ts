@@ -54,7 +54,7 @@ const runCommand = ({
     child.once("error", ({ message }) => fail(message))
     child.once("close", (code, signal) => {
       if (code === 0) resume(Effect.succeed(content.subarray(0, length)))
-      else fail(code === null ? `it was ended by ${signal}` : `it ended with code ${code}`)
+      else fail(code === null ? `it was killed by ${signal}` : `it exited with code ${code}`)
     })
     return Effect.sync(() => {
       content.fill(0)

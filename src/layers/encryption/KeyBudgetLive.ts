@@ -44,7 +44,7 @@ const make = Effect.gen(function* () {
     if (keyAgeMaxMillis > 0 && !hasWarned && applied.members.level < Level.datedKeys) {
       hasWarned = true
       yield* Effect.logWarning(
-        `keys are not replaced by their age: the cluster is at level ${applied.members.level}, and keys have dates from level ${Level.datedKeys} on`
+        `data keys are not rotated by age: the cluster is at level ${applied.members.level}, but key dates require level ${Level.datedKeys}`
       )
     }
     yield* dateKeys(intake.term)

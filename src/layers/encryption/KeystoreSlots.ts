@@ -44,7 +44,7 @@ export const make = ({ draw, held, keks }: Parts): KeystoreSlots => {
     wrap: (keys, slots) =>
       keys.map(({ id: keyId, wrapped }) => {
         const dek = held(keyId)
-        invariant(dek !== undefined, "a node has unwrapped every DEK of its cluster")
+        invariant(dek !== undefined, "a node has unwrapped every data key of its cluster")
         const before = of(wrapped)
         const isRemoved = ({ publicKey }: KeySlot.KeySlot) =>
           slots.every((slot) => slot.publicKey !== publicKey)

@@ -24,7 +24,7 @@ export const octal = (mode: number): string => `0${(mode & 0o777).toString(8).pa
 /** The messages for a file that is missing or whose permissions are too open. */
 export const cures = {
   missing: "there is no such file",
-  tooOpen: "others than its owner and its group can get at it; give it mode 0600"
+  tooOpen: "other users can read or change it; set its mode to 0600"
 } as const
 
 interface Options {
@@ -64,7 +64,7 @@ async function contentOf<A, Reason>(
     const content = Buffer.allocUnsafeSlow(bytesMax + 1)
     try {
       const stat = await file.stat()
-      if (!stat.isFile()) return Result.fail({ reason: "unreadable", detail: "no regular file" })
+      if (!stat.isFile()) return Result.fail({ reason: "unreadable", detail: "not a regular file" })
       const { mode } = stat
       if (!isPublic && (mode & tooOpenMask) !== 0) {
         return Result.fail({ reason: "tooOpen", detail: `mode ${octal(mode)}` })

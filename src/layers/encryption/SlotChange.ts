@@ -168,7 +168,7 @@ const makeRequireStarts = Effect.gen(function* () {
   const { nodeName: self } = yield* Opening
   return Effect.fnUntraced(function* (remaining: Slots) {
     const { clusterId, keys } = sidecar.state()
-    invariant(keystore.slots !== undefined, "a keystore that has slots can make them")
+    invariant(keystore.slots !== undefined, "the keystore supports slots")
     const probe = keystore.slots.probe(clusterId, new Set(keys.map(({ id }) => id)), remaining)
     const failures = Verdict.refused(yield* gate.surveyOf([probe]))
     // If this node has none of these KEKs, it cannot verify the proofs of the other nodes.
@@ -187,7 +187,7 @@ const makeRewrap = Effect.gen(function* () {
     { term, turn }: { readonly term: Term; readonly turn: Turn },
     change: (current: Slots) => Slots
   ) {
-    invariant(slots !== undefined, "a keystore that has slots can change them")
+    invariant(slots !== undefined, "the keystore supports slots")
     const propose = Effect.suspend(() => {
       const { keys, rewrappedIndex } = sidecar.state()
       const since = rewrappedIndex === 0 ? {} : { since: rewrappedIndex }
@@ -199,6 +199,6 @@ const makeRewrap = Effect.gen(function* () {
       while: ({ _tag }) => _tag !== "Applied",
       times: staleTimesMax
     })
-    invariant(outcome._tag === "Applied", `the DEKs are wrapped anew after ${outcome._tag}`)
+    invariant(outcome._tag === "Applied", `the data keys are rewrapped after ${outcome._tag}`)
   })
 })

@@ -112,7 +112,7 @@ describe("RaftEnvelope", () => {
       expect(failureOf(open(golden, { keys }))).toMatchObject({ keyId, reason: "unknownKeyId" })
     }
     expect(() => RaftEnvelope.seal({ ...sealOptions, key: Samples.storageKey }, body)).toThrow(
-      "raft DEK"
+      "raft data key"
     )
   })
 

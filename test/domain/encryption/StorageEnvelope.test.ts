@@ -111,7 +111,7 @@ describe("StorageEnvelope", () => {
       expect(failureOf(open(golden, { keys }))).toMatchObject({ keyId, reason: "unknownKeyId" })
     }
     expect(() => StorageEnvelope.seal({ ...sealOptions, key: Samples.raftKey }, value)).toThrow(
-      "storage DEK"
+      "storage data key"
     )
   })
 

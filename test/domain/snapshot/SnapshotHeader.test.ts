@@ -73,7 +73,7 @@ describe("SnapshotHeader", () => {
     expect(refused("5345414c534e5031 0020000000000000")).toMatchObject({ reason: "outOfRange" })
     expect(v2Of("0000000000000005", "0000000000000006")).toMatchObject({ reason: "outOfRange" })
     expect(v2Of("0000000000000005", "0000000000000000")).toMatchObject({ reason: "notCanonical" })
-    expect(() => SnapshotHeader.encode(header(5, 6))).toThrow("no cutover after")
+    expect(() => SnapshotHeader.encode(header(5, 6))).toThrow("cutover is not after")
     expect(() => SnapshotHeader.encode(header(0, 0))).toThrow("at least one entry")
   })
 

@@ -37,9 +37,9 @@ describe("the KEK from a command", () => {
       for (const [command, reason, detail] of [
         [`printf ${secret}`, "wrongSize", /31/],
         ["true", "wrongSize", /0 bytes/],
-        [`printf ${secret}; exit 3`, "unreachable", /ended with code 3/],
-        ["no-such-tool 2>/dev/null", "unreachable", /ended with code 127/],
-        ["kill -9 $$", "unreachable", /ended by SIGKILL/],
+        [`printf ${secret}; exit 3`, "unreachable", /exited with code 3/],
+        ["no-such-tool 2>/dev/null", "unreachable", /exited with code 127/],
+        ["kill -9 $$", "unreachable", /killed by SIGKILL/],
         ["head -c 100000 /dev/zero", "wrongSize", /more than 1024/]
       ] as const) {
         const failure = yield* Effect.flip(load({ command }))
