@@ -61,7 +61,7 @@ export class LogAudit {
     if (this.isComplete) return
     this.from = Position.larger(this.from, this.log.firstIndex())
     const until = Position.after(Position.smaller(this.last, this.log.lastIndex()))
-    const entries = this.readable(until)
+    const entries = this.readPage(until)
     for (const entry of entries) this.add(entry)
     if (entries.length === 0) this.entries.unreadable()
     this.from = Position.plus(this.from, Math.max(1, entries.length))
@@ -75,13 +75,13 @@ export class LogAudit {
   }
 
   /** Reads a page of entries, up to the first damaged entry. Returns none if the next entry is damaged. */
-  private readable(until: LogIndex): ReadonlyArray<Entry> {
+  private readPage(until: LogIndex): ReadonlyArray<Entry> {
     if (this.from === until) return []
     try {
       return this.log.entries(this.from, until, pageBytesMax)
     } catch (error) {
       if (!(error instanceof LogCorrupted)) throw error
-      return this.readable(error.index as LogIndex)
+      return this.readPage(error.index as LogIndex)
     }
   }
 }

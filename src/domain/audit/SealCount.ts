@@ -23,11 +23,11 @@ export class SealCounter {
   private clearCount = 0
   private unreadableCount = 0
   private readonly sealed = new Map<Ids.KeyId, number>()
-  private readonly known: ReadonlySet<Ids.KeyId>
+  private readonly knownKeyIds: ReadonlySet<Ids.KeyId>
 
   /** Counts items that are sealed under keys of this purpose. */
   constructor({ keys }: Pick<SidecarState, "keys">, purpose: KeyPurpose) {
-    this.known = new Set(keys.filter((key) => key.purpose === purpose).map(({ id }) => id))
+    this.knownKeyIds = new Set(keys.filter((key) => key.purpose === purpose).map(({ id }) => id))
   }
 
   clear(): void {
@@ -40,7 +40,7 @@ export class SealCounter {
 
   /** An unknown key makes the item unreadable, unless `isNew` says that the key may not be applied yet. */
   sealedUnder(keyId: Ids.KeyId, isNew = false): void {
-    if (keyId === 0 || !(isNew || this.known.has(keyId))) this.unreadable()
+    if (keyId === 0 || !(isNew || this.knownKeyIds.has(keyId))) this.unreadable()
     else this.sealed.set(keyId, (this.sealed.get(keyId) ?? 0) + 1)
   }
 
