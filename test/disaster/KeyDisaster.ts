@@ -94,7 +94,7 @@ export const run = Effect.fnUntraced(function* (say: (text: string) => Effect.Ef
   yield* command("encryption", "rotate-kek", "custodian", ...asked, ...at)
   yield* cluster.kill("n3")
   answers("echo no >&2; exit 3")
-  yield* refused(/ended with code 3.*KekUnavailable/, ...asked)
+  yield* refused(/exited with code 3.*KekUnavailable/, ...asked)
   answers(`cat ${before}`)
   yield* refused(/KekMismatch/, ...asked)
   answers(`sleep 2; cat ${kekFile}`)

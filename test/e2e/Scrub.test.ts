@@ -176,7 +176,7 @@ describe("sealog encryption scrub", () => {
       yield* client.enableStorageEnvelope
       yield* client.enableRaftEnvelope
       const old = yield* scrub(endpoints[0]!)
-      Process.assertRefused(old, new RegExp(`${names[0]} runs a release that does not know`))
+      Process.assertRefused(old, new RegExp(`${names[0]} runs a release that does not support`))
     })
   )
 })

@@ -129,7 +129,7 @@ const spoilings: ReadonlyArray<Spoiling> = [
       StoppedDirectory.rewriteReplicatedState(directory, (state) => {
         state.sidecar = { ...state.sidecar, storageEnvelopeIndex: 0 as LogIndex }
       }),
-    says: /holds a sealed value, and its encryption state says that encryption was never enabled/
+    says: /holds a sealed value, but its encryption state says that encryption was never enabled/
   },
   {
     what: "registered writers beside a sidecar of phase 0",
@@ -138,7 +138,7 @@ const spoilings: ReadonlyArray<Spoiling> = [
       StoppedDirectory.rewriteReplicatedState(directory, (state) => {
         state.sidecar = SidecarState.initial(state.sidecar.clusterId)
       }),
-    says: /holds a writer of sealed entries, and its encryption state says/
+    says: /holds a writer of sealed entries, but its encryption state says/
   },
   {
     what: "keys, and no KEK",
@@ -190,7 +190,7 @@ const spoilings: ReadonlyArray<Spoiling> = [
         })
         yield* rewriteState(directory, ({ sidecar }) => void sidecar.put(singleton, earlier))
       }),
-    says: /is not the one of its applied index \d+/
+    says: /does not match its applied index \d+/
   },
   {
     what: "an active id without a key",

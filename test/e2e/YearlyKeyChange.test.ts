@@ -150,7 +150,7 @@ describe("the yearly change of the data keys", () => {
             // As scripts for earlier releases do it: the fingerprint is forgotten, and the last step says so.
             yield* encryption("rotate-dek", "--purpose", "storage")
             yield* sealedAgain
-            assertRefused(yield* retire, /clients know the cluster .*sealog access renew-key/)
+            assertRefused(yield* retire, /clients identify the cluster .*sealog access renew-key/)
           }
           yield* goOn
           expect(yield* files).toEqual({ shop: "current", prometheus: "current" })

@@ -93,7 +93,7 @@ it.effect("nothing is proposed while a member cannot read it, or this node does 
     const leader = new Leader()
     leader.isAble = false
     const failure = yield* Effect.flip(leader.raised)
-    expect(failure.message).toMatch(/n2: it knows version 0 of the row of a member.*upgrade it/)
+    expect(failure.message).toMatch(/n2: it supports version 0 of the row of a member.*upgrade it/)
     leader.intake = { _tag: "Shut", reason: new LeaderNotReady({ awaits: "noop" }) }
     expect((yield* Effect.flip(leader.raised))._tag).toBe("LeaderNotReady")
     expect(leader.proposed).toEqual([])
