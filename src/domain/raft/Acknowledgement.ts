@@ -1,8 +1,8 @@
 /**
- * What a leader learns from the answers of its members (Raft thesis §3.5, §10.2.1).
+ * Handles the responses that a leader receives from members (Raft thesis §3.5, §10.2.1).
  *
- * What must never happen: an acknowledgement counted that was made in another term; `Step.ts` drops
- * those before they come here. Proof: `paper.test.ts`, `Simulation.test.ts`.
+ * An acknowledgement from another term is never counted: `Step.ts` drops it before it gets here.
+ * Proof: `paper.test.ts`, `Simulation.test.ts`.
  */
 import type { MemberId } from "../Ids.ts"
 import type { AppendResponse, HeartbeatResponse } from "./Message.ts"
@@ -25,7 +25,7 @@ export function handleAppendResponse(state: State, leader: Leader, message: Appe
   if (progress.matched(message.index) || isProbed) handleMatch(state, leader, progress, message)
 }
 
-/** Probes again, further back; both ends skip the terms that cannot agree. */
+/** Probes again at an earlier index. Both sides skip the terms in which their logs cannot match. */
 function handleRejection(
   state: State,
   leader: Leader,
@@ -39,7 +39,7 @@ function handleRejection(
   sendAppend(state, leader, from)
 }
 
-/** Takes note of what the member holds, commits what a quorum holds, and goes on sending. */
+/** Updates the member's flow, commits the entries that a quorum holds, and continues sending. */
 function handleMatch(
   state: State,
   leader: Leader,
@@ -71,7 +71,7 @@ function updateFlow(state: State, progress: Progress, index: AppendResponse["ind
       flow.inflights.freeThrough(index)
       break
     case "Snapshot":
-      // Whatever brought it there: once the log reaches it, the log takes over.
+      // Resume replication once the member has caught up with the log, with or without this snapshot.
       if (Position.after(progress.match) >= state.log.firstIndex) {
         progress.becomeProbe()
         progress.becomeReplicate()
@@ -80,7 +80,7 @@ function updateFlow(state: State, progress: Progress, index: AppendResponse["ind
   }
 }
 
-/** The member is alive: it is sent what it lacks, and its word confirms the reads that wait. */
+/** Sends the member the entries it lacks, and counts its response towards the pending reads. */
 export function handleHeartbeatResponse(
   state: State,
   leader: Leader,
@@ -96,19 +96,19 @@ export function handleHeartbeatResponse(
   confirmReads(state, leader, message)
 }
 
-/** What was sent ahead to this member is probably lost. */
+/** Falls back to probing, because the appends in flight to this member are probably lost. */
 export function handleUnreachable(leader: Leader, peer: MemberId): void {
   const progress = leader.progress.get(peer)
   if (progress?.flow._tag === "Replicate") progress.becomeProbe()
 }
 
-/** The stream of a snapshot ended; whether the member took it in, it says itself. */
+/** Records the end of a snapshot transfer. The member acknowledges the installation separately. */
 export function handleSnapshotReport(leader: Leader, peer: MemberId, isDelivered: boolean): void {
   const progress = leader.progress.get(peer)
   if (progress?.flow._tag === "Snapshot") progress.snapshotReported(isDelivered)
 }
 
-/** Lets a member that holds the whole log campaign at once (thesis §3.10). */
+/** Asks a member that holds the whole log to campaign immediately (thesis §3.10). */
 export function sendTimeoutNow(state: State, to: MemberId): void {
   send(state, { _tag: "TimeoutNow", from: state.id, to, term: state.term })
 }

@@ -1,7 +1,7 @@
 /**
  * Campaigning and voting (Raft thesis §3.4, §3.6.1, §9.6).
  *
- * What must never happen: two votes in a term, or a vote for a log that lacks a committed entry.
+ * A member votes at most once in a term, and never for a candidate whose log lacks a committed entry.
  * Proof: `paper.test.ts`, `Simulation.test.ts`.
  */
 import type { MemberId, Term } from "../Ids.ts"
@@ -21,16 +21,16 @@ import {
 } from "./State.ts"
 import { becomeCandidate, becomeFollower, becomeLeader, becomePreCandidate } from "./Transitions.ts"
 
-/** Why a member campaigns: it heard no leader, or the leader asked it to take over. */
+/** Why a member campaigns: its election timeout expired, or the leader asked it to take over. */
 export type Reason = "timeout" | "transfer"
 
 /**
- * Campaigns if it may: a leader need not, a learner and a removed member must not, and neither may
- * one that knows of a change of the membership it has not applied.
+ * Starts a campaign. Does nothing if this member already leads, is a learner, was removed, or has a
+ * committed membership change that it has not applied yet.
  */
 export function campaign(state: State, reason: Reason): void {
   if (state.role._tag === "Leader" || !isPromotable(state) || hasMembershipToApply(state)) return
-  // Whoever is asked to take over has just heard from the leader: it was not cut off.
+  // A transfer skips the pre-vote: the leader has just reached this member, so it is not partitioned.
   if (state.options.preVote && reason === "timeout") requestPreVotes(state)
   else requestVotes(state, reason)
 }
@@ -59,7 +59,7 @@ function requestVotes(state: State, reason: Reason): void {
 
 type AnswerTag = (VoteResponse | PreVoteResponse)["_tag"]
 
-/** A candidate's own vote too is an answer: persisted before it counts, as any other. */
+/** Grants a vote. A candidate's own vote takes this path too, so it counts only once it is persisted. */
 function grant(
   state: State,
   _tag: AnswerTag,
@@ -68,14 +68,17 @@ function grant(
   send(state, { _tag, from: state.id, to, term, granted: true, committed: undefined })
 }
 
-/** Says what is committed besides, as far as this member knows: see `learnCommitted`. */
+/** Refuses a vote. The response carries the last committed position, for `learnCommitted`. */
 export function refuse(state: State, _tag: AnswerTag, to: MemberId): void {
   const { id: from, log, plantedBug, term } = state
   const committed = plantedBug === "refusesWithoutCommitted" ? undefined : log.lastCommitted
   send(state, { _tag, from, to, term, granted: false, committed })
 }
 
-/** Asked for a vote in the current term. Learners answer too: the candidate may know better. */
+/**
+ * Handles a vote request of the current term. Learners respond too, because the candidate may have a
+ * newer configuration in which they vote.
+ */
 export function handleVote(state: State, message: Vote): void {
   const mayVote =
     state.vote === message.from || (state.vote === undefined && leaderOf(state) === undefined)
@@ -89,8 +92,8 @@ export function handleVote(state: State, message: Vote): void {
 }
 
 /**
- * A granted pre-vote is an opinion about a later term: it binds nobody and changes nothing. It names the
- * term asked about, since a candidate would ignore one that named an earlier term.
+ * Handles a pre-vote request. Granting it changes no state and does not bind the voter. The response
+ * carries the requested term, because the candidate would ignore a response with an earlier term.
  */
 export function handlePreVote(state: State, message: PreVote): void {
   const mayVote =
@@ -101,7 +104,7 @@ export function handlePreVote(state: State, message: PreVote): void {
   else refuse(state, "PreVoteResponse", message.from)
 }
 
-/** Does this member still hear a leader? Then a candidate only disturbs (thesis §4.2.3). */
+/** Returns whether the leader was in contact recently. If so, candidates are ignored (thesis §4.2.3). */
 export const isLeaderHeard = (state: State): boolean =>
   state.options.checkQuorum &&
   leaderOf(state) !== undefined &&
@@ -139,25 +142,28 @@ export function handlePreVoteResponse(
 }
 
 /**
- * Whoever refuses a vote may know more to be committed than the candidate does, and be the only one: of
- * members that were removed by an entry that the others hold, and do not know to be committed, no vote
- * can be had if their logs are longer, and they never campaign themselves. A candidate that learns of
- * such a change gives up, as it would not have begun: it may be the one that was removed.
+ * Advances the commit index to the position in a vote refusal, if this log holds that entry.
+ *
+ * The refusing member may be the only one that knows the entry is committed. Suppose the entry removed that
+ * member. It never campaigns, and it refuses candidates with shorter logs. The candidates need its vote
+ * until they learn that the removal is committed, so no election could succeed.
+ *
+ * A candidate that learns of a committed membership change steps down, as the change may have removed it.
  */
 export function learnCommitted(state: State, { committed }: VoteResponse | PreVoteResponse): void {
   const { log, plantedBug, role } = state
   if (role._tag === "Leader" || committed === undefined) return
-  const isHeld =
+  const hasEntry =
     log.matches(committed) ||
     (plantedBug === "learnsCommittedOfAnyTerm" && committed.index <= log.last.index)
-  if (!isHeld || committed.index <= log.committed) return
+  if (!hasEntry || committed.index <= log.committed) return
   log.commitThrough(committed.index)
   if (role._tag !== "Follower" && hasMembershipToApply(state)) {
     becomeFollower(state, state.term, undefined)
   }
 }
 
-/** The first answer of each voter counts. */
+/** Records a vote and returns the tally. Only the first response of each voter counts. */
 function countVote(
   state: State,
   { votes }: { readonly votes: Map<MemberId, boolean> },

@@ -16,13 +16,13 @@ export interface Entry {
   readonly data: Uint8Array
 }
 
-/** What an entry costs beside its data, in a message or on disk: term, index, kind, lengths. */
+/** The size of an entry without its data, in a message or on disk: term, index, kind and lengths. */
 export const overheadBytes = 24
 
-/** The size of an entry as every byte limit of the core and of the log stores counts it. */
+/** Returns the size of an entry as the byte limits of the core and the log stores count it. */
 export const bytesOf = (entry: Entry): number => overheadBytes + entry.data.length
 
-/** The size of the data alone: what counts against the quota of uncommitted proposals. */
+/** Returns the size of the data alone, which counts against the quota of uncommitted proposals. */
 export function dataBytesOf(entries: ReadonlyArray<Entry>): number {
   let bytes = 0
   for (const entry of entries) bytes += entry.data.length
@@ -37,8 +37,8 @@ export function totalBytesOf(entries: ReadonlyArray<Entry>): number {
 }
 
 /**
- * The longest prefix of `entries` that fits in `bytesMax`, and at least one entry if there is any,
- * so that an entry larger than the limit still makes progress.
+ * Returns the longest prefix of `entries` that fits in `bytesMax`. The first entry is always included, so
+ * that an entry larger than the limit still makes progress.
  */
 export function prefixWithin(
   entries: ReadonlyArray<Entry>,

@@ -1,8 +1,8 @@
 /**
- * What a follower does with what its leader sends (Raft thesis §3.5, §5).
+ * Handles the messages that a follower receives from its leader (Raft thesis §3.5, §5).
  *
- * What must never happen: an acknowledgement of an entry that is not in the log, or a commit index
- * beyond what is known to agree with the leader's. Proof: `paper.test.ts`, `Simulation.test.ts`.
+ * A follower acknowledges only entries that are in its log. Its commit index never passes the last entry
+ * known to match the leader's log. Proof: `paper.test.ts`, `Simulation.test.ts`.
  */
 import type { LogIndex } from "../Ids.ts"
 import * as Membership from "./Membership.ts"
@@ -23,8 +23,8 @@ export function handleAppend(state: State, message: Append): void {
     reject(state, message)
     return
   }
-  if (state.plantedBug === "cutsBehindAppend") cutBehind(state, message)
-  // An append proves agreement up to its own last entry; what follows in this log may be stale.
+  if (state.plantedBug === "cutsBehindAppend") truncateAfterAppend(state, message)
+  // An append proves a match only up to its own last entry. Later entries in this log may be stale.
   log.commitThrough(Position.smaller(message.commit, last))
   acknowledge(state, message, last)
 }
@@ -40,14 +40,14 @@ export function handleHeartbeat(state: State, message: Heartbeat): void {
   })
 }
 
-/** Installs a snapshot, or says what it holds already. */
+/** Installs a snapshot. If the snapshot is not needed, acknowledges the commit index instead. */
 export function handleInstallSnapshot(state: State, message: InstallSnapshot): void {
   const { log } = state
   const isRestored = tryRestore(state, message.snapshot)
   acknowledge(state, message, isRestored ? log.lastIndex : log.committed)
 }
 
-/** False if the snapshot is old, is not for this member, or brings nothing the log does not hold. */
+/** Returns false if the snapshot is stale, does not list this member, or is already covered by the log. */
 function tryRestore(state: State, snapshot: Snapshot): boolean {
   const { log } = state
   if (snapshot.index <= log.committed) return false
@@ -67,7 +67,7 @@ function acknowledge(state: State, message: Append | InstallSnapshot, index: Log
   send(state, { _tag: "AppendResponse", from, to, term, index, rejectionHint: undefined })
 }
 
-/** Names the last position that may agree, so that the leader skips what cannot. */
+/** Rejects an append. The hint is the last position that may match, so the leader skips the rest. */
 function reject(state: State, { from: leader, previous }: Append): void {
   const { id: from, log, term } = state
   const rejectionHint = log.lastAgreement({
@@ -84,14 +84,14 @@ function reject(state: State, { from: leader, previous }: Append): void {
   })
 }
 
-/** The previous position to look for; the planted bug takes whatever entry has its index. */
+/** Returns the position that the log must hold. The planted bug accepts any entry at that index. */
 function previousOf(state: State, { previous }: Append): Position.Position {
   if (state.plantedBug !== "appendsWithoutMatch") return previous
   return { term: state.log.term(previous.index) ?? previous.term, index: previous.index }
 }
 
-/** The planted bug: the append is taken for the whole rest of the log. */
-function cutBehind(state: State, { entries }: Append): void {
+/** Planted bug: truncates the log after the last entry of the append. */
+function truncateAfterAppend(state: State, { entries }: Append): void {
   const last = entries.at(-1)
   if (last !== undefined && last.index > state.log.committed) state.log.append([last])
 }

@@ -1,14 +1,14 @@
 /**
  * The window of appends that were sent to one member and not yet acknowledged.
  *
- * What must never happen: more than `messagesMax` appends on the way, or another one once
- * `bytesMax` is reached. The byte limit is soft by one message: the last one may pass it.
+ * At most `messagesMax` appends are in flight, and no append is added once `bytesMax` is reached. The byte
+ * limit is soft: the last message may exceed it.
  * Proof: `Progress.test.ts`.
  */
 import type { LogIndex } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
 
-/** How much may be on the way to one member. */
+/** Limits on the appends in flight to one member. */
 export interface InflightLimits {
   readonly messagesMax: number
   readonly bytesMax: number
@@ -21,7 +21,7 @@ interface Inflight {
   readonly bytes: number
 }
 
-/** Ordered by index, oldest first. */
+/** The appends in flight, ordered by index, oldest first. */
 export class Inflights {
   private window: Array<Inflight> = []
   private bytes = 0
@@ -45,7 +45,7 @@ export class Inflights {
     this.bytes += bytes
   }
 
-  /** An acknowledgement of `index` covers every message that ends at or before it. */
+  /** Frees every message that ends at or before the acknowledged `index`. */
   freeThrough(index: LogIndex): void {
     let count = 0
     for (const inflight of this.window) {

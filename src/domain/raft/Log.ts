@@ -1,11 +1,10 @@
 /**
- * A member's log: what the store holds, followed by the tail that the store has not written yet.
+ * A member's log: the entries in the store, followed by a tail that is not persisted yet.
  *
- * The two cursors only grow: `applied ≤ committed ≤ lastIndex`. The tail may also overlap the store:
- * a leader of a later term replaces entries, and until the driver has written the replacement the
- * tail is what counts.
+ * The two cursors only grow, and `applied ≤ committed ≤ lastIndex`. The tail overlaps the store when a
+ * leader of a later term replaces entries. The tail takes precedence until the driver has written it.
  *
- * What must never happen: a change at or below `committed`. Proof: `Log.test.ts`.
+ * Entries at or below `committed` never change. Proof: `Log.test.ts`.
  */
 import type { LogIndex, Term } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
@@ -18,12 +17,12 @@ export class Log {
   private readonly reader: LogReader
   /** The last index known to be durable on a quorum. */
   private committedIndex: LogIndex
-  /** The last index the state machine has taken in. */
+  /** The last index that the state machine has applied. */
   private appliedIndex: LogIndex
   /** Entries that are not known to be in the store; the first one has index `tailFrom`. */
   private tail: Array<Entry.Entry> = []
   private tailFrom: LogIndex
-  /** A snapshot the driver has still to install; everything in the store is void once it exists. */
+  /** A snapshot that the driver has yet to install. While it is set, the store's entries are obsolete. */
   private snapshotToInstall: Snapshot | undefined = undefined
 
   constructor(reader: LogReader) {
@@ -59,11 +58,11 @@ export class Log {
 
   get lastCommitted(): Position.Position {
     const term = this.term(this.committedIndex)
-    invariant(term !== undefined, "the last committed entry is there, or in the snapshot")
+    invariant(term !== undefined, "the last committed entry is in the log or in the snapshot")
     return { term, index: this.committedIndex }
   }
 
-  /** `undefined` if the entry is compacted, or beyond the end. */
+  /** Returns `undefined` if the entry is compacted or past the end of the log. */
   term(index: LogIndex): Term | undefined {
     if (index >= this.tailFrom) return this.tail[index - this.tailFrom]?.term
     const snapshot = this.snapshotToInstall
@@ -71,22 +70,22 @@ export class Log {
     return this.reader.term(index)
   }
 
-  /** Does this log hold that very entry? */
+  /** Returns whether the log holds an entry with this term and index. */
   matches(position: Position.Position): boolean {
     return this.term(position.index) === position.term
   }
 
-  /** May a candidate whose log ends at `last` lead this member? */
+  /** Returns whether a candidate's log that ends at `last` is at least as up to date as this log. */
   isUpToDate(last: Position.Position): boolean {
     return Position.isAtLeast(last, this.last)
   }
 
-  /** The entries from `from` on, as many as fit in `bytesMax`; `undefined` if `from` is compacted. */
+  /** Returns the entries starting at `from` that fit in `bytesMax`, or `undefined` if it is compacted. */
   entriesFrom(from: LogIndex, bytesMax: number): ReadonlyArray<Entry.Entry> | undefined {
     return from > this.lastIndex ? [] : this.slice(from, Position.after(this.lastIndex), bytesMax)
   }
 
-  /** The entries of `[from, until)` that fit in `bytesMax`; `undefined` if `from` is compacted. */
+  /** Returns the entries of `[from, until)` that fit in `bytesMax`; `undefined` if `from` is compacted. */
   slice(from: LogIndex, until: LogIndex, bytesMax: number): ReadonlyArray<Entry.Entry> | undefined {
     invariant(from <= until, "a range of the log does not end before it starts")
     if (from < this.firstIndex) return undefined
@@ -95,12 +94,12 @@ export class Log {
     if (from >= this.tailFrom) return Entry.prefixWithin(this.tailSlice(from, until), bytesMax)
     const storedUntil = Position.smaller(until, this.tailFrom)
     const stored = this.reader.entries(from, storedUntil, bytesMax)
-    invariant(stored[0]?.index === from, "the store answers a range from its start")
+    invariant(stored[0]?.index === from, "the store returns a range from its first index")
     if (until <= this.tailFrom || stored.length < storedUntil - from) return stored
     return this.extendFromTail(stored, until, bytesMax)
   }
 
-  /** Appends at the end, or in place of everything from the first of these entries on. */
+  /** Appends entries, replacing any existing entries at or above the first new index. */
   append(entries: ReadonlyArray<Entry.Entry>): void {
     const first = entries[0]
     if (first === undefined) return
@@ -117,9 +116,9 @@ export class Log {
   }
 
   /**
-   * A leader's append: the index of its last entry if the log holds `previous`, and then all of its
-   * entries; else `undefined` and no change. Entries that are already there stay, also those after
-   * them: a late, shorter append must not cut what a later one has brought.
+   * Applies a leader's append and returns the index of its last entry. Returns `undefined` and changes
+   * nothing if the log does not hold `previous`. Without a conflict, existing entries stay, including those
+   * after the append: a delayed, shorter append must not truncate the entries of a newer one.
    */
   appendAfter(
     previous: Position.Position,
@@ -129,15 +128,15 @@ export class Log {
     entries.forEach((entry, offset) => {
       invariant(entry.index === previous.index + 1 + offset, "an append has no gaps")
     })
-    const known = entries.findIndex((entry) => !this.matches(entry))
-    if (known >= 0) this.append(entries.slice(known))
+    const firstNewOffset = entries.findIndex((entry) => !this.matches(entry))
+    if (firstNewOffset >= 0) this.append(entries.slice(firstNewOffset))
     return Position.plus(previous.index, entries.length)
   }
 
   /**
-   * The best guess where this log ends to agree with another, of which only one position is known:
-   * the last index at or below it whose term is not above its term. A compacted index may agree and
-   * is answered with term 0. Both sides use it, so that a probe skips a whole term at a time.
+   * Estimates the last position at which this log matches another log, given one position of that log.
+   * Returns the highest index at or below `other.index` whose term is at most `other.term`. A compacted
+   * index may match, and is returned with term 0. Both sides call this, so a probe skips whole terms.
    */
   lastAgreement(other: Position.Position): Position.Position {
     for (let index = other.index; index > 0; index = Position.before(index)) {
@@ -148,14 +147,14 @@ export class Log {
     return { term: Position.noTerm, index: Position.noIndex }
   }
 
-  /** Raises the commit index; a lower one is old news. */
+  /** Raises the commit index. A lower index is ignored. */
   commitThrough(index: LogIndex): void {
     if (index <= this.committedIndex) return
-    invariant(index <= this.lastIndex, "what is committed is in the log: has the log been lost?")
+    invariant(index <= this.lastIndex, "committed entries are in the log: has the log been lost?")
     this.committedIndex = index
   }
 
-  /** What the driver has still to write. */
+  /** The entries that the driver has yet to write. */
   get toPersist(): ReadonlyArray<Entry.Entry> {
     return this.tail.slice()
   }
@@ -165,8 +164,8 @@ export class Log {
   }
 
   /**
-   * The store now holds the log up to this position. If the entry has been replaced meanwhile the
-   * replacement is still to be written.
+   * Records that the store holds the log up to this position. Does nothing if that entry has been replaced
+   * in the meantime, because the replacement still has to be written.
    */
   persistedThrough(position: Position.Position): void {
     const { index } = position
@@ -177,7 +176,7 @@ export class Log {
 
   /** Replaces the whole log. The driver has to install the snapshot. */
   restore(snapshot: Snapshot): void {
-    invariant(snapshot.index > this.committedIndex, "a snapshot never takes back a commit")
+    invariant(snapshot.index > this.committedIndex, "a snapshot is above the commit index")
     this.tail = []
     this.tailFrom = Position.after(snapshot.index)
     this.committedIndex = snapshot.index
@@ -196,7 +195,7 @@ export class Log {
     return this.snapshotToInstall === undefined && this.appliedIndex < this.committedIndex
   }
 
-  /** The next committed entries, in order; none while a snapshot is to be installed before them. */
+  /** Returns the next committed entries in order, or none while a snapshot waits to be installed. */
   toApply(bytesMax: number): ReadonlyArray<Entry.Entry> {
     if (!this.hasToApply) return []
     const entries = this.slice(
@@ -223,8 +222,8 @@ export class Log {
     until: LogIndex,
     bytesMax: number
   ): ReadonlyArray<Entry.Entry> {
-    const bytesLeft = bytesMax - Entry.totalBytesOf(stored)
-    const rest = Entry.prefixWithin(this.tailSlice(this.tailFrom, until), bytesLeft)
-    return Entry.totalBytesOf(rest) > bytesLeft ? stored : [...stored, ...rest]
+    const remainingBytes = bytesMax - Entry.totalBytesOf(stored)
+    const rest = Entry.prefixWithin(this.tailSlice(this.tailFrom, until), remainingBytes)
+    return Entry.totalBytesOf(rest) > remainingBytes ? stored : [...stored, ...rest]
   }
 }

@@ -1,9 +1,9 @@
 /**
- * What the core must be able to ask the log store, synchronously.
+ * The synchronous reads that the core needs from the log store.
  *
- * The core never writes: what is to be written leaves it in a Ready. A corrupt record is thrown as
- * the store's typed failure and passes through the core unchanged; it is never answered as "no
- * entry", because the core would take that for the end of the log.
+ * The core never writes: it hands writes to the driver in a Ready. On a corrupt record the store throws its
+ * typed failure, which passes through the core unchanged. The store never reports corruption as "no entry",
+ * because the core would mistake that for the end of the log.
  */
 import type { LogIndex, Term } from "../Ids.ts"
 import type { Entry } from "./Entry.ts"
@@ -15,9 +15,9 @@ import type { Snapshot } from "./Snapshot.ts"
 export interface InitialState {
   readonly hardState: HardState
   /**
-   * The configuration at the applied index the core is started with. The first one of a group is in
-   * no entry, so the founders start from a snapshot at index 1 that holds it, and not from an empty
-   * log: whoever joins later gets it with a snapshot, and the changes made since with the log.
+   * The configuration at the applied index that the core starts with. No entry holds a group's first
+   * configuration, so the founders start from a snapshot at index 1 instead of an empty log. A member that
+   * joins later gets the configuration from a snapshot, and later changes from the log.
    */
   readonly membership: Membership
 }
@@ -25,7 +25,7 @@ export interface InitialState {
 /**
  * **Invariants**
  * 1. An empty log has `lastIndex() === firstIndex() − 1`.
- * 2. What a Ready asked to persist is answered from the moment the driver calls `advance`.
+ * 2. The writes of a Ready are readable by the time the driver calls `advance`.
  * 3. Entries between `firstIndex()` and `lastIndex()` are contiguous.
  */
 export interface LogReader {
@@ -37,18 +37,18 @@ export interface LogReader {
   readonly lastIndex: () => LogIndex
 
   /**
-   * The term of the entry at `index`. Also answered at `firstIndex() − 1`, whose entry is gone but
-   * whose term is needed to match the entry after it (0 at index 0). `undefined` outside
-   * `[firstIndex() − 1, lastIndex()]`, and only there: below is compacted, above does not exist.
+   * Returns the term of the entry at `index`. This includes `firstIndex() − 1`: that entry is gone, but
+   * its term is needed to match the next entry (the term at index 0 is 0). Returns `undefined` exactly when
+   * `index` is outside `[firstIndex() − 1, lastIndex()]`.
    */
   readonly term: (index: LogIndex) => Term | undefined
 
   /**
-   * The entries of `[from, until)`, cut after the last one that fits in `bytesMax` (sizes as by
-   * `Entry.bytesOf`), but never cut to nothing. The range lies within the log.
+   * Returns the entries of `[from, until)` that fit in `bytesMax`, as measured by `Entry.bytesOf`, and
+   * always at least the first entry. The range must lie within the log.
    */
   readonly entries: (from: LogIndex, until: LogIndex, bytesMax: number) => ReadonlyArray<Entry>
 
-  /** The newest snapshot that could be sent to a peer, or `undefined` if there is none just now. */
+  /** Returns the newest snapshot that can be sent to a peer, or `undefined` if none is available now. */
   readonly snapshot: () => Snapshot | undefined
 }

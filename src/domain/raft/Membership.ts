@@ -1,33 +1,33 @@
 /**
- * The configuration of a group as immutable data: who votes, who learns, and what is being left.
+ * The configuration of a group, as immutable data: its voters, learners and outgoing voters.
  *
- * A configuration is joint while `votersOutgoing` is not empty: then every decision needs a majority
- * of both halves (Raft thesis §4.3). How one configuration becomes another is `MembershipChange`.
- * What must never happen: a member that is voter and learner at once. Proof: `MembershipChange.test.ts`.
+ * A configuration is joint while `votersOutgoing` is not empty. Every decision then needs a majority of
+ * both halves (Raft thesis §4.3). `MembershipChange` derives one configuration from another.
+ * A member is never both a voter and a learner. Proof: `MembershipChange.test.ts`.
  */
 import type { MemberId } from "../Ids.ts"
 
 /**
  * **Invariants**
- * 1. Every list is sorted and free of repetitions.
+ * 1. Every list is sorted and has no duplicates.
  * 2. `learners` shares no member with `voters` or `votersOutgoing`.
- * 3. `learnersNext` is a part of `votersOutgoing`, shares no member with `voters`, and is empty
+ * 3. `learnersNext` is a subset of `votersOutgoing`, shares no member with `voters`, and is empty
  *    unless the configuration is joint.
  * 4. `autoLeave` is false unless the configuration is joint.
  */
 export interface Membership {
-  /** The voters; of a joint configuration, those of the half that is being entered. */
+  /** The voters. In a joint configuration, these are the incoming half. */
   readonly voters: ReadonlyArray<MemberId>
-  /** The voters of the half that is being left; empty unless the configuration is joint. */
+  /** The outgoing half of a joint configuration; otherwise empty. */
   readonly votersOutgoing: ReadonlyArray<MemberId>
   readonly learners: ReadonlyArray<MemberId>
-  /** Voters of the half being left that become learners the moment it is left. */
+  /** Outgoing voters that become learners when the group leaves the joint configuration. */
   readonly learnersNext: ReadonlyArray<MemberId>
-  /** Does the leader leave the joint configuration by itself, once it has been applied? */
+  /** Whether the leader leaves the joint configuration automatically once it has applied it. */
   readonly autoLeave: boolean
 }
 
-/** No members: a node that waits for its first snapshot or for a leader to add it. */
+/** The configuration of a node that waits for its first snapshot, or for a leader to add it. */
 export const empty: Membership = {
   voters: [],
   votersOutgoing: [],
@@ -36,7 +36,7 @@ export const empty: Membership = {
   autoLeave: false
 }
 
-/** A configuration that is not joint. */
+/** Creates a configuration that is not joint. */
 export const make = (
   voters: Iterable<MemberId>,
   learners: Iterable<MemberId> = []
@@ -48,14 +48,14 @@ export const make = (
 
 export const isJoint = (membership: Membership): boolean => membership.votersOutgoing.length > 0
 
-/** Does this member vote in either half? */
+/** Returns whether the member votes in either half. */
 export const isVoter = (membership: Membership, id: MemberId): boolean =>
   membership.voters.includes(id) || membership.votersOutgoing.includes(id)
 
 export const isLearner = (membership: Membership, id: MemberId): boolean =>
   membership.learners.includes(id)
 
-/** Is this member replicated to, as a voter or as a learner? */
+/** Returns whether `id` is a voter or a learner. */
 export const isMember = (membership: Membership, id: MemberId): boolean =>
   isVoter(membership, id) || isLearner(membership, id)
 
@@ -65,15 +65,15 @@ export const allVoters = (membership: Membership): ReadonlyArray<MemberId> =>
     ? sorted([...membership.voters, ...membership.votersOutgoing])
     : membership.voters
 
-/** Everybody who is replicated to. */
+/** Returns every member that receives the log: the voters of both halves and the learners. */
 export const allMembers = (membership: Membership): ReadonlyArray<MemberId> =>
   sorted([...membership.voters, ...membership.votersOutgoing, ...membership.learners])
 
-/** Is the only vote that counts that of this member? */
+/** Returns whether this member is the only voter. */
 export const isAlone = (membership: Membership, id: MemberId): boolean =>
   membership.voters.length === 1 && membership.voters[0] === id && !isJoint(membership)
 
-/** Sorted, each id once. */
+/** Returns the ids in ascending order, without duplicates. */
 export function sorted(ids: Iterable<MemberId>): ReadonlyArray<MemberId> {
   return [...new Set(ids)].sort((a, b) => a - b)
 }

@@ -1,27 +1,28 @@
 /**
- * How one configuration becomes another (Raft thesis §4, §4.2.1, §4.3).
+ * Derives one configuration from another (Raft thesis §4, §4.2.1, §4.3).
  *
- * A change of at most one voter is made at once: old and new majorities overlap. Any other goes
- * through a joint configuration. A member is never forgotten while either half still counts it: a
- * voter that is to become a learner stays voter until the joint configuration is left.
+ * A change of at most one voter takes effect directly, because the old and new majorities overlap. Any other
+ * change goes through a joint configuration. A member is kept as long as either half counts it: a voter
+ * that is being demoted to a learner stays a voter until the group leaves the joint configuration.
  *
- * What must never happen: two configurations in a row with disjoint majorities.
+ * Two consecutive configurations never have disjoint majorities.
  * Proof: `MembershipChange.test.ts`.
  */
 import type { MemberId } from "../Ids.ts"
 import * as Membership from "./Membership.ts"
 
-/** One step of a change. Steps that change nothing are no error: adding who is there, and so on. */
+/** One step of a change. A step that has no effect, such as adding an existing member, is not an error. */
 export interface Step {
-  /** `update` means that something about the member changed that the core does not look at. */
+  /** `update` changes only member data that the core does not use. */
   readonly action: "addVoter" | "addLearner" | "remove" | "update"
-  /** 0 makes the step void: a driver may strike out a step of a committed change before applying. */
+  /** 0 cancels the step. A driver may cancel a step of a committed change before applying it. */
   readonly member: MemberId
 }
 
 /**
- * `auto` is joint exactly if there is more than one step, and then left automatically; `implicit` is
- * always joint and left automatically; `explicit` is always joint and left by another change.
+ * - `auto`: uses a joint configuration only if there is more than one step, and leaves it automatically.
+ * - `implicit`: always uses a joint configuration, and leaves it automatically.
+ * - `explicit`: always uses a joint configuration, which lasts until another change leaves it.
  */
 export type Transition = "auto" | "implicit" | "explicit"
 
@@ -29,7 +30,7 @@ export type Transition = "auto" | "implicit" | "explicit"
 export interface MembershipChange {
   readonly transition: Transition
   readonly steps: ReadonlyArray<Step>
-  /** For the driver: names, addresses. The core does not look at it. */
+  /** Data for the driver, such as names and addresses. The core ignores it. */
   readonly context: Uint8Array
 }
 
@@ -47,12 +48,12 @@ export type Changed =
   | {
       readonly _tag: "Changed"
       readonly membership: Membership.Membership
-      /** The members about whose log nothing is known: they are new, or were removed and added. */
+      /** The members whose log position is unknown: they are new, or were removed and added again. */
       readonly joined: ReadonlyArray<MemberId>
     }
   | { readonly _tag: "Refused"; readonly reason: Refusal }
 
-/** Leaves a joint configuration. */
+/** The change that leaves a joint configuration. */
 export const leaving: MembershipChange = {
   transition: "auto",
   steps: [],
@@ -62,7 +63,7 @@ export const leaving: MembershipChange = {
 export const isLeaving = ({ steps, transition }: MembershipChange): boolean =>
   transition === "auto" && steps.length === 0
 
-/** Makes a change as its entry asks. */
+/** Applies a change, using the transition that it specifies. */
 export function apply(membership: Membership.Membership, change: MembershipChange): Changed {
   const { steps, transition } = change
   if (isLeaving(change)) return leaveJoint(membership)
@@ -70,35 +71,35 @@ export function apply(membership: Membership.Membership, change: MembershipChang
   return enterJoint(membership, steps, { autoLeave: transition !== "explicit" })
 }
 
-/** Changes at most one voter, at once. */
+/** Changes at most one voter, without a joint configuration. */
 export function simple(membership: Membership.Membership, steps: ReadonlyArray<Step>): Changed {
-  if (Membership.isJoint(membership)) return refused("simpleWhileJoint")
+  if (Membership.isJoint(membership)) return refuse("simpleWhileJoint")
   const workspace = open(membership)
-  take(workspace, steps)
-  if (workspace.voters.size === 0) return refused("allVotersRemoved")
-  const isVoterBefore = (id: MemberId) => membership.voters.includes(id)
-  const added = [...workspace.voters].filter((id) => !isVoterBefore(id)).length
-  const removed = membership.voters.filter((id) => !workspace.voters.has(id)).length
-  if (added + removed > 1) return refused("tooManyVotersChanged")
+  applySteps(workspace, steps)
+  if (workspace.voters.size === 0) return refuse("allVotersRemoved")
+  const wasVoter = (id: MemberId) => membership.voters.includes(id)
+  const addedCount = [...workspace.voters].filter((id) => !wasVoter(id)).length
+  const removedCount = membership.voters.filter((id) => !workspace.voters.has(id)).length
+  if (addedCount + removedCount > 1) return refuse("tooManyVotersChanged")
   return close(workspace, { autoLeave: false })
 }
 
-/** The voters become the outgoing half; the steps change the other one. */
+/** Enters a joint configuration: the current voters become the outgoing half, then the steps apply. */
 export function enterJoint(
   membership: Membership.Membership,
   steps: ReadonlyArray<Step>,
   { autoLeave }: { readonly autoLeave: boolean }
 ): Changed {
-  if (Membership.isJoint(membership)) return refused("alreadyJoint")
-  if (membership.voters.length === 0) return refused("noVoters")
+  if (Membership.isJoint(membership)) return refuse("alreadyJoint")
+  if (membership.voters.length === 0) return refuse("noVoters")
   const workspace = open({ ...membership, votersOutgoing: membership.voters })
-  take(workspace, steps)
-  return workspace.voters.size === 0 ? refused("allVotersRemoved") : close(workspace, { autoLeave })
+  applySteps(workspace, steps)
+  return workspace.voters.size === 0 ? refuse("allVotersRemoved") : close(workspace, { autoLeave })
 }
 
-/** The outgoing half is dropped; what it held back is done. */
+/** Drops the outgoing half, and turns `learnersNext` into learners. */
 export function leaveJoint(membership: Membership.Membership): Changed {
-  if (!Membership.isJoint(membership)) return refused("notJoint")
+  if (!Membership.isJoint(membership)) return refuse("notJoint")
   const { learners, learnersNext, voters } = membership
   return {
     _tag: "Changed",
@@ -107,7 +108,7 @@ export function leaveJoint(membership: Membership.Membership): Changed {
   }
 }
 
-const refused = (reason: Refusal): Changed => ({ _tag: "Refused", reason })
+const refuse = (reason: Refusal): Changed => ({ _tag: "Refused", reason })
 
 /** A configuration being changed. */
 interface Workspace {
@@ -138,7 +139,7 @@ const close = (workspace: Workspace, { autoLeave }: { readonly autoLeave: boolea
   joined: Membership.sorted(workspace.joined)
 })
 
-function take(workspace: Workspace, steps: ReadonlyArray<Step>): void {
+function applySteps(workspace: Workspace, steps: ReadonlyArray<Step>): void {
   for (const { action, member } of steps) {
     if (member === 0) continue
     switch (action) {
@@ -158,16 +159,16 @@ function take(workspace: Workspace, steps: ReadonlyArray<Step>): void {
 }
 
 function addVoter(workspace: Workspace, id: MemberId): void {
-  if (!isKnown(workspace, id)) workspace.joined.add(id)
+  if (!isMember(workspace, id)) workspace.joined.add(id)
   workspace.learners.delete(id)
   workspace.learnersNext.delete(id)
   workspace.voters.add(id)
 }
 
-/** A voter of the outgoing half is only marked: it becomes a learner when that half is left. */
+/** An outgoing voter is only marked here. It becomes a learner when the joint configuration ends. */
 function addLearner(workspace: Workspace, id: MemberId): void {
   if (workspace.learners.has(id)) return
-  if (!isKnown(workspace, id)) workspace.joined.add(id)
+  if (!isMember(workspace, id)) workspace.joined.add(id)
   workspace.voters.delete(id)
   if (workspace.votersOutgoing.has(id)) workspace.learnersNext.add(id)
   else workspace.learners.add(id)
@@ -180,7 +181,7 @@ function remove(workspace: Workspace, id: MemberId): void {
   if (!workspace.votersOutgoing.has(id)) workspace.joined.delete(id)
 }
 
-const isKnown = (workspace: Workspace, id: MemberId): boolean =>
+const isMember = (workspace: Workspace, id: MemberId): boolean =>
   workspace.voters.has(id) || workspace.votersOutgoing.has(id) || workspace.learners.has(id)
 
 const formatVersion = 1
@@ -190,9 +191,9 @@ const headerBytes = 4
 const stepBytes = 9
 
 /**
- * The data of a `membership` entry, big-endian:
+ * Encodes the data of a `membership` entry, big-endian:
  * `version(1) ‖ transition(1) ‖ count(2) ‖ count × (action(1) ‖ member(8)) ‖ context`.
- * {@link leaving} is empty, so that no quota can refuse it.
+ * {@link leaving} encodes to zero bytes, so that no quota can refuse it.
  */
 export function encode(change: MembershipChange): Uint8Array {
   const { context, steps, transition } = change
@@ -211,7 +212,7 @@ export function encode(change: MembershipChange): Uint8Array {
   return bytes
 }
 
-/** `undefined` if these bytes are no change, or another spelling of {@link leaving}. */
+/** Returns `undefined` if the bytes are not a valid change, or are a non-canonical {@link leaving}. */
 export function decode(bytes: Uint8Array): MembershipChange | undefined {
   if (bytes.length === 0) return leaving
   if (bytes.length < headerBytes) return undefined

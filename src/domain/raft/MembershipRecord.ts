@@ -1,8 +1,8 @@
 /**
- * The bytes of a configuration: in a snapshot, and in the message that announces one (SPEC §15, §16).
+ * Encodes a configuration for a snapshot, and for the message that announces a snapshot (SPEC §15, §16).
  *
- * What must never happen here: a configuration that breaks an invariant of {@link Membership} let
- * through, or two spellings of one. Proof: `test/domain/peer/PeerMessages.test.ts`.
+ * Each configuration has exactly one encoding, and decoding rejects any configuration that breaks an
+ * invariant of {@link Membership}. Proof: `test/domain/peer/PeerMessages.test.ts`.
  *
  * Shape: `version 0x01 ‖ autoLeave(1)`, then voters, outgoing voters, learners and next learners, each
  * `count(2)` and ascending `memberId(8)`.
@@ -35,7 +35,7 @@ export function decode(bytes: Uint8Array): Decoded<Membership.Membership> {
   return reader.end(read(reader))
 }
 
-/** Refuses what {@link Membership} does not allow. */
+/** Reads a configuration, and refuses it if it breaks an invariant of {@link Membership}. */
 export function read(reader: ByteReader): Membership.Membership {
   reader.version(version)
   const autoLeave = reader.choice(0, 1, "unknownFlag") === 1

@@ -1,23 +1,22 @@
 /**
- * What members say to each other. Each variant carries only its own fields.
+ * The messages between members. Each variant carries only its own fields.
  *
- * Only what travels is a message. What a node tells its own core (tick, campaign, propose, a peer is
- * unreachable, a snapshot was delivered) is a method of `Raft`, so it cannot arrive from a peer.
- * A follower does not forward proposals inside the core: their intake is the leader's (SPEC §9),
- * and so the way to the leader is the service's.
+ * Local inputs (tick, campaign, propose, peer unreachable, snapshot delivered) are methods of `Raft` instead
+ * of messages, so a peer cannot send them. The core does not forward proposals: only the leader admits
+ * them (SPEC §9), so the service layer forwards requests to the leader.
  */
 import type { LogIndex, MemberId, Term } from "../Ids.ts"
 import type { Entry } from "./Entry.ts"
 import type { Position } from "./Position.ts"
 import type { Snapshot } from "./Snapshot.ts"
 
-/** Who speaks to whom. `from` is always the member that sent this very message. */
+/** `from` is always the direct sender, even when the message relays another member's request. */
 interface Addressed {
   readonly from: MemberId
   readonly to: MemberId
 }
 
-/** `term` is the sender's, except in the messages of a pre-vote. */
+/** `term` is the sender's term, except in pre-vote messages. */
 interface Termed extends Addressed {
   readonly term: Term
 }
@@ -31,21 +30,21 @@ export interface Append extends Termed {
 }
 
 /**
- * Member → leader: my log holds yours up to `index`, durably; or, with a `rejectionHint`, it does not
- * hold the entry at `index` that you named as previous. **Ordering**: vouches for durable state.
+ * Member → leader: the member's log durably matches the leader's up to `index`. With a `rejectionHint`, the
+ * member lacks the append's `previous` entry, which is at `index`. **Ordering**: vouches for durable state.
  */
 export interface AppendResponse extends Termed {
   readonly _tag: "AppendResponse"
   readonly index: LogIndex
-  /** The last position at which the logs may agree; term 0 where the member knows none. */
+  /** The last position at which the logs may match. Its term is 0 if the member does not know it. */
   readonly rejectionHint: Position | undefined
 }
 
-/** Candidate → voter: my log ends at `last`; vote for me in `term`. */
+/** Candidate → voter: requests a vote in `term`. The candidate's log ends at `last`. */
 export interface Vote extends Termed {
   readonly _tag: "Vote"
   readonly last: Position
-  /** The leader itself asked for this election, so voters need not wait for it to fall silent. */
+  /** The leader requested this election, so voters do not wait for the leader to time out. */
   readonly isTransfer: boolean
 }
 
@@ -53,17 +52,17 @@ export interface Vote extends Termed {
 export interface VoteResponse extends Termed {
   readonly _tag: "VoteResponse"
   readonly granted: boolean
-  /** Of a refusal: an entry that the voter knows to be committed. The candidate may have it too. */
+  /** In a refusal: an entry that the voter knows is committed. The candidate may hold it too. */
   readonly committed: Position | undefined
 }
 
-/** Would you vote for me in `term`, which is one above mine? Changes nobody's term. */
+/** Pre-candidate → voter: asks whether it would get a vote in `term`, its next term. No term changes. */
 export interface PreVote extends Termed {
   readonly _tag: "PreVote"
   readonly last: Position
 }
 
-/** `term` is the one asked about if granted, else the voter's own. */
+/** `term` is the requested term if the pre-vote is granted, and otherwise the voter's own term. */
 export interface PreVoteResponse extends Termed {
   readonly _tag: "PreVoteResponse"
   readonly granted: boolean
@@ -71,22 +70,22 @@ export interface PreVoteResponse extends Termed {
   readonly committed: Position | undefined
 }
 
-/** Leader → member: I still lead. */
+/** Leader → member: the sender is still the leader. */
 export interface Heartbeat extends Termed {
   readonly _tag: "Heartbeat"
-  /** Never above what the leader knows this member to hold. */
+  /** Never above the last index that the leader knows this member holds. */
   readonly commit: LogIndex
-  /** How many reads the leader wants confirmed; 0 if none wait (`ReadQueue`). */
+  /** The number of the last read that awaits confirmation, or 0 if none does (see `ReadQueue`). */
   readonly readPosition: number
 }
 
-/** Member → leader: I follow you still. `readPosition` is the heartbeat's. */
+/** Member → leader: the member still follows this leader. `readPosition` echoes the heartbeat. */
 export interface HeartbeatResponse extends Termed {
   readonly _tag: "HeartbeatResponse"
   readonly readPosition: number
 }
 
-/** Leader → member: what you need is no longer in my log; take this instead. */
+/** Leader → member: a snapshot, sent because the entries that the member needs have been compacted. */
 export interface InstallSnapshot extends Termed {
   readonly _tag: "InstallSnapshot"
   readonly snapshot: Snapshot
@@ -103,20 +102,20 @@ export interface TransferLeadership extends Termed {
   readonly transferee: MemberId
 }
 
-/** A read that waits for its index: who asked, and which of its reads it is. */
+/** Identifies a read that waits for its read index. */
 export interface ReadRequest {
   readonly requester: MemberId
-  /** u64, unique to the requester across its restarts: starts at a random number in each opening. */
+  /** A u64 that is unique to the requester across restarts. Each opening starts at a random number. */
   readonly requestId: bigint
 }
 
-/** Follower → leader: from which applied index on may this be read? Has no term: it may be late. */
+/** Follower → leader: requests a read index. It has no term, because a late request is still valid. */
 export interface ReadIndex extends Addressed {
   readonly _tag: "ReadIndex"
   readonly request: ReadRequest
 }
 
-/** Leader → requester: from `index` on. */
+/** Leader → requester: the read may be served once `index` is applied. */
 export interface ReadIndexResponse extends Termed {
   readonly _tag: "ReadIndexResponse"
   readonly index: LogIndex
@@ -138,12 +137,12 @@ export type Message =
   | ReadIndex
   | ReadIndexResponse
 
-/** Every message but `ReadIndex`. */
+/** Every message except `ReadIndex`. */
 export type TermedMessage = Exclude<Message, ReadIndex>
 
 /**
- * Does this message vouch for durable state? Then it may leave only after everything the core had
- * decided when it made the message has been persisted (Raft thesis §3.8).
+ * Returns whether the message vouches for durable state. Such a message may be sent only after all state
+ * changes that preceded it have been persisted (Raft thesis §3.8).
  */
 export const isVouching = (
   message: Message
@@ -152,7 +151,7 @@ export const isVouching = (
   message._tag === "VoteResponse" ||
   message._tag === "PreVoteResponse"
 
-/** Is this an answer? An answer from somebody who is no member is refused. */
+/** Returns whether the message is a response. The core refuses responses from non-members. */
 export const isResponse = (message: Message): boolean =>
   isVouching(message) ||
   message._tag === "HeartbeatResponse" ||

@@ -1,4 +1,4 @@
-/** What a core is built from. Everything that varies between runs arrives here or as an input. */
+/** The options of the Raft core. Everything that varies between runs is an option or an input. */
 import type { LogIndex, MemberId } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
 import type { LogReader } from "./LogReader.ts"
@@ -9,42 +9,42 @@ export interface Options {
   /** The state machine's applied index; the core hands out only entries above it. */
   readonly applied: LogIndex
 
-  /** A follower that hears no leader for this many ticks, plus jitter, campaigns. */
+  /** A follower campaigns after this many ticks, plus jitter, without a message from a leader. */
   readonly electionTicks: number
-  /** A leader is heard every this many ticks; less than `electionTicks`, best a tenth of it. */
+  /** Ticks between heartbeats. Must be less than `electionTicks`; a tenth of it is recommended. */
   readonly heartbeatTicks: number
   /**
-   * The election time-out with its jitter: a number in `[electionTicks, 2 × electionTicks)`. Asked
-   * once after each change of role or term, when the first tick after it is counted.
+   * Returns the election timeout with jitter, in `[electionTicks, 2 × electionTicks)`. The core calls it
+   * once after each change of role or term, on the next tick.
    */
   readonly randomizedElectionTicks: () => number
 
-  /** An append carries entries of at most this size (`Entry.bytesOf`), or one entry. */
+  /** The maximum size of the entries in an append (`Entry.bytesOf`). A larger entry is sent alone. */
   readonly messageBytesMax: number
-  /** Appends on the way to one follower. */
+  /** The maximum number of appends in flight to one follower. */
   readonly inflightMessagesMax: number
-  /** Data bytes on the way to one follower; soft by one append; at least `messageBytesMax`. */
+  /** Maximum data bytes in flight to one follower; one append may exceed it. At least `messageBytesMax`. */
   readonly inflightBytesMax: number
   /**
-   * Data bytes in the leader's log that are not applied yet; a proposal beyond it is refused. The
-   * noop and the leaving of a joint configuration are never refused.
+   * The maximum of unapplied data bytes in the leader's log. A proposal that would exceed it is refused,
+   * except for the noop and the entry that leaves a joint configuration.
    */
   readonly uncommittedBytesMax: number
-  /** A Ready carries committed entries of at most this size (`Entry.bytesOf`), or one entry. */
+  /** The maximum size of the committed entries in a Ready (`Entry.bytesOf`). A larger entry comes alone. */
   readonly committedBytesPerReadyMax: number
 
-  /** Ask before campaigning, so that a node that was cut off does not depose a working leader. */
+  /** Runs a pre-vote before campaigning, so that a partitioned node does not depose a working leader. */
   readonly preVote: boolean
   /**
-   * A leader that hears no quorum for `electionTicks` steps down, and voters who hear a leader
-   * ignore candidates.
+   * A leader steps down after `electionTicks` without responses from a quorum, and voters ignore
+   * candidates while they are in contact with a leader.
    */
   readonly checkQuorum: boolean
-  /** A leader that is removed or made a learner steps down when it applies that. */
+  /** A leader steps down when it applies its own removal, or its demotion to a learner. */
   readonly stepDownOnRemoval: boolean
 }
 
-/** Refuses options that contradict each other. */
+/** Throws if the options are out of range or contradict each other. */
 export function check(options: Options): void {
   invariant(options.id > 0, "a member's id is at least 1")
   invariant(options.heartbeatTicks > 0, "a heartbeat takes at least one tick")
@@ -52,7 +52,7 @@ export function check(options: Options): void {
     options.electionTicks > options.heartbeatTicks,
     "an election time-out is longer than a heartbeat interval"
   )
-  invariant(options.inflightMessagesMax > 0, "at least one append may be on the way")
+  invariant(options.inflightMessagesMax > 0, "at least one append may be in flight")
   invariant(
     options.inflightBytesMax >= options.messageBytesMax,
     "a full append fits in the in-flight window"

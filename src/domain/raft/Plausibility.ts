@@ -1,25 +1,26 @@
 /**
- * Could a correct member have sent this message to this one, as it is now?
+ * Detects messages that no correct member could have sent to this member in its current state.
  *
- * A member that has lost a part of its log, runs other software or was taken over may send what breaks
- * an assumption of the core. Such a message is dropped before it is stepped, so that it neither stops
- * this member (the core's invariants are about its own mistakes) nor gets into its log. What must never
- * happen here: a message refused that a correct member may send, however late it comes.
- * Proof: `Plausibility.test.ts`; `Simulation.test.ts` asks it about every message of its runs.
+ * A member that has lost part of its log, runs other software or is compromised may send messages that break
+ * the core's assumptions. The driver drops them before `step`, so they neither enter the log nor stop this
+ * member (the core's invariants are meant to catch its own bugs).
+ *
+ * A message that a correct member may send is never refused, however late it arrives.
+ * Proof: `Plausibility.test.ts`; `Simulation.test.ts` checks every message of its runs.
  */
 import * as Limits from "../Limits.ts"
 import type { Append, AppendResponse, HeartbeatResponse, Message } from "./Message.ts"
 import type { State } from "./State.ts"
 
 /**
- * - `misaddressed`: to somebody else, or from this member itself.
- * - `termTooLarge`: no number of elections leads there.
- * - `twoLeaders`: it claims the term that this member leads.
- * - `commitBeyondLog`: it says committed what this member was known to hold and does not.
- * - `termsOutOfOrder`: the terms of a log never fall, and none is above its leader's.
- * - `acknowledgesBeyondLog`: it holds entries of this leader's that this leader has not made.
- * - `bareSnapshot`: a snapshot without its content; the driver's to see.
- * - `confirmsBeyondReads`: it confirms reads that were never asked.
+ * - `misaddressed`: the message is for another member, or claims to be from this member.
+ * - `termTooLarge`: no realistic number of elections reaches this term.
+ * - `twoLeaders`: the sender claims to lead the term that this member leads.
+ * - `commitBeyondLog`: a heartbeat commits entries that this member supposedly acknowledged but lacks.
+ * - `termsOutOfOrder`: the terms of the entries decrease, or exceed the sender's term.
+ * - `acknowledgesBeyondLog`: the sender acknowledges entries that this leader never appended.
+ * - `bareSnapshot`: a snapshot arrived without its content. The driver detects this case.
+ * - `confirmsBeyondReads`: the sender confirms reads that were never requested.
  */
 export type Implausible =
   | "misaddressed"
@@ -31,27 +32,27 @@ export type Implausible =
   | "bareSnapshot"
   | "confirmsBeyondReads"
 
-/** What is wrong with the message, if anything is. Reads nothing but memory. */
+/** Returns why the message is implausible, or `undefined` if it is plausible. Does no I/O. */
 export function problemOf(state: State, message: Message): Implausible | undefined {
   if (message.to !== state.id || message.from === state.id) return "misaddressed"
   if (message._tag === "ReadIndex") return undefined
   if (message.term > Limits.termMax) return "termTooLarge"
-  const isOfLedTerm = state.role._tag === "Leader" && message.term === state.term
+  const leadsThisTerm = state.role._tag === "Leader" && message.term === state.term
   switch (message._tag) {
     case "Append":
-      return isOfLedTerm ? "twoLeaders" : problemOfAppend(message)
+      return leadsThisTerm ? "twoLeaders" : problemOfAppend(message)
     case "InstallSnapshot":
-      if (isOfLedTerm) return "twoLeaders"
+      if (leadsThisTerm) return "twoLeaders"
       return message.snapshot.term > message.term ? "termsOutOfOrder" : undefined
     case "Heartbeat":
-      if (isOfLedTerm) return "twoLeaders"
-      // The word of an earlier leader is not taken anyway.
+      if (leadsThisTerm) return "twoLeaders"
+      // A heartbeat from an earlier term is ignored anyway.
       return message.term >= state.term && message.commit > state.log.lastIndex
         ? "commitBeyondLog"
         : undefined
     case "AppendResponse":
     case "HeartbeatResponse":
-      return isOfLedTerm ? problemOfAnswer(state, message) : undefined
+      return leadsThisTerm ? problemOfResponse(state, message) : undefined
     default:
       return undefined
   }
@@ -66,7 +67,7 @@ function problemOfAppend({ entries, previous, term }: Append): Implausible | und
   return last > term ? "termsOutOfOrder" : undefined
 }
 
-function problemOfAnswer(
+function problemOfResponse(
   { log, role }: State,
   message: AppendResponse | HeartbeatResponse
 ): Implausible | undefined {

@@ -1,8 +1,8 @@
 /**
- * Where an entry stands: its term and its index, and the arithmetic on indexes.
+ * The position of an entry (its term and index), and arithmetic on indexes.
  *
- * The brands of `Ids.ts` exist for the compiler only. This file is the one place of the core where a
- * computed number becomes a `LogIndex` or a `Term` again, without the cost of a validating decode.
+ * The brands of `Ids.ts` exist only at compile time. These functions cast a computed number back to a
+ * `LogIndex` or a `Term`, which spares the core the cost of a validating decode.
  */
 import type { LogIndex, Term } from "../Ids.ts"
 
@@ -34,8 +34,8 @@ export const smaller = (a: LogIndex, b: LogIndex): LogIndex => (a < b ? a : b)
 export const larger = (a: LogIndex, b: LogIndex): LogIndex => (a > b ? a : b)
 
 /**
- * Is a log that ends at `last` at least as complete as one that ends at `ours`? The later term wins;
- * within one term the longer log (Raft thesis §3.6.1).
+ * Returns whether a log that ends at `last` is at least as up to date as a log that ends at `ours`. The later
+ * term wins. If the terms are equal, the longer log wins (Raft thesis §3.6.1).
  */
 export const isAtLeast = (last: Position, ours: Position): boolean =>
   last.term > ours.term || (last.term === ours.term && last.index >= ours.index)

@@ -1,29 +1,29 @@
 /**
- * What a leader knows about one member's log, and how fast it may feed it.
+ * The leader's view of one member's log, and the flow control for that member.
  *
- * What must never happen: `match` above what the member has vouched for, because commitment counts
- * it; or appends to a member that was asked to take a snapshot. Proof: `Progress.test.ts`.
+ * `match` never exceeds what the member has acknowledged, because it counts towards commitment. No append
+ * is sent to a member while a snapshot is pending for it. Proof: `Progress.test.ts`.
  */
 import type { LogIndex } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
 import { type InflightLimits, Inflights } from "./Inflights.ts"
 import * as Position from "./Position.ts"
 
-/** The end of the member's log is not known: one append at a time, until it answers. */
+/** The end of the member's log is unknown, so the leader sends one append and waits for the response. */
 export interface Probe {
   readonly _tag: "Probe"
   isPaused: boolean
 }
 
-/** The member follows: appends are sent ahead of its answers, as far as the window allows. */
+/** The member keeps up, so the leader pipelines appends as far as the window allows. */
 export interface Replicate {
   readonly _tag: "Replicate"
   readonly inflights: Inflights
-  /** The window is full; one empty append after each heartbeat's answer still goes out. */
+  /** The window is full. One empty append is still sent after each heartbeat response. */
   isPaused: boolean
 }
 
-/** The member needs entries that are gone: nothing is sent until it took the snapshot, or failed. */
+/** The member needs compacted entries. No append is sent until the snapshot is delivered or fails. */
 export interface AwaitSnapshot {
   readonly _tag: "Snapshot"
   readonly pendingIndex: LogIndex
@@ -31,16 +31,16 @@ export interface AwaitSnapshot {
 
 export type Flow = Probe | Replicate | AwaitSnapshot
 
-/** **Invariants** 1. `match < next`. 2. The entries in `(match, next)` are on the way. */
+/** **Invariants** 1. `match < next`. 2. The entries in `(match, next)` are in flight. */
 export class Progress {
-  /** The member's log is known to equal the leader's up to here. Never decreases in one leadership. */
+  /** The member's log is known to match the leader's up to this index. Never decreases within a term. */
   match: LogIndex
   /** The first entry to send next. */
   next: LogIndex
-  /** Has it answered since the leader last checked its quorum? Always true of the leader itself. */
+  /** Whether the member has responded since the last quorum check. Always true for the leader itself. */
   isRecentlyActive: boolean
   private currentFlow: Flow = { _tag: "Probe", isPaused: false }
-  /** The highest commit index on its way to the member; may go down when messages seem lost. */
+  /** The highest commit index sent to the member. It decreases when messages seem to be lost. */
   private commitSent: LogIndex = Position.noIndex
   private readonly limits: InflightLimits
 
@@ -60,19 +60,19 @@ export class Progress {
     return this.currentFlow
   }
 
-  /** May no append with entries be sent now? */
+  /** Whether the leader must hold back appends to this member. */
   get isPaused(): boolean {
     return this.currentFlow._tag === "Snapshot" || this.currentFlow.isPaused
   }
 
-  /** After a snapshot was delivered the probe starts behind it, even before the member says so. */
+  /** After a snapshot was delivered, probing starts just past it, even before the member acknowledges it. */
   becomeProbe(): void {
     const { currentFlow } = this
-    const matched = Position.after(this.match)
+    const afterMatch = Position.after(this.match)
     this.next =
       currentFlow._tag === "Snapshot"
-        ? Position.larger(matched, Position.after(currentFlow.pendingIndex))
-        : matched
+        ? Position.larger(afterMatch, Position.after(currentFlow.pendingIndex))
+        : afterMatch
     this.currentFlow = { _tag: "Probe", isPaused: false }
     this.lowerCommitSent()
   }
@@ -92,7 +92,7 @@ export class Progress {
     this.commitSent = index
   }
 
-  /** The snapshot arrived or did not; either way the next append waits for a sign of life. */
+  /** Ends the snapshot phase. Delivered or not, the next append waits until the member responds. */
   snapshotReported(isDelivered: boolean): void {
     invariant(this.currentFlow._tag === "Snapshot", "a report is about a snapshot being sent")
     if (!isDelivered) this.currentFlow = { _tag: "Probe", isPaused: false }
@@ -100,22 +100,22 @@ export class Progress {
     this.pause()
   }
 
-  /** An append with this many entries has been handed out. */
-  appendSent(sent: { readonly count: number; readonly bytes: number }): void {
+  /** Records that an append of `count` entries was sent. */
+  appendSent(append: { readonly count: number; readonly bytes: number }): void {
     const { currentFlow } = this
     invariant(currentFlow._tag !== "Snapshot", "no append is sent while a snapshot is awaited")
     if (currentFlow._tag === "Probe") {
-      if (sent.count > 0) currentFlow.isPaused = true
+      if (append.count > 0) currentFlow.isPaused = true
       return
     }
-    if (sent.count > 0) {
-      this.next = Position.plus(this.next, sent.count)
-      currentFlow.inflights.add(Position.before(this.next), sent.bytes)
+    if (append.count > 0) {
+      this.next = Position.plus(this.next, append.count)
+      currentFlow.inflights.add(Position.before(this.next), append.bytes)
     }
     currentFlow.isPaused = currentFlow.inflights.isFull
   }
 
-  /** Would the member learn something from this commit index that is not on its way already? */
+  /** Returns whether sending `commit` could advance the member's commit index beyond what was sent. */
   canLearnCommit(commit: LogIndex): boolean {
     return commit > this.commitSent && this.commitSent < Position.before(this.next)
   }
@@ -124,7 +124,7 @@ export class Progress {
     this.commitSent = commit
   }
 
-  /** The member vouched for `index`. False if that is no news. */
+  /** Records that the member acknowledged `index`. Returns false if `match` was already that high. */
   matched(index: LogIndex): boolean {
     if (index <= this.match) return false
     this.match = index
@@ -134,25 +134,25 @@ export class Progress {
   }
 
   /**
-   * The member refused the append after `rejected`, and may agree at `hint`. False if the refusal is
-   * stale: of an append since acknowledged, or not of the last probe.
+   * Records that the member rejected the append that follows `rejectedIndex`, and may match at `hint`.
+   * Returns false if the rejection is stale: the append has since been acknowledged, or was an older probe.
    */
-  rejected(rejected: LogIndex, hint: LogIndex): boolean {
-    const matched = Position.after(this.match)
+  rejected(rejectedIndex: LogIndex, hint: LogIndex): boolean {
+    const afterMatch = Position.after(this.match)
     if (this.currentFlow._tag === "Replicate") {
-      if (rejected <= this.match) return false
-      this.next = matched
+      if (rejectedIndex <= this.match) return false
+      this.next = afterMatch
       this.lowerCommitSent()
       return true
     }
-    if (Position.before(this.next) !== rejected) return false
-    this.next = Position.larger(Position.smaller(rejected, Position.after(hint)), matched)
+    if (Position.before(this.next) !== rejectedIndex) return false
+    this.next = Position.larger(Position.smaller(rejectedIndex, Position.after(hint)), afterMatch)
     this.lowerCommitSent()
     this.resume()
     return true
   }
 
-  /** The member is alive: it may be sent another append. */
+  /** Allows another append, because the member has responded. */
   resume(): void {
     if (this.currentFlow._tag !== "Snapshot") this.currentFlow.isPaused = false
   }

@@ -1,7 +1,7 @@
 /**
- * How entries get into a leader's log (Raft thesis §3.5, SPEC §10).
+ * Appends proposals to the leader's log (Raft thesis §3.5, SPEC §10).
  *
- * A batch is appended whole or not at all, and a refused one leaves no trace.
+ * A batch is appended completely or not at all. A refused batch changes nothing.
  * Proof: `Proposing.test.ts`.
  */
 import type { LogIndex, MemberId, Term } from "../Ids.ts"
@@ -15,10 +15,11 @@ import type { Leader } from "./Role.ts"
 import { leaderOf, type State } from "./State.ts"
 
 /**
- * An entry to be. As a function, `data` is called exactly once, when nothing can refuse the batch
- * any more and the position is final, in the order of the batch: a payload is sealed there with its
- * term and index. If it throws, the core is as before. A `membership` draft carries bytes, those of
- * `MembershipChange.encode`.
+ * An entry that has no position yet.
+ *
+ * If `data` is a function, it is called exactly once, in batch order, after the batch has been accepted and
+ * the position is final. The caller uses it to seal a payload with its term and index. If it throws, the core
+ * is unchanged. A `membership` draft always carries bytes, from `MembershipChange.encode`.
  */
 export interface Draft {
   readonly kind: EntryKind
@@ -33,24 +34,24 @@ export interface Appended {
   readonly until: LogIndex
 }
 
-/** Ask `leader`, if known. */
+/** This member is not the leader. Retry at `leader`, if it is known. */
 export interface NotLeader {
   readonly _tag: "NotLeader"
   readonly leader: MemberId | undefined
 }
 
-/** This leader was removed from the group, and leads only until the others elect another. */
+/** This leader was removed from the group, and leads only until the others elect a successor. */
 export interface NotMember {
   readonly _tag: "NotMember"
 }
 
-/** The leadership is being handed over; ask again after an election time-out. */
+/** A leadership transfer is in progress. Retry after an election timeout. */
 export interface TransferInProgress {
   readonly _tag: "TransferInProgress"
   readonly transferee: MemberId
 }
 
-/** Too much is waiting to be committed and applied; ask again later. */
+/** Too much data is waiting to be committed and applied. Retry later. */
 export interface UncommittedTooLarge {
   readonly _tag: "UncommittedTooLarge"
   readonly uncommittedBytes: number
@@ -58,8 +59,8 @@ export interface UncommittedTooLarge {
 }
 
 /**
- * A change of the membership that cannot be made now: `pending` means that another one is, or may
- * be, in the log and not applied yet; `malformed` that the data is no change at all.
+ * The membership change cannot be made now. `pending` means that the log holds, or may hold, another change
+ * that is not applied yet. `malformed` means that the data does not decode.
  */
 export interface MembershipChangeRefused {
   readonly _tag: "MembershipChangeRefused"
@@ -103,9 +104,9 @@ function toEntry({ data, kind }: Draft, position: Position.Position): Entry {
 }
 
 /**
- * The quota bounds what a leader may pile up that nobody commits. With an empty pile any batch may
- * come. The length of what a function makes is not known yet: it counts as one byte here and in full
- * later, so the pile may pass the quota by one batch.
+ * Enforces the limit on the data that a leader accumulates without committing it. Any batch is accepted when
+ * nothing is outstanding. A `data` function counts as one byte here, because its size is not known yet. It
+ * counts in full once appended, so the total may exceed the quota by one batch.
  */
 function checkQuota(
   { options }: State,
@@ -123,8 +124,8 @@ function checkQuota(
 }
 
 /**
- * The index up to which changes are pending once this batch is appended, or why it is refused. What
- * is accepted here can be made when it is applied: nothing changes the configuration in between.
+ * Returns the value of `membershipPendingUntil` after this batch, or a refusal. A change that is accepted
+ * here is still valid when it is applied, because the configuration cannot change in between.
  */
 function checkMembershipChanges(
   { log, membership }: State,
@@ -136,20 +137,20 @@ function checkMembershipChanges(
   for (const { data, kind } of drafts) {
     index = Position.after(index)
     if (kind !== "membership") continue
-    invariant(typeof data !== "function", "a change of the membership is never sealed")
+    invariant(typeof data !== "function", "a membership change is never sealed")
     const change = MembershipChange.decode(data)
-    if (change === undefined) return refused("malformed")
-    if (pendingUntil > log.applied) return refused("pending")
+    if (change === undefined) return refuse("malformed")
+    if (pendingUntil > log.applied) return refuse("pending")
     const isEmpty = change.steps.length === 0
-    if (isEmpty && !Membership.isJoint(membership)) return refused("notJoint")
-    const changed = MembershipChange.apply(membership, change)
-    if (changed._tag === "Refused") return refused(changed.reason)
+    if (isEmpty && !Membership.isJoint(membership)) return refuse("notJoint")
+    const result = MembershipChange.apply(membership, change)
+    if (result._tag === "Refused") return refuse(result.reason)
     pendingUntil = index
   }
   return pendingUntil
 }
 
-const refused = (reason: MembershipChangeRefused["reason"]): MembershipChangeRefused => ({
+const refuse = (reason: MembershipChangeRefused["reason"]): MembershipChangeRefused => ({
   _tag: "MembershipChangeRefused",
   reason
 })

@@ -1,8 +1,8 @@
 /**
- * What a majority has acknowledged or decided, in one configuration or in the two halves of a joint
- * one (Raft thesis §3.5, §4.3).
+ * Computes what a majority has acknowledged or decided, in a simple configuration or in both halves of a
+ * joint configuration (Raft thesis §3.5, §4.3).
  *
- * What must never happen: a decision that two disjoint sets of voters could take at once.
+ * Two disjoint sets of voters can never both form a quorum.
  * Proof: `Quorum.test.ts`, against a model that tries every subset.
  */
 import type { LogIndex, MemberId } from "../Ids.ts"
@@ -13,13 +13,13 @@ export interface JointVoters {
   readonly votersOutgoing: ReadonlyArray<MemberId>
 }
 
-/** `pending` while the voters that have not answered could still decide it either way. */
+/** The result is `pending` while the voters that have not responded could still decide it either way. */
 export type VoteResult = "won" | "lost" | "pending"
 
-/** The answer of an empty half: it never holds back the other one. */
+/** The majority index of an empty half, so that it never holds back the other half. */
 export const everyIndex = Number.POSITIVE_INFINITY as LogIndex
 
-/** The highest index that a majority of both halves has acknowledged. */
+/** Returns the highest index that a majority of each half has acknowledged. */
 export function committedIndex(
   joint: JointVoters,
   acknowledged: (id: MemberId) => LogIndex | undefined
@@ -30,11 +30,11 @@ export function committedIndex(
   return incoming < outgoing ? incoming : outgoing
 }
 
-/** Are these a majority of both halves? */
+/** Returns whether `members` include a majority of each half. */
 export const isOf = (joint: JointVoters, members: ReadonlyArray<MemberId>): boolean =>
   voteResult(joint, new Map(members.map((id) => [id, true]))) === "won"
 
-/** The outcome of an election: won in both halves, or lost in one, or not known yet. */
+/** An election is won if it is won in both halves, and lost if it is lost in either half. */
 export function voteResult(joint: JointVoters, votes: ReadonlyMap<MemberId, boolean>): VoteResult {
   const incoming = majorityVote(joint.voters, votes)
   const outgoing = majorityVote(joint.votersOutgoing, votes)
@@ -42,7 +42,7 @@ export function voteResult(joint: JointVoters, votes: ReadonlyMap<MemberId, bool
   return incoming === "lost" || outgoing === "lost" ? "lost" : "pending"
 }
 
-/** The highest index that more than half of `voters` have acknowledged; silence counts as 0. */
+/** Returns the highest index that a majority of `voters` has acknowledged. No response counts as 0. */
 export function majorityIndex(
   voters: ReadonlyArray<MemberId>,
   acknowledged: (id: MemberId) => LogIndex | undefined
@@ -52,20 +52,20 @@ export function majorityIndex(
   return indexes[majorityOf(voters) - 1] as LogIndex
 }
 
-/** The outcome among `voters` alone; an empty set agrees with anything. */
+/** Returns the result among `voters` alone. An empty set counts as won. */
 export function majorityVote(
   voters: ReadonlyArray<MemberId>,
   votes: ReadonlyMap<MemberId, boolean>
 ): VoteResult {
-  let granted = 0
-  let silent = 0
+  let grantedCount = 0
+  let missingCount = 0
   for (const id of voters) {
     const vote = votes.get(id)
-    if (vote === undefined) silent++
-    else if (vote) granted++
+    if (vote === undefined) missingCount++
+    else if (vote) grantedCount++
   }
-  if (voters.length === 0 || granted >= majorityOf(voters)) return "won"
-  return granted + silent >= majorityOf(voters) ? "pending" : "lost"
+  if (voters.length === 0 || grantedCount >= majorityOf(voters)) return "won"
+  return grantedCount + missingCount >= majorityOf(voters) ? "pending" : "lost"
 }
 
 const majorityOf = (voters: ReadonlyArray<MemberId>): number => Math.floor(voters.length / 2) + 1

@@ -1,13 +1,13 @@
 /**
  * One member of a Raft group as a deterministic machine (Raft thesis; modelled on etcd's raft).
  *
- * Inputs are method calls, the output is a {@link Ready}. There is no clock, no randomness, no I/O
- * in here: equal inputs give equal outputs. The driver's loop is
+ * Inputs are method calls, and the output is a {@link Ready}. The core has no clock, randomness or I/O,
+ * so equal inputs give equal outputs. The driver's loop is
  * `if (raft.hasReady()) { ready → persist → send → apply → advance }`.
  *
- * What must never happen: a message that vouches for state which is not durable yet. Such messages
- * leave in the Ready that carries this state, to be sent after it was persisted, and the member's
- * own votes and acknowledgements are counted in `advance`.
+ * A message never vouches for state that is not durable yet. Such a message is part of the Ready that
+ * carries the state, and the driver sends it after persisting that state. The member's own votes and
+ * acknowledgements are counted in `advance`.
  * Proof: `paper.test.ts`, `Raft.test.ts`, `Simulation.test.ts`, `interop/`.
  */
 import type { LogIndex, MemberId, Term } from "../Ids.ts"
@@ -33,44 +33,44 @@ import { tick } from "./Ticking.ts"
 import { requestTransfer } from "./Transfer.ts"
 import { becomeFollower } from "./Transitions.ts"
 
-/** A Ready that was handed out and not yet advanced past. */
+/** A Ready that was handed out and has not been passed to `advance` yet. */
 interface Outstanding {
   readonly ready: Ready
-  /** What the member vouches for to itself. */
+  /** The member's votes and acknowledgements to itself, which `advance` delivers. */
   readonly toSelf: ReadonlyArray<Message>
 }
 
 /** A Raft member. Every method is synchronous; a failure of the log reader passes through. */
 export class Raft {
   private readonly state: State.State
-  private softStateTold: SoftState
-  private hardStateTold: HardState.HardState
+  private lastSoftState: SoftState
+  private lastHardState: HardState.HardState
   private outstanding: Outstanding | undefined = undefined
-  private heldBack: Array<InstallSnapshot> = []
+  private deferredSnapshots: Array<InstallSnapshot> = []
 
   constructor(state: State.State) {
     this.state = state
-    this.softStateTold = State.softStateOf(state)
-    this.hardStateTold = State.hardStateOf(state)
+    this.lastSoftState = State.softStateOf(state)
+    this.lastHardState = State.hardStateOf(state)
   }
 
-  /** One tick of the driver's clock has passed. */
+  /** Advances the logical clock by one tick. */
   tick(): void {
     tick(this.state)
   }
 
   /**
-   * A message has arrived. `unknownPeer` if it is an answer of somebody who is no member; nothing
-   * happened then. An `InstallSnapshot` is handed over once its content has arrived completely; one
-   * that comes between `ready` and `advance` is taken in by `advance`, because it brings a
-   * configuration that is later than the entries being applied.
+   * Processes a message. Returns `unknownPeer` and changes nothing if it is a response from a non-member.
+   *
+   * Pass an `InstallSnapshot` only after all of its content has arrived. Between `ready` and `advance` it is
+   * deferred until `advance`, because its configuration is newer than the entries being applied.
    */
   step(message: Message): "stepped" | "unknownPeer" {
     if (isResponse(message) && !Membership.isMember(this.state.membership, message.from)) {
       return "unknownPeer"
     }
     if (message._tag === "InstallSnapshot" && this.outstanding !== undefined) {
-      this.heldBack.push(message)
+      this.deferredSnapshots.push(message)
     } else {
       step(this.state, message)
     }
@@ -78,8 +78,8 @@ export class Raft {
   }
 
   /**
-   * Why no correct member can have sent this message, `undefined` if one can. A driver asks before it
-   * steps a message, because `step` takes what it is given for true.
+   * Returns why no correct member could have sent this message, or `undefined` if it is plausible. Call this
+   * before `step`, which trusts its input.
    */
   problemOf(message: Message): Implausible | undefined {
     return problemOf(this.state, message)
@@ -95,56 +95,56 @@ export class Raft {
     campaign(this.state, "timeout")
   }
 
-  /** Stops leading and does not campaign (SPEC §6). The member goes on voting and following. */
+  /** Steps down and stops campaigning (SPEC §6). The member continues to vote and to follow. */
   renounceCandidacy(): void {
     const { state } = this
     state.hasRenouncedCandidacy = true
     if (state.role._tag !== "Follower") becomeFollower(state, state.term, undefined)
   }
 
-  /** What it had renounced for is over. */
+  /** Undoes `renounceCandidacy`. */
   resumeCandidacy(): void {
     this.state.hasRenouncedCandidacy = false
   }
 
-  /** Asks to hand the leadership over to a voter. It may come to nothing. */
+  /** Requests a leadership transfer to a voter. The transfer may fail silently. */
   transferLeadership(transferee: MemberId): void {
     requestTransfer(this.state, transferee)
   }
 
   /**
-   * Asks from which index on a read is linearizable; answered by a read state of a later Ready, or
-   * never, if the leader changes or a message is lost. False if no leader is known: nothing was asked.
+   * Requests the index from which a read is linearizable. The result arrives in `readStates` of a later
+   * Ready, or never if the leader changes or a message is lost. Returns false if no leader is known.
    */
   readIndex(requestId: bigint): boolean {
     const { id: requester } = this.state
     return requestRead(this.state, { requester, requestId }, requester)
   }
 
-  /** The driver could not send to this member: what was sent last is probably lost. */
+  /** Reports that the driver could not send to this member, so recent messages are probably lost. */
   reportUnreachable(peer: MemberId): void {
     const { role } = this.state
     if (role._tag === "Leader") handleUnreachable(role, peer)
   }
 
-  /** The transfer of a snapshot to this member has ended. Must be called for each one sent. */
+  /** Reports the end of a snapshot transfer to this member. Must be called for every snapshot sent. */
   reportSnapshot(peer: MemberId, outcome: "delivered" | "failed"): void {
     const { role } = this.state
     if (role._tag === "Leader") handleSnapshotReport(role, peer, outcome === "delivered")
   }
 
-  /** The driver applies a `membership` entry, between `ready` and `advance`. */
+  /** The driver calls this when it applies a `membership` entry, between `ready` and `advance`. */
   applyMembershipChange(change: MembershipChange): Membership.Membership {
     return applyMembershipChange(this.state, change)
   }
 
-  /** Of a leader: is a change of the membership in its log, or maybe, that is not applied here? */
+  /** Whether this member leads and its log may hold a membership change that it has not applied. */
   get isMembershipPending(): boolean {
     const { log, role } = this.state
     return role._tag === "Leader" && log.applied < role.membershipPendingUntil
   }
 
-  /** Is there anything to do? Always false between `ready` and `advance`. */
+  /** Returns whether the driver has work to do. Always false between `ready` and `advance`. */
   hasReady(): boolean {
     const { state } = this
     const { log } = state
@@ -161,9 +161,9 @@ export class Raft {
     )
   }
 
-  /** Hands out what is to be done. The next call comes after `advance`. */
+  /** Returns the pending work. The driver must call `advance` before it calls `ready` again. */
   ready(): Ready {
-    invariant(this.outstanding === undefined, "a Ready is advanced past before the next")
+    invariant(this.outstanding === undefined, "advance is called before the next Ready")
     const { state } = this
     const { id, log, messages, messagesAfterPersist, options, readStates } = state
     const hardState = this.changedHardState()
@@ -176,14 +176,14 @@ export class Raft {
       snapshot: log.toInstall,
       committedEntries: log.toApply(options.committedBytesPerReadyMax),
       messages: [...messages, ...messagesAfterPersist.filter((message) => message.to !== id)],
-      mustSync: entries.length > 0 || this.isVoteOrTermOf(hardState)
+      mustSync: entries.length > 0 || this.changesVoteOrTerm(hardState)
     }
     this.outstanding = {
       ready,
       toSelf: messagesAfterPersist.filter((message) => message.to === id)
     }
-    this.softStateTold = ready.softState ?? this.softStateTold
-    this.hardStateTold = hardState ?? this.hardStateTold
+    this.lastSoftState = ready.softState ?? this.lastSoftState
+    this.lastHardState = hardState ?? this.lastHardState
     state.messages = []
     state.messagesAfterPersist = []
     state.readStates = []
@@ -191,26 +191,26 @@ export class Raft {
   }
 
   /**
-   * The Ready has been persisted, sent and applied. Its own acknowledgements count from here on:
-   * this is where a single voter wins its election and commits its entries.
+   * Reports that the Ready has been persisted, sent and applied. The member's own votes and acknowledgements
+   * count from now on, so this is where a sole voter wins its election and commits its entries.
    */
   advance(ready: Ready): void {
     const { outstanding, state } = this
-    invariant(outstanding?.ready === ready, "only the Ready handed out last is advanced past")
+    invariant(outstanding?.ready === ready, "advance is called with the latest Ready")
     this.outstanding = undefined
     for (const message of outstanding.toSelf) step(state, message)
     const lastEntry = ready.entries.at(-1)
     if (lastEntry !== undefined) state.log.persistedThrough(lastEntry)
     if (ready.snapshot !== undefined) snapshotInstalled(state, ready.snapshot.index)
     entriesApplied(state, ready.committedEntries)
-    const messages = this.heldBack
-    this.heldBack = []
+    const messages = this.deferredSnapshots
+    this.deferredSnapshots = []
     for (const message of messages) step(state, message)
   }
 
   /**
-   * The log as it counts now, the tail that is not persisted yet included: the entries from `from`
-   * on that fit in `bytesMax`, at least one if there is any. `undefined` if `from` is compacted.
+   * Returns the entries starting at `from` that fit in `bytesMax`, and at least one if any exists. Includes
+   * entries that are not persisted yet. Returns `undefined` if `from` is compacted.
    */
   entriesFrom(from: LogIndex, bytesMax: number): ReadonlyArray<Entry> | undefined {
     return this.state.log.entriesFrom(from, bytesMax)
@@ -220,28 +220,28 @@ export class Raft {
     return statusOf(this.state)
   }
 
-  /** The part of the status that a driver asks for after every step. */
+  /** Returns the small part of the status that the driver reads after every step. */
   standing(): SoftState & { readonly term: Term } {
     return { ...State.softStateOf(this.state), term: this.state.term }
   }
 
   private changedSoftState(): SoftState | undefined {
-    const now = State.softStateOf(this.state)
-    const { leader, role } = this.softStateTold
-    return now.leader === leader && now.role === role ? undefined : now
+    const current = State.softStateOf(this.state)
+    const { leader, role } = this.lastSoftState
+    return current.leader === leader && current.role === role ? undefined : current
   }
 
   private changedHardState(): HardState.HardState | undefined {
-    const now = State.hardStateOf(this.state)
-    return HardState.equals(now, this.hardStateTold) ? undefined : now
+    const current = State.hardStateOf(this.state)
+    return HardState.equals(current, this.lastHardState) ? undefined : current
   }
 
-  private isVoteOrTermOf(changed: HardState.HardState | undefined): boolean {
-    const { term, vote } = this.hardStateTold
-    return changed !== undefined && (changed.term !== term || changed.vote !== vote)
+  private changesVoteOrTerm(hardState: HardState.HardState | undefined): boolean {
+    const { term, vote } = this.lastHardState
+    return hardState !== undefined && (hardState.term !== term || hardState.vote !== vote)
   }
 }
 
-/** A member as it is after a restart: a follower. `plantedBug` is for tests only. */
+/** Creates a member, which starts as a follower. `plantedBug` is for tests only. */
 export const make = (options: Options, plantedBug?: PlantedBug): Raft =>
   new Raft(State.make(options, plantedBug))

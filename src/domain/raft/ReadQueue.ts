@@ -1,18 +1,18 @@
 /**
- * The reads that wait for a leader to be confirmed (Raft thesis §6.4).
+ * The reads that wait for a quorum to confirm the leader (Raft thesis §6.4).
  *
- * Each read is numbered as it comes. A heartbeat carries the number of the last one, and a member
- * that answers confirms all reads up to the number it got: at that moment, which is after each of
- * those reads was asked, it still followed this leader. So one round confirms any number of reads.
+ * Reads are numbered in order of arrival, and a heartbeat carries the number of the last read. A response
+ * confirms all reads up to that number: the member still followed this leader after they were requested.
+ * One round of heartbeats therefore confirms any number of reads.
  *
- * What must never happen: an index lower than what was committed when the read was asked, or one
- * from a leader that had been replaced by then. Proof: `Reading.test.ts`.
+ * A read index is never below the commit index at the time of the request, and never comes from a leader
+ * that had been replaced by then. Proof: `Reading.test.ts`.
  */
 import type { LogIndex, MemberId } from "../Ids.ts"
 import type { ReadRequest } from "./Message.ts"
 import * as Quorum from "./Quorum.ts"
 
-/** A read and the index from which on it may be served. */
+/** A read, and the index that must be applied before it is served. */
 export interface PendingRead {
   readonly request: ReadRequest
   readonly index: LogIndex
@@ -28,7 +28,7 @@ export class ReadQueue {
     this.unconfirmed.push(read)
   }
 
-  /** What a heartbeat asks to confirm: the number of the last read that waits, or 0. */
+  /** The position to send in a heartbeat: the number of the last pending read, or 0 if there is none. */
   get position(): number {
     return this.unconfirmed.length === 0 ? 0 : this.lastPosition
   }
@@ -38,20 +38,20 @@ export class ReadQueue {
     return this.confirmedCount + this.unconfirmed.length
   }
 
-  /** A member answered a heartbeat that carried `position`. */
+  /** Records a member's response to a heartbeat that carried `position`. */
   acknowledge(from: MemberId, position: number): void {
     this.acknowledged.set(from, Math.max(this.acknowledged.get(from) ?? 0, position))
   }
 
-  /** Takes out the reads that a quorum has confirmed by now. */
+  /** Removes and returns the reads that a quorum has confirmed. */
   takeConfirmed(voters: Quorum.JointVoters): ReadonlyArray<PendingRead> {
-    const confirmed = Quorum.committedIndex(
+    const confirmedPosition = Quorum.committedIndex(
       voters,
       (id) => this.acknowledged.get(id) as LogIndex | undefined
     )
-    const count = confirmed - this.confirmedCount
+    const count = confirmedPosition - this.confirmedCount
     if (count <= 0) return []
-    this.confirmedCount = confirmed
+    this.confirmedCount = confirmedPosition
     return this.unconfirmed.splice(0, count)
   }
 }

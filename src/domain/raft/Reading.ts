@@ -1,13 +1,13 @@
 /**
  * Linearizable reads without a log entry (Raft thesis §6.4).
  *
- * A leader answers with its commit index as it was when asked, after a quorum has confirmed that it
- * still led then. Before its first commit in its term it does not know the commit index, so earlier
- * reads wait; also in a group of one, whose commit index a crash may have set back.
+ * The leader responds with its commit index at the time of the request, once a quorum has confirmed that it
+ * still led at that time. A leader does not know the commit index until it commits an entry of its own term,
+ * so earlier reads wait. This applies to a group of one too, because a crash may set its commit index back.
  *
- * A member that asks has confirmed the leader by asking, and with three voters no other word is needed: it
- * asks the leader of its own term, so by then it had voted in no term after that of the leader, however late
- * the question comes; and the read had begun before. Proof: `Reading.test.ts`.
+ * A member's request counts as that member's confirmation, so three voters need no heartbeat round. The
+ * member sends the request to the leader of its current term, after the read began. At that time it had not
+ * voted in any later term, however late the request arrives. Proof: `Reading.test.ts`.
  */
 import type { LogIndex, MemberId } from "../Ids.ts"
 import type { HeartbeatResponse, ReadRequest } from "./Message.ts"
@@ -17,8 +17,8 @@ import type { Leader } from "./Role.ts"
 import { hasCommittedInTerm, type State, send } from "./State.ts"
 
 /**
- * Answers a read, or asks on; `from`: the member that asks this one. False if it is dropped because no
- * leader is known.
+ * Handles a read on the leader, or forwards it to the leader. `from` is the member that sent the request to
+ * this member. Returns false if the read is dropped because no leader is known.
  */
 export function requestRead(state: State, request: ReadRequest, from: MemberId): boolean {
   const { role } = state
@@ -37,7 +37,7 @@ function handleRead(state: State, leader: Leader, request: ReadRequest, from: Me
   else leader.earlyReads.push(request)
 }
 
-/** Called after a commit: it may have been the first of the term. */
+/** Serves the reads that waited for the first commit of the term. Called after a commit. */
 export function releaseEarlyReads(state: State, leader: Leader): void {
   if (leader.earlyReads.length === 0 || !hasCommittedInTerm(state)) return
   const requests = leader.earlyReads
@@ -45,7 +45,7 @@ export function releaseEarlyReads(state: State, leader: Leader): void {
   for (const request of requests) serve(state, leader, request, state.id)
 }
 
-/** Asks all members, unless it and the one that asks are a quorum. */
+/** Responds immediately if the leader and `from` form a quorum, and otherwise starts a heartbeat round. */
 function serve(state: State, leader: Leader, request: ReadRequest, from: MemberId): void {
   const index = state.log.committed
   if (Quorum.isOf(state.membership, [state.id, from])) {
@@ -57,7 +57,7 @@ function serve(state: State, leader: Leader, request: ReadRequest, from: MemberI
   broadcastHeartbeat(state, leader)
 }
 
-/** A member has confirmed the leader, and with it all reads up to the position it names. */
+/** Records a member's confirmation up to `readPosition`, and answers the reads that now have a quorum. */
 export function confirmReads(state: State, leader: Leader, message: HeartbeatResponse): void {
   if (message.readPosition === 0) return
   leader.reads.acknowledge(message.from, message.readPosition)

@@ -1,5 +1,5 @@
 /**
- * What a core wants done: the contract of the driver is **persist → send → apply → advance**.
+ * The work that the core hands to the driver, which must **persist → send → apply → advance**.
  */
 import type { LogIndex, MemberId } from "../Ids.ts"
 import type { Entry } from "./Entry.ts"
@@ -8,13 +8,13 @@ import type { Message } from "./Message.ts"
 import type { Role } from "./Role.ts"
 import type { Snapshot } from "./Snapshot.ts"
 
-/** Who leads and what this member is; lost in a crash. */
+/** The current leader and this member's role. Neither is persisted. */
 export interface SoftState {
   readonly leader: MemberId | undefined
   readonly role: Role["_tag"]
 }
 
-/** A read this node asked for may be served once `index` has been applied here. */
+/** A read that this node requested may be served once this node has applied `index`. */
 export interface ReadState {
   readonly index: LogIndex
   readonly requestId: bigint
@@ -23,13 +23,13 @@ export interface ReadState {
 /**
  * **Ordering**
  * 1. `snapshot`, if any, is installed first, durably: it replaces the log. `entries` and `hardState`
- *    are then written, in one commit. `entries` replace everything in the store from their first
- *    index on.
- * 2. `messages` are sent, in this order, only after 1 is durable (if `mustSync`; else after it was
- *    written). They may be lost, repeated or overtaken on the way.
+ *    are then written in one commit. `entries` replace all stored entries at or above their first
+ *    index.
+ * 2. `messages` are sent in order, only after step 1 is durable (or merely written, if `mustSync` is
+ *    false). The network may lose, duplicate or reorder them.
  * 3. `committedEntries` are applied, in this order. For a `membership` entry the driver calls
  *    `Raft.applyMembershipChange`.
- * 4. `advance` is called with this Ready. A driver that failed in 1–3 stops instead.
+ * 4. `advance` is called with this Ready. A driver that failed in steps 1–3 stops instead.
  */
 export interface Ready {
   /** Present if it changed. */
@@ -39,9 +39,9 @@ export interface Ready {
   readonly readStates: ReadonlyArray<ReadState>
   readonly entries: ReadonlyArray<Entry>
   readonly snapshot: Snapshot | undefined
-  /** Contiguous, starting after what was last applied; may be among `entries`. */
+  /** Contiguous, starting after the last applied entry. They may overlap `entries`. */
   readonly committedEntries: ReadonlyArray<Entry>
   readonly messages: ReadonlyArray<Message>
-  /** Must the write be durable? False if at most the commit index changed. */
+  /** Whether the write must be durable. False if there are no entries and term and vote are unchanged. */
   readonly mustSync: boolean
 }

@@ -1,8 +1,8 @@
 /**
- * What applying does to the core: cursors move, and the configuration changes (Raft thesis §4).
+ * Updates the core as entries are applied: moves the cursors and changes the configuration (Raft thesis §4).
  *
- * A configuration counts from the moment its entry is applied, not appended: the driver decides when,
- * and no second change is proposed before (SPEC §15).
+ * A configuration takes effect when its entry is applied, not when it is appended. The driver decides when
+ * that is, and no further change is proposed until then (SPEC §15).
  * Proof: `Reconfiguration.test.ts`.
  */
 import type { LogIndex, MemberId } from "../Ids.ts"
@@ -24,14 +24,14 @@ export function applyMembershipChange(
   state: State,
   change: MembershipChange.MembershipChange
 ): Membership.Membership {
-  const changed = MembershipChange.apply(state.membership, change)
-  invariant(changed._tag === "Changed", "a change that cannot be made is never proposed")
-  state.membership = changed.membership
-  if (state.role._tag === "Leader") lead(state, state.role, changed.joined)
-  return changed.membership
+  const result = MembershipChange.apply(state.membership, change)
+  invariant(result._tag === "Changed", "a change that cannot be made is never proposed")
+  state.membership = result.membership
+  if (state.role._tag === "Leader") lead(state, state.role, result.joined)
+  return result.membership
 }
 
-/** Goes on leading the new configuration, or steps down if it has no place in it. */
+/** Continues to lead in the new configuration, or steps down if the leader is no longer a voter. */
 function lead(state: State, leader: Leader, joined: ReadonlyArray<MemberId>): void {
   const { membership } = state
   leader.progress = trackMembers(leader.progress, {
@@ -43,7 +43,7 @@ function lead(state: State, leader: Leader, joined: ReadonlyArray<MemberId>): vo
       bytesMax: state.options.inflightBytesMax
     }
   })
-  // Without the option it leads on, counting only the others, until they elect one of them.
+  // Without the option, a removed leader keeps leading, without counting itself, until it is replaced.
   if (state.options.stepDownOnRemoval && !Membership.isVoter(membership, state.id)) {
     becomeFollower(state, state.term, undefined)
     return
@@ -62,39 +62,39 @@ function lead(state: State, leader: Leader, joined: ReadonlyArray<MemberId>): vo
 }
 
 /**
- * One progress per member, in the order of their ids. A member that joined is probed from the end of
- * the leader's log; it counts as active, so that its arrival does not cost the leader its quorum.
+ * Returns the progress of each member, ordered by id. A new member is probed from the end of the leader's
+ * log. It starts as active, so that adding it does not make the leader fail its quorum check.
  */
 export function trackMembers(
   progress: ReadonlyMap<MemberId, Progress>,
-  now: {
+  options: {
     readonly members: ReadonlyArray<MemberId>
     readonly joined: ReadonlyArray<MemberId>
     readonly lastIndex: LogIndex
     readonly limits: { readonly messagesMax: number; readonly bytesMax: number }
   }
 ): ReadonlyMap<MemberId, Progress> {
-  const joined = new Set(now.joined)
+  const joined = new Set(options.joined)
   return new Map(
-    now.members.map((id) => {
-      const known = joined.has(id) ? undefined : progress.get(id)
-      return [id, known ?? joinedProgress(now)]
+    options.members.map((id) => {
+      const existing = joined.has(id) ? undefined : progress.get(id)
+      return [id, existing ?? joinedProgress(options)]
     })
   )
 }
 
-const joinedProgress = (now: {
+const joinedProgress = (options: {
   readonly lastIndex: LogIndex
   readonly limits: { readonly messagesMax: number; readonly bytesMax: number }
 }): Progress =>
   new Progress({
     match: Position.noIndex,
-    next: Position.larger(now.lastIndex, Position.after(Position.noIndex)),
+    next: Position.larger(options.lastIndex, Position.after(Position.noIndex)),
     isRecentlyActive: true,
-    limits: now.limits
+    limits: options.limits
   })
 
-/** The driver has applied these entries: room for proposals, and perhaps a joint state to leave. */
+/** Records applied entries. This frees proposal quota, and may trigger leaving a joint configuration. */
 export function entriesApplied(state: State, entries: ReadonlyArray<Entry>): void {
   const last = entries.at(-1)
   if (last === undefined) return
@@ -104,15 +104,15 @@ export function entriesApplied(state: State, entries: ReadonlyArray<Entry>): voi
   state.role.uncommittedBytes = Math.max(0, uncommittedBytes - dataBytesOf(entries))
 }
 
-/** The driver has installed the snapshot, and with it applied all it stands for. */
+/** Records an installed snapshot, which counts as applying all entries up to `index`. */
 export function snapshotInstalled(state: State, index: LogIndex): void {
   state.log.snapshotInstalled(index)
   appliedThrough(state, index)
 }
 
 /**
- * Leaves a joint configuration that asks for it, once nothing is pending. A refusal (a transfer of
- * the leadership may be in progress) is no harm: the next entry that is applied asks again.
+ * Moves the applied index. Once no change is pending, proposes to leave an `autoLeave` joint configuration.
+ * A refusal (during a leadership transfer, say) is harmless, because the next applied entry retries.
  */
 function appliedThrough(state: State, index: LogIndex): void {
   const { log, membership, role } = state

@@ -1,7 +1,7 @@
 /**
- * What a leader sends, and when it commits (Raft thesis §3.5, §3.6.2, §10.2.1).
+ * Sends a leader's entries and advances its commit index (Raft thesis §3.5, §3.6.2, §10.2.1).
  *
- * What must never happen: an entry of an earlier term committed by counting its replicas.
+ * An entry of an earlier term is never committed by counting its replicas.
  * Proof: `paper.test.ts`, `Simulation.test.ts`.
  */
 import type { LogIndex, MemberId } from "../Ids.ts"
@@ -14,29 +14,29 @@ import * as Quorum from "./Quorum.ts"
 import type { Leader } from "./Role.ts"
 import { forEachPeer, type State, send, votersOf } from "./State.ts"
 
-/** Sends a peer what it lacks, or an empty append: it carries the commit index, and probes. */
+/** Sends a peer its missing entries, or else an empty append, which probes and carries the commit index. */
 export function sendAppend(state: State, leader: Leader, to: MemberId): void {
   trySendAppend(state, leader, to, { evenIfEmpty: true })
 }
 
 /**
- * Entry bytes after which one answer of a peer draws no further append: they are read from the log in
- * one step, and the answers to these appends draw the next, twice as many each time.
+ * The entry bytes that one response from a peer may trigger. The limit exists because they are read from
+ * the log in one step. Each response to these appends triggers another burst, so throughput still ramps up.
  */
 export const burstBytesMax = 2 * mebibyte
 
-/** Sends a peer what it may be sent now, up to a burst. */
+/** Sends a peer as many appends as flow control allows, up to `burstBytesMax`. */
 export function sendAllAppends(state: State, leader: Leader, to: MemberId): void {
   let bytes = 0
   while (bytes < burstBytesMax) {
-    const sent = trySendAppend(state, leader, to, { evenIfEmpty: false })
-    if (sent === undefined) return
-    bytes += Entry.totalBytesOf(sent)
+    const entries = trySendAppend(state, leader, to, { evenIfEmpty: false })
+    if (entries === undefined) return
+    bytes += Entry.totalBytesOf(entries)
   }
 }
 
 /**
- * Sends a peer one append if there are entries for it, or if it may be empty. Answers the entries, and
+ * Sends a peer one append if there are entries for it, or if `evenIfEmpty` is set. Returns the entries, or
  * `undefined` if no append was sent.
  */
 export function trySendAppend(
@@ -55,13 +55,13 @@ export function trySendAppend(
     trySendSnapshot(state, progress, to)
     return undefined
   }
-  // Behind a full window only empty appends go out: if everything in it was lost, they still draw
-  // the answer that frees it.
+  // When the window is full, only empty appends are sent. If every append in flight was lost, the response
+  // to an empty append still frees the window.
   const entries =
     progress.flow._tag === "Replicate" && progress.flow.inflights.isFull
       ? []
       : log.entriesFrom(progress.next, state.options.messageBytesMax)
-  invariant(entries !== undefined, "an entry is there if the one before it has a term")
+  invariant(entries !== undefined, "an entry is not compacted if the previous entry has a term")
   if (entries.length === 0 && !evenIfEmpty) return undefined
   send(state, {
     _tag: "Append",
@@ -77,12 +77,12 @@ export function trySendAppend(
   return entries
 }
 
-/** A silent peer gets none, and there may be none to send just now; the next sign of life retries. */
+/** Does nothing if the peer is inactive or no snapshot is available. The peer's next response retries. */
 function trySendSnapshot(state: State, progress: Progress, to: MemberId): void {
   if (!progress.isRecentlyActive) return
   const snapshot = state.options.log.snapshot()
   if (snapshot === undefined) return
-  invariant(snapshot.index > 0, "a snapshot stands for at least one entry")
+  invariant(snapshot.index > 0, "a snapshot covers at least one entry")
   progress.becomeSnapshot(snapshot.index)
   send(state, { _tag: "InstallSnapshot", from: state.id, to, term: state.term, snapshot })
 }
@@ -92,8 +92,8 @@ export function broadcastAppend(state: State, leader: Leader): void {
 }
 
 /**
- * Tells every peer that this member still leads. A heartbeat may reach a peer whose log is not
- * known to agree, so it names no commit index above what the peer has vouched for.
+ * Sends a heartbeat to every peer. A peer's log may not match the leader's, so the heartbeat's commit index
+ * is capped at the last index that the peer has acknowledged.
  */
 export function broadcastHeartbeat(state: State, leader: Leader): void {
   const readPosition = leader.reads.position
@@ -106,8 +106,8 @@ export function broadcastHeartbeat(state: State, leader: Leader): void {
 }
 
 /**
- * Appends to the leader's own log. Its own acknowledgement follows once the entries are persisted;
- * sending them to the others is the caller's, and may come first (thesis §10.2.1).
+ * Appends to the leader's own log. The leader acknowledges the entries once they are persisted. The caller
+ * sends them to the peers, and may do so before they are persisted (thesis §10.2.1).
  */
 export function appendOwn(state: State, leader: Leader, entries: ReadonlyArray<Entry.Entry>): void {
   state.log.append(entries)
@@ -127,8 +127,8 @@ export function appendOwn(state: State, leader: Leader, entries: ReadonlyArray<E
 }
 
 /**
- * Commits what a quorum holds. Counting proves nothing about an entry of an earlier term, because a
- * later leader could still replace it; committing one of this term commits all before it.
+ * Commits the entries that a quorum holds. Counting replicas proves nothing about an entry of an earlier
+ * term, because a later leader could still replace it. Committing an entry of this term commits all before.
  */
 export function tryCommit(state: State, leader: Leader): boolean {
   const { log, term } = state

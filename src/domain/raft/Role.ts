@@ -1,21 +1,21 @@
 /**
- * What a member is at the moment, with the state that only this role has.
+ * The roles of a member, each with the state that only this role has.
  *
- * A role is replaced as a whole by the functions of `Transitions.ts`, so nothing of an earlier
- * leadership or candidacy can leak into a later one.
+ * `Transitions.ts` replaces a role as a whole, so no state leaks from an earlier leadership or candidacy
+ * into a later one.
  */
 import type { LogIndex, MemberId } from "../Ids.ts"
 import type { ReadRequest } from "./Message.ts"
 import type { Progress } from "./Progress.ts"
 import type { ReadQueue } from "./ReadQueue.ts"
 
-/** Learners are followers too: whether a member votes is the configuration's matter. */
+/** Learners are followers too. The configuration decides whether a member votes. */
 export interface Follower {
   readonly _tag: "Follower"
   leader: MemberId | undefined
 }
 
-/** Asks whether it would win, before it disturbs anybody. */
+/** Checks whether it would win an election before it starts a new term. */
 export interface PreCandidate {
   readonly _tag: "PreCandidate"
   readonly votes: Map<MemberId, boolean>
@@ -28,17 +28,17 @@ export interface Candidate {
 
 export interface Leader {
   readonly _tag: "Leader"
-  /** One per member, the leader's own included, in the order of their ids. */
+  /** The progress of each member, including the leader, ordered by id. */
   progress: ReadonlyMap<MemberId, Progress>
   ticksSinceHeartbeat: number
-  /** The member that is to take over; no proposal is accepted meanwhile. */
+  /** The target of a leadership transfer. No proposal is accepted while it is set. */
   transferee: MemberId | undefined
-  /** No change of the membership is accepted before this index has been applied. */
+  /** No membership change is accepted until this index has been applied. */
   membershipPendingUntil: LogIndex
-  /** Data bytes of the entries appended in this leadership and not applied yet; never too high. */
+  /** Data bytes of the entries appended in this term and not applied yet. Never an overestimate. */
   uncommittedBytes: number
   readonly reads: ReadQueue
-  /** Reads that came before anything was committed in this term (thesis §6.4, step 1). */
+  /** Reads that arrived before any entry was committed in this term (thesis §6.4, step 1). */
   earlyReads: Array<ReadRequest>
 }
 

@@ -1,7 +1,7 @@
 /**
- * A snapshot as the core sees it: which prefix of the log it stands for.
+ * The core's view of a snapshot: the prefix of the log that it covers.
  *
- * The content (SPEC §16) never passes through the core. The driver streams it beside the
+ * The content (SPEC §16) never passes through the core. The driver streams it along with the
  * `InstallSnapshot` message and hands that message to the core only when the content is complete.
  */
 import type { LogIndex, Term } from "../Ids.ts"

@@ -1,5 +1,5 @@
 /**
- * The state the modules of the core share. `Raft.ts` owns it; nobody outside of this folder sees it.
+ * The state that the modules of the core share. `Raft.ts` owns it, and it is private to this folder.
  */
 import type { MemberId, Term } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
@@ -23,26 +23,26 @@ export interface State {
   vote: MemberId | undefined
   role: Role
   membership: Membership.Membership
-  /** Since the last election time-out or, of a follower, since it last heard its leader. */
+  /** Ticks since the last election timeout or, on a follower, since the last message from its leader. */
   ticksSinceElection: number
-  /** Drawn when first needed, and anew after each change of term or role. */
+  /** Randomized on first use, and again after each change of term or role. */
   electionTimeoutTicks: number | undefined
-  /** This node does not campaign (SPEC §6). */
+  /** While true, this node does not campaign (SPEC §6). */
   hasRenouncedCandidacy: boolean
-  /** To be sent with the next Ready. */
+  /** Messages to send with the next Ready. */
   messages: Array<Message>
-  /** To be sent, or delivered to this node itself, once everything decided so far is persisted. */
+  /** Messages to send, or to deliver to this node itself, once all changes so far are persisted. */
   messagesAfterPersist: Array<Message>
   readStates: Array<ReadState>
 }
 
-/** A follower, as restarted: it knows its term, vote, log and configuration, and nobody's lead. */
+/** Loads the term, vote, log and configuration. The member starts as a follower with no known leader. */
 export function make(options: Options.Options, plantedBug: PlantedBug | undefined): State {
   Options.check(options)
   const { hardState, membership } = options.log.initialState()
   const log = new Log(options.log)
-  // What is compacted was applied, and what is applied was committed, even if a crash has taken the
-  // commit index that said so.
+  // Compacted entries were applied, and applied entries were committed, even if a crash lost the stored
+  // commit index.
   log.commitThrough(Position.larger(hardState.commit, options.applied))
   log.appliedThrough(Position.larger(log.applied, options.applied))
   return {
@@ -64,19 +64,19 @@ export function make(options: Options.Options, plantedBug: PlantedBug | undefine
 }
 
 /**
- * Hands a message out with the next Ready. One that vouches for durable state waits until all of
- * that state is persisted, and may be addressed to this node itself: it is its own acknowledgement.
+ * Queues a message for the next Ready. A message that vouches for durable state waits until that state is
+ * persisted. Only such a message may be addressed to this node itself, as its own vote or acknowledgement.
  */
 export function send(state: State, message: Message): void {
   if (isVouching(message)) {
     state.messagesAfterPersist.push(message)
   } else {
-    invariant(message.to !== state.id, "a member tells itself only what it vouches for")
+    invariant(message.to !== state.id, "a member sends itself only votes and acknowledgements")
     state.messages.push(message)
   }
 }
 
-/** The leader this member follows or is. */
+/** Returns the current leader, which may be this member, or `undefined` if no leader is known. */
 export function leaderOf(state: State): MemberId | undefined {
   const { role } = state
   if (role._tag === "Leader") return state.id
@@ -94,7 +94,7 @@ export const softStateOf = (state: State): SoftState => ({
   role: state.role._tag
 })
 
-/** The voters whose agreement counts. */
+/** Returns the voters that count towards a quorum. */
 export function votersOf(state: State): Pick<Membership.Membership, "voters" | "votersOutgoing"> {
   const { membership, plantedBug } = state
   if (plantedBug === "ignoresOutgoingVoters") return { ...membership, votersOutgoing: [] }
@@ -102,29 +102,29 @@ export function votersOf(state: State): Pick<Membership.Membership, "voters" | "
   return { ...membership, voters: [...membership.voters, ...membership.learners] }
 }
 
-/** Has the leader committed an entry of its own term? Until then it does not know what is committed. */
+/** A leader does not know the true commit index until it has committed an entry of its own term. */
 export const hasCommittedInTerm = (state: State): boolean =>
   state.log.term(state.log.committed) === state.term
 
-/** May this member campaign? Not as a learner, nor while a snapshot replaces its log. */
+/** Only a voter may campaign, and not after renouncing candidacy or while it installs a snapshot. */
 export const isPromotable = (state: State): boolean =>
   !state.hasRenouncedCandidacy &&
   Membership.isVoter(state.membership, state.id) &&
   state.log.toInstall === undefined
 
-/** So much of what is committed is looked through in one turn. */
+/** Limits on the committed entries that one call of `hasMembershipToApply` scans. */
 const scannedCountMax = 4_096
 const scannedBytesMax = 16 * Limits.mebibyte
 
 /**
- * Is a change of the membership committed that this member has not applied? It is taken for one that there
- * is more to apply than can be looked through: whoever is that far behind applies first.
+ * Returns whether a committed membership change is not applied yet. Also returns true if there are too many
+ * unapplied entries to scan: a member that far behind should apply them before it campaigns.
  */
 export function hasMembershipToApply({ log }: State): boolean {
   const from = Position.after(log.applied)
   const until = Position.after(log.committed)
-  const scanned = Position.smaller(until, Position.plus(from, scannedCountMax))
-  const page = log.slice(from, scanned, scannedBytesMax)
+  const scanUntil = Position.smaller(until, Position.plus(from, scannedCountMax))
+  const page = log.slice(from, scanUntil, scannedBytesMax)
   invariant(page !== undefined, "an entry is compacted only after it was applied")
   return page.length < until - from || page.some((entry) => entry.kind === "membership")
 }

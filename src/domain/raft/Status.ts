@@ -1,4 +1,4 @@
-/** A core as seen from outside: for decisions of the driver, for operators, and for tests. */
+/** A read-only view of the core, for the driver, operators and tests. */
 import type { LogIndex, MemberId, Term } from "../Ids.ts"
 import type { Membership } from "./Membership.ts"
 import type { Progress } from "./Progress.ts"
@@ -12,27 +12,27 @@ export interface PeerStatus {
   readonly flow: "Probe" | "Replicate" | "Snapshot"
   readonly isPaused: boolean
   readonly isRecentlyActive: boolean
-  /** Of the snapshot that is awaited. */
+  /** The index of the snapshot that is being sent to the member. */
   readonly pendingSnapshot: LogIndex | undefined
   readonly inflightCount: number
   readonly isInflightFull: boolean
 }
 
-/** A copy: it does not change when the core does. */
+/** The status is a copy, so it does not change when the core does. */
 export interface Status {
   readonly id: MemberId
   readonly term: Term
   readonly vote: MemberId | undefined
   readonly role: Role["_tag"]
   readonly leader: MemberId | undefined
-  /** The member this leader hands over to. */
+  /** The target of a leadership transfer in progress. */
   readonly transferee: MemberId | undefined
   readonly commit: LogIndex
   readonly applied: LogIndex
   readonly firstIndex: LogIndex
   readonly lastIndex: LogIndex
   readonly membership: Membership
-  /** By member, in the order of their ids; empty unless this member leads. */
+  /** The progress of each member, ordered by id. Empty unless this member leads. */
   readonly progress: ReadonlyMap<MemberId, PeerStatus>
 }
 

@@ -1,8 +1,8 @@
 /**
- * Where a message is handed to the role that handles it, after the rules on terms that come before
- * every role (Raft thesis §3.3, §9.6).
+ * Applies the term rules that hold for every role, then dispatches a message to the current role
+ * (Raft thesis §3.3, §9.6).
  *
- * What must never happen: a message of an earlier term taken for one of this term.
+ * A message of an earlier term is never treated as a message of the current term.
  * Proof: `paper.test.ts`, `Raft.test.ts`.
  */
 import { invariant } from "../Invariant.ts"
@@ -25,7 +25,7 @@ import { type State, send } from "./State.ts"
 import { requestTransfer } from "./Transfer.ts"
 import { becomeFollower } from "./Transitions.ts"
 
-/** Takes in one message. */
+/** Processes one message. */
 export function step(state: State, message: Message): void {
   if (message._tag === "ReadIndex") {
     requestRead(state, message.request, message.from)
@@ -45,9 +45,9 @@ export function step(state: State, message: Message): void {
 }
 
 /**
- * Most late messages are dropped. But a leader that was replaced without noticing is told, and so is
- * a pre-candidate: neither might learn of the later term in another way, since with these options
- * nobody enters a term just because a candidate asks. And what is committed is so in every term.
+ * Drops most messages of an earlier term, with two exceptions. A deposed leader or a pre-candidate gets a
+ * response with the current term: with pre-vote or check-quorum, it might never learn that term otherwise.
+ * The committed position in a vote response is still used, because it is valid in every term.
  */
 function handleEarlierTerm(state: State, message: TermedMessage): void {
   const { id: from, options, term } = state
@@ -70,7 +70,7 @@ function handleEarlierTerm(state: State, message: TermedMessage): void {
   }
 }
 
-/** A later term makes a follower of everybody, except where it is only talked about. */
+/** Becomes a follower in the later term. Pre-vote requests and grants are exempt: their term is tentative. */
 function enterLaterTerm(state: State, message: TermedMessage): void {
   switch (message._tag) {
     case "PreVote":
@@ -114,7 +114,7 @@ function dispatch(state: State, message: TermedMessage): void {
   }
 }
 
-/** Who leads in the current term has been elected: candidates of this term give up. */
+/** Handles a message from the leader of the current term. A candidate of this term becomes a follower. */
 function follow(state: State, message: Append | Heartbeat | InstallSnapshot): void {
   const { role } = state
   invariant(role._tag !== "Leader", "a term has one leader")
@@ -137,7 +137,7 @@ function follow(state: State, message: Append | Heartbeat | InstallSnapshot): vo
   }
 }
 
-/** Answers, and the call to take over, concern one role; anyone else has moved on. */
+/** Dispatches the messages that only one role handles. In any other role they are stale and are ignored. */
 function dispatchByRole(state: State, message: TermedMessage): void {
   const { role } = state
   switch (role._tag) {

@@ -1,5 +1,5 @@
 /**
- * The logical clock (Raft thesis §3.4, §6.2). How long a tick is, is the driver's matter.
+ * The logical clock (Raft thesis §3.4, §6.2). The driver decides how long a tick is.
  */
 import { campaign } from "./Election.ts"
 import * as Quorum from "./Quorum.ts"
@@ -8,7 +8,7 @@ import type { Leader } from "./Role.ts"
 import { isPromotable, type State, votersOf } from "./State.ts"
 import { becomeFollower } from "./Transitions.ts"
 
-/** Counts one tick; a time-out that ends with it is acted upon. */
+/** Counts one tick, and handles any timeout that expires with it. */
 export function tick(state: State): void {
   if (state.role._tag === "Leader") tickLeader(state, state.role)
   else tickOther(state)
@@ -39,7 +39,7 @@ function tickLeader(state: State, leader: Leader): void {
   broadcastHeartbeat(state, leader)
 }
 
-/** Has a quorum answered since this was last asked? The count starts anew. */
+/** Returns whether a quorum has responded since the last check, and resets the peers' activity flags. */
 function isQuorumActive(state: State, leader: Leader): boolean {
   const active = new Map(
     [...leader.progress].map(([id, progress]) => [id, progress.isRecentlyActive])

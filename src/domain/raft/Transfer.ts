@@ -1,8 +1,8 @@
 /**
- * Handing the leadership over (Raft thesis §3.10).
+ * Leadership transfer (Raft thesis §3.10).
  *
- * The leader stops accepting proposals, brings the transferee up to date and lets it campaign. If
- * that has not happened within an election time-out the leader goes on as before.
+ * The leader stops accepting proposals, brings the transferee up to date and asks it to campaign. If the
+ * transfer does not finish within an election timeout, the leader resumes normal operation.
  * Proof: `Transfer.test.ts`.
  */
 import type { MemberId } from "../Ids.ts"
@@ -12,7 +12,7 @@ import { sendAppend } from "./Replication.ts"
 import type { Leader } from "./Role.ts"
 import { type State, send } from "./State.ts"
 
-/** Asks the leader, wherever it is. A candidate asks nobody. */
+/** Starts a transfer on the leader, or forwards the request to it. Does nothing if no leader is known. */
 export function requestTransfer(state: State, transferee: MemberId): void {
   const { role } = state
   if (role._tag === "Leader") {
@@ -23,7 +23,7 @@ export function requestTransfer(state: State, transferee: MemberId): void {
   }
 }
 
-/** A later request replaces an earlier one; one for the leader itself only ends an earlier one. */
+/** A new request replaces the current transfer. A transfer to the leader itself only cancels it. */
 function handleTransfer(state: State, leader: Leader, transferee: MemberId): void {
   const progress = leader.progress.get(transferee)
   if (progress === undefined || Membership.isLearner(state.membership, transferee)) return

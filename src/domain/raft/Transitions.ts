@@ -1,8 +1,8 @@
 /**
- * How a member changes its role (Raft thesis figure 3.3, §9.6).
+ * The role transitions of a member (Raft thesis figure 3.3, §9.6).
  *
- * What must never happen: two leaders in a term. A member becomes candidate only in a term it has
- * just begun, with its vote spent on itself, and leader only from there.
+ * A term has at most one leader. A member becomes a candidate only by starting a new term and voting for
+ * itself, and only a candidate becomes leader.
  * Proof: `Raft.test.ts`, `Simulation.test.ts`.
  */
 import type { MemberId, Term } from "../Ids.ts"
@@ -15,19 +15,19 @@ import { appendOwn } from "./Replication.ts"
 import type { Leader } from "./Role.ts"
 import type { State } from "./State.ts"
 
-/** Follows `leader`, or nobody yet, in `term`. */
+/** Becomes a follower in `term`. `leader` is `undefined` if the leader is not known yet. */
 export function becomeFollower(state: State, term: Term, leader: MemberId | undefined): void {
   enterTerm(state, term)
   state.role = { _tag: "Follower", leader }
 }
 
-/** Asks for votes in the next term without entering it: neither term nor vote nor clock changes. */
+/** Becomes a pre-candidate. The term, the vote and the election timer do not change. */
 export function becomePreCandidate(state: State): void {
   invariant(state.role._tag !== "Leader", "a leader does not campaign")
   state.role = { _tag: "PreCandidate", votes: new Map() }
 }
 
-/** Enters the next term, with its own vote. */
+/** Enters the next term and votes for itself. */
 export function becomeCandidate(state: State): void {
   invariant(state.role._tag !== "Leader", "a leader does not campaign")
   enterTerm(state, Position.nextTerm(state.term))
@@ -35,7 +35,7 @@ export function becomeCandidate(state: State): void {
   state.role = { _tag: "Candidate", votes: new Map() }
 }
 
-/** Leads, beginning with a noop: only an entry of its own term can be committed by counting. */
+/** Becomes leader and appends a noop, because only an entry of its own term can be committed by counting. */
 export function becomeLeader(state: State): void {
   invariant(state.role._tag === "Candidate", "only a candidate becomes leader")
   enterTerm(state, state.term)
@@ -47,7 +47,7 @@ export function becomeLeader(state: State): void {
     ),
     ticksSinceHeartbeat: 0,
     transferee: undefined,
-    // Somewhere in the tail may be a change of the membership; waiting for all of it costs nothing.
+    // Any unapplied entry may be a membership change. Waiting for all of them is cheaper than a scan.
     membershipPendingUntil: log.lastIndex,
     uncommittedBytes: 0,
     reads: new ReadQueue(),
@@ -72,9 +72,9 @@ function initialProgress(state: State, id: MemberId): Progress {
   return progress
 }
 
-/** A vote belongs to its term; the clock starts anew in any case. */
+/** Clears the vote if the term changes, and always resets the election timer. */
 function enterTerm(state: State, term: Term): void {
-  invariant(term >= state.term, "a term never goes back")
+  invariant(term >= state.term, "the term never decreases")
   if (term > state.term) {
     state.term = term
     state.vote = undefined

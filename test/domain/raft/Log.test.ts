@@ -283,7 +283,7 @@ describe("the cursors", () => {
   it("a snapshot never takes back a commit", () => {
     const { log } = logOf(entriesFrom(1, 1, 1))
     log.commitThrough(index(2))
-    expect(() => log.restore(snapshotAt(term(1), 2))).toThrow("takes back")
+    expect(() => log.restore(snapshotAt(term(1), 2))).toThrow("above the commit index")
   })
 })
 

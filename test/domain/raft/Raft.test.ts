@@ -57,9 +57,9 @@ describe("Ready", () => {
     node.raft.campaign()
     const ready = node.raft.ready()
     expect(() => node.raft.ready()).toThrow("before the next")
-    expect(() => node.raft.advance({ ...ready })).toThrow("handed out last")
+    expect(() => node.raft.advance({ ...ready })).toThrow("the latest Ready")
     node.raft.advance(ready)
-    expect(() => node.raft.advance(ready)).toThrow("handed out last")
+    expect(() => node.raft.advance(ready)).toThrow("the latest Ready")
   })
 
   it("must be durable if entries, term or vote are new, and not for a commit index alone", () => {
@@ -221,7 +221,7 @@ describe("transitions", () => {
   it("a term never goes back", () => {
     const follower = state()
     becomeFollower(follower, term(5), undefined)
-    expect(() => becomeFollower(follower, term(4), undefined)).toThrow("never goes back")
+    expect(() => becomeFollower(follower, term(4), undefined)).toThrow("never decreases")
   })
 
   it("a pre-candidate keeps term, vote and clock; a candidate starts anew", () => {
