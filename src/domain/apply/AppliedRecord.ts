@@ -1,8 +1,8 @@
 /**
- * The record that says how far the state has been applied (SPEC §8, table `applied`): one per state,
- * in the same commit as everything the entries up to it have changed.
+ * The record of how far the state has been applied (SPEC §8, table `applied`). Each state has one such
+ * record, written in the same commit as the changes of the entries that it covers.
  *
- * It repeats the checksum of the sidecar's record, so that a sidecar of another commit is noticed.
+ * The record repeats the checksum of the sidecar record, which detects a sidecar from a different commit.
  *
  * Shape of the body: `version 0x02 ‖ index(8) ‖ term(8) ‖ revision(8) ‖ sidecarChecksum(4)`.
  * Proof: `AppliedRecord.test.ts`.
@@ -22,7 +22,7 @@ export interface Applied {
 }
 
 export interface AppliedRecord extends Applied {
-  /** {@link Record.checksumIn} of the sidecar beside it. */
+  /** {@link Record.checksumIn} of the sidecar record in the same state. */
   readonly sidecarChecksum: number
 }
 

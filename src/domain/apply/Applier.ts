@@ -1,9 +1,9 @@
 /**
- * Applies committed entries to the state, in order, each wholly or not at all (SPEC §11).
+ * Applies committed entries to the state, in order and each atomically (SPEC §11).
  *
  * One commit carries a run of entries: their values, the sidecar, the registry and the applied index.
- * What must never happen: an applied index past an entry that failed; a payload taken for plaintext
- * or sealed by anything but its index; an applied marker that is visible before the wrap flag is set.
+ * The applied index never passes an entry that failed. Only its index decides whether a payload is sealed.
+ * The wrap flag is set before an applied cutover marker becomes visible.
  * Proof: `Applier.test.ts`.
  */
 
@@ -40,15 +40,15 @@ import * as SealedValueStore from "./SealedValueStore.ts"
 import * as StoreChanges from "./StoreChanges.ts"
 import { asApplyFailure, NeedsFormat, NeedsKeys, thrownByMachine } from "./Thrown.ts"
 
-/** Mutable: one per opening, driven by the engine's single fibre; everybody may read. */
+/** Mutable, one per opening. Only the engine's fiber applies entries; any fiber may read. */
 export class Applier {
   private readonly parts: Parts
   private readonly writes = new SessionWrites()
   private state: ReplicatedState
-  /** What was changed last, and who waits for more. */
+  /** The most recent changes, and the watchers that wait for more. */
   readonly feed: ChangeFeed
 
-  /** Throws `RecordCorrupted` if the state cannot be loaded. */
+  /** Calls `onCutOver` immediately if `state` is already past the cutover. */
   constructor(parts: Parts, state: ReplicatedState) {
     this.parts = parts
     this.state = state
@@ -80,37 +80,34 @@ export class Applier {
     return this.state.seals
   }
 
-  /** When the data keys were created, as far as that is known. */
+  /** When the data keys were created, if known. */
   get keyDates() {
     return this.state.keyDates
   }
 
-  /** How far back the changes go that watchers may ask for; `undefined` if none are kept. */
+  /** The extent of the history kept for watchers, or `undefined` if no history is kept. */
   get history() {
     return this.state.history
   }
 
-  /** How far the state has been sealed anew. */
+  /** The progress of the rewrite. */
   get resealing() {
     return this.state.resealing
   }
 
   /**
-   * The state of a snapshot has taken the place of what was applied: called once the store says so, and
-   * with its keys unwrapped. The wrap flag is set before anybody can see its applied index (SPEC §13).
+   * Replaces the applied state with a snapshot's state. Call this once the store has installed the snapshot
+   * and its keys are unwrapped. Sets the wrap flag before the new applied index is visible (SPEC §13).
    */
   restore(state: ReplicatedState): void {
-    invariant(
-      state.applied.index > this.position.index,
-      "a snapshot never takes back what is applied"
-    )
+    invariant(state.applied.index > this.position.index, "a snapshot is above the applied index")
     if (state.sidecar.raftEnvelopeCutoverIndex !== 0) this.parts.onCutOver("snapshotInstalled")
     this.state = state
     this.writes.forget()
     this.feed.restart((state.applied.revision + 1) as Revision)
   }
 
-  /** The next changes of some keys. Throws `ValueCorrupted`. */
+  /** Returns the next page of changes for the queried keys. Throws `ValueCorrupted`. */
   readChanges(query: ChangeReading.ChangeQuery): ChangeReading.ChangePage {
     const reading = this.reading()
     const { reader } = this.parts.store
@@ -119,18 +116,18 @@ export class Applier {
     return ChangeReading.read({ feed: this.feed, reader, newest: this.revision, open }, query)
   }
 
-  /** Answers a query from what has been applied. Throws `ValueCorrupted`. */
+  /** Runs a query against the applied state. Throws `ValueCorrupted`. */
   read(query: Uint8Array): Uint8Array {
     const { machine, store } = this.parts
     return machine.read(query, SealedValueStore.reader(store.reader, this.reading()))
   }
 
-  /** The rows of a range as they are at this moment, to be opened when there is time. Throws as `read`. */
+  /** Reads the current rows of a range without decrypting them yet. Throws `ValueCorrupted`. */
   readRows(query: RangeQuery): SealedValueStore.StoredPage {
     const reading = this.reading()
-    // One of them may be retired before all is opened.
-    const held = new Map(reading.sidecar.keys.map(({ id }) => [id, reading.keys(id)]))
-    const keys = held.get.bind(held)
+    // Hold on to the data keys, because a key may be retired before all rows are decrypted.
+    const dataKeys = new Map(reading.sidecar.keys.map(({ id }) => [id, reading.keys(id)]))
+    const keys = dataKeys.get.bind(dataKeys)
     return SealedValueStore.storedPage(this.parts.store.reader, { ...reading, keys }, query)
   }
 
@@ -139,59 +136,59 @@ export class Applier {
     return { counters, keys, groupId, sidecar: this.state.sidecar, revision: this.revision }
   }
 
-  /** A client session and the last entry that used it, as of what has been applied. */
+  /** Returns a client session with the index of the last applied entry that used it. */
   session(sessionId: SessionId): Payload.IdleSession | undefined {
     return SessionTable.seen(this.parts.store.reader, this.parts.groupId, sessionId)
   }
 
-  /** Whether the state machine can read this request; `true` if it does not say. */
+  /** Whether the state machine can read this request. True if the machine has no `canApply`. */
   canApply(request: Uint8Array): boolean {
     return this.parts.machine.canApply?.(request, this.members.level) !== false
   }
 
   /**
-   * Applies a request to the current state and discards what it wrote: `false` if that throws. For a request
-   * that this program has not encoded itself.
+   * Applies a request to the current state and discards its writes. Returns false if applying it throws.
+   * Use this to check a request that this program did not encode itself.
    */
   tryApply(request: Uint8Array): boolean {
     if (!this.canApply(request)) return false
     try {
       return this.parts.store.transact((transaction): never => {
         this.applyContent(request, this.state.copy(), transaction)
-        throw discarded
+        throw rollback
       })
     } catch (error) {
-      return error === discarded
+      return error === rollback
     } finally {
       this.feed.drop()
     }
   }
 
   /**
-   * Applies as many of these entries as can be applied now, in one commit, or as are answered with no
-   * more than `Limits.runAnswerBytesMax`. The run also ends behind the entry after which `isOver` says so,
-   * and has one entry at least. Throws `StateWriteFailure` if the commit fails.
+   * Applies as many entries as possible in one commit. The run ends early once its results reach
+   * `Limits.runAnswerBytesMax`, or `isOver` returns true. Both are checked after each entry, so neither
+   * prevents the first entry. Throws `StateWriteFailure` if the commit fails.
    */
   apply(entries: ReadonlyArray<Entry>, isOver = never): Run {
     let until = entries.length
     let endsRun = isOver
     let stoppedBy: Omit<Run, "outcomes"> = nothing
     while (until > 0) {
-      const attempted = this.commit(entries, { until, isOver: endsRun })
-      if (attempted._tag === "Committed") {
-        const { outcomes } = attempted
-        // What stopped the attempt before stands behind those that this one has not come to.
+      const attempt = this.commit(entries, { until, isOver: endsRun })
+      if (attempt._tag === "Committed") {
+        const { outcomes } = attempt
+        // If this attempt ended early, it did not reach the entry that stopped the previous attempt.
         return outcomes.length < until ? { outcomes, ...nothing } : { outcomes, ...stoppedBy }
       }
-      until = attempted.offset
-      stoppedBy = attempted
-      // These were within the time once. A run of one would be followed by another attempt at all others.
+      until = attempt.offset
+      stoppedBy = attempt
+      // These entries fit in the time once. Cutting the retry short would repeat the failing attempt too.
       endsRun = never
     }
     return { outcomes: [], ...stoppedBy }
   }
 
-  /** Of the entries before `until` the first ones in one commit, or none and where it was stopped. */
+  /** Commits a prefix of the entries before `until`, or commits nothing and returns where it stopped. */
   private commit(
     entries: ReadonlyArray<Entry>,
     { isOver, until }: { readonly until: number; readonly isOver: () => boolean }
@@ -223,11 +220,11 @@ export class Applier {
       return { _tag: "Stopped", offset, ...nothing, failure: error }
     }
     if (next.sidecar.raftEnvelopeCutoverIndex !== 0) this.parts.onCutOver("markerApplied")
-    const retired = Sidecar.retiredSince(this.state.sidecar, next.sidecar)
+    const retiredKeys = Sidecar.retiredSince(this.state.sidecar, next.sidecar)
     this.state = next
     this.feed.tell(next.history?.bytesMax ?? 0)
-    // What it holds may be under such a key; the state has all of it under another.
-    if (retired.length > 0) this.feed.restart((this.revision + 1) as Revision)
+    // The feed may hold values sealed under a retired key. The state has them all under a newer key.
+    if (retiredKeys.length > 0) this.feed.restart((this.revision + 1) as Revision)
     this.parts.counters.entriesApplied += outcomes.length
     return { _tag: "Committed", outcomes }
   }
@@ -237,8 +234,8 @@ export class Applier {
     state: ReplicatedState,
     transaction: StateTransaction
   ): AppliedOutcome {
-    const expected = state.applied.index + 1
-    invariant(entry.index === expected, "entries are applied in order, each exactly once")
+    const expectedIndex = state.applied.index + 1
+    invariant(entry.index === expectedIndex, "entries are applied in order, each exactly once")
     let outcome: AppliedOutcome
     try {
       outcome = this.dispatch(entry, state, transaction)
@@ -358,7 +355,7 @@ export class Applier {
     return { counters, groupId, keys, feed: this.feed, state, transaction }
   }
 
-  /** A write of a session: applied and recorded, or answered as it was before. */
+  /** Applies a session's write and records its result. A repeated write gets the recorded result. */
   private applyOnce(
     write: SessionSequence & {
       readonly content: Uint8Array
@@ -368,9 +365,9 @@ export class Applier {
     transaction: StateTransaction
   ): RequestOutcome {
     const context = this.context(state)
-    const known = this.writes.find(transaction, context, write)
-    if (known._tag === "Refused") return known.refusal
-    if (known._tag === "Repeated") return known.result
+    const lookup = this.writes.find(transaction, context, write)
+    if (lookup._tag === "Refused") return lookup.refusal
+    if (lookup._tag === "Repeated") return lookup.result
     const result = this.applyContent(write.content, state, transaction)
     this.writes.record(transaction, context, { ...write, result })
     if (state.sidecar.storageEnvelopeIndex !== 0) state.sealed("storage")
@@ -384,5 +381,5 @@ export class Applier {
 }
 
 const never = (): boolean => false
-/** Thrown to end a transaction that is not to be committed. */
-const discarded = new Error("discarded")
+/** Thrown to roll a transaction back. */
+const rollback = new Error("discarded")

@@ -1,4 +1,4 @@
-/** What an applier works with: the keys, the state machine and the store of its node. */
+/** The dependencies of an applier: its node's keys, state machine and store. */
 import type { KeyLookup } from "../encryption/Envelope.ts"
 import type { GroupId } from "../Ids.ts"
 import type { ValueReader, ValueStore } from "../machine/ValueStore.ts"
@@ -18,8 +18,8 @@ export interface Parts {
     readonly transact: <A>(body: (transaction: StateTransaction) => A) => A
   }
   readonly counters: Counters
-  /** Of the log on this disk. */
+  /** Returns the format version of this node's log. */
   readonly logFormat: () => number
-  /** The cutover has been applied: called before anybody can see the applied index of the marker. */
+  /** Called when the cutover has been applied, before the marker's applied index becomes visible. */
   readonly onCutOver: (cause: "markerApplied" | "snapshotInstalled") => void
 }

@@ -1,29 +1,29 @@
-/** What became of a run of entries that were to be applied in one commit. Proof: `Applier.test.ts`. */
+/** The result of applying a run of entries in one commit. Proof: `Applier.test.ts`. */
 import type * as Sidecar from "../encryption/SidecarState.ts"
 import type { AppliedOutcome } from "../engine/Outcome.ts"
 import type { ApplyFailure } from "./Errors.ts"
 
-/** What became of the first entries of a run. */
+/** The outcomes of the entries that were applied, and why the next entry was not. */
 export interface Run {
-  /** One for each entry applied, from the first on. */
+  /** One outcome per applied entry, in order. */
   readonly outcomes: ReadonlyArray<AppliedOutcome>
-  /** The next entry brings these keys: unwrap them, then go on with it. */
+  /** The next entry introduces these keys. Unwrap them, then apply the entry again. */
   readonly missingKeys: ReadonlyArray<Sidecar.WrappedKey>
-  /** The next entry needs a log of this format: raise it, then go on with it. */
+  /** The next entry needs this log format. Raise the format, then apply the entry again. */
   readonly missingFormat: number | undefined
-  /** The next entry cannot be applied; nothing after it ever is. */
+  /** The next entry cannot be applied, so no later entry is applied either. */
   readonly failure: ApplyFailure | undefined
 }
 
 export const nothing = { missingKeys: [], missingFormat: undefined, failure: undefined }
 
-/** One attempt at a run. */
+/** An attempt at a run that was committed. */
 export interface Committed {
   readonly _tag: "Committed"
   readonly outcomes: ReadonlyArray<AppliedOutcome>
 }
 
-/** Nothing was committed: the entry at `offset` is in the way. */
+/** An attempt that committed nothing, because it stopped at the entry at `offset`. */
 export interface Stopped extends Omit<Run, "outcomes"> {
   readonly _tag: "Stopped"
   readonly offset: number

@@ -1,6 +1,6 @@
 /**
- * The payload of a committed entry (SPEC §11): envelope first; then sealed or not by the index alone,
- * strictly above the cutover. Proof: `Applier.test.ts`.
+ * Extracts the payload of a committed entry (SPEC §11). The proposal envelope is decoded first. Its body is
+ * sealed exactly if the entry's index is above the cutover index. Proof: `Applier.test.ts`.
  */
 import * as Result from "effect/Result"
 import type { KeyLookup } from "../encryption/Envelope.ts"
@@ -19,7 +19,7 @@ export interface Opening {
   readonly counters: Counters
 }
 
-/** Throws what halts apply at this entry. */
+/** Decrypts and decodes the payload. Throws an `ApplyFailure`, which halts the node at this entry. */
 export function open(
   entry: Entry,
   sidecar: Sidecar.SidecarState,
@@ -32,9 +32,9 @@ export function open(
   }
   let { body } = envelope.success
   if (Sidecar.isEntrySealed(sidecar, index)) {
-    const opened = RaftEnvelope.open({ keys, groupId, term, index }, body)
-    if (Result.isFailure(opened)) counters.openFailures.raft[opened.failure.reason] += 1
-    body = Result.getOrThrow(opened)
+    const plaintext = RaftEnvelope.open({ keys, groupId, term, index }, body)
+    if (Result.isFailure(plaintext)) counters.openFailures.raft[plaintext.failure.reason] += 1
+    body = Result.getOrThrow(plaintext)
     counters.opens.raft += 1
   }
   const payload = Payload.decode(body)

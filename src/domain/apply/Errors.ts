@@ -1,11 +1,11 @@
-/** Why an entry could not be applied. All of it stops the node at that entry (SPEC §11). */
+/** The failures of applying an entry. Each of them halts the node at that entry (SPEC §11). */
 import * as Schema from "effect/Schema"
 import { EncryptionApplyFailed, RaftUnwrapFailed } from "../encryption/Errors.ts"
 
 /**
- * The entry cannot be decoded, or the state machine could not apply it. `detail` is the message of
- * what was found; it names no key and no value, unless the machine of an embedder has thrown one:
- * `machineThrew`, and what it threw is the `cause`.
+ * The entry cannot be decoded, or the state machine could not apply it. `detail` is the underlying error's
+ * message, and contains no key or value. The exception is `machineThrew`: `detail` and `cause` then come
+ * from an embedder's state machine, and may contain anything.
  */
 export class ApplyFailed extends Schema.TaggedError<ApplyFailed>()("ApplyFailed", {
   groupId: Schema.Int,
@@ -23,11 +23,11 @@ export class ApplyFailed extends Schema.TaggedError<ApplyFailed>()("ApplyFailed"
   cause: Schema.optionalKey(Schema.Defect())
 }) {
   override get message() {
-    const cure =
+    const remedy =
       this.reason === "machineThrew"
-        ? "; mend the state machine and start the node again, it replays this entry"
+        ? "; fix the state machine and restart the node, which replays this entry"
         : ""
-    return `entry ${this.index} of term ${this.term} in group ${this.groupId} cannot be applied (${this.reason}): ${this.detail}${cure}`
+    return `entry ${this.index} of term ${this.term} in group ${this.groupId} cannot be applied (${this.reason}): ${this.detail}${remedy}`
   }
 }
 

@@ -1,6 +1,6 @@
 /**
- * Entries about who takes part: writers, members, and clients with access; and about keys (SPEC §6, §15,
- * §18, §21).
+ * Applies the entries that change writers, members, client access and data keys
+ * (SPEC §6, §15, §18, §21).
  *
  * Proof: `Applier.test.ts`, `test/domain/members/Members.test.ts`.
  */
@@ -46,7 +46,7 @@ export function changeMembership(
   groupId: GroupId
 ): AppliedOutcome {
   const change = MembershipChange.decode(entry.data)
-  if (change === undefined) throw failed(entry, groupId, "malformed", "a change of the membership")
+  if (change === undefined) throw failed(entry, groupId, "malformed", "invalid membership change")
   const { members, outcome } = Members.apply(state.members, change)
   state.members = members
   return { _tag: "Membership", outcome }
@@ -58,9 +58,9 @@ export function changeAccess(
   transaction: StateTransaction
 ): AppliedOutcome {
   const isRenewal = command._tag === "RenewClusterKey"
-  const isOfKey =
+  const namesDataKey =
     isRenewal || (command._tag === "ClusterKeySeen" && command.keyId !== SeenKeys.certificate)
-  if (isOfKey && Sidecar.keyOf(state.sidecar, command.keyId)?.purpose !== "storage") {
+  if (namesDataKey && Sidecar.keyOf(state.sidecar, command.keyId)?.purpose !== "storage") {
     return { _tag: "Access", outcome: { _tag: "KeyUnknown" } }
   }
   const { level } = state.members
@@ -76,7 +76,7 @@ export function changeAccess(
   return { _tag: "Access", outcome }
 }
 
-/** Throws `NeedsKeys` if the command brings keys that are to be unwrapped first. */
+/** Throws `NeedsKeys` if the command introduces keys that must be unwrapped first. */
 export function changeEncryption(
   command: Command,
   { index, term }: Entry,
@@ -86,10 +86,10 @@ export function changeEncryption(
   const at = { index, revision: state.applied.revision }
   const { outcome, state: sidecar } = Sidecar.apply(state.sidecar, command, at)
   if (outcome._tag !== "Applied") return { _tag: "Encryption", outcome }
-  const missing = sidecar.keys.filter(({ id }) => keys(id) === undefined)
-  if (missing.length > 0) throw new NeedsKeys(missing)
+  const missingKeys = sidecar.keys.filter(({ id }) => keys(id) === undefined)
+  if (missingKeys.length > 0) throw new NeedsKeys(missingKeys)
   state.changeSidecar(sidecar)
-  // A lower level has no place for it.
+  // The members record of a lower level has no field for `isSealedFromStart`.
   if (command._tag === "EnableRaftEnvelope" && state.members.level >= Level.closable) {
     state.members = { ...state.members, isSealedFromStart: term === Founding.term }
   }

@@ -1,8 +1,8 @@
 /**
- * The in-memory copy of what the state environment says about encryption and progress, and how it is
- * loaded and saved (SPEC §8).
+ * The in-memory copy of the state's metadata (encryption, members and progress), and how it is loaded and
+ * saved (SPEC §8).
  *
- * What must never happen: a save that leaves the sidecar of another applied index than the one saved.
+ * The saved sidecar always belongs to the applied index that is saved with it.
  * Proof: `ReplicatedState.test.ts`.
  */
 import * as Result from "effect/Result"
@@ -32,15 +32,15 @@ export class ReplicatedState {
   registry: WriterRegistry.WriterRegistry
   members: Members.Members
   applied: AppliedRecord.Applied
-  /** Under the active DEKs; `undefined` below the level that counts them. */
+  /** The number of seals under the active DEKs. `undefined` below the level that counts them. */
   seals: SealsRecord.Seals | undefined
-  /** `undefined` if nobody has asked for it yet. */
+  /** The progress of the rewrite. `undefined` if no rewrite was ever started. */
   resealing: ResealingRecord.Resealing | undefined
-  /** Of the changes that are kept for watchers; `undefined` until somebody has asked for it. */
+  /** The extent of the history kept for watchers. `undefined` until history is first requested. */
   history: HistoryRecord.History | undefined
-  /** When the data keys were created; `undefined` below the level that knows it. */
+  /** When the data keys were created. `undefined` below the level that records it. */
   keyDates: KeyDates.KeyDates | undefined
-  /** Of the record of the sidecar, as it was saved or loaded last; 0 before. */
+  /** The checksum of the sidecar record that was last saved or loaded; 0 before that. */
   sidecarChecksum: number
 
   constructor(
@@ -74,7 +74,7 @@ export class ReplicatedState {
     return new ReplicatedState(this)
   }
 
-  /** A key that has just become active has sealed nothing. */
+  /** Replaces the sidecar, and resets the seal count of any purpose whose active key changes. */
   changeSidecar(sidecar: Sidecar.SidecarState): void {
     const { active } = this.sidecar
     this.sidecar = sidecar
@@ -91,13 +91,13 @@ export class ReplicatedState {
     this.seals = { ...this.seals, [purpose]: this.seals[purpose] + count }
   }
 
-  /** What was sealed before nobody has counted: at least as much was written. */
+  /** Starts counting seals. Earlier seals were not counted, so the number of writes stands in for them. */
   beginCounting(): void {
     const { index, revision } = this.applied
     this.seals ??= { storage: revision, raft: index }
   }
 
-  /** Writes what differs from `before`, and always the applied index. */
+  /** Writes the records that differ from `before`. The applied record is always written. */
   save(transaction: StateTransaction, before: ReplicatedState | undefined): void {
     const { applied, groupId, history, keyDates, members, registry, resealing, seals, sidecar } =
       this
@@ -124,15 +124,15 @@ export class ReplicatedState {
     if (keyDates !== undefined && keyDates !== before?.keyDates) {
       transaction.put("sidecar", KeyDates.key, KeyDates.encode(groupId, keyDates))
     }
-    const knownWriters = before?.registry ?? WriterRegistry.empty
-    if (registry !== knownWriters) {
-      for (const { key, value } of WriterRecord.changed(groupId, knownWriters, registry)) {
+    const previousWriters = before?.registry ?? WriterRegistry.empty
+    if (registry !== previousWriters) {
+      for (const { key, value } of WriterRecord.changed(groupId, previousWriters, registry)) {
         transaction.put("writers", key, value)
       }
     }
-    const knownMembers = before?.members ?? Members.empty
-    if (members === knownMembers) return
-    for (const { key, value } of MembersRecord.changed(groupId, knownMembers, members)) {
+    const previousMembers = before?.members ?? Members.empty
+    if (members === previousMembers) return
+    for (const { key, value } of MembersRecord.changed(groupId, previousMembers, members)) {
       if (value === undefined) transaction.remove("members", key)
       else transaction.put("members", key, value)
     }
@@ -157,10 +157,10 @@ export const initial = (options: {
     sidecarChecksum: 0
   })
 
-/** What a state that does not load fails with. */
+/** The failures of {@link load}. */
 export type LoadFailure = RecordCorrupted | SidecarInconsistent | SidecarOfAnotherCommit
 
-/** How far a state has been applied, without the rest of it; `undefined` if nothing was written. */
+/** Reads only the applied record of a state. Returns `undefined` if the state is empty. */
 export function appliedOf(
   state: StateReader,
   groupId: GroupId
@@ -169,7 +169,7 @@ export function appliedOf(
   return bytes === undefined ? Result.succeed(undefined) : AppliedRecord.decode(groupId, bytes)
 }
 
-/** The cutover index of a state, without the rest of it; 0 = not cut over, or nothing was written. */
+/** Reads only the cutover index of a state. Returns 0 before the cutover, or if the state is empty. */
 export function cutoverOf(
   state: StateReader,
   groupId: GroupId
@@ -180,7 +180,7 @@ export function cutoverOf(
   return Result.map(sidecar, ({ raftEnvelopeCutoverIndex }) => raftEnvelopeCutoverIndex)
 }
 
-/** `undefined` in a state environment that nothing was written to. */
+/** Loads the state. Returns `undefined` if the state environment is empty. */
 export function load(
   state: StateReader,
   groupId: GroupId
@@ -188,8 +188,8 @@ export function load(
   const appliedBytes = state.get("applied", singleton)
   const sidecarBytes = state.get("sidecar", singleton)
   if (appliedBytes === undefined && sidecarBytes === undefined) return Result.succeed(undefined)
-  if (appliedBytes === undefined) return missing("applied", groupId)
-  if (sidecarBytes === undefined) return missing("sidecar", groupId)
+  if (appliedBytes === undefined) return missingRecord("applied", groupId)
+  if (sidecarBytes === undefined) return missingRecord("sidecar", groupId)
   return Result.gen(function* () {
     const { sidecarChecksum, ...applied } = yield* AppliedRecord.decode(groupId, appliedBytes)
     const sidecar = yield* SidecarRecord.decodeRecord(groupId, sidecarBytes)
@@ -213,5 +213,5 @@ export function load(
   })
 }
 
-const missing = (record: string, groupId: GroupId) =>
+const missingRecord = (record: string, groupId: GroupId) =>
   Result.fail(new RecordCorrupted({ record, groupId, reason: "missing" }))

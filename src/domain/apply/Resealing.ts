@@ -1,11 +1,13 @@
 /**
- * Seals anew, step by step, what the state still has in clear or under an old storage DEK (SPEC §18).
+ * Applies the rewrite, which step by step seals all rows that are still in plaintext or under an old storage
+ * DEK (SPEC §18).
  *
- * Each step is an entry, so every replica seals the same rows at the same index, and a write that comes
- * between is either seen or sealed already. Contents, revisions and recorded answers stay what they are.
- * What must never happen: an end that is told while a row is left; progress that differs between replicas
- * because one of them has a damaged row, which therefore stays as it is and counts like the others. Proof:
- * `test/domain/apply/Resealing.test.ts`.
+ * Each step is an entry, so every replica seals the same rows at the same index. A write between two steps
+ * is already sealed under the active DEK. Contents, revisions and recorded results do not change.
+ *
+ * The rewrite ends only after it has visited every row. Its progress is the same on every replica, so a row
+ * that is damaged on one replica is left unchanged and counted like any other.
+ * Proof: `test/domain/apply/Resealing.test.ts`.
  */
 import type { ResealCommand, ResealOutcome } from "../encryption/ResealCommand.ts"
 import type { LogIndex } from "../Ids.ts"
@@ -18,7 +20,7 @@ import type { ReplicatedState } from "./ReplicatedState.ts"
 import type { Place, Resealing } from "./ResealingRecord.ts"
 import * as SealedValueStore from "./SealedValueStore.ts"
 
-/** Applies a command; `state` changes with it. */
+/** Applies a rewrite command, and updates `state` in place. */
 export function apply(
   command: ResealCommand,
   index: LogIndex,
@@ -30,47 +32,47 @@ export function apply(
   if (sidecar.storageEnvelopeIndex === 0 || command.keyId !== sidecar.active.storage) {
     return { _tag: "Stale" }
   }
-  const isKnown = resealing?.keyId === command.keyId
+  const hasBegun = resealing?.keyId === command.keyId
   if (command._tag === "BeginReseal") {
-    if (isKnown) return { _tag: "AlreadySo" }
+    if (hasBegun) return { _tag: "AlreadySo" }
     state.resealing = {
       ...{ keyId: command.keyId, begunIndex: index, endedIndex: 0 as LogIndex },
       clearUntil: resealing?.clearUntil ?? (0 as LogIndex),
-      ...{ seenCount: 0, next: beginnings.kv }
+      ...{ seenCount: 0, next: tableStarts.kv }
     }
     return { _tag: "Applied", sealedCount: 0 }
   }
-  if (!isKnown || resealing.endedIndex !== 0) return { _tag: "Stale" }
+  if (!hasBegun || resealing.endedIndex !== 0) return { _tag: "Stale" }
   const { from, table } = resealing.next
   const { bytesMax, rowsMax: limit } = command
   const rows = transaction.range(table, { from, limit, bytesMax })
   const sealedCount = reseal(table, rows, { transaction, reading })
   const hasHistory = state.history !== undefined
-  state.resealing = behindRows(resealing, rows, { index, hasHistory })
-  // All that it came by: what of it was sealed already, a damaged replica might count otherwise.
+  state.resealing = progressAfter(resealing, rows, { index, hasHistory })
+  // Count every visited row. A replica with a damaged row could disagree on how many needed sealing.
   state.sealed("storage", rows.length)
   return { _tag: "Applied", sealedCount }
 }
 
 interface Parts {
   readonly transaction: StateTransaction
-  /** As of the entry that is applied. */
+  /** The read context as of the entry being applied. */
   readonly reading: SealedValueStore.Reading
 }
 
-const beginnings: Readonly<Record<Place["table"], Place>> = {
+const tableStarts: Readonly<Record<Place["table"], Place>> = {
   kv: { table: "kv", from: new Uint8Array(0) },
   sessions: { table: "sessions", from: SessionRecord.resultsFrom },
   history: { table: "history", from: new Uint8Array(0) }
 }
 
-/** After the end of one table: nothing where that was the last. */
-const following: Readonly<Partial<Record<Place["table"], Place>>> = {
-  kv: beginnings.sessions,
-  sessions: beginnings.history
+/** Where to continue after the end of each table. The last table has no successor. */
+const nextTableStarts: Readonly<Partial<Record<Place["table"], Place>>> = {
+  kv: tableStarts.sessions,
+  sessions: tableStarts.history
 }
 
-function behindRows(
+function progressAfter(
   before: Resealing,
   rows: ReadonlyArray<Row>,
   {
@@ -78,17 +80,17 @@ function behindRows(
     index
   }: {
     readonly index: LogIndex
-    /** Members of earlier releases know no such table. */
+    /** Without history the table is skipped, because members of earlier releases do not have it. */
     readonly hasHistory: boolean
   }
 ): Resealing {
   const { table } = before.next
   const last = rows.at(-1)
   const progress = { ...before, seenCount: before.seenCount + rows.length }
-  // Only a step that finds nothing has come to the end: a short one may have reached its bytes.
+  // Only an empty page ends a table. A short page may have hit the byte limit.
   if (last !== undefined)
     return { ...progress, next: { table, from: Uint8Array.from(behind(last.key)) } }
-  const next = hasHistory || table === "kv" ? following[table] : undefined
+  const next = hasHistory || table === "kv" ? nextTableStarts[table] : undefined
   return next === undefined
     ? { ...progress, endedIndex: index, clearUntil: before.clearUntil || index }
     : { ...progress, next }
@@ -103,11 +105,11 @@ function reseal(
   if (table === "sessions") return SessionTable.reseal(transaction, reading, rows)
   let count = 0
   for (const row of rows) {
-    // An old value is sealed as it was in the store, for the same key.
+    // A history value is bound to its original store key, not to the key of its history row.
     const key = table === "kv" ? row.key : HistoryRecord.keyOf(row)
-    const sealed = SealedValueStore.resealed({ key, value: row.value }, reading)
-    if (sealed === undefined) continue
-    transaction.put(table, row.key, sealed)
+    const sealedValue = SealedValueStore.resealed({ key, value: row.value }, reading)
+    if (sealedValue === undefined) continue
+    transaction.put(table, row.key, sealedValue)
     count += 1
   }
   return count

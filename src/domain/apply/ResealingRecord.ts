@@ -1,5 +1,5 @@
 /**
- * How far the state has been sealed anew: a record of the table `sidecar`, and so of every snapshot
+ * The progress of the rewrite. The record is in the table `sidecar`, and therefore in every snapshot
  * (SPEC §8, §18).
  *
  * Proof: `test/domain/apply/Resealing.test.ts`.
@@ -15,31 +15,31 @@ import * as Record from "../bytes/Record.ts"
 import type { GroupId, KeyId, LogIndex } from "../Ids.ts"
 import { keyBytesMax } from "../state/StateTransaction.ts"
 
-/** In this order. */
+/** The tables that the rewrite visits, in order. */
 const tables = ["kv", "sessions", "history"] as const
 
-/** Where it goes on. */
+/** Where the rewrite continues. */
 export interface Place {
   readonly table: (typeof tables)[number]
-  /** Of the first key that may not have been seen; the empty one stands before all. */
+  /** The first key that may not have been visited. The empty key sorts before all others. */
   readonly from: Uint8Array
 }
 
 export interface Resealing {
-  /** The storage DEK that everything is to be under. */
+  /** The storage DEK under which all rows are being sealed. */
   readonly keyId: KeyId
-  /** Of the entry that began it. */
+  /** The index of the entry that started the rewrite. */
   readonly begunIndex: LogIndex
-  /** Of the entry after which nothing was left; 0 while it goes on. */
+  /** The index of the entry that finished the rewrite, or 0 while it is running. */
   readonly endedIndex: LogIndex
   /**
-   * The first `endedIndex` of all: from there on nothing is in clear, whatever keys come and go. 0 until it
-   * is so.
+   * The `endedIndex` of the first rewrite that finished, or 0 if none has. From that index on the state holds
+   * no plaintext, whichever keys are added or retired later.
    */
   readonly clearUntil: LogIndex
   /**
-   * Values, old ones too, and recorded results that it has come by; how many it had to seal is each node's to
-   * know.
+   * The number of values, history values and recorded results visited. The number that needed sealing is not
+   * replicated, because it can differ between nodes.
    */
   readonly seenCount: number
   readonly next: Place
@@ -47,7 +47,7 @@ export interface Resealing {
 
 const version = 0x01
 
-/** Beside the record of the sidecar itself. */
+/** The key of this record in the table `sidecar`. */
 export const key: Uint8Array = Buffer.from([1])
 
 const identityOf = (groupId: GroupId): Record.Identity => ({ label: "sidecar/resealing", groupId })
@@ -80,7 +80,7 @@ export const decode = (
     const clearUntil = reader.u64() as LogIndex
     const seenCount = reader.u64()
     const table = tables[reader.choice(1, tables.length, "unknownTag") - 1]!
-    // A copy: it outlives the record.
+    // Copy the key, because it outlives the record's buffer.
     const from = Uint8Array.from(reader.block("u16", 0, keyBytesMax + 1))
     return reader.end({
       ...{ keyId, begunIndex, endedIndex, clearUntil, seenCount },

@@ -1,10 +1,10 @@
 /**
- * Does the state hold what only an enabled encryption makes, beside a sidecar that says it never was
- * (SPEC §17)?
+ * Detects a state that holds sealed values or writers although its sidecar says that encryption was never
+ * enabled (SPEC §17).
  *
- * What must never happen: a node of phase 0 over sealed values, which it would hand on as corruption one
- * by one, and whose next values it would write in clear. Looking at every value of a large state would
- * hold up each start, so the first ones are looked at; a later one still fails its own read.
+ * A node must not run in phase 0 over sealed values: it would report each of them as corrupt, and write new
+ * values in plaintext. Checking every value of a large state would delay each start, so only the first values
+ * are checked. A sealed value after them still fails when it is read.
  * Proof: `SealedState.test.ts`.
  */
 import * as Result from "effect/Result"
@@ -14,7 +14,7 @@ import * as Value from "../kv/Value.ts"
 import type { StateReader } from "../state/StateTransaction.ts"
 import type { ReplicatedState } from "./ReplicatedState.ts"
 
-/** Values looked at, and how many are read at a time: a value may have a MiB. */
+/** The number of values to check. They are read in small pages, because each may be as large as 1 MiB. */
 export const valuesMax = 4096
 const pageRows = 16
 
@@ -34,7 +34,7 @@ export function problemOf(
 
 function hasSealedValue(reader: StateReader): boolean {
   let from: Uint8Array = new Uint8Array(0)
-  for (let seen = 0; seen < valuesMax; seen += pageRows) {
+  for (let checkedCount = 0; checkedCount < valuesMax; checkedCount += pageRows) {
     const rows = reader.range("kv", { from, limit: pageRows })
     if (rows.some(({ value }) => isSealed(value))) return true
     if (rows.length < pageRows) return false
@@ -43,7 +43,7 @@ function hasSealedValue(reader: StateReader): boolean {
   return false
 }
 
-/** A value that cannot be decoded is reported by who reads it. */
+/** A value that cannot be decoded is ignored here. Reading it reports the corruption. */
 const isSealed = (stored: Uint8Array): boolean => {
   const value = Value.decode(stored)
   return Result.isSuccess(value) && value.success.isSealed

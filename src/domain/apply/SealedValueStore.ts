@@ -1,9 +1,9 @@
 /**
- * The value store of a state machine over the `kv` table: revisions, headers, and the storage
+ * Implements a state machine's value store on the `kv` table: revisions, headers and the storage
  * envelope (SPEC §5, §6, §8).
  *
- * Values are sealed here and only here, at apply: every replica writes the same bytes, and a replay writes
- * them again. What must never happen: a value taken for plaintext because of its bytes.
+ * Values are sealed only here, during apply, so every replica and every replay writes the same bytes.
+ * Whether a value is sealed is never guessed from its content.
  * Proof: `SealedValueStore.test.ts`.
  */
 import * as Result from "effect/Result"
@@ -30,7 +30,7 @@ import type { Row, StateReader, StateTransaction } from "../state/StateTransacti
 import type { Counters } from "../telemetry/Counters.ts"
 import type { NotedChanges } from "../watch/NotedChanges.ts"
 
-/** What reading a value takes. */
+/** The context needed to read a value. */
 export interface Reading {
   readonly counters: Counters
   readonly groupId: GroupId
@@ -39,7 +39,7 @@ export interface Reading {
   readonly revision: Revision
 }
 
-/** A view of what has been applied; of one moment, not to be kept. */
+/** Returns a view of the applied state. Use it immediately; do not keep it. */
 export const reader = (state: StateReader, reading: Reading): ValueReader => ({
   revision: reading.revision,
   get: (key) => {
@@ -50,7 +50,7 @@ export const reader = (state: StateReader, reading: Reading): ValueReader => ({
   range: (query) => rangeOf(state, reading, query)
 })
 
-/** Where a value is put. */
+/** The key, revisions and lease of a value that is being written. */
 interface Place {
   readonly storeKey: Uint8Array
   readonly revision: Revision
@@ -58,21 +58,21 @@ interface Place {
   readonly lease?: LeaseId | undefined
 }
 
-/** One request's view. `revision` of the store is the next request's starting point. */
+/** One request's view. After the request, `revision` is the next request's starting point. */
 export class SealedValueStore implements ValueStore {
   private readonly transaction: StateTransaction
   private readonly reading: Reading
-  /** Values that this request has sealed. */
+  /** The number of values that this request has sealed. */
   sealCount = 0
-  /** Of this request, once it has changed something. */
+  /** The revision of this request, assigned at its first change. */
   private ownRevision: Revision | undefined = undefined
-  private readonly noted: NotedChanges | undefined
+  private readonly changes: NotedChanges | undefined
 
-  /** `noted`: where changes are kept for those who watch. */
-  constructor(transaction: StateTransaction, reading: Reading, noted?: NotedChanges) {
+  /** `changes` collects the request's changes for watchers. */
+  constructor(transaction: StateTransaction, reading: Reading, changes?: NotedChanges) {
     this.transaction = transaction
     this.reading = reading
-    this.noted = noted
+    this.changes = changes
   }
 
   get revision(): Revision {
@@ -98,10 +98,10 @@ export class SealedValueStore implements ValueStore {
     const before = stored && headerOf(stored, this.reading.groupId)
     const revision = this.nextRevision()
     const place = { storeKey: key, revision, createRevision: before?.createRevision ?? revision }
-    if (before?.lease !== lease) this.move(key, before?.lease, lease)
+    if (before?.lease !== lease) this.moveLease(key, before?.lease, lease)
     const bytes = this.encode(lease === undefined ? place : { ...place, lease }, value)
     this.transaction.put("kv", key, bytes)
-    this.noted?.put(key, bytes)
+    this.changes?.put(key, bytes)
     return revision
   }
 
@@ -110,9 +110,9 @@ export class SealedValueStore implements ValueStore {
     if (stored === undefined) return false
     this.nextRevision()
     this.transaction.remove("kv", key)
-    // One that is damaged can be removed all the same.
-    this.move(key, Result.getOrUndefined(Value.decode(stored))?.lease, undefined)
-    this.noted?.remove(key)
+    // A damaged value can still be removed.
+    this.moveLease(key, Result.getOrUndefined(Value.decode(stored))?.lease, undefined)
+    this.changes?.remove(key)
     return true
   }
 
@@ -124,7 +124,7 @@ export class SealedValueStore implements ValueStore {
     return keys.length > room && keys.filter(isNew).length > room ? "full" : undefined
   }
 
-  private move(key: Uint8Array, from: LeaseId | undefined, to: LeaseId | undefined): void {
+  private moveLease(key: Uint8Array, from: LeaseId | undefined, to: LeaseId | undefined): void {
     const { groupId } = this.reading
     if (from !== undefined) LeaseTable.detach(this.transaction, groupId, { key, leaseId: from })
     if (to !== undefined) LeaseTable.attach(this.transaction, groupId, { key, leaseId: to })
@@ -138,19 +138,19 @@ export class SealedValueStore implements ValueStore {
     return this.ownRevision
   }
 
-  /** As it is stored. */
+  /** Encodes a value for storage, and seals it if its revision requires that. */
   private encode(place: Place, value: Uint8Array): Buffer {
     const { createRevision, lease, revision } = place
     if (!Sidecar.isValueSealed(this.reading.sidecar, revision)) {
       return Value.encode({ isSealed: false, revision, createRevision, lease, bytes: value })
     }
     this.sealCount += 1
-    return sealed(place, value, this.reading)
+    return seal(place, value, this.reading)
   }
 }
 
-/** Under the active DEK, into the buffer of its header. */
-function sealed(
+/** Seals a value under the active DEK, directly into the buffer that holds its header. */
+function seal(
   { createRevision, lease, revision, storeKey }: Place,
   value: Uint8Array,
   { counters, groupId, keys, sidecar }: Reading
@@ -166,41 +166,41 @@ function sealed(
 }
 
 /**
- * The same value under the active DEK; `undefined` if it is already, or if it is damaged: whoever reads it
- * is told.
+ * Returns the value sealed under the active DEK. Returns `undefined` if it already is, or if it is damaged.
+ * The damage is reported when the value is read.
  */
 export function resealed({ key, value }: Row, reading: Reading): Buffer | undefined {
   try {
     const header = headerOf(value, reading.groupId)
     const isUnderActive = Envelope.keyIdOf(header.bytes) === reading.sidecar.active.storage
     if (header.isSealed && isUnderActive) return undefined
-    const found = openValue(header, key, reading)
-    return sealed({ ...found, lease: header.lease, storeKey: key }, found.value, reading)
+    const storedValue = openValue(header, key, reading)
+    return seal({ ...storedValue, lease: header.lease, storeKey: key }, storedValue.value, reading)
   } catch (error) {
     if (error instanceof ValueCorrupted) return undefined
     throw error
   }
 }
 
-/** A row of a page that was read and is not opened yet. */
+/** A row that has been read but not decrypted yet. */
 export interface StoredRow {
   readonly key: Uint8Array
   readonly header: Value.Value
 }
 
-/** A page of one moment, as it is stored. */
+/** A consistent page of rows in their stored form. */
 export interface StoredPage extends Pick<Reading, "revision"> {
   readonly rows: ReadonlyArray<StoredRow>
   readonly isComplete: boolean
-  /** Also later, as long as the keys of that moment are found. Throws `ValueCorrupted`. */
+  /** Decrypts a row. Works later too, as long as the page's DEKs are available. Throws `ValueCorrupted`. */
   readonly open: (row: StoredRow) => KeyedValue
 }
 
 /**
- * Reads the rows of a range as far as its limits allow, and opens none. Throws `ValueCorrupted`.
+ * Reads the rows of a range up to its limits, without decrypting them. Throws `ValueCorrupted`.
  *
- * A stored value is larger than what it holds, so the state is asked again for what is left: that copies
- * no more than one row too many.
+ * `bytesMax` counts plaintext bytes, and stored values are larger. So the state is read repeatedly for the
+ * remaining budget, which copies at most one row too many.
  */
 export function storedPage(state: StateReader, reading: Reading, query: RangeQuery): StoredPage {
   const { bytesMax, limit, until } = query
@@ -212,9 +212,9 @@ export function storedPage(state: StateReader, reading: Reading, query: RangeQue
   for (;;) {
     const rowsMax = limit - rows.length + 1
     const storedBytesMax = Math.max(1, bytesMax - bytes + 1)
-    const lot = state.range("kv", { from, until, limit: rowsMax, bytesMax: storedBytesMax })
+    const batch = state.range("kv", { from, until, limit: rowsMax, bytesMax: storedBytesMax })
     let storedBytes = 0
-    for (const { key, value } of lot) {
+    for (const { key, value } of batch) {
       const header = headerOf(value, reading.groupId)
       storedBytes += key.length + value.length
       bytes += key.length + plainBytesOf(header)
@@ -222,8 +222,8 @@ export function storedPage(state: StateReader, reading: Reading, query: RangeQue
       if (isFull) return { ...page, isComplete: false }
       rows.push({ key, header })
     }
-    if (lot.length < rowsMax && storedBytes < storedBytesMax) return { ...page, isComplete: true }
-    from = Span.behind(lot.at(-1)!.key)
+    if (batch.length < rowsMax && storedBytes < storedBytesMax) return { ...page, isComplete: true }
+    from = Span.behind(batch.at(-1)!.key)
   }
 }
 
@@ -232,7 +232,7 @@ function rangeOf(state: StateReader, reading: Reading, query: RangeQuery): Range
   return { entries: rows.map(open), isComplete }
 }
 
-/** By the header alone: nothing is opened to find out that it does not fit. */
+/** Computes the plaintext size from the header, so a value that does not fit is never decrypted. */
 const plainBytesOf = ({ bytes, isSealed }: Value.Value): number =>
   isSealed ? Math.max(0, bytes.length - Envelope.overheadBytes) : bytes.length
 
@@ -251,7 +251,7 @@ function headerOf(stored: Uint8Array, groupId: GroupId): Value.Value {
   throw new ValueCorrupted({ groupId, revision: 0, reason: "badHeader" })
 }
 
-/** What a row of the store holds, or held once. Throws `ValueCorrupted`. */
+/** Decodes and decrypts a current or historical row. Throws `ValueCorrupted`. */
 export const open = (stored: Uint8Array, key: Uint8Array, reading: Reading): StoredValue =>
   openValue(headerOf(stored, reading.groupId), key, reading)
 
@@ -264,11 +264,11 @@ function openValue(header: Value.Value, key: Uint8Array, reading: Reading): Stor
     if (Sidecar.isValueSealed(sidecar, revision)) throw corrupted("notSealed")
     return { value: bytes, revision, createRevision }
   }
-  const opened = StorageEnvelope.open({ keys, groupId, revision, storeKey: key }, bytes)
-  if (Result.isFailure(opened)) {
-    counters.openFailures.storage[opened.failure.reason] += 1
-    throw corrupted(opened.failure.reason)
+  const plaintext = StorageEnvelope.open({ keys, groupId, revision, storeKey: key }, bytes)
+  if (Result.isFailure(plaintext)) {
+    counters.openFailures.storage[plaintext.failure.reason] += 1
+    throw corrupted(plaintext.failure.reason)
   }
   counters.opens.storage += 1
-  return { value: opened.success, revision, createRevision }
+  return { value: plaintext.success, revision, createRevision }
 }

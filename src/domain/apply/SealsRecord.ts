@@ -1,8 +1,8 @@
 /**
- * How much was sealed under the active DEKs: a record of the table `sidecar` (SPEC §6, §8).
+ * The number of seals under the active DEKs, stored in the table `sidecar` (SPEC §6, §8).
  *
- * Counted by every replica alike, from the level on that knows of it, so that a key is replaced before two
- * things sealed under it may share a nonce. Proof: `test/domain/apply/Resealing.test.ts`.
+ * Every replica keeps the same count, starting at the level that introduces it. The count lets the cluster
+ * rotate a key before a nonce collision becomes likely. Proof: `test/domain/apply/Resealing.test.ts`.
  *
  * Shape: `version 0x01 ‖ storage(8) ‖ raft(8)`.
  */
@@ -18,7 +18,7 @@ export type Seals = { readonly [Purpose in KeyPurpose]: number }
 
 const version = 0x01
 
-/** Beside the record of the sidecar itself, and how far the state was sealed anew. */
+/** The key of this record in the table `sidecar`. */
 export const key: Uint8Array = Buffer.from([2])
 
 const identityOf = (groupId: GroupId): Record.Identity => ({ label: "sidecar/seals", groupId })

@@ -1,6 +1,6 @@
 /**
- * What a request, or the end of a lease, does to the store: with a revision of its own, and kept for those
- * who watch (SPEC §7, §22, §23).
+ * Applies a request or the end of a lease to the store. Each gets its own revision, and its changes are
+ * recorded for watchers (SPEC §7, §22, §23).
  *
  * Proof: `Applier.test.ts`, `test/domain/watch/History.test.ts`.
  */
@@ -18,14 +18,14 @@ import { NotedChanges } from "../watch/NotedChanges.ts"
 import type { ReplicatedState } from "./ReplicatedState.ts"
 import { SealedValueStore } from "./SealedValueStore.ts"
 
-/** Of the commit under way. */
+/** The context of the commit in progress. */
 export interface Changing {
   readonly groupId: GroupId
   readonly keys: KeyLookup
   readonly counters: Counters
   readonly feed: ChangeFeed
   readonly transaction: StateTransaction
-  /** Changes with it. */
+  /** Updated in place. */
   readonly state: ReplicatedState
 }
 
@@ -33,21 +33,21 @@ export interface Changing {
 export function change<A>(changing: Changing, body: (store: SealedValueStore) => A): A {
   const { counters, feed, groupId, keys, state, transaction } = changing
   const { history, sidecar } = state
-  const noted = History.isKept(history) ? new NotedChanges() : undefined
+  const changeLog = History.isKept(history) ? new NotedChanges() : undefined
   const reading = { counters, groupId, keys, sidecar, revision: state.applied.revision }
-  const store = new SealedValueStore(transaction, reading, noted)
+  const store = new SealedValueStore(transaction, reading, changeLog)
   const result = body(store)
   const { revision } = store
   state.applied = { ...state.applied, revision }
   state.sealed("storage", store.sealCount)
-  if (history === undefined || noted?.isEmpty !== false) return result
-  const changes = { revision, rows: noted.rows() }
+  if (history === undefined || changeLog?.isEmpty !== false) return result
+  const changes = { revision, rows: changeLog.rows() }
   state.history = History.grown(transaction, history, changes)
   feed.note(changes)
   return result
 }
 
-/** Applies what is asked of the history, or of leases. */
+/** Applies a history command or a lease command. */
 export function apply(
   changing: Changing,
   command: KeepHistory | LeaseCommand,
@@ -70,7 +70,7 @@ export function apply(
   }
 }
 
-/** Each lease goes with all its keys, as one request. Returns how many there were. */
+/** Removes each lease with all its keys, as one request per lease. Returns how many leases existed. */
 function endLeases(changing: Changing, { leaseIds }: EndLeases): number {
   const { groupId, transaction } = changing
   let count = 0

@@ -1,8 +1,8 @@
 /**
- * What is thrown while an entry is applied, as the failure that halts the node there (SPEC §11).
+ * Converts an error thrown during apply into the failure that halts the node at that entry (SPEC §11).
  *
- * A state machine throws in the middle of a commit, and only the applier knows at which entry. What must
- * never happen: a failure of the store taken for one of the machine. Proof: `Applier.test.ts`,
+ * A state machine throws in the middle of a commit, and only the applier knows at which entry. A failure of
+ * the store is never attributed to the state machine. Proof: `Applier.test.ts`,
  * `test/layers/requests/Replica.test.ts`.
  */
 import type { WrappedKey } from "../encryption/SidecarState.ts"
@@ -11,7 +11,7 @@ import type { Entry } from "../raft/Entry.ts"
 import { StateWriteFailure } from "../state/Errors.ts"
 import { ApplyFailed, isApplyFailure } from "./Errors.ts"
 
-/** What a state machine has thrown of its own, on its way to whoever knows the entry. */
+/** Wraps a state machine's own error until it reaches the code that knows the entry. */
 class MachineThrew {
   readonly thrown: unknown
   constructor(thrown: unknown) {
@@ -19,7 +19,7 @@ class MachineThrew {
   }
 }
 
-/** The errors of ours that a state machine may throw, and what they mean for an entry. */
+/** The Sealog errors that a state machine may throw, each with its `ApplyFailed` reason. */
 const reasons: ReadonlyMap<unknown, ApplyFailed["reason"]> = new Map([
   ["Malformed", "malformed"],
   ["ValueCorrupted", "valueCorrupted"],
@@ -29,10 +29,10 @@ const reasons: ReadonlyMap<unknown, ApplyFailed["reason"]> = new Map([
 const reasonOf = (error: unknown): ApplyFailed["reason"] | undefined =>
   error instanceof Error && "_tag" in error ? reasons.get(error._tag) : undefined
 
-/** To be thrown on, for {@link asApplyFailure}. */
+/** Returns the error to rethrow, so that {@link asApplyFailure} can classify it. */
 export function thrownByMachine(error: unknown): unknown {
-  const isOfStore = error instanceof StateWriteFailure || isApplyFailure(error)
-  return isOfStore || reasonOf(error) !== undefined ? error : new MachineThrew(error)
+  const isStoreFailure = error instanceof StateWriteFailure || isApplyFailure(error)
+  return isStoreFailure || reasonOf(error) !== undefined ? error : new MachineThrew(error)
 }
 
 export function failed(
@@ -44,7 +44,7 @@ export function failed(
   return new ApplyFailed({ groupId, index, term, reason, detail })
 }
 
-/** What is thrown typed, or by a state machine, stops the node at this entry; anything else is a bug. */
+/** Converts a typed error or a state machine's error to `ApplyFailed`. Returns other errors unchanged. */
 export function asApplyFailure(error: unknown, entry: Entry, groupId: GroupId): unknown {
   if (error instanceof MachineThrew) {
     const { thrown: cause } = error
@@ -58,7 +58,7 @@ export function asApplyFailure(error: unknown, entry: Entry, groupId: GroupId): 
     : error
 }
 
-/** Thrown inside a commit to end it before an entry. */
+/** Thrown inside a commit to stop before an entry whose keys must be unwrapped first. */
 export class NeedsKeys {
   readonly keys: ReadonlyArray<WrappedKey>
   constructor(keys: ReadonlyArray<WrappedKey>) {
@@ -66,7 +66,10 @@ export class NeedsKeys {
   }
 }
 
-/** The same, where an earlier release must not open this directory any more once the entry is applied. */
+/**
+ * Thrown inside a commit to stop before an entry that needs a newer log format. Raising the format keeps
+ * earlier releases from opening the directory once the entry is applied.
+ */
 export class NeedsFormat {
   readonly format: number
   constructor(format: number) {

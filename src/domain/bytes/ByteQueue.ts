@@ -1,14 +1,14 @@
 /**
- * Bytes that arrive in pieces of any size and are taken from the front in sizes of the reader's choice.
+ * A queue of bytes that arrive in pieces of any size, and are taken in sizes that the reader chooses.
  *
- * Why it exists: a sender chooses the pieces. Kept as they come, a frame in single bytes would take some
- * hundred times its size, and empty pieces would be kept for ever. What must never happen here: memory
- * far beyond the bytes that wait, bytes that were handed out changed later, a copy of a large piece that
- * is taken whole. Proof: `ByteQueue.test.ts`.
+ * The sender chooses the pieces. Storing them as they arrive would make a frame sent byte by byte take
+ * hundreds of times its size, and would keep empty pieces forever. The queue's memory stays close to the
+ * number of queued bytes. Bytes that were handed out never change, and a large piece that is taken whole is
+ * not copied. Proof: `ByteQueue.test.ts`.
  */
 import { asBuffer } from "./ByteReader.ts"
 
-/** A smaller piece is copied behind those that wait. */
+/** A piece below this size is copied into a block, unless the queue is empty. */
 const smallBytes = 1024
 /** Small pieces are gathered in blocks of this size. */
 const blockBytes = 16 * 1024
@@ -16,17 +16,17 @@ const blockBytes = 16 * 1024
 /** Mutable: one per stream. */
 export class ByteQueue {
   private readonly pieces: Array<Buffer> = []
-  /** The block that is being filled, and how much of it is. */
+  /** The block that is being filled. `blockUsed` of its bytes are in use. */
   private block: Buffer | undefined = undefined
   private blockUsed = 0
   private bytes = 0
 
-  /** Bytes that wait. */
+  /** The number of queued bytes. */
   get length(): number {
     return this.bytes
   }
 
-  /** What the bytes are kept in; few, however they came. */
+  /** The number of buffers that hold the bytes. It stays small, however the bytes arrived. */
   get pieceCount(): number {
     return this.pieces.length
   }
@@ -39,26 +39,27 @@ export class ByteQueue {
     else this.pieces.push(asBuffer(bytes))
   }
 
-  /** The first `count` bytes, which are there; they stay. */
+  /** Returns the first `count` bytes without removing them. The queue must hold that many. */
   peek(count: number): Buffer {
     const first = this.pieces[0]
     if (first === undefined || first.length >= count) return (first ?? none).subarray(0, count)
-    return this.copied(count)
+    return this.concatenate(count)
   }
 
-  /** The first `count` bytes, which are there, and are gone from here. */
+  /** Removes and returns the first `count` bytes. The queue must hold that many. */
   take(count: number): Buffer {
-    const taken = this.peek(count)
-    let left = count
-    let whole = 0
-    while (left > 0 && this.pieces[whole]!.length <= left) left -= this.pieces[whole++]!.length
-    this.pieces.splice(0, whole)
-    if (left > 0) this.pieces[0] = this.pieces[0]!.subarray(left)
+    const bytes = this.peek(count)
+    let remaining = count
+    let wholePieces = 0
+    while (remaining > 0 && this.pieces[wholePieces]!.length <= remaining)
+      remaining -= this.pieces[wholePieces++]!.length
+    this.pieces.splice(0, wholePieces)
+    if (remaining > 0) this.pieces[0] = this.pieces[0]!.subarray(remaining)
     this.bytes -= count
-    return taken
+    return bytes
   }
 
-  /** Behind the last piece, if that ends where the block is filled to; else as a piece of the block. */
+  /** Copies bytes into the block. Extends the last piece if it is adjacent, and otherwise adds a piece. */
   private gather(bytes: Uint8Array): void {
     let { block } = this
     if (block === undefined || block.length - this.blockUsed < bytes.length) {
@@ -70,19 +71,19 @@ export class ByteQueue {
     block.set(bytes, from)
     this.blockUsed += bytes.length
     const last = this.pieces.at(-1)!
-    const isBehind = last.buffer === block.buffer && last.byteOffset + last.length === from
-    if (isBehind)
+    const isAdjacent = last.buffer === block.buffer && last.byteOffset + last.length === from
+    if (isAdjacent)
       this.pieces[this.pieces.length - 1] = block.subarray(last.byteOffset, this.blockUsed)
     else this.pieces.push(block.subarray(from, this.blockUsed))
   }
 
-  /** No more than is asked for is copied: what follows may be as large again. */
-  private copied(count: number): Buffer {
+  /** Copies only the first `count` bytes, because much more may be queued after them. */
+  private concatenate(count: number): Buffer {
     const bytes = Buffer.allocUnsafe(count)
-    let filled = 0
+    let offset = 0
     for (const piece of this.pieces) {
-      filled += piece.copy(bytes, filled)
-      if (filled === count) break
+      offset += piece.copy(bytes, offset)
+      if (offset === count) break
     }
     return bytes
   }

@@ -1,18 +1,16 @@
 /**
- * A bounded cursor over bytes that somebody else wrote.
+ * A bounds-checked cursor over untrusted bytes.
  *
- * Why it exists: a decoder must refuse every wrong input with a reason and never throw, hang or
- * allocate by a length it has not checked. The reader makes that the easy way: **the first refusal
- * sticks**. From then on every read answers zero or nothing and every count answers 0, so a decoder
- * is straight-line code without a branch per field, and {@link ByteReader.end} gives the verdict.
+ * A decoder must refuse every invalid input with a reason. It must never throw, hang, or allocate from an
+ * unchecked length. The reader makes that easy, because **the first refusal sticks**: every later read
+ * returns zero or no bytes, and every count returns 0. A decoder is therefore straight-line code without a
+ * branch per field, and {@link ByteReader.end} returns the result.
  *
- * How every decoder of the domain reports: it returns a `Result` and throws nothing. A byte format
- * fails with {@link Malformed}; one that guards stored state fails with the typed corruption of its
- * area, which carries the same reasons.
+ * Every decoder in the domain returns a `Result`. A byte format fails with {@link Malformed}. A decoder of
+ * stored state fails with the corruption error of its area, which has the same reasons.
  *
- * What must never happen here: a read outside `[from, until)`, a number that is not exact, a copy of
- * the input ({@link ByteReader.bytes} answers views). Proof: `ByteReader.test.ts`, and the fuzz test
- * of every decoder.
+ * The reader never reads outside its input, returns an inexact number, or copies the input
+ * ({@link ByteReader.bytes} returns views). Proof: `ByteReader.test.ts`, and the fuzz test of every decoder.
  */
 import * as Result from "effect/Result"
 import { Malformed, type Reason } from "./Errors.ts"
@@ -29,7 +27,7 @@ export class ByteReader {
   #offset = 0
   #refusal: Malformed | undefined = undefined
 
-  /** `format` names in an error what was being read: `"proposal envelope"`. */
+  /** `format` names the format in errors, for example `"proposal envelope"`. */
   constructor(format: string, bytes: Uint8Array) {
     this.#format = format
     this.#bytes = asBuffer(bytes)
@@ -39,35 +37,32 @@ export class ByteReader {
     return this.#bytes.length - this.#offset
   }
 
-  /** Has something been refused? Loops that do not count on {@link count} must ask. */
+  /** Whether the input has been refused. A loop that is not bounded by {@link count} must check this. */
   get isRefused(): boolean {
     return this.#refusal !== undefined
   }
 
-  /** 1 byte. */
   u8(): number {
     const at = this.#take(1)
     return at < 0 ? 0 : this.#bytes[at]!
   }
 
-  /** The next byte, without consuming it; 0 if there is none. */
+  /** Returns the next byte without consuming it, or 0 if there is none. */
   peekU8(): number {
     return this.#refusal === undefined ? (this.#bytes[this.#offset] ?? 0) : 0
   }
 
-  /** 2 bytes. */
   u16(): number {
     const at = this.#take(2)
     return at < 0 ? 0 : this.#bytes.readUInt16BE(at)
   }
 
-  /** 4 bytes. */
   u32(): number {
     const at = this.#take(4)
     return at < 0 ? 0 : this.#bytes.readUInt32BE(at)
   }
 
-  /** 8 bytes; above 2^53 − 1 is `outOfRange`, because a JavaScript number could not hold it. */
+  /** Refuses a value above 2^53 − 1 as `outOfRange`, because a JavaScript number cannot hold it exactly. */
   u64(): number {
     const at = this.#take(8)
     if (at < 0) return 0
@@ -76,29 +71,29 @@ export class ByteReader {
     return high * 2 ** 32 + this.#bytes.readUInt32BE(at + 4)
   }
 
-  /** 8 bytes, all values. */
+  /** Reads 8 bytes, and accepts every value. */
   u64BigInt(): bigint {
     const at = this.#take(8)
     return at < 0 ? 0n : this.#bytes.readBigUInt64BE(at)
   }
 
-  /** The next `length` bytes, as a view of the input. */
+  /** Returns the next `length` bytes as a view of the input. */
   bytes(length: number): Buffer {
     const at = this.#take(length)
     return at < 0 ? nothing : this.#bytes.subarray(at, at + length)
   }
 
-  /** Everything that is left, as a view of the input. */
+  /** Returns the remaining bytes as a view of the input. */
   rest(): Buffer {
     return this.bytes(this.remaining)
   }
 
-  /** 16 bytes as 32 lower-case hex digits, the spelling of the 128-bit identifiers. */
+  /** Reads a 128-bit identifier as 32 lower-case hex digits. */
   hex128(): string {
     return this.#hex(16)
   }
 
-  /** The same of 32 bytes, as digests are. */
+  /** Reads a 256-bit digest as 64 lower-case hex digits. */
   hex256(): string {
     return this.#hex(32)
   }
@@ -108,7 +103,7 @@ export class ByteReader {
     return at < 0 ? "" : this.#bytes.toString("hex", at, at + size)
   }
 
-  /** A number that must lie in `[min, max]`, read by one of the readers above. */
+  /** Reads a number with the method `read`, and refuses it unless it lies in `[min, max]`. */
   within(read: "u8" | "u16" | "u32" | "u64", min: number, max: number): number {
     const at = this.#offset
     const value = this[read]()
@@ -116,7 +111,7 @@ export class ByteReader {
     return this.#refuseAt("outOfRange", at)
   }
 
-  /** 1 byte that selects something, in `[min, max]`; else refused for `reason`, where it stands. */
+  /** Reads a one-byte selector, and refuses it with `reason` unless it lies in `[min, max]`. */
   choice(min: number, max: number, reason: "unknownFlag" | "unknownTag" | "outOfRange"): number {
     const at = this.#offset
     const value = this.u8()
@@ -124,14 +119,14 @@ export class ByteReader {
     return this.#refuseAt(reason, at)
   }
 
-  /** `length ‖ bytes` with a length in `[min, max]`; the length is as wide as `read`. */
+  /** Reads `length ‖ bytes`. The length has the width of `read`, and must lie in `[min, max]`. */
   block(read: "u8" | "u16" | "u32", min: number, max: number): Buffer {
     return this.bytes(this.within(read, min, max))
   }
 
   /**
-   * How many items follow, refused as `truncated` unless that many of at least `itemBytesMin` bytes
-   * can: what bounds every list a decoder allocates by the size of its input.
+   * Reads an item count. Refuses it as `truncated` unless the remaining input can hold that many items of
+   * `itemBytesMin` bytes. This bounds every list that a decoder allocates by the size of its input.
    */
   count(read: "u8" | "u16" | "u32", itemBytesMin: number): number {
     const at = this.#offset
@@ -140,31 +135,31 @@ export class ByteReader {
     return this.#refuseAt("truncated", at)
   }
 
-  /** The first byte of a format: its version, of which this release knows exactly one. */
-  version(known: number): void {
+  /** Reads a version byte, and refuses any version other than `supported`. */
+  version(supported: number): void {
     const at = this.#offset
-    if (this.u8() !== known) this.#refuseAt("unknownVersion", at)
+    if (this.u8() !== supported) this.#refuseAt("unknownVersion", at)
   }
 
-  /** The same of a format of which this release knows several, from 1 on. */
+  /** Reads a version byte, and refuses it unless it lies in `[1, newest]`. */
   versionUpTo(newest: number): number {
     const at = this.#offset
-    const found = this.u8()
-    return found >= 1 && found <= newest ? found : this.#refuseAt("unknownVersion", at)
+    const version = this.u8()
+    return version >= 1 && version <= newest ? version : this.#refuseAt("unknownVersion", at)
   }
 
-  /** Refuses the bytes; the first refusal is the one reported. Answers 0 for use in expressions. */
+  /** Refuses the input. Only the first refusal is reported. Returns 0, for use in expressions. */
   refuse(reason: Reason): 0 {
     return this.#refuseAt(reason, this.#offset)
   }
 
-  /** The verdict: `value`, if nothing was refused and nothing is left. */
+  /** Ends the decode. Succeeds with `value` if nothing was refused and no bytes remain. */
   end<A>(value: A): Decoded<A> {
     if (this.remaining > 0) this.refuse("trailingBytes")
     return this.#refusal === undefined ? Result.succeed(value) : Result.fail(this.#refusal)
   }
 
-  /** A verdict at once: what an earlier read refused, else `reason`. */
+  /** Fails immediately, with an earlier refusal if there is one, and otherwise with `reason`. */
   refused(reason: Reason): Result.Result<never, Malformed> {
     this.refuse(reason)
     return Result.fail(this.#refusal!)
@@ -187,7 +182,7 @@ export class ByteReader {
   }
 }
 
-/** The same memory as a `Buffer`, whose readers are the fast ones. */
+/** Returns a `Buffer` view of the same memory, because `Buffer` has the fastest read methods. */
 export function asBuffer(bytes: Uint8Array): Buffer {
   return Buffer.isBuffer(bytes)
     ? bytes

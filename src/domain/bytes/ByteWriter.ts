@@ -1,9 +1,9 @@
 /**
- * Fills one buffer of a size that is known before the first byte is written.
+ * Fills a buffer whose size is known in advance.
  *
- * Why it exists: an encoder allocates once, and a size that disagrees with what is written is a bug
- * of the encoder that must not reach a disk. What must never happen here: an unwritten byte in the
- * output ({@link ByteWriter.done} checks), because the memory may hold something else's bytes.
+ * An encoder allocates once. If it writes more or less than it computed, that is a bug which must not reach
+ * the disk. The buffer starts uninitialized and may hold unrelated data, so {@link ByteWriter.done} checks
+ * that every byte was written.
  * Proof: `ByteWriter.test.ts`.
  */
 import { invariant } from "../Invariant.ts"
@@ -20,12 +20,12 @@ export class ByteWriter {
     this.#end = until
   }
 
-  /** A writer of exactly `size` bytes. */
+  /** Creates a writer for exactly `size` bytes. */
   static allocate(size: number): ByteWriter {
     return new ByteWriter(Buffer.allocUnsafe(size), 0, size)
   }
 
-  /** A writer of `[from, from + size)` of a buffer whose other bytes are somebody else's. */
+  /** Creates a writer for `[from, from + size)` of an existing buffer. Other bytes are not touched. */
   static within(bytes: Buffer, from: number, size: number): ByteWriter {
     invariant(from >= 0 && from + size <= bytes.length, "a writer's range lies inside its buffer")
     return new ByteWriter(bytes, from, from + size)
@@ -46,7 +46,7 @@ export class ByteWriter {
     return this
   }
 
-  /** 8 bytes from a number that is exact. */
+  /** Writes a non-negative safe integer as 8 bytes. */
   u64(value: number): this {
     invariant(Number.isSafeInteger(value) && value >= 0, "a 64-bit number is within 0..2^53 − 1")
     const at = this.#room(8)
@@ -67,25 +67,25 @@ export class ByteWriter {
     return this
   }
 
-  /** 16 bytes from 32 hex digits. */
+  /** Writes 32 hex digits as 16 bytes. */
   hex128(value: string): this {
     return this.#hex(value, 16, "an identifier of 128 bits is 32 hex digits")
   }
 
-  /** 32 bytes from 64 hex digits. */
+  /** Writes 64 hex digits as 32 bytes. */
   hex256(value: string): this {
     return this.#hex(value, 32, "a digest of 256 bits is 64 hex digits")
   }
 
-  #hex(value: string, size: number, what: string): this {
+  #hex(value: string, size: number, message: string): this {
     const at = this.#room(size)
-    const written = this.#bytes.write(value, at, size, "hex")
-    invariant(value.length === 2 * size && written === size, what)
+    const writtenBytes = this.#bytes.write(value, at, size, "hex")
+    invariant(value.length === 2 * size && writtenBytes === size, message)
     this.#offset = at + size
     return this
   }
 
-  /** One byte per character; only for text that is ASCII by its type. */
+  /** Writes one byte per character. Use it only for text whose type guarantees ASCII. */
   ascii(value: string): this {
     const at = this.#room(value.length)
     this.#bytes.write(value, at, value.length, "latin1")
@@ -93,7 +93,7 @@ export class ByteWriter {
     return this
   }
 
-  /** The whole buffer, once every byte of the range has been written. */
+  /** Checks that every byte of the range has been written, and returns the whole buffer. */
   done(): Buffer {
     invariant(this.#offset === this.#end, "an encoder writes exactly the size it computed")
     return this.#bytes

@@ -1,15 +1,15 @@
-/** How a byte format says that bytes are not of it. */
+/** The errors that decoders return for invalid bytes. */
 import * as Schema from "effect/Schema"
 
 /**
  * Why bytes were refused.
  *
- * - `truncated`: they end before the format does, or a count promises more than can follow.
+ * - `truncated`: the bytes end too early, or a count exceeds what the remaining bytes can hold.
  * - `trailingBytes`: something follows the end of the format.
  * - `unknownVersion`, `unknownFlag`, `unknownTag`: a value this release does not know.
  * - `outOfRange`: a number, a length or a text outside what the field may hold.
- * - `notCanonical`: a second spelling of a value that has exactly one.
- * - `repeated`: what may occur once occurs again.
+ * - `notCanonical`: a value is not in its one canonical encoding.
+ * - `repeated`: an item that may occur only once occurs again.
  */
 export const Reason = Schema.Literals([
   "truncated",
@@ -24,8 +24,8 @@ export const Reason = Schema.Literals([
 export type Reason = typeof Reason.Type
 
 /**
- * Bytes that are not of the named format. `offset` counts from the first byte of the format and is
- * where the refused field begins. Never holds the bytes themselves: they may be a user's.
+ * The bytes are not valid in the named format. `offset` is the start of the refused field, counted from the
+ * first byte of the format. The error never holds the bytes themselves, because they may be user data.
  */
 export class Malformed extends Schema.TaggedError<Malformed>()("Malformed", {
   format: Schema.String,
@@ -48,30 +48,29 @@ export class Malformed extends Schema.TaggedError<Malformed>()("Malformed", {
   }
 }
 
-const whatIsWrong = {
-  notUtf8:
-    "has bytes that are not UTF-8; save the text as UTF-8, and give what is no text in base64",
-  notUtf16: "is of a text in UTF-16 and has half a character; save the text as UTF-8",
-  utf32: "is of a text in UTF-32; save the text as UTF-8",
+const textProblems = {
+  notUtf8: "has bytes that are not UTF-8; save the text as UTF-8, and encode binary data as base64",
+  notUtf16: "is in UTF-16 and has an incomplete character; save the text as UTF-8",
+  utf32: "is in UTF-32; save the text as UTF-8",
   compressed: "is compressed; unpack it first",
-  lineTooLong: "is longer than any that belongs here; see that it is the right file"
+  lineTooLong: "is too long; check that this is the right file"
 } as const
-const textReasons = Object.keys(whatIsWrong) as ReadonlyArray<keyof typeof whatIsWrong>
+const textReasons = Object.keys(textProblems) as ReadonlyArray<keyof typeof textProblems>
 
-/** What was given is not text that can be read. Lines are counted from 1; nothing of the text is told. */
+/** The input is not readable text. Lines are counted from 1. The error never quotes the input. */
 export class TextUnreadable extends Schema.TaggedError<TextUnreadable>()("TextUnreadable", {
   line: Schema.Int,
   reason: Schema.Literals(textReasons)
 }) {
   override get message(): string {
-    return `line ${this.line} ${whatIsWrong[this.reason]}`
+    return `line ${this.line} ${textProblems[this.reason]}`
   }
 }
 
 /**
- * A small record that carries its own checksum is not what its name says (SPEC §8). `record` is its
- * label; `malformed` means the checksum holds and the content does not, `inconsistent` that the
- * content contradicts itself: another release wrote it, or a bug did.
+ * A small checksummed record is damaged (SPEC §8). `record` is its label. `malformed` means that the checksum
+ * is valid but the content cannot be decoded. `inconsistent` means that the content contradicts itself. Both
+ * point to another release or to a bug.
  */
 export class RecordCorrupted extends Schema.TaggedError<RecordCorrupted>()("RecordCorrupted", {
   record: Schema.String,

@@ -1,14 +1,13 @@
 /**
- * A small record with a checksum that says what it is and whose it is (SPEC §8): hard state, snapshot
- * pointer, local, sidecar, writers, applied index.
+ * A small record whose checksum also covers its label and group (SPEC §8). It wraps the hard state, the
+ * snapshot pointer, the local record, the sidecar, the writers and the applied index.
  *
- * Why it exists: LMDB has no checksums, and of 60 single flipped bits 38 came back as other values.
- * The checksum covers the label and the group, which are not stored, so a record that is read under
- * another name or in another group is corruption too. A CRC finds damage, not forgery: whoever can
- * write the file can compute it.
+ * LMDB has no checksums: of 60 single flipped bits, 38 came back as different values. The label and the group
+ * are not stored, so a record that is read under another name or in another group also counts as corrupt.
+ * A CRC detects damage, not forgery: anyone who can write the file can compute it.
  *
- * Shape: `body ‖ checksum(4)`, checksum = CRC-32 of `label ‖ 0x00 ‖ groupId(2) ‖ body`. The version of
- * a body is the body's own. Proof: `Record.test.ts`.
+ * Shape: `body ‖ checksum(4)`, checksum = CRC-32 of `label ‖ 0x00 ‖ groupId(2) ‖ body`. Any version number
+ * is part of the body. Proof: `Record.test.ts`.
  */
 import { crc32 } from "node:zlib"
 import * as Result from "effect/Result"
@@ -17,16 +16,16 @@ import { invariant } from "../Invariant.ts"
 import { asBuffer, type Decoded } from "./ByteReader.ts"
 import { RecordCorrupted } from "./Errors.ts"
 
-/** What a record is (`"hardState"`, ASCII, no NUL) and the group it belongs to. */
+/** A record's label (such as `"hardState"`; ASCII without NUL) and the group that it belongs to. */
 export interface Identity {
   readonly label: string
   readonly groupId: GroupId
 }
 
-/** What a record costs beside its body. */
+/** The size of a record without its body. */
 export const checksumBytes = 4
 
-/** `body ‖ checksum`, in memory of its own. */
+/** Returns `body ‖ checksum` in a new buffer. */
 export function encode(identity: Identity, body: Uint8Array): Buffer {
   const record = Buffer.allocUnsafe(body.length + checksumBytes)
   record.set(body)
@@ -34,7 +33,7 @@ export function encode(identity: Identity, body: Uint8Array): Buffer {
   return record
 }
 
-/** The body as a view of `record`. Fails with `truncated` or `checksumMismatch`. */
+/** Returns the body as a view of `record`. Fails with `truncated` or `checksumMismatch`. */
 export function decode(
   identity: Identity,
   record: Uint8Array
@@ -47,7 +46,7 @@ export function decode(
     : corrupted(identity, "checksumMismatch")
 }
 
-/** Decodes a record whose body has a format of its own; bytes that are not of it are `malformed`. */
+/** Verifies a record and decodes its body. Fails with `malformed` if `decodeBody` refuses the body. */
 export function decodeAs<A>(
   identity: Identity,
   record: Uint8Array,
@@ -59,19 +58,19 @@ export function decodeAs<A>(
   return Result.isFailure(value) ? corrupted(identity, "malformed") : Result.succeed(value.success)
 }
 
-/** The failure, for a reader that finds a decoded record missing or contradicting itself. */
+/** Builds the failure for a record that is missing or damaged. */
 export const corrupted = (
   { label, groupId }: Identity,
   reason: RecordCorrupted["reason"]
 ): Result.Result<never, RecordCorrupted> =>
   Result.fail(new RecordCorrupted({ record: label, groupId, reason }))
 
-/** The checksum that a record ends with; short for its content where chance, not malice, is feared. */
+/** Returns a record's checksum. It identifies the content against accidents, but not against an attacker. */
 export const checksumIn = (record: Uint8Array): number =>
   asBuffer(record).readUInt32BE(record.length - checksumBytes)
 
 function checksumOf({ label, groupId }: Identity, body: Uint8Array): number {
-  invariant(!label.includes("\0"), "a record's label ends where its NUL stands")
+  invariant(!label.includes("\0"), "a record's label contains no NUL")
   const identity = Buffer.allocUnsafe(label.length + 3)
   identity.write(label, 0, label.length, "latin1")
   identity.writeUInt8(0, label.length)

@@ -1,11 +1,10 @@
 /**
- * Text as people save it, line by line: UTF-8 or UTF-16, with or without a byte-order mark, lines ended
- * by LF or CR LF, the last one perhaps by nothing.
+ * Reads a text file line by line. Accepts UTF-8 and UTF-16, with or without a byte-order mark. Lines end in
+ * LF or CR LF, and the last line may have no ending.
  *
- * Why it exists: editors and shells save one text in many ways, and it must mean the same in all of
- * them. What must never happen here: bytes that are no text read as replacement characters, and so a
- * value that is silently another one. Memory is bounded by a line and a piece, whatever is fed. Proof:
- * `SavedText.test.ts`.
+ * Editors and shells save the same text in many ways, and all of them must decode alike. Invalid bytes are
+ * an error, because a replacement character would silently change a value. Memory use is bounded by one line
+ * and one piece of input. Proof: `SavedText.test.ts`.
  */
 import * as Result from "effect/Result"
 import { ByteQueue } from "./ByteQueue.ts"
@@ -15,11 +14,11 @@ import { TextUnreadable } from "./Errors.ts"
 export interface Line {
   /** Counted from 1. */
   readonly number: number
-  /** Without its end. */
+  /** The text without the line ending. */
   readonly text: string
 }
 
-/** A whole text, with line feeds between its lines. */
+/** Decodes a whole text, and joins its lines with line feeds. */
 export function decode(bytes: Uint8Array): Result.Result<string, TextUnreadable> {
   const reader = new SavedTextReader({ lineBytesMax: Number.POSITIVE_INFINITY })
   reader.feed(bytes)
@@ -34,22 +33,22 @@ export function decode(bytes: Uint8Array): Result.Result<string, TextUnreadable>
 }
 
 /**
- * Mutable: one per text, not used after it has failed. Take its lines after each piece and after the end,
- * until there is none. Behind the last line feed is one more line, which may be empty.
+ * Mutable. Use one reader per text, and do not use it after a failure. After each `feed` and after `end`,
+ * call `next` until it returns `undefined`. The last line feed is followed by one more, possibly empty, line.
  */
 export class SavedTextReader {
   private readonly utf8 = new Utf8Converter()
   private readonly bytes = new ByteQueue()
-  /** Bytes of each whole line, with its line feed, and how many of these lines were taken. */
+  /** The size of each complete line, including its line feed. The first `linesTaken` were returned. */
   private lines: Array<number> = []
   private linesTaken = 0
-  /** Of those that wait. */
+  /** The total size of the complete lines that have not been returned yet. */
   private linesBytes = 0
   private lineNumber = 0
   private state: "open" | "ended" | "done" = "open"
   private readonly lineBytesMax: number
 
-  /** Of a line in UTF-8. */
+  /** `lineBytesMax` limits the size of a line in UTF-8. */
   constructor({ lineBytesMax }: { readonly lineBytesMax: number }) {
     this.lineBytesMax = lineBytesMax
   }
@@ -58,27 +57,27 @@ export class SavedTextReader {
     this.queue(this.utf8.convert(piece))
   }
 
-  /** All has been fed. */
+  /** Signals the end of the input. */
   end(): void {
     this.queue(this.utf8.end())
     this.state = "ended"
   }
 
-  /** `undefined` until more is fed, and behind the last line. */
+  /** Returns the next line, or `undefined` if more input is needed or the text has ended. */
   next(): Result.Result<Line | undefined, TextUnreadable> {
-    const whole = this.lines[this.linesTaken]
-    const length = whole ?? this.bytes.length
-    if (length > this.lineBytesMax) return this.refused("lineTooLong")
-    if (whole === undefined) {
-      if (this.utf8.wrong !== undefined) return this.refused(this.utf8.wrong)
+    const completeLineBytes = this.lines[this.linesTaken]
+    const length = completeLineBytes ?? this.bytes.length
+    if (length > this.lineBytesMax) return this.fail("lineTooLong")
+    if (completeLineBytes === undefined) {
+      if (this.utf8.problem !== undefined) return this.fail(this.utf8.problem)
       if (this.state !== "ended") return Result.succeed(undefined)
       this.state = "done"
     }
     const text = textOf(this.bytes.take(length))
-    if (text === undefined) return this.refused("notUtf8")
-    if (whole !== undefined) {
+    if (text === undefined) return this.fail("notUtf8")
+    if (completeLineBytes !== undefined) {
       this.linesTaken += 1
-      this.linesBytes -= whole
+      this.linesBytes -= completeLineBytes
     }
     this.lineNumber += 1
     return Result.succeed({ number: this.lineNumber, text })
@@ -96,56 +95,56 @@ export class SavedTextReader {
     }
   }
 
-  private refused(reason: TextUnreadable["reason"]): Result.Result<never, TextUnreadable> {
+  private fail(reason: TextUnreadable["reason"]): Result.Result<never, TextUnreadable> {
     return Result.fail(new TextUnreadable({ line: this.lineNumber + 1, reason }))
   }
 }
 
-/** Mutable: whatever a text is saved in, as UTF-8 without a mark. */
+/** Mutable. Converts text in any supported encoding to UTF-8 without a byte-order mark. */
 class Utf8Converter {
-  /** Why nothing comes behind what was converted. */
-  wrong: TextUnreadable["reason"] | undefined = undefined
+  /** Why the conversion stopped, if it did. */
+  problem: TextUnreadable["reason"] | undefined = undefined
   /** The first bytes, until there are enough to know the encoding. */
   private beginning: Buffer | undefined = Buffer.alloc(0)
-  /** `undefined` if it is UTF-8 already. */
+  /** `undefined` if the input is already UTF-8. */
   private utf16: Utf16Decoder | undefined = undefined
 
   convert(piece: Uint8Array): Buffer {
-    if (this.beginning === undefined) return this.converted(piece)
+    if (this.beginning === undefined) return this.transcode(piece)
     this.beginning = Buffer.concat([this.beginning, piece])
     return this.beginning.length < markBytesMax ? nothing : this.begin(this.beginning)
   }
 
   end(): Buffer {
     const rest = this.beginning === undefined ? nothing : this.begin(this.beginning)
-    if (this.utf16?.hasRest() === true) this.wrong ??= "notUtf16"
+    if (this.utf16?.hasRest() === true) this.problem ??= "notUtf16"
     return rest
   }
 
   private begin(beginning: Buffer): Buffer {
     this.beginning = undefined
-    const saved = savedAs(beginning)
-    this.wrong = saved.wrong
-    if (saved.utf16 !== undefined) this.utf16 = new Utf16Decoder(saved.utf16)
-    return this.converted(beginning.subarray(saved.markBytes))
+    const encoding = detectEncoding(beginning)
+    this.problem = encoding.problem
+    if (encoding.utf16 !== undefined) this.utf16 = new Utf16Decoder(encoding.utf16)
+    return this.transcode(beginning.subarray(encoding.markBytes))
   }
 
-  private converted(piece: Uint8Array): Buffer {
-    if (this.wrong !== undefined) return nothing
+  private transcode(piece: Uint8Array): Buffer {
+    if (this.problem !== undefined) return nothing
     if (this.utf16 === undefined) return asBuffer(piece)
     const text = this.utf16.decode(piece)
-    const half = text.search(/\p{Surrogate}/u)
-    if (half < 0) return Buffer.from(text)
-    this.wrong = "notUtf16"
-    return Buffer.from(text.slice(0, half))
+    const loneSurrogateAt = text.search(/\p{Surrogate}/u)
+    if (loneSurrogateAt < 0) return Buffer.from(text)
+    this.problem = "notUtf16"
+    return Buffer.from(text.slice(0, loneSurrogateAt))
   }
 }
 
 type ByteOrder = "littleEndian" | "bigEndian"
 
-/** Mutable: whole characters; half of one that is not followed by the other stays as it is. */
+/** Mutable. Decodes complete characters. A lone surrogate is passed through unchanged. */
 class Utf16Decoder {
-  /** The first bytes of a character whose others have not come. */
+  /** The leading bytes of an incomplete character. */
   private rest: Buffer = nothing
   private readonly order: ByteOrder
 
@@ -169,30 +168,30 @@ class Utf16Decoder {
   }
 }
 
-interface SavedAs {
-  /** Of the byte-order mark. */
+interface Encoding {
+  /** The size of the byte-order mark. */
   readonly markBytes: number
   readonly utf16?: ByteOrder
-  readonly wrong?: TextUnreadable["reason"]
+  readonly problem?: TextUnreadable["reason"]
 }
 
-const beginnings: ReadonlyArray<readonly [beginning: ReadonlyArray<number>, SavedAs]> = [
+const signatures: ReadonlyArray<readonly [beginning: ReadonlyArray<number>, Encoding]> = [
   [[0xef, 0xbb, 0xbf], { markBytes: 3 }],
-  [[0xff, 0xfe, 0x00, 0x00], { markBytes: 4, wrong: "utf32" }],
-  [[0x00, 0x00, 0xfe, 0xff], { markBytes: 4, wrong: "utf32" }],
+  [[0xff, 0xfe, 0x00, 0x00], { markBytes: 4, problem: "utf32" }],
+  [[0x00, 0x00, 0xfe, 0xff], { markBytes: 4, problem: "utf32" }],
   [[0xff, 0xfe], { markBytes: 2, utf16: "littleEndian" }],
   [[0xfe, 0xff], { markBytes: 2, utf16: "bigEndian" }],
   // gzip, zstd, xz
-  [[0x1f, 0x8b], { markBytes: 0, wrong: "compressed" }],
-  [[0x28, 0xb5, 0x2f, 0xfd], { markBytes: 0, wrong: "compressed" }],
-  [[0xfd, 0x37, 0x7a, 0x58], { markBytes: 0, wrong: "compressed" }]
+  [[0x1f, 0x8b], { markBytes: 0, problem: "compressed" }],
+  [[0x28, 0xb5, 0x2f, 0xfd], { markBytes: 0, problem: "compressed" }],
+  [[0xfd, 0x37, 0x7a, 0x58], { markBytes: 0, problem: "compressed" }]
 ]
 const markBytesMax = 4
 
-function savedAs(beginning: Buffer): SavedAs {
-  const known = beginnings.find(([bytes]) => bytes.every((byte, at) => beginning[at] === byte))
-  if (known !== undefined) return known[1]
-  // Without a mark: a text has no NUL, but each ASCII character of UTF-16 has one.
+function detectEncoding(beginning: Buffer): Encoding {
+  const signature = signatures.find(([bytes]) => bytes.every((byte, at) => beginning[at] === byte))
+  if (signature !== undefined) return signature[1]
+  // There is no mark. Text contains no NUL, but every ASCII character in UTF-16 has a zero byte.
   const [first = 0, second = 0] = beginning
   if (first === 0 && second !== 0) return { markBytes: 0, utf16: "bigEndian" }
   if (first !== 0 && second === 0 && beginning.length > 1) {
@@ -207,7 +206,7 @@ const carriageReturn = 0x0d
 
 const utf8Decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true })
 
-/** Of one line, without its end; `undefined` if it is not UTF-8. */
+/** Decodes one line without its line ending. Returns `undefined` if it is not valid UTF-8. */
 function textOf(line: Buffer): string | undefined {
   let end = line.length
   if (line[end - 1] === lineFeed) end -= 1

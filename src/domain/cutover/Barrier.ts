@@ -1,30 +1,30 @@
 /**
  * The quiescence barrier as a pure transition function (SPEC §9, §12).
  *
- * It answers two questions: may a proposal come in, and is a user proposal still on its way? The
- * shell that people wait on is `QuiescenceBarrier`. What must never happen: a count that goes up
- * while the barrier is closed, or a drained barrier with a proposal of this term still on its way.
+ * It decides whether a proposal is admitted, and tracks the user proposals in flight. `QuiescenceBarrier`
+ * adds the waiting. The count never rises while the barrier is closed, and the barrier is never drained while
+ * a user proposal of the current term is in flight.
  * Proof: `test/domain/cutover/Barrier.test.ts`.
  */
 import type { Term } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
 
-/** Who asks: user requests stop at a closed barrier, the program that closed it does not. */
+/** The origin of a proposal. A closed barrier stops user requests, but not the program that closed it. */
 export type ProposalSource = "user" | "encryptionAdmin"
 
 export interface Barrier {
   readonly isClosed: boolean
-  /** The term in which the counted proposals were taken in. */
+  /** The term in which the counted proposals were admitted. */
   readonly term: Term
-  /** User proposals taken in during `term` that are neither applied nor definitely failed. */
+  /** User proposals admitted during `term` that have neither been applied nor definitely failed. */
   readonly inflightCount: number
 }
 
 export const initial: Barrier = { isClosed: false, term: 0 as Term, inflightCount: 0 }
 
 /**
- * `undefined` if the proposal is refused. Only user proposals are counted, and of them only those of
- * the newest term: the engine refuses the others.
+ * Admits a proposal, or returns `undefined` if it is refused. Only user proposals of the newest term are
+ * counted, because the engine refuses those of earlier terms.
  */
 export function letIn(
   barrier: Barrier,
@@ -36,7 +36,7 @@ export function letIn(
   return term === inTerm.term ? { ...inTerm, inflightCount: inTerm.inflightCount + 1 } : inTerm
 }
 
-/** User proposals were applied or have definitely failed; those of an earlier term are forgotten. */
+/** Records that `count` user proposals were applied or have definitely failed. Ignores other terms. */
 export function settle(
   barrier: Barrier,
   { count, term }: { readonly count: number; readonly term: Term }
@@ -46,7 +46,7 @@ export function settle(
   return { ...barrier, inflightCount: barrier.inflightCount - count }
 }
 
-/** The node is in `term` now: what it took in during an earlier one is no longer waited for. */
+/** Moves to `term`, and stops waiting for the proposals admitted in earlier terms. */
 export function enterTerm(barrier: Barrier, term: Term): Barrier {
   return term <= barrier.term ? barrier : { ...barrier, term, inflightCount: 0 }
 }
@@ -55,6 +55,6 @@ export const close = (barrier: Barrier): Barrier => ({ ...barrier, isClosed: tru
 
 export const open = (barrier: Barrier): Barrier => ({ ...barrier, isClosed: false })
 
-/** Closed, and nothing on its way. */
+/** Returns whether the barrier is closed and no user proposal is in flight. */
 export const isDrained = (barrier: Barrier): boolean =>
   barrier.isClosed && barrier.inflightCount === 0

@@ -1,34 +1,36 @@
 /**
- * The cutover of SPEC §12 as a pure transition function: which step it is in, what may happen next,
- * when the barrier opens, and what the caller is told.
+ * The cutover of SPEC §12 as a pure transition function. It decides the next step, when the barrier opens,
+ * and what the caller receives.
  *
- * What must never happen: an `OpenBarrier` between the moment the marker may be in the log and the
- * moment one of the three release conditions holds; a `CloseBarrier` without an `OpenBarrier` on
- * every way to the end; a caller told twice, or told what is not so. Proof:
- * `test/domain/cutover/CutoverMachine.test.ts` walks every state, and `CutoverModel.test.ts` every
- * state of the machine, the barrier and a model of the world together.
+ * **Invariants**
+ * 1. Once the marker may be in the log, the barrier opens only on one of the three release conditions.
+ * 2. Every run that closes the barrier opens it again when it ends.
+ * 3. The caller receives at most one answer, and that answer is true.
+ *
+ * Proof: `test/domain/cutover/CutoverMachine.test.ts` visits every state, and `CutoverModel.test.ts` every
+ * combined state of the machine, the barrier and a model of the world.
  */
 import type { CutoverInFlight } from "../encryption/Errors.ts"
 import type { LeaderNotReady, NodeStopped, NotLeader, TooManyProposals } from "../engine/Errors.ts"
 import type { LogIndex, Term } from "../Ids.ts"
 
-/** Where the program is. Between runs it is `Idle`. */
+/** The current step of the cutover. Between runs it is `Idle`. */
 export type CutoverState =
   | { readonly _tag: "Idle" }
-  /** Barrier closed, waiting for user proposals that were already in. Nothing has happened yet. */
+  /** The barrier is closed and waits for admitted user proposals. Nothing has been proposed yet. */
   | { readonly _tag: "Draining"; readonly term: Term }
-  /** The marker was handed to the engine, which has not answered yet: it may be in the log. */
+  /** The marker was handed to the engine, which has not responded yet. The marker may be in the log. */
   | { readonly _tag: "Appending"; readonly term: Term; readonly isAwaited: boolean }
-  /** The marker is in this node's log, and neither applied nor replaced as far as we know. */
+  /** The marker is in this node's log, and is not known to be applied or replaced. */
   | {
       readonly _tag: "Appended"
       readonly term: Term
       readonly index: LogIndex
-      /** Is the caller still there to be told? */
+      /** Whether the caller is still waiting for an answer. */
       readonly isAwaited: boolean
     }
 
-/** What applying the marker did (SPEC §11). */
+/** The result of applying the marker (SPEC §11). */
 export type MarkerOutcome =
   | { readonly _tag: "CutOver"; readonly cutoverIndex: LogIndex }
   | { readonly _tag: "Stale" }
@@ -45,16 +47,16 @@ export type CutoverEvent =
   | { readonly _tag: "Started"; readonly term: Term }
   | { readonly _tag: "Drained" }
   | { readonly _tag: "DrainTimedOut" }
-  /** The caller was interrupted, or its client has hung up. */
+  /** The caller was interrupted, or its client disconnected. */
   | { readonly _tag: "CallerLeft" }
-  /** The caller has waited for the marker as long as it may. */
+  /** The caller's wait for the marker timed out. */
   | { readonly _tag: "CallerTimedOut" }
   | { readonly _tag: "MarkerRefused"; readonly rejection: MarkerRejection }
   | { readonly _tag: "MarkerAppended"; readonly index: LogIndex }
   | { readonly _tag: "MarkerApplied"; readonly outcome: MarkerOutcome }
   /**
-   * The node is no longer in the term in which it appended the marker, even if it leads again; a node
-   * that has stopped has left it too.
+   * The node has left the term in which it appended the marker, even if it leads again in a later term.
+   * Stopping the node counts as leaving the term.
    */
   | { readonly _tag: "TermLeft" }
 
@@ -65,21 +67,21 @@ export type CutoverEnd =
   | { readonly _tag: "DrainTimedOut" }
   | { readonly _tag: "CallerLeft" }
   | { readonly _tag: "MarkerRefused"; readonly rejection: MarkerRejection }
-  /** Whether the marker survives is the business of the next leader (SPEC §13). */
+  /** The next leader decides whether the marker survives (SPEC §13). */
   | { readonly _tag: "TermLeft" }
 
-/** What the caller of a run is told. */
+/** The answer to the caller of a run. */
 export type CutoverAnswer =
   | Exclude<CutoverEnd, { readonly _tag: "CallerLeft" | "TermLeft" }>
-  /** The marker may be in the log, and resolves without the caller. */
+  /** The marker may be in the log. It will be committed or replaced without the caller. */
   | { readonly _tag: "OutcomeUnknown" }
 
-/** What the shell does, in this order. */
+/** The actions that the shell performs, in this order. */
 export type CutoverAction =
   | { readonly _tag: "CloseBarrier" }
   | { readonly _tag: "ProposeMarker"; readonly term: Term }
   | { readonly _tag: "SetWrapFlag" }
-  /** Before `OpenBarrier`: who has waited for that may start the next run in the same turn. */
+  /** Precedes `OpenBarrier`, because a fiber that waits for the barrier may start the next run at once. */
   | { readonly _tag: "End"; readonly end: CutoverEnd }
   | { readonly _tag: "OpenBarrier" }
   | { readonly _tag: "Answer"; readonly answer: CutoverAnswer }
@@ -91,14 +93,14 @@ export interface Transition {
 
 export const idle: CutoverState = { _tag: "Idle" }
 
-/** Is a second caller to be refused? */
+/** Returns whether a run is in progress, in which case a second caller is refused. */
 export const isInFlight = (state: CutoverState): boolean => state._tag !== "Idle"
 
-/** May the marker be in the log, so that only the release rule opens the barrier? */
+/** Returns whether the marker may be in the log. If so, only the release rule opens the barrier. */
 export const mayBeInLog = (state: CutoverState): boolean =>
   state._tag === "Appending" || state._tag === "Appended"
 
-/** An event that does not concern the state it meets changes nothing and asks for nothing. */
+/** Returns the next state and its actions. An event that does not apply to the state is ignored. */
 export function transition(state: CutoverState, event: CutoverEvent): Transition {
   switch (state._tag) {
     case "Idle":
@@ -113,7 +115,10 @@ export function transition(state: CutoverState, event: CutoverEvent): Transition
   }
 }
 
-/** Freely interruptible; a term that is left drains the barrier, and the engine refuses the marker. */
+/**
+ * The run can be abandoned at any time in this state. A change of term needs no case: it drains the barrier,
+ * and the engine then refuses the marker.
+ */
 function whileDraining(
   state: CutoverState & { readonly _tag: "Draining" },
   event: CutoverEvent
@@ -133,34 +138,34 @@ function whileDraining(
   }
 }
 
-/** The caller may go as it likes; only what becomes of the marker opens the barrier. */
+/** The caller may leave at any time, but only the outcome of the marker opens the barrier. */
 function whileInLog(
   state: CutoverState & { readonly _tag: "Appending" | "Appended" },
   event: CutoverEvent
 ): Transition {
-  const told = (answer: CutoverAnswer) => ({ answer: state.isAwaited ? answer : undefined })
+  const ifAwaited = (answer: CutoverAnswer) => ({ answer: state.isAwaited ? answer : undefined })
   switch (event._tag) {
     case "MarkerAppended":
       return to({ ...state, _tag: "Appended", index: event.index })
     case "MarkerRefused": {
-      const refused = { _tag: "MarkerRefused", rejection: event.rejection } as const
-      return state._tag === "Appending" ? release(refused, told(refused)) : to(state)
+      const refusal = { _tag: "MarkerRefused", rejection: event.rejection } as const
+      return state._tag === "Appending" ? release(refusal, ifAwaited(refusal)) : to(state)
     }
     case "MarkerApplied": {
       const { outcome } = event
       if (outcome._tag === "CutOver") {
-        return release(outcome, { ...told(outcome), before: { _tag: "SetWrapFlag" } })
+        return release(outcome, { ...ifAwaited(outcome), before: { _tag: "SetWrapFlag" } })
       }
-      const changed = { _tag: "RaftDekChanged" } as const
-      return release(changed, told(changed))
+      const dekChange = { _tag: "RaftDekChanged" } as const
+      return release(dekChange, ifAwaited(dekChange))
     }
     case "TermLeft":
-      return release({ _tag: "TermLeft" }, told({ _tag: "OutcomeUnknown" }))
+      return release({ _tag: "TermLeft" }, ifAwaited({ _tag: "OutcomeUnknown" }))
     case "CallerLeft":
       return to({ ...state, isAwaited: false })
     case "CallerTimedOut":
       return state.isAwaited
-        ? to({ ...state, isAwaited: false }, answering({ _tag: "OutcomeUnknown" }))
+        ? to({ ...state, isAwaited: false }, answerAction({ _tag: "OutcomeUnknown" }))
         : to(state)
     default:
       return to(state)
@@ -172,7 +177,7 @@ const to = (state: CutoverState, ...actions: ReadonlyArray<CutoverAction>): Tran
   actions
 })
 
-const answering = (answer: CutoverAnswer): CutoverAction => ({ _tag: "Answer", answer })
+const answerAction = (answer: CutoverAnswer): CutoverAction => ({ _tag: "Answer", answer })
 
 const release = (
   end: CutoverEnd,
@@ -186,5 +191,5 @@ const release = (
     ...(before === undefined ? [] : [before]),
     { _tag: "End", end },
     { _tag: "OpenBarrier" },
-    ...(answer === undefined ? [] : [answering(answer)])
+    ...(answer === undefined ? [] : [answerAction(answer)])
   )

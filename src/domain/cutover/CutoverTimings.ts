@@ -1,10 +1,10 @@
 /**
- * How long each step of a run of the cutover took on the node that ran it (SPEC §12), read off the
- * transitions of the machine.
+ * How long each step of a cutover took on the node that ran it, derived from the transitions of the
+ * machine (SPEC §12).
  *
- * Of this node and this opening only: replicated state has no clock. Times are given in milliseconds
- * since the barrier was closed. What must never happen: a step told as over that is not; one without a
- * time was not reached, or is under way. Proof: `test/domain/cutover/CutoverTimings.test.ts`.
+ * Timings are local to this node and this opening, because replicated state has no clock. Points in time are
+ * milliseconds since the barrier closed. A step has a duration only once it is over, so a step without one is
+ * in progress or was never reached. Proof: `test/domain/cutover/CutoverTimings.test.ts`.
  */
 import type { Term } from "../Ids.ts"
 import type { CutoverEnd, CutoverState } from "./CutoverMachine.ts"
@@ -13,7 +13,7 @@ import type { CutoverEnd, CutoverState } from "./CutoverMachine.ts"
 export const steps = ["gate", "registration", "drain", "append", "apply"] as const
 export type Step = (typeof steps)[number]
 
-/** What passed before the barrier was closed, in milliseconds. */
+/** The durations of the steps before the barrier closed, in milliseconds. */
 export interface Preceding {
   readonly gate: number
   readonly registration: number
@@ -21,11 +21,11 @@ export interface Preceding {
 
 export interface CutoverTimings {
   readonly term: Term
-  /** Of each step that is over, and of the last one of a run that went wrong: the time until then. */
+  /** The duration of each finished step. If the run failed, its last step counts up to the failure. */
   readonly stepMillis: Preceding & { readonly [Later in Exclude<Step, keyof Preceding>]?: number }
-  /** When the step in hand began, since the barrier was closed. */
+  /** When the current step began, in milliseconds since the barrier closed. */
   readonly stepBeganAt: number
-  /** `undefined` while it runs. */
+  /** `undefined` while the run is in progress. */
   readonly ended: Ended | undefined
 }
 
@@ -34,7 +34,7 @@ export interface Ended {
   readonly barrierClosedMillis: number
 }
 
-/** The barrier closes. */
+/** Returns the timings of a run that has just closed the barrier. */
 export const began = (term: Term, preceding: Preceding): CutoverTimings => ({
   term,
   stepMillis: preceding,
@@ -42,7 +42,7 @@ export const began = (term: Term, preceding: Preceding): CutoverTimings => ({
   ended: undefined
 })
 
-/** The machine leaves a state for another one. */
+/** Records that the machine left the state `from` at time `at`. */
 export function left(timings: CutoverTimings, from: CutoverState, at: number): CutoverTimings {
   const step = stepOf(from)
   if (step === undefined) return timings
@@ -50,7 +50,7 @@ export function left(timings: CutoverTimings, from: CutoverState, at: number): C
   return { ...timings, stepMillis, stepBeganAt: at }
 }
 
-/** The barrier opens. */
+/** Records that the run ended and opened the barrier at time `at`. */
 export function ended(
   timings: CutoverTimings,
   end: CutoverEnd["_tag"],
@@ -60,13 +60,13 @@ export function ended(
   const isApplied = end === "CutOver" || end === "RaftDekChanged"
   return {
     ...timings,
-    // Append and apply are told in one turn now and then.
+    // If the append and the apply are reported in the same turn, the apply step has no duration yet.
     stepMillis: isApplied ? { ...stepMillis, apply: stepMillis.apply ?? 0 } : stepMillis,
     ended: { end, barrierClosedMillis: at }
   }
 }
 
-/** What a state waits for. */
+/** Returns the step that a state waits for. */
 function stepOf({ _tag }: CutoverState): Exclude<Step, keyof Preceding> | undefined {
   switch (_tag) {
     case "Idle":

@@ -1,9 +1,9 @@
 /**
- * Everything that can refuse a cutover without a side effect, in the order of SPEC §12.
+ * The checks that can refuse a cutover before it has any side effect, in the order of SPEC §12.
  *
- * Asked twice: before the capability gate, and again in the turn in which the barrier closes, because
- * the gate takes its time. What must never happen: a run that starts beside another, in another term
- * than the gate was asked in, or for another DEK. Proof: `test/domain/cutover/Preflight.test.ts`.
+ * The checks run twice, because the capability gate takes time: before the gate, and again in the turn that
+ * closes the barrier. A run never starts while another run is in progress, or if the term or the raft DEK has
+ * changed since the first check. Proof: `test/domain/cutover/Preflight.test.ts`.
  */
 import {
   CutoverInFlight,
@@ -21,21 +21,21 @@ import {
 import type { KeyId, LogIndex, Term } from "../Ids.ts"
 import { type CutoverState, isInFlight } from "./CutoverMachine.ts"
 
-/** What is known at one moment. */
+/** The inputs of the checks, all read at the same moment. */
 export interface Facts {
   readonly state: CutoverState
-  /** May proposals come in, and in which term? */
+  /** Whether the node accepts proposals, and in which term. */
   readonly intake:
     | { readonly _tag: "Open"; readonly term: Term }
     | { readonly _tag: "Shut"; readonly reason: NotLeader | LeaderNotReady | NodeStopped }
   readonly sidecar: SidecarState
-  /** Does a marker count in this node's log (SPEC §10)? */
+  /** Whether this node's log holds a marker that counts (SPEC §10). */
   readonly markerCounts: boolean
-  /** Why the disk has no room for the administration, if so (SPEC §8). */
+  /** Set if the disk is too full for administration commands (SPEC §8). */
   readonly spaceLow: SpaceLow | undefined
 }
 
-/** What the marker will carry. */
+/** The checks passed. The marker is proposed in this term, for this key. */
 export interface Ready {
   readonly _tag: "Ready"
   readonly term: Term
@@ -59,33 +59,33 @@ export type Decision =
 
 export function decide({ intake, markerCounts, sidecar, spaceLow, state }: Facts): Decision {
   const { active, raftEnvelopeCutoverIndex: cutoverIndex, storageEnvelopeIndex } = sidecar
-  if (isInFlight(state)) return refused(new CutoverInFlight({}))
-  if (intake._tag === "Shut") return refused(intake.reason)
+  if (isInFlight(state)) return refuse(new CutoverInFlight({}))
+  if (intake._tag === "Shut") return refuse(intake.reason)
   if (cutoverIndex !== 0) return { _tag: "AlreadyActive", cutoverIndex }
-  if (active.raft === 0) return refused(new EncryptionNotBootstrapped({}))
-  if (storageEnvelopeIndex === 0) return refused(new StorageEnvelopeNotEnabled({}))
-  if (markerCounts) return refused(new CutoverInFlight({}))
-  if (spaceLow !== undefined) return refused(spaceLow)
+  if (active.raft === 0) return refuse(new EncryptionNotBootstrapped({}))
+  if (storageEnvelopeIndex === 0) return refuse(new StorageEnvelopeNotEnabled({}))
+  if (markerCounts) return refuse(new CutoverInFlight({}))
+  if (spaceLow !== undefined) return refuse(spaceLow)
   return { _tag: "Ready", term: intake.term, raftKeyId: active.raft }
 }
 
-/** May what was decided before the gate begin now? */
+/** Repeats the checks after the gate, and also refuses if the term or the raft DEK has changed. */
 export function decideAgain(before: Ready, facts: Facts): Decision {
-  const now = decide(facts)
-  if (now._tag !== "Ready") return now
+  const decision = decide(facts)
+  if (decision._tag !== "Ready") return decision
   const refusal = leadershipRefusal(before, facts.intake)
-  if (refusal !== undefined) return refused(refusal)
-  return now.raftKeyId === before.raftKeyId ? now : refused(new RaftDekChanged({}))
+  if (refusal !== undefined) return refuse(refusal)
+  return decision.raftKeyId === before.raftKeyId ? decision : refuse(new RaftDekChanged({}))
 }
 
-/** Why what was decided is not to be proposed any more: the node leads no longer in that term. */
+/** Returns a refusal if the node no longer accepts proposals in the term of the earlier decision. */
 export function leadershipRefusal(
   { term }: Ready,
   intake: Facts["intake"]
 ): NotLeader | LeaderNotReady | NodeStopped | undefined {
   if (intake._tag === "Shut") return intake.reason
-  // It leads in a later term: whoever asks again finds it.
+  // The node leads again in a later term, so a retry will succeed in finding the leader.
   return intake.term === term ? undefined : new NotLeader({ leader: undefined })
 }
 
-const refused = (refusal: Refusal): Decision => ({ _tag: "Refused", refusal })
+const refuse = (refusal: Refusal): Decision => ({ _tag: "Refused", refusal })

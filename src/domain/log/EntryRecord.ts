@@ -1,9 +1,9 @@
 /**
  * The value of the log's `entries` table (SPEC §8).
  *
- * Why it exists: the index is the table's key and the group is the table's file, so neither is stored;
- * the checksum covers both, and a record that was copied or restored to another index or group is
- * corruption. What must never happen here: damage read as "end of log", or as another entry.
+ * The index is the table's key and the group is the table's file, so the record stores neither. The checksum
+ * covers both, so a record that was copied or restored to another index or group is detected as corrupt.
+ * Damage is never read as the end of the log, or as a different entry.
  * Proof: `EntryRecord.test.ts` (every flipped bit, every wrong index).
  *
  * Shape: `term(8) ‖ kind(1) ‖ data ‖ checksum(4)`, kind 1 normal, 2 noop, 3 membership,
@@ -18,7 +18,7 @@ import { invariant } from "../Invariant.ts"
 import type { Entry, EntryKind } from "../raft/Entry.ts"
 import { LogCorrupted } from "./Errors.ts"
 
-/** What a record costs beside the entry's data. */
+/** The size of a record without the entry's data. */
 export const overheadBytes = 13
 
 const headerBytes = 9
@@ -26,7 +26,7 @@ const checksumBytes = 4
 const kinds = ["normal", "noop", "membership", "registration"] as const
 const labelChecksum = crc32("sealog/entry")
 
-/** One allocation; the entry's data is copied. */
+/** Copies the entry's data into a record, with one allocation. */
 export function encode(groupId: GroupId, entry: Entry): Buffer {
   invariant(entry.term >= 1 && entry.index >= 1, "an entry has a term and an index of at least 1")
   const size = overheadBytes + entry.data.length
@@ -40,7 +40,7 @@ export function encode(groupId: GroupId, entry: Entry): Buffer {
   return record
 }
 
-/** The entry whose record stands at `index`; its data is a view of `record`. */
+/** Decodes the record stored at `index`. The entry's data is a view of `record`. */
 export function decode(
   groupId: GroupId,
   index: LogIndex,

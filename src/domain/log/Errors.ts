@@ -1,8 +1,8 @@
-/** What can go wrong with the log environment. All of it stops the node (SPEC §8, §11). */
+/** The failures of the log environment. Each of them stops the node (SPEC §8, §11). */
 import * as Schema from "effect/Schema"
 import { SharedLogFenced } from "../database-log/Errors.ts"
 
-/** A record of the log environment does not have the checksum of what it should be. */
+/** A log entry is missing, fails its checksum or cannot be decoded. */
 export class LogCorrupted extends Schema.TaggedError<LogCorrupted>()("LogCorrupted", {
   groupId: Schema.Int,
   index: Schema.Int,
@@ -13,23 +13,23 @@ export class LogCorrupted extends Schema.TaggedError<LogCorrupted>()("LogCorrupt
   }
 }
 
-const isOfDatabase = (cause: unknown): cause is Error =>
+const isDatabaseError = (cause: unknown): cause is Error =>
   cause instanceof Error && cause.name.startsWith("SharedLog")
 
-/** A write to the log environment failed; what it held may or may not be on disk. */
+/** A write to the log environment failed. Its data may or may not be on disk. */
 export class LogWriteFailure extends Schema.TaggedError<LogWriteFailure>()("LogWriteFailure", {
   operation: Schema.String,
   cause: Schema.Defect()
 }) {
   override get message(): string {
     const cause = rootCauseOf(this)
-    // Where the log is in a database, the database says what to do.
-    if (isOfDatabase(cause)) return `the node stops: ${cause.message}`
+    // If the log is in a database, the database's error already says what to do.
+    if (isDatabaseError(cause)) return `the node stops: ${cause.message}`
     return `the log could not be written (${this.operation}): ${String(cause)}; the node stops, check the disk and restart it`
   }
 }
 
-/** The failure to report: a log that was opened elsewhere is not a fault of the disk. */
+/** Returns the failure to report. Unwraps `SharedLogFenced`, because it is not a disk fault. */
 export function unwrapFenced<E>(failure: E): E | SharedLogFenced {
   const cause = rootCauseOf(failure)
   return cause instanceof SharedLogFenced ? cause : failure

@@ -1,8 +1,8 @@
 /**
- * The hard state as the log's `meta` table holds it (SPEC §8).
+ * Encodes the hard state for the log's `meta` table (SPEC §8).
  *
- * Shape of the body: `term(8) ‖ vote(8, 0 = none) ‖ commit(8)`; a checksummed {@link Record} around
- * it. Proof: `HardStateRecord.test.ts`.
+ * The body is `term(8) ‖ vote(8, 0 = none) ‖ commit(8)`, wrapped in a checksummed {@link Record}.
+ * Proof: `HardStateRecord.test.ts`.
  */
 import type * as Result from "effect/Result"
 import { ByteReader, type Decoded } from "../bytes/ByteReader.ts"

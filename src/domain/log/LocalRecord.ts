@@ -1,14 +1,15 @@
 /**
- * What a node keeps about itself and about its peers' openings (SPEC §3, §6, table `local`).
+ * What a node stores about itself and about its peers' openings (SPEC §3, §6, table `local`).
  *
- * What must never happen: an epoch or boot count that comes back smaller, so that a restored disk is not
- * noticed, and votes. A damaged record is corruption, never "a new node". Proof:
- * `LocalRecord.test.ts`.
+ * Epochs and the boot count never decrease. They are how a restored disk is detected before it votes. A
+ * damaged record is reported as corruption, and never treated as a new node.
+ * Proof: `LocalRecord.test.ts`.
  *
- * Shape of the body: `version 0x02 ‖ isAdmitted(1)`, if it is `clusterId(16) ‖ memberId(8)`, then
- * `bootCount(8) ‖ nodeNameLength(1) ‖ nodeName ‖ incarnation(16) ‖ epochCount(2)`, then `keyId(4) ‖
- * epoch(2)` ascending by key, `peerCount(4)`, then `incarnation(16) ‖ bootCount(8) ‖ openingId(16)`
- * ascending; a checksummed {@link Record} around it, which the group is part of.
+ * The body is wrapped in a checksummed {@link Record}, which also covers the group:
+ * - `version 0x02 ‖ isAdmitted(1)`, followed by `clusterId(16) ‖ memberId(8)` if admitted
+ * - `bootCount(8) ‖ nodeNameLength(1) ‖ nodeName ‖ incarnation(16)`
+ * - `epochCount(2)`, then `keyId(4) ‖ epoch(2)` for each epoch, ascending by key
+ * - `peerCount(4)`, then `incarnation(16) ‖ bootCount(8) ‖ openingId(16)` for each peer, ascending
  */
 import type * as Result from "effect/Result"
 import { ByteReader, type Decoded } from "../bytes/ByteReader.ts"
@@ -28,25 +29,25 @@ import type {
 } from "../Ids.ts"
 import type { SeenOpening } from "../peer/Handshake.ts"
 
-/** Which cluster the directory belongs to, and as whom. */
+/** The cluster that the directory belongs to, and its member id there. */
 export interface AdmittedAs {
   readonly clusterId: ClusterId
   readonly memberId: MemberId
 }
 
-/** What one data directory knows of itself; never replicated. */
+/** The identity and counters of one data directory. Never replicated. */
 export interface LocalRecord {
   readonly nodeName: NodeName
-  /** Random, drawn when the directory was created. */
+  /** A random id, generated when the directory was created. */
   readonly incarnation: Incarnation
   readonly groupId: GroupId
-  /** `undefined` until the node has founded a cluster or one has admitted it; then for good. */
+  /** `undefined` until the node founds a cluster or is admitted to one. Never changes after that. */
   readonly admitted: AdmittedAs | undefined
-  /** Openings of this directory, the current one included. */
+  /** How often this directory has been opened, including the current opening. */
   readonly bootCount: number
-  /** The last epoch used with each raft DEK; only ever grows. */
+  /** The last epoch used with each raft DEK. Epochs never decrease. */
   readonly epochs: ReadonlyMap<KeyId, LocalEpoch>
-  /** The newest opening seen of each peer incarnation. */
+  /** The newest known opening of each peer incarnation. */
   readonly peers: ReadonlyMap<Incarnation, SeenOpening>
 }
 
@@ -74,7 +75,7 @@ export function encode(local: LocalRecord): Buffer {
   return Record.encode(identity(local.groupId), writer.done())
 }
 
-/** The record of this group. Fails with `RecordCorrupted`, naming `local`. */
+/** Decodes the record of this group. Fails with `RecordCorrupted`, naming `local`. */
 export const decode = (
   groupId: GroupId,
   record: Uint8Array
@@ -101,7 +102,11 @@ const readAdmitted = (reader: ByteReader): AdmittedAs => ({
 function readEpochs(reader: ByteReader): ReadonlyMap<KeyId, LocalEpoch> {
   const epochs = new Map<KeyId, LocalEpoch>()
   let previous = 0
-  for (let left = reader.count("u16", epochBytes); left > 0 && !reader.isRefused; left--) {
+  for (
+    let remaining = reader.count("u16", epochBytes);
+    remaining > 0 && !reader.isRefused;
+    remaining--
+  ) {
     const keyId = reader.within("u32", 1, 0xffffffff) as KeyId
     if (keyId <= previous) reader.refuse("notCanonical")
     previous = keyId
@@ -111,15 +116,19 @@ function readEpochs(reader: ByteReader): ReadonlyMap<KeyId, LocalEpoch> {
 }
 
 function readPeers(reader: ByteReader): ReadonlyMap<Incarnation, SeenOpening> {
-  const seen = new Map<Incarnation, SeenOpening>()
+  const peers = new Map<Incarnation, SeenOpening>()
   let previous = ""
-  for (let left = reader.count("u32", peerBytes); left > 0 && !reader.isRefused; left--) {
+  for (
+    let remaining = reader.count("u32", peerBytes);
+    remaining > 0 && !reader.isRefused;
+    remaining--
+  ) {
     const incarnation = reader.hex128() as Incarnation
     if (incarnation <= previous) reader.refuse("notCanonical")
     previous = incarnation
-    seen.set(incarnation, { bootCount: reader.u64(), openingId: reader.hex128() as OpeningId })
+    peers.set(incarnation, { bootCount: reader.u64(), openingId: reader.hex128() as OpeningId })
   }
-  return seen
+  return peers
 }
 
 const identity = (groupId: GroupId): Record.Identity => ({ label: "local", groupId })

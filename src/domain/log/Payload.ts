@@ -2,21 +2,22 @@
  * The state-machine command inside a proposal; its first byte is the opcode (SPEC §7).
  *
  * Shapes:
- * - `0x00` one request of a client (see {@link Request})
+ * - `0x00` one client request (see {@link Request})
  * - `0x01` a batch: `count(4)`, then `length(4) ‖ request` each; at least one
  * - `0x02`, `0x03` reserved
  * - `0x04`, `0x05` the commands of `encryption/Command`
  * - `0x06` client session: `0x01 ‖ sessionId(16)` open; `0x02 ‖ count(4)`, then `sessionId(16) ‖
  *   lastIndex(8)` each, expire
- * - `0x07` the level of the cluster: `level/Level`
- * - `0x09` sealing the state anew: `encryption/ResealCommand`
- * - `0x08` who may use the cluster: `grants/AccessCommand`
- * - `0x0a` changes kept for watchers: `watch/HistoryCommand`; `0x0b` leases: `lease/LeaseCommand`
- * - `0x0c` when data keys were created: `encryption/KeyDates`
+ * - `0x07` the cluster's level: `level/Level`
+ * - `0x08` client access: `grants/AccessCommand`
+ * - `0x09` the rewrite: `encryption/ResealCommand`
+ * - `0x0a` the history kept for watchers: `watch/HistoryCommand`
+ * - `0x0b` leases: `lease/LeaseCommand`
+ * - `0x0c` the creation dates of data keys: `encryption/KeyDates`
  *
- * An opcode or sub-tag this release does not know is `UnknownOpcode`, apart from `Malformed`: it means a
- * newer writer. Both halt apply (SPEC §11). What must never happen here: a sealed body decoded as a
- * payload; only the index says what a body is. Proof: `Payload.test.ts`.
+ * An opcode or sub-tag that this release does not know fails with `UnknownOpcode` instead of `Malformed`,
+ * because a newer release wrote it. Both halt apply (SPEC §11). A sealed body must never be decoded as a
+ * payload; only the entry's index says whether it is sealed. Proof: `Payload.test.ts`.
  */
 import * as Result from "effect/Result"
 import { ByteReader, type Decoded } from "../bytes/ByteReader.ts"
@@ -35,25 +36,25 @@ import * as Level from "../level/Level.ts"
 import * as HistoryCommand from "../watch/HistoryCommand.ts"
 import * as Request from "./Request.ts"
 
-/** What clients ask of the state machine; a single request is a list of one. */
+/** Client requests to the state machine. A single request is a list of one. */
 export interface Requests {
   readonly _tag: "Requests"
   readonly requests: ReadonlyArray<Request.Request>
 }
 
-/** A client asks for its writes to be recognised when it repeats them. */
+/** Opens a session, so that a client's repeated writes are applied only once. */
 export interface OpenSession {
   readonly _tag: "OpenSession"
   readonly sessionId: Request.SessionId
 }
 
-/** A session, and the last entry that wrote with it when somebody looked. */
+/** A session, with the index of its last write at the time it was inspected. */
 export interface IdleSession {
   readonly sessionId: Request.SessionId
   readonly lastIndex: LogIndex
 }
 
-/** The leader ends sessions that were idle for too long; one that was used since then stays. */
+/** Ends sessions that the leader found idle for too long. A session that was used since then is kept. */
 export interface ExpireSessions {
   readonly _tag: "ExpireSessions"
   readonly sessions: ReadonlyArray<IdleSession>
@@ -81,7 +82,7 @@ const opcodes = {
   keyDates: KeyDates.opcode,
   ...Command.opcodes
 } as const
-/** Opcodes of commands about keys and levels, which have no names, values or results in them. */
+/** The opcodes of key and level commands, which contain no names, values or results. */
 export const clusterOpcodes: ReadonlyArray<number> = [
   opcodes.level,
   ...Object.values(Command.opcodes)
@@ -89,7 +90,7 @@ export const clusterOpcodes: ReadonlyArray<number> = [
 const subTags = { open: 1, expire: 2 } as const
 const idleSessionBytes = 24
 
-/** One allocation. What is out of bounds is a bug of the caller. */
+/** Encodes a payload with one allocation. An out-of-range field is a bug in the caller. */
 export function encode(payload: Payload): Buffer {
   switch (payload._tag) {
     case "Requests":
@@ -131,10 +132,10 @@ export function encode(payload: Payload): Buffer {
   }
 }
 
-/** At least one; a batch of one is written as a single request. One allocation. */
+/** Encodes one or more requests with one allocation. A batch of one is written as a single request. */
 export function encodeRequests(requests: ReadonlyArray<Request.Request>): Buffer {
   const first = requests[0]
-  invariant(first !== undefined, "a payload of requests has at least one")
+  invariant(first !== undefined, "a payload of requests has at least one request")
   if (requests.length === 1) {
     const writer = ByteWriter.allocate(1 + Request.bytesOf(first)).u8(opcodes.request)
     Request.write(writer, first)
@@ -150,7 +151,7 @@ export function encodeRequests(requests: ReadonlyArray<Request.Request>): Buffer
   return writer.done()
 }
 
-/** Contents and wrapped keys are views of `body`. */
+/** Decodes a payload. Request contents and wrapped keys are views of `body`. */
 export function decode(body: Uint8Array): Result.Result<Payload, Malformed | UnknownOpcode> {
   switch (body[0]) {
     case opcodes.request:
@@ -160,7 +161,7 @@ export function decode(body: Uint8Array): Result.Result<Payload, Malformed | Unk
     case opcodes.session:
       return decodeSession(body)
     case opcodes.level:
-      // A later release has raised it further.
+      // A level above the newest known level was written by a later release.
       return body[2] !== undefined && body[2] > Level.open
         ? Result.fail(new UnknownOpcode({ opcode: opcodes.level, subTag: body[2] }))
         : Level.decode(body)
@@ -193,7 +194,7 @@ function decodeBatch(body: Uint8Array): Decoded<Payload> {
   const count = reader.count("u32", 4 + Request.bytesMin)
   if (count === 0) reader.refuse("outOfRange")
   const requests: Array<Request.Request> = []
-  for (let read = 0; read < count && !reader.isRefused; read++) {
+  for (let position = 0; position < count && !reader.isRefused; position++) {
     const size = reader.within("u32", Request.bytesMin, reader.remaining)
     requests.push(Request.read(reader, size))
   }
@@ -211,7 +212,7 @@ function decodeSession(body: Uint8Array): Result.Result<Payload, Malformed | Unk
     case subTags.expire: {
       const count = reader.count("u32", idleSessionBytes)
       const sessions: Array<IdleSession> = []
-      for (let read = 0; read < count; read++) {
+      for (let position = 0; position < count; position++) {
         const sessionId = readSessionId(reader)
         sessions.push({ sessionId, lastIndex: reader.u64() as LogIndex })
       }

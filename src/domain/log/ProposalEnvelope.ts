@@ -1,9 +1,9 @@
 /**
- * What the data of a normal entry begins with: how the answer finds its caller (SPEC §7).
+ * The header of a normal entry's data, which links the entry's result to its caller (SPEC §7).
  *
- * Why it exists: the proposal id must be readable before anything is opened. The raft envelope wraps
- * the **body**, inside this envelope; one that wrapped the whole entry would hide the id, and every
- * write would time out. Proof: `ProposalEnvelope.test.ts`.
+ * The proposal id must be readable without decryption. The raft envelope therefore wraps only the **body**
+ * inside this envelope. Sealing the whole entry would hide the id, and every write would time out.
+ * Proof: `ProposalEnvelope.test.ts`.
  *
  * Shape: `0x01 ‖ proposalId(8) ‖ body`; the body is a payload or a raft envelope, and only the index
  * says which (SPEC §11).
@@ -12,7 +12,7 @@ import { asBuffer, ByteReader, type Decoded } from "../bytes/ByteReader.ts"
 import { ByteWriter } from "../bytes/ByteWriter.ts"
 import type { ProposalId } from "../Ids.ts"
 
-/** The two parts; which kind of body it is, only the index says. */
+/** Only the entry's index says whether `body` is a payload or a raft envelope. */
 export interface ProposalEnvelope {
   readonly proposalId: ProposalId
   readonly body: Uint8Array
@@ -23,7 +23,7 @@ export const headerBytes = 9
 
 const version = 0x01
 
-/** `body.length + 9` bytes. */
+/** Returns `body.length + 9` bytes. */
 export const encode = ({ proposalId, body }: ProposalEnvelope): Buffer =>
   ByteWriter.allocate(headerBytes + body.length)
     .u8(version)
@@ -32,8 +32,8 @@ export const encode = ({ proposalId, body }: ProposalEnvelope): Buffer =>
     .done()
 
 /**
- * An envelope whose body of `bodyBytes` bytes the caller writes from {@link headerBytes} on (for
- * sealing in place: one allocation for the whole entry). Until then the body is undefined memory.
+ * Allocates an envelope with an uninitialized body of `bodyBytes` bytes. The caller must write the body,
+ * starting at {@link headerBytes}. This allows sealing in place, with one allocation for the whole entry.
  */
 export function allocate(proposalId: ProposalId, bodyBytes: number): Buffer {
   const envelope = Buffer.allocUnsafe(headerBytes + bodyBytes)
@@ -49,11 +49,11 @@ export function decode(data: Uint8Array): Decoded<ProposalEnvelope> {
   return reader.end({ proposalId, body: reader.rest() })
 }
 
-/** The id alone, without an allocation for the rest; `undefined` if `data` is no envelope. */
+/** Reads only the proposal id. Returns `undefined` if `data` is not an envelope. */
 export const proposalIdOf = (data: Uint8Array): ProposalId | undefined =>
   isEnvelope(data) ? asBuffer(data).readBigUInt64BE(1) : undefined
 
-/** The body alone, a view of `data`; `undefined` if `data` is no envelope. */
+/** Returns the body as a view of `data`, or `undefined` if `data` is not an envelope. */
 export const bodyOf = (data: Uint8Array): Uint8Array | undefined =>
   isEnvelope(data) ? data.subarray(headerBytes) : undefined
 

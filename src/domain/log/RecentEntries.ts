@@ -1,25 +1,24 @@
 /**
- * The newest entries of a log as they were written, so that who sends or applies them need not read and check
- * them again.
+ * A cache of the newest log entries, so that sending and applying them needs no read and no checksum.
  *
- * What must never happen: an entry that another one has replaced. Proof: `RecentEntries.test.ts`.
+ * The cache never returns an entry that has been replaced. Proof: `RecentEntries.test.ts`.
  */
 import type { LogIndex } from "../Ids.ts"
 import * as Limits from "../Limits.ts"
 import * as Entry from "../raft/Entry.ts"
 
-/** Those that members are about to ask for; the others are on the disk. */
+/** The cache holds the entries that members are about to need. Older entries are read from disk. */
 const countMax = 4_096
 const bytesMax = 4 * Limits.mebibyte
-/** So many empty places of entries that are gone are kept, to be given up at once. */
-const goneMax = 1_024
+/** Evicted entries leave empty slots, which are dropped together once there are this many. */
+const emptySlotsMax = 1_024
 
-/** Mutable: a gapless row that ends with the last entry written. */
+/** Mutable. Holds a contiguous run of entries that ends with the last entry written. */
 export class RecentEntries {
-  /** Of `row[0]`. */
+  /** The log index of `row[0]`. */
   private base = 0
   private row: Array<Entry.Entry | undefined> = []
-  /** Before it are the places of entries that are gone. */
+  /** The offset of the oldest cached entry. The slots before it are empty. */
   private head = 0
   private bytes = 0
 
@@ -27,13 +26,13 @@ export class RecentEntries {
     return this.row[index - this.base]
   }
 
-  /** They are written, in the place of all from the first of them on. */
+  /** Records written entries, which replace all cached entries at or above their first index. */
   written(entries: ReadonlyArray<Entry.Entry>): void {
     const first = entries[0]?.index
     if (first === undefined) return
-    const at = first - this.base
-    if (at < this.head || at > this.row.length) this.begin(first)
-    else for (const replaced of this.row.splice(at)) this.bytes -= Entry.bytesOf(replaced!)
+    const offset = first - this.base
+    if (offset < this.head || offset > this.row.length) this.begin(first)
+    else for (const replaced of this.row.splice(offset)) this.bytes -= Entry.bytesOf(replaced!)
     for (const entry of entries) {
       this.row.push(entry)
       this.bytes += Entry.bytesOf(entry)
@@ -43,7 +42,7 @@ export class RecentEntries {
       this.row[this.head] = undefined
       this.head += 1
     }
-    if (this.head < goneMax) return
+    if (this.head < emptySlotsMax) return
     this.row = this.row.slice(this.head)
     this.base += this.head
     this.head = 0

@@ -1,7 +1,7 @@
 /**
- * One request of a client to the state machine, as a payload carries it (SPEC §7).
+ * One client request to the state machine, as it is encoded in a payload (SPEC §7).
  *
- * The content is opaque here, because embedders bring a state machine of their own. A request with a
+ * The content is opaque here, because embedders can provide their own state machine. A request with a
  * session and a sequence is applied once, however often it is proposed.
  *
  * Shape: `flag(1)`, 0x00 no session, 0x01 session, then `sessionId(16) ‖ sequence(8)` if there is one,
@@ -11,34 +11,33 @@ import * as Schema from "effect/Schema"
 import type { ByteReader } from "../bytes/ByteReader.ts"
 import type { ByteWriter } from "../bytes/ByteWriter.ts"
 
-/** 128 random bits as 32 lower-case hex digits; names a client session. */
+/** The id of a client session: 128 random bits, as 32 lower-case hex digits. */
 export const SessionId = Schema.String.check(Schema.isPattern(/^[0-9a-f]{32}$/)).pipe(
   Schema.brand("SessionId")
 )
 export type SessionId = typeof SessionId.Type
 
-/** Which write of which session; `sequence` goes up by one with each new write of the client. */
+/** Identifies a write within a session. `sequence` increases by one with each new write of the client. */
 export interface SessionSequence {
   readonly sessionId: SessionId
   /** 1..2^53 − 1. */
   readonly sequence: number
 }
 
-/** A request as it travels in a payload. */
 export interface Request {
   readonly session: SessionSequence | undefined
   /** What the state machine decodes. */
   readonly content: Uint8Array
 }
 
-/** Can an entry carry it? Whoever takes a sequence from outside asks: {@link write} takes no other. */
+/** Returns whether {@link write} can encode this sequence. Check every sequence from outside with it. */
 export const isSequence = (sequence: number): boolean =>
   Number.isSafeInteger(sequence) && sequence >= 1
 
-/** The smallest request: a flag and no content. */
+/** The size of the smallest request: a flag and no content. */
 export const bytesMin = 1
 
-/** Bytes of the request, the length before it in a batch excluded. */
+/** Returns the encoded size of a request, without the length prefix that it has in a batch. */
 export const bytesOf = ({ session, content }: Request): number =>
   (session === undefined ? 1 : 25) + content.length
 

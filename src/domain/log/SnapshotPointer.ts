@@ -1,14 +1,14 @@
 /**
- * What the log of a node begins after, and which of its states goes with it (SPEC §8, §16).
+ * Records where a node's log begins, and which state generation belongs to it (SPEC §8, §16).
  *
- * Why it exists: a snapshot is installed by one commit of the log, and this record is that commit. What
- * must never happen: one that goes back, to a lower index or an earlier generation.
+ * A snapshot is installed by the single log commit that writes this record. The pointer never moves to a
+ * lower index or an earlier generation.
  * Proof: `test/contracts/LogInstallation.ts`.
  */
 import type { LogIndex, StateGeneration } from "../Ids.ts"
 import * as Position from "../raft/Position.ts"
 
-/** The position is that of the last entry below the log; its term stays known. */
+/** The position is that of the entry just before the log's first entry, so its term is still known. */
 export interface SnapshotPointer extends Position.Position {
   /** The cutover index, if the marker is at or below `index`; else 0. */
   readonly cutover: LogIndex
@@ -16,7 +16,7 @@ export interface SnapshotPointer extends Position.Position {
   readonly generation: StateGeneration
 }
 
-/** Of a log that has never forgotten anything. */
+/** The pointer of a log that has never been compacted. */
 export const initial: SnapshotPointer = {
   index: Position.noIndex,
   term: Position.noTerm,

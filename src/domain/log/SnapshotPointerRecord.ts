@@ -1,8 +1,7 @@
 /**
- * How the {@link SnapshotPointer} is kept in the log's `meta` table (SPEC §8).
+ * Encodes the {@link SnapshotPointer} for the log's `meta` table (SPEC §8).
  *
- * Shape of the body: `index(8) ‖ term(8) ‖ cutover(8) ‖ generation(8)`; a checksummed {@link Record}
- * around it.
+ * The body is `index(8) ‖ term(8) ‖ cutover(8) ‖ generation(8)`, wrapped in a checksummed {@link Record}.
  * Proof: `SnapshotPointerRecord.test.ts`.
  */
 import type * as Result from "effect/Result"

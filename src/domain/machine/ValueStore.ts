@@ -1,17 +1,17 @@
 /**
- * What a state machine sees of the replicated store: plain values by key, with revisions.
+ * A state machine's view of the replicated store: plaintext values by key, with revisions.
  *
- * Storage sealing (SPEC §5), revisions and atomic commit with the applied index happen behind it, so that a
- * state machine knows nothing of keys. A view is of one call and not to be kept; the
- * bytes that go in and out are not to be changed afterwards. Keys have 1 to 1,024 bytes, another one
- * is a bug of the state machine and stops the node. Implementation and proof: `apply/`.
+ * The store handles sealing (SPEC §5), revisions and the atomic commit with the applied index, so a state
+ * machine never deals with encryption keys. A view is valid for one call only. Do not modify the bytes that
+ * you pass in or get back. A key has 1 to 1,024 bytes; any other length is a bug in the state machine and
+ * stops the node. Implementation and proof: `apply/`.
  */
 import type { LeaseId, Revision } from "../Ids.ts"
 
 export interface KeyRevisions {
-  /** Of the last mutating request that wrote this key. */
+  /** The revision of the last request that wrote this key. */
   readonly revision: Revision
-  /** Of the mutating request that created it. */
+  /** The revision of the request that created this key. */
   readonly createRevision: Revision
 }
 
@@ -24,42 +24,42 @@ export interface KeyedValue extends StoredValue {
 }
 
 export interface RangeQuery {
-  /** Ascending by unsigned bytes, half-open; `until` `undefined` is the end of all keys. */
+  /** The range is `[from, until)` in unsigned byte order. Without `until` it extends past the last key. */
   readonly from: Uint8Array
   readonly until: Uint8Array | undefined
-  /** Entries, at least 1. */
+  /** The maximum number of entries; at least 1. */
   readonly limit: number
-  /** Of keys and values together; the first entry is answered whatever its size. */
+  /** The maximum total size of keys and values. The first entry is returned whatever its size. */
   readonly bytesMax: number
 }
 
 export interface RangePage {
   readonly entries: ReadonlyArray<KeyedValue>
-  /** False if a limit ended it: there is at least one more. It has at least one entry then. */
+  /** False if a limit ended the page. The page then has at least one entry, and at least one more follows. */
   readonly isComplete: boolean
 }
 
 export interface ValueReader {
-  /** Goes up by one with every request that changes anything. */
+  /** Increases by one with every request that changes the store. */
   readonly revision: Revision
-  /** Throws `ValueCorrupted` if the stored bytes do not open. */
+  /** Throws `ValueCorrupted` if the stored bytes cannot be decoded or decrypted. */
   readonly get: (key: Uint8Array) => StoredValue | undefined
-  /** Without opening the value. Throws `ValueCorrupted` if its header is none. */
+  /** Reads the revisions without decrypting the value. Throws `ValueCorrupted` if the header is invalid. */
   readonly revisionsOf: (key: Uint8Array) => KeyRevisions | undefined
-  /** As much from the start as the limits allow; opens nothing else. Throws `ValueCorrupted`. */
+  /** Returns the first entries that fit the limits, and decrypts only those. Throws `ValueCorrupted`. */
   readonly range: (query: RangeQuery) => RangePage
 }
 
 /** One request's view: reads see its own writes, and all its writes share one revision. */
 export interface ValueStore extends ValueReader {
   /**
-   * Returns the revision of this request. The key goes with the lease, which must have room for it; without
-   * one it stays until it is removed, whatever lease it had.
+   * Writes a value and returns this request's revision. With a `lease`, which must have room for the key, the
+   * key is deleted when the lease ends. Without one, the key is detached from any lease that it had.
    */
   readonly put: (key: Uint8Array, value: Uint8Array, lease?: LeaseId) => Revision
-  /** False if there was no such key: nothing changed then. */
+  /** Removes a key. Returns false and changes nothing if the key does not exist. */
   readonly remove: (key: Uint8Array) => boolean
-  /** Why these keys cannot have this lease; `undefined` if they can. Absent where there are no leases. */
+  /** Returns why the keys cannot be attached to the lease, if so. Absent in a store without leases. */
   readonly leaseProblem?: (
     lease: LeaseId,
     keys: ReadonlyArray<Uint8Array>

@@ -1,10 +1,9 @@
 /**
- * Changes of the state's tables that lie over what they change: a transaction under way, or commits
- * that are not on disk yet.
+ * An in-memory overlay of changes to the state's tables: an open transaction, or commits that are not on
+ * disk yet.
  *
- * What must never happen here: a key that a change removed and a reader still finds, one read as it
- * was before the newest change, or a range that copies the state for the sake of a few rows.
- * Proof: `Changes.test.ts`, against a map and a base that counts.
+ * A reader always sees the newest change of a key, including a removal. Reading a few rows of a range never
+ * copies the whole state. Proof: `Changes.test.ts`, against a map and a base that counts its reads.
  */
 import { invariant } from "../Invariant.ts"
 import * as Limits from "../Limits.ts"
@@ -21,29 +20,29 @@ import {
   taken
 } from "./StateTransaction.ts"
 
-/** A key as a string of one character per byte: strings then have the order of unsigned bytes. */
+/** Converts a key to a string with one character per byte, so that strings sort like unsigned bytes. */
 export const keyText = (key: Uint8Array): string =>
   Buffer.from(key.buffer, key.byteOffset, key.byteLength).toString("latin1")
 
-/** What becomes of a key; `value` is `undefined` if it is removed. */
+/** A change of one key. `value` is `undefined` if the key is removed. */
 export interface Change {
   readonly key: Uint8Array
   readonly value: Uint8Array | undefined
-  /** That of the value, where asking for the value would make it. */
+  /** The length of a lazy value, so that it can be read without computing the value. */
   readonly length?: number
 }
 
 /**
- * A value that is made when somebody reads it or it is written: of a key that changes with each entry, most
- * values are replaced before that.
+ * A value that is computed when it is first read or written to disk. If a key changes with every entry, most
+ * of its values are replaced before they are ever computed.
  */
 export class LateChange implements Change {
   readonly key: Uint8Array
   readonly length: number
   private make: (() => Uint8Array) | undefined
-  private made: Uint8Array | undefined = undefined
+  private cache: Uint8Array | undefined = undefined
 
-  /** `make` depends on nothing that changes later, and answers `length` bytes. */
+  /** `make` must return `length` bytes, and must not depend on anything that changes later. */
   constructor(key: Uint8Array, length: number, make: () => Uint8Array) {
     this.key = key
     this.length = length
@@ -51,23 +50,23 @@ export class LateChange implements Change {
   }
 
   get value(): Uint8Array {
-    if (this.made !== undefined) return this.made
-    const made = this.make!()
-    invariant(made.length === this.length, "a late value has the length that was said")
-    this.made = made
+    if (this.cache !== undefined) return this.cache
+    const value = this.make!()
+    invariant(value.length === this.length, "a late value has its declared length")
+    this.cache = value
     this.make = undefined
-    return made
+    return value
   }
 }
 
 /** A change and the text of its key. */
-type Changed = readonly [text: string, change: Change]
+type KeyedChange = readonly [text: string, change: Change]
 
-/** Mutable; the changes of one table, whose keys are put in order when a range asks for it. */
+/** Mutable. The changes of one table. Keys are sorted lazily, when a range is read. */
 class TableChanges {
   readonly byText = new Map<string, Change>()
   private readonly inOrder = new SortedTexts()
-  /** Changed since a range was asked for. */
+  /** The keys added since the last range read. */
   private unordered: Array<string> = []
 
   set(text: string, change: Change): void {
@@ -75,32 +74,32 @@ class TableChanges {
     this.byText.set(text, change)
   }
 
-  within({ from, until }: KeyRange): Iterable<Changed> | undefined {
+  within({ from, until }: KeyRange): Iterable<KeyedChange> | undefined {
     for (const text of this.unordered) this.inOrder.add(text)
     this.unordered = []
     const texts = this.inOrder.between(from && keyText(from), until && keyText(until))
     const first = texts.next()
-    return first.done ? undefined : this.changed(first.value, texts)
+    return first.done ? undefined : this.changesOf(first.value, texts)
   }
 
-  private *changed(first: string, others: Iterable<string>): Generator<Changed> {
+  private *changesOf(first: string, others: Iterable<string>): Generator<KeyedChange> {
     yield [first, this.byText.get(first)!]
     for (const text of others) yield [text, this.byText.get(text)!]
   }
 }
 
-/** Mutable; the newest change of each key. Keeps the bytes it is given and never changes them. */
+/** Mutable. Holds the newest change of each key. It neither copies nor modifies the bytes it receives. */
 export class Changes {
   private readonly byTable = new Map<Table, TableChanges>()
   private byteCount = 0
   private keyCount = 0
 
-  /** Keys and values held. */
+  /** The total size of the keys and values. */
   get bytes(): number {
     return this.byteCount
   }
 
-  /** Keys changed. */
+  /** The number of changed keys. */
   get count(): number {
     return this.keyCount
   }
@@ -129,7 +128,7 @@ export class Changes {
     changes.set(text, change)
   }
 
-  /** Adds what was changed after these. */
+  /** Merges in later changes, which take precedence. */
   add(later: Changes): void {
     for (const [table, changes] of later.byTable) {
       for (const [text, change] of changes.byText) this.set(table, text, change)
@@ -143,10 +142,10 @@ export class Changes {
   }
 
   /**
-   * The changes of keys in `[from, until)`, in order; `undefined` if there are none. To be read before
-   * anything else is changed.
+   * Returns the changes in `[from, until)` in key order, or `undefined` if there are none. Consume the
+   * result before you make another change.
    */
-  within(table: Table, range: KeyRange): Iterable<Changed> | undefined {
+  within(table: Table, range: KeyRange): Iterable<KeyedChange> | undefined {
     return this.byTable.get(table)?.within(range)
   }
 }
@@ -155,8 +154,8 @@ const bytesOf = (change: Change | undefined): number =>
   change === undefined ? 0 : change.key.length + (change.length ?? change.value?.length ?? 0)
 
 /**
- * Reads `base` through the changes over it, the newest first in the list. The list is read at each
- * call, so that the same reader may serve while changes come and go.
+ * Returns a reader of `base` with the layers of changes on top, newest first. `layers` is called for every
+ * read, so the reader stays valid while layers are added and removed.
  */
 export const readerOver = (
   base: StateReader,
@@ -175,20 +174,23 @@ export const readerOver = (
   },
   range: (table, range) => {
     if (isEmptyRange(range)) return []
-    const changed = layers()
+    const overlays = layers()
       .map((changes) => changes.within(table, range))
       .filter((changes) => changes !== undefined)
-    if (changed.length === 0) return base.range(table, range)
-    const entries = over(copied(changed.reduce(over)), rowsOf(base, table, range))
-    return taken(found(entries), range)
+    if (overlays.length === 0) return base.range(table, range)
+    const entries = merge(copyChanges(overlays.reduce(merge)), rowsOf(base, table, range))
+    return taken(liveRows(entries), range)
   }
 })
 
 /**
- * Both in order, as one; of a key in both, what the upper says. Neither is asked for more than is
- * taken, and one key to compare with.
+ * Merges two sorted sequences. If both have a key, `upper` wins. The merge is lazy: it reads at most one key
+ * ahead of its consumer.
  */
-function* over(upper: Iterable<Changed>, lower: Iterable<Changed>): Generator<Changed> {
+function* merge(
+  upper: Iterable<KeyedChange>,
+  lower: Iterable<KeyedChange>
+): Generator<KeyedChange> {
   const rest = lower[Symbol.iterator]()
   let below = rest.next()
   for (const above of upper) {
@@ -205,40 +207,40 @@ function* over(upper: Iterable<Changed>, lower: Iterable<Changed>): Generator<Ch
   }
 }
 
-/** As bytes that the caller may keep. */
-function* copied(changed: Iterable<Changed>): Generator<Changed> {
-  for (const [text, { key, value }] of changed) {
+/** Copies keys and values, so that the caller may keep them. */
+function* copyChanges(changes: Iterable<KeyedChange>): Generator<KeyedChange> {
+  for (const [text, { key, value }] of changes) {
     yield [text, { key: Buffer.from(key), value: value && Buffer.from(value) }]
   }
 }
 
-function* found(entries: Iterable<Changed>): Generator<Row> {
+function* liveRows(entries: Iterable<KeyedChange>): Generator<Row> {
   for (const [, { key, value }] of entries) {
     if (value !== undefined) yield { key, value }
   }
 }
 
-/** A page of the base, in bytes, which bounds what is copied for nothing; and in rows. */
+/** The limits of one page read from the base. The byte limit bounds how much is copied in vain. */
 const pageBytesMax = 256 * Limits.kibibyte
 const pageRowsMax = 1024
-/** Of the page behind the first, which is asked for if changes hide some of the first; then it doubles. */
+/** The row limit of the second page, needed if changes hide rows of the first. Later pages double it. */
 const secondPageRows = 4
 
 /**
- * The rows of the base, read page by page as they are taken. The pages need not be of one moment: a
- * commit that reaches the disk between two of them is among the changes over both.
+ * Reads the rows of the base lazily, page by page. The pages need not be consistent with each other: a
+ * commit that reaches the disk between two pages is still in the overlay above both.
  */
-function* rowsOf(base: StateReader, table: Table, range: KeyRange): Generator<Changed> {
+function* rowsOf(base: StateReader, table: Table, range: KeyRange): Generator<KeyedChange> {
   const bytesMax = Math.min(range.bytesMax ?? pageBytesMax, pageBytesMax)
   let { from } = range
   let limit = Math.min(range.limit ?? pageRowsMax, pageRowsMax)
   for (let next = secondPageRows; ; next = Math.min(2 * next, pageRowsMax)) {
     const page = base.range(table, { from, until: range.until, limit, bytesMax })
-    // One that is short may have been full of bytes: only an empty one is the end.
+    // Only an empty page ends the range. A short page may have hit the byte limit.
     const last = page.at(-1)
     if (last === undefined) return
-    const goesOn = from === undefined || Buffer.compare(page[0]!.key, from) >= 0
-    invariant(goesOn, "a range begins where it was asked to begin")
+    const isInRange = from === undefined || Buffer.compare(page[0]!.key, from) >= 0
+    invariant(isInRange, "a range begins at or after the requested key")
     for (const row of page) yield [keyText(row.key), row]
     from = behind(last.key)
     limit = next

@@ -1,4 +1,4 @@
-/** What can go wrong with the state environment and the data directory. */
+/** The failures of the state environment and the data directory. */
 import * as Schema from "effect/Schema"
 import { NodeName } from "../Ids.ts"
 
@@ -12,7 +12,7 @@ export class StateWriteFailure extends Schema.TaggedError<StateWriteFailure>()(
   }
 }
 
-/** Another process, or another layer of this one, has this data directory open. */
+/** Another process, or another layer of this process, has the data directory open. */
 export class DataDirectoryLocked extends Schema.TaggedError<DataDirectoryLocked>()(
   "DataDirectoryLocked",
   { directory: Schema.String, isSameProcess: Schema.optionalKey(Schema.Boolean) }
@@ -35,15 +35,15 @@ export class DataDirectoryFailure extends Schema.TaggedError<DataDirectoryFailur
   }
 }
 
-/** A commit would leave too little free space: LMDB must never meet a full disk (SPEC §8). */
+/** A commit would leave too little free space. LMDB must never run into a full disk (SPEC §8). */
 export class DiskFullFailure extends Schema.TaggedError<DiskFullFailure>()("DiskFullFailure", {
   freeBytes: Schema.Int,
   freeBytesHalt: Schema.Int,
   nodeName: Schema.optionalKey(NodeName)
 }) {
   override get message() {
-    const whose = this.nodeName === undefined ? "" : ` of node ${this.nodeName}`
-    return `only ${this.freeBytes} bytes are free on the disk of the data directory${whose}, and nothing is written that would leave less than ${this.freeBytesHalt}; free some space and start the node again`
+    const nodeSuffix = this.nodeName === undefined ? "" : ` of node ${this.nodeName}`
+    return `only ${this.freeBytes} bytes are free on the disk of the data directory${nodeSuffix}, and a write must leave at least ${this.freeBytesHalt}; free some space and start the node again`
   }
 }
 
@@ -53,7 +53,7 @@ export class FileSystemNotDurable extends Schema.TaggedError<FileSystemNotDurabl
   { directory: Schema.String, operation: Schema.String, cause: Schema.Defect() }
 ) {
   override get message() {
-    return `the file system of ${this.directory} cannot make a commit durable (${this.operation}): ${String(this.cause)}; put the data directory on a local disk that can`
+    return `the file system of ${this.directory} cannot make a commit durable (${this.operation}): ${String(this.cause)}; put the data directory on a local disk that supports fsync`
   }
 }
 
@@ -63,11 +63,11 @@ export class DirectoryOfAnotherNode extends Schema.TaggedError<DirectoryOfAnothe
   { expected: Schema.String, found: Schema.String }
 ) {
   override get message() {
-    return `the data directory belongs to node ${this.found}, not to ${this.expected}; start it under its own name, or choose another directory; one that never served may be deleted`
+    return `the data directory belongs to node ${this.found}, not to ${this.expected}; start it under its own name, or choose another directory; you may delete the directory if its node never served`
   }
 }
 
-/** The state belongs to another cluster than the log beside it (SPEC §3, §17). */
+/** The state and the log in the data directory belong to different clusters (SPEC §3, §17). */
 export class DirectoryOfAnotherCluster extends Schema.TaggedError<DirectoryOfAnotherCluster>()(
   "DirectoryOfAnotherCluster",
   { expected: Schema.String, found: Schema.String }
@@ -77,37 +77,37 @@ export class DirectoryOfAnotherCluster extends Schema.TaggedError<DirectoryOfAno
   }
 }
 
-/** The state is not of the log beside it (SPEC §17). */
+/** The state's applied index does not fit the log in the same data directory (SPEC §17). */
 export class AppliedIndexOutsideLog extends Schema.TaggedError<AppliedIndexOutsideLog>()(
   "AppliedIndexOutsideLog",
   { appliedIndex: Schema.Int, firstIndex: Schema.Int, lastIndex: Schema.Int }
 ) {
   override get message() {
-    return `the state has applied index ${this.appliedIndex}, the log holds ${this.firstIndex} to ${this.lastIndex}: they are not of one copy; restore both together`
+    return `the state has applied index ${this.appliedIndex}, but the log holds ${this.firstIndex} to ${this.lastIndex}: they come from different copies; restore both together`
   }
 }
 
-/** An offline command was pointed at a directory that no node has ever been started in. */
+/** An offline command was run on a directory in which no node has ever started. */
 export class NoNodeInDirectory extends Schema.TaggedError<NoNodeInDirectory>()(
   "NoNodeInDirectory",
   { directory: Schema.String }
 ) {
   override get message() {
-    return `there is no node's data in ${this.directory}; give the directory that \`serve --data-dir\` was given`
+    return `there is no node's data in ${this.directory}; use the directory that you passed to \`serve --data-dir\``
   }
 }
 
-/** Nothing has been written to the state yet: the node was never let into a cluster, or ended before. */
+/** The state is still empty: the node was never admitted to a cluster, or stopped before writing it. */
 export class EncryptionStateMissing extends Schema.TaggedError<EncryptionStateMissing>()(
   "EncryptionStateMissing",
   { directory: Schema.String }
 ) {
   override get message() {
-    return `the node in ${this.directory} has no encryption state yet: it belongs to no cluster, or ended before it had written what it knows of it; see what \`sealog serve\` says`
+    return `the node in ${this.directory} has no encryption state yet: it belongs to no cluster, or it stopped before it saved the cluster's state; check the output of \`sealog serve\``
   }
 }
 
-/** The format of a log that was moved to a database (SPEC §25): nobody opens it here any more. */
+/** The format version that marks a log as moved to a database (SPEC §25). No node runs on it again. */
 export const movedFormat = 0xffff
 
 /** An environment on disk has a layout this release does not know (SPEC §17). */

@@ -1,15 +1,14 @@
 /**
- * Which file systems are known not to make a commit durable (SPEC §17).
+ * Recognizes file systems that are known not to make a commit durable (SPEC §17).
  *
- * What can be known before anything is written: the type, and the options it is mounted with. Refused is
- * only what is known: a network file system (LMDB maps its file into memory, and two hosts do not see
- * one memory), and a mount that is told to ignore a sync. A disk that lies about its cache, or a FUSE
- * file system that does nothing in `fsync`, cannot be told from an honest one. One in memory is
- * allowed: tests use it, and whoever mounts it knows.
+ * The check uses the file system's type and mount options, and refuses two cases: a mount that ignores syncs,
+ * and a network file system (LMDB maps its file into memory, and two hosts do not share that memory).
+ * A disk that lies about its cache, or a FUSE file system whose `fsync` does nothing, cannot be detected.
+ * An in-memory file system is allowed: tests use it, and an operator who mounts one knows the risk.
  * Proof: `FileSystem.test.ts`.
  */
 
-/** Types of `statfs`, from the kernel's `magic.h`. */
+/** The `statfs` types of network file systems, from the kernel's `magic.h`. */
 const networkTypes: ReadonlyMap<number, string> = new Map([
   [0x6969, "NFS"],
   [0x517b, "SMB"],
@@ -18,18 +17,18 @@ const networkTypes: ReadonlyMap<number, string> = new Map([
   [0x5346414f, "AFS"],
   [0x73757245, "Coda"],
   [0x564c, "NCP"],
-  // A drive of Windows under WSL 2 is one.
+  // WSL 2 mounts Windows drives with 9P.
   [0x01021997, "9P"]
 ])
 
-/** The same under WSL 1, which tells it by name only. */
+/** The mount type of a Windows drive under WSL 1, which can only be recognized by name. */
 const windowsDrive = "drvfs"
 
-/** gVisor calls the local files that it passes on 9P, with this option, which Linux's own never shows. */
-const passedOnOption = "rfdno="
+/** gVisor reports local pass-through files as 9P, with this option. Linux's own 9P never shows it. */
+const passThroughOption = "rfdno="
 
-/** A mount told to ignore syncs (overlay, older and newer kernels), or not to flush the disk's cache. */
-const deafOptions: ReadonlySet<string> = new Set([
+/** Options that ignore syncs (overlayfs, in its old and new spelling) or skip flushing the disk's cache. */
+const unsafeOptions: ReadonlySet<string> = new Set([
   ...["volatile", "fsync=volatile"],
   ...["nobarrier", "barrier=0"]
 ])
@@ -41,7 +40,7 @@ export interface Mount {
   readonly options: ReadonlyArray<string>
 }
 
-/** Why the file system is refused, in a few words; `undefined` if nothing speaks against it. */
+/** Returns a short reason to refuse the file system, or `undefined` if it has no known problem. */
 export function problemOf(fileSystem: {
   readonly type: number
   readonly mount: Mount | undefined
@@ -49,22 +48,25 @@ export function problemOf(fileSystem: {
   // Node gives the type as a signed number on some platforms.
   const network = networkTypes.get(fileSystem.type >>> 0)
   const { mount } = fileSystem
-  const isPassedOn = mount?.options.some((option) => option.startsWith(passedOnOption))
-  if (network !== undefined && !isPassedOn) return `${network} is a network file system`
-  if (mount?.type === windowsDrive) return "it is a drive of Windows"
-  const deaf = mount?.options.find((option) => deafOptions.has(option))
-  return deaf === undefined ? undefined : `it is mounted with ${deaf}, which ignores syncs`
+  const isPassThrough = mount?.options.some((option) => option.startsWith(passThroughOption))
+  if (network !== undefined && !isPassThrough) return `${network} is a network file system`
+  if (mount?.type === windowsDrive) return "it is a Windows drive"
+  const unsafeOption = mount?.options.find((option) => unsafeOptions.has(option))
+  return unsafeOption === undefined
+    ? undefined
+    : `it is mounted with ${unsafeOption}, which ignores syncs`
 }
 
-/** The mount that an absolute path without symbolic links is in; later lines cover earlier ones. */
+/** Returns the mount that holds `path`, which is absolute and resolved. Later mounts hide earlier ones. */
 export function mountOf(mountInfo: string, path: string): Mount | undefined {
-  let found: Mount | undefined
+  let innermost: Mount | undefined
   for (const line of mountInfo.split("\n")) {
     const mount = parse(line)
     if (mount === undefined || !contains(mount.mountPoint, path)) continue
-    if (found === undefined || mount.mountPoint.length >= found.mountPoint.length) found = mount
+    if (innermost === undefined || mount.mountPoint.length >= innermost.mountPoint.length)
+      innermost = mount
   }
-  return found
+  return innermost
 }
 
 /** `36 35 98:0 /root /mnt rw,noatime master:1 - ext4 /dev/sda1 rw,barrier=0` */
@@ -78,7 +80,7 @@ function parse(line: string): Mount | undefined {
   return { mountPoint: unescape(mountPoint), type, options }
 }
 
-/** Blanks, tabs, line ends and backslashes are written in octal. */
+/** `mountinfo` writes spaces, tabs, newlines and backslashes as octal escapes. */
 const unescape = (text: string): string =>
   text.replace(/\\([0-7]{3})/g, (_, digits: string) =>
     String.fromCharCode(Number.parseInt(digits, 8))

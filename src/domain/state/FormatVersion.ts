@@ -1,11 +1,11 @@
 /**
- * Which layout an environment on disk has (SPEC §8, §17): the first record anybody reads in it.
+ * The layout version of an environment on disk (SPEC §8, §17). It is the first record that is read.
  *
- * What must never happen here: a release that does not know a layout interpreting it. Proof: the
- * contract suites of the stores ("an unknown format version is refused").
+ * A release never interprets a layout that it does not know. Proof: the contract suites of the stores
+ * ("an unknown format version is refused").
  *
- * Shape of the body: `version(2)`, and nothing a later release may put after it is looked at, so that
- * every release can tell the version of every other. A checksummed {@link Record} around it.
+ * The body is `version(2)`, wrapped in a checksummed {@link Record}. Any bytes after the version are ignored,
+ * so that every release can read the version of every other release.
  */
 import * as Result from "effect/Result"
 import type { RecordCorrupted } from "../bytes/Errors.ts"
@@ -16,9 +16,9 @@ import { FormatVersionUnknown, movedFormat } from "./Errors.ts"
 
 export type EnvironmentName = "log" | "state"
 
-/** In which an environment is made. */
+/** The version of a newly created environment. */
 export const first = 1
-/** The newest that this release reads. A log rises with its cluster (`level/Level`). */
+/** The newest versions that this release reads. A log's version follows the cluster's `level/Level`. */
 export const newest: Readonly<Record<EnvironmentName, number>> = {
   log: Level.open,
   state: 1
@@ -36,8 +36,9 @@ export function encode(environment: EnvironmentName, groupId: GroupId, version =
 }
 
 /**
- * The layout that the record names, if it is a known one. `undefined` stands for an environment that has
- * content and no such record: `missing`. `mayBeMoved`: also the one of a log that is not here any more.
+ * Returns the version in the record, or fails if this release does not know it. An `undefined` record means
+ * that a non-empty environment lacks it, and fails as `missing`. With `mayBeMoved`, the version that marks a
+ * log as moved to a database is accepted too.
  */
 export function check(
   environment: EnvironmentName,
@@ -45,11 +46,11 @@ export function check(
   record: Uint8Array | undefined,
   mayBeMoved = false
 ): Result.Result<number, RecordCorrupted | FormatVersionUnknown> {
-  const mine = identity(environment, groupId)
-  if (record === undefined) return Record.corrupted(mine, "missing")
-  const body = Record.decode(mine, record)
+  const recordIdentity = identity(environment, groupId)
+  if (record === undefined) return Record.corrupted(recordIdentity, "missing")
+  const body = Record.decode(recordIdentity, record)
   if (Result.isFailure(body)) return Result.fail(body.failure)
-  if (body.success.length < 2) return Record.corrupted(mine, "malformed")
+  if (body.success.length < 2) return Record.corrupted(recordIdentity, "malformed")
   const found = body.success.readUInt16BE(0)
   const known = newest[environment]
   return (found >= first && found <= known) || (mayBeMoved && found === movedFormat)

@@ -1,8 +1,8 @@
 /**
- * A transaction of a store that can read and commit, but not roll back: its writes are changes over
- * what it reads, and are the store's to commit once its body has returned.
+ * A transaction for a store that can read and commit, but cannot roll back. Writes are collected in an
+ * overlay, which the store commits after the transaction's body returns.
  *
- * What must never happen here: a use after the body, when nobody would commit it.
+ * A write after the body has ended is a bug, because it would never be committed.
  * Proof: `test/contracts/StateStore.ts`.
  */
 import { invariant } from "../Invariant.ts"
@@ -21,7 +21,7 @@ export class OverlayTransaction implements StateTransaction {
   private readonly reader: StateReader
   private isOpen = true
 
-  /** `below`: commits that lie over `base`, the newest first. */
+  /** `below` holds the pending commits on top of `base`, newest first. */
   constructor(base: StateReader, below: ReadonlyArray<Changes>) {
     const layers = [this.changes, ...below]
     this.reader = readerOver(base, () => layers)
@@ -35,7 +35,7 @@ export class OverlayTransaction implements StateTransaction {
     return this.reader.range(table, range)
   }
 
-  /** A key is mostly cut out of an entry, which would stay in memory with it: it is copied. */
+  /** Copies the key, because it is usually a view that would keep a whole entry in memory. */
   put(table: Table, key: Uint8Array, value: Uint8Array): void {
     this.change(table, { key: Buffer.from(key), value })
   }
@@ -48,7 +48,7 @@ export class OverlayTransaction implements StateTransaction {
     this.change(table, { key: Buffer.from(key), value: undefined })
   }
 
-  /** The body has returned or thrown. */
+  /** Closes the transaction, once its body has returned or thrown. */
   end(): void {
     this.isOpen = false
   }
@@ -60,27 +60,27 @@ export class OverlayTransaction implements StateTransaction {
   }
 }
 
-/** Those who are told of each commit, in its turn. */
+/** The listeners that are called synchronously with each commit. */
 export class Watchers {
   private readonly all = new Set<(changes: Changes) => void>()
 
-  readonly watch = (told: (changes: Changes) => void): (() => void) => {
-    this.all.add(told)
-    return () => void this.all.delete(told)
+  readonly watch = (listener: (changes: Changes) => void): (() => void) => {
+    this.all.add(listener)
+    return () => void this.all.delete(listener)
   }
 
   tell(changes: Changes): void {
-    for (const told of this.all) told(changes)
+    for (const listener of this.all) listener(changes)
   }
 }
 
-/** How a store begins a transaction, and what it does with the changes of one that has succeeded. */
+/** The store's functions to begin a transaction, and to commit the changes of a successful one. */
 export interface Committing {
   readonly begin: () => OverlayTransaction
   readonly commit: (changes: Changes) => void
 }
 
-/** `StateStore.transact`: one transaction at a time, and nothing of one whose body throws. */
+/** Builds `StateStore.transact`. Transactions do not nest, and a body that throws commits nothing. */
 export function makeTransact({ begin, commit }: Committing) {
   let isTransacting = false
   return <A>(body: (transaction: StateTransaction) => A): A => {

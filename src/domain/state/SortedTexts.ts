@@ -1,25 +1,24 @@
 /**
- * Texts in ascending order, each at most once, in blocks of bounded size: however many there are, adding
- * one moves few of them, and a range begins without a look at those before it.
+ * A sorted set of strings, stored in blocks of bounded size. An insertion moves only a few strings, however
+ * large the set is, and a range starts without scanning the strings before it.
  *
  * Proof: `SortedTexts.test.ts`, against a sorted list.
  */
 
-/** A block that passes this is cut in two. */
+/** A block that grows beyond this size is split in two. */
 const blockTextsMax = 512
 
-/** Of a text: the block it is in, and where; or where it would stand. */
+/** The block and offset at which a text is, or would be inserted. */
 interface Place {
   readonly block: number
   readonly at: number
 }
 
-/** Mutable. */
 export class SortedTexts {
-  /** Each has at least one text, and all of its texts are below those of the next. */
+  /** No block is empty, and all texts of a block sort before those of the next block. */
   private blocks: Array<Array<string>> = []
 
-  /** No change if it is there. */
+  /** Does nothing if the text is already present. */
   add(text: string): void {
     const { at, block } = this.placeOf(text)
     const texts = this.blocks[block]
@@ -34,7 +33,7 @@ export class SortedTexts {
     }
   }
 
-  /** No change if it is not there. */
+  /** Does nothing if the text is absent. */
   delete(text: string): void {
     const { at, block } = this.placeOf(text)
     const texts = this.blocks[block]
@@ -43,7 +42,7 @@ export class SortedTexts {
     if (texts.length === 0) this.blocks.splice(block, 1)
   }
 
-  /** Those of `[from, until)`, ascending; to be read before anything is added or deleted. */
+  /** Yields the texts in `[from, until)` in ascending order. Do not modify the set while iterating. */
   *between(from: string | undefined, until: string | undefined): Generator<string> {
     let { at, block } = from === undefined ? { at: 0, block: 0 } : this.placeOf(from)
     for (; block < this.blocks.length; block++) {
@@ -63,7 +62,7 @@ export class SortedTexts {
     return copy
   }
 
-  /** In the last block that begins at or below the text, or in the first. */
+  /** Searches the last block that begins at or below the text, or else the first block. */
   private placeOf(text: string): Place {
     const { blocks } = this
     const block = Math.max(0, countOf(blocks.length, (at) => blocks[at]![0]! <= text) - 1)
@@ -72,7 +71,7 @@ export class SortedTexts {
   }
 }
 
-/** Of so many positions in order, how many of the first ones the condition holds for. */
+/** Binary search: returns the length of the prefix of positions for which `holds` is true. */
 function countOf(length: number, holds: (at: number) => boolean): number {
   let low = 0
   let high = length

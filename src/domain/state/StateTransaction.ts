@@ -1,7 +1,7 @@
 /**
  * The tables of the state environment and how one commit reads and writes them (SPEC §8).
  *
- * Pure contract: the LMDB and memory stores implement it, the applier and the value store use it.
+ * This is only the contract. The LMDB and memory stores implement it; the applier and the value store use it.
  */
 import { invariant } from "../Invariant.ts"
 
@@ -12,12 +12,12 @@ export const tables = [
 ] as const
 export type Table = (typeof tables)[number]
 
-/** Keys of `[from, until)` in ascending order, at most `limit` of them, and no more than are asked for. */
+/** Selects the keys in `[from, until)` in ascending order, up to `limit` rows or `bytesMax` bytes. */
 export interface KeyRange {
   readonly from?: Uint8Array | undefined
   readonly until?: Uint8Array | undefined
   readonly limit?: number | undefined
-  /** The row that reaches this many bytes of keys and values is the last. */
+  /** The range ends with the row that brings the total size of keys and values to this limit. */
   readonly bytesMax?: number | undefined
 }
 
@@ -28,57 +28,57 @@ export interface Row {
 
 export interface StateReader {
   /**
-   * The bytes belong to the caller; `undefined` if there is no such key. Who needs no more than the first
-   * `bytesMax` may be given no more.
+   * Returns the value, which the caller owns, or `undefined` if the key does not exist. With `bytesMax`, the
+   * store may return only that many leading bytes.
    */
   readonly get: (table: Table, key: Uint8Array, bytesMax?: number) => Uint8Array | undefined
-  /** Collected before it returns, so that no long read keeps pages alive: callers give a limit. */
+  /** Collects all rows before it returns, so that no long read pins pages. Callers should set a limit. */
   readonly range: (table: Table, range: KeyRange) => ReadonlyArray<Row>
 }
 
-/** Reads inside it see its own writes. The store takes ownership of the bytes it is given. */
+/** A transaction's reads see its own writes. The store takes ownership of the bytes passed to it. */
 export interface StateTransaction extends StateReader {
   /** Keys: 1–1,100 bytes (LMDB allows 1,978). */
   readonly put: (table: Table, key: Uint8Array, value: Uint8Array) => void
   /**
-   * The same with a value of `length` bytes that `make` answers when it is needed, perhaps never. It depends
-   * on nothing that may change until then.
+   * Like `put`, with a lazy value of `length` bytes. `make` is called when the value is needed, which may be
+   * never. It must not depend on anything that can change in the meantime.
    */
   readonly putLate: (table: Table, key: Uint8Array, length: number, make: () => Uint8Array) => void
-  /** Removing what is not there is no error. */
+  /** Removing a key that does not exist is not an error. */
   readonly remove: (table: Table, key: Uint8Array) => void
 }
 
-/** Bytes of a key, for every table. */
+/** The maximum size of a key in any table. */
 export const keyBytesMax = 1100
 
-/** A key that LMDB would refuse is a bug of the caller, with any store. */
+/** Every store treats a key of invalid length as a bug in the caller, so they all behave like LMDB. */
 export function assertKey(key: Uint8Array): void {
   invariant(key.length >= 1 && key.length <= keyBytesMax, "a key of the state has 1 to 1,100 bytes")
 }
 
-/** Can no key lie in the range? */
+/** Returns whether the range cannot contain any key. */
 export const isEmptyRange = ({ from, until, limit }: KeyRange): boolean =>
   (limit !== undefined && limit <= 0) ||
   (until !== undefined && Buffer.compare(from ?? empty, until) >= 0)
 
 const empty = new Uint8Array(0)
 
-/** Where a range goes on behind a key. */
+/** Returns the smallest key after `key`, where the next page of a range starts. */
 export const behind = (key: Uint8Array): Uint8Array => Buffer.concat([key, zero])
 
 const zero = Buffer.of(0)
 
-/** The first rows that a range asks for, of rows within it. */
+/** Returns the leading `rows` that the range's `limit` and `bytesMax` allow. */
 export function taken(rows: Iterable<Row>, { limit, bytesMax }: KeyRange): ReadonlyArray<Row> {
-  const found: Array<Row> = []
+  const page: Array<Row> = []
   let bytes = 0
-  if (limit !== undefined && limit <= 0) return found
+  if (limit !== undefined && limit <= 0) return page
   for (const row of rows) {
-    found.push(row)
+    page.push(row)
     bytes += row.key.length + row.value.length
-    if (found.length === limit) break
+    if (page.length === limit) break
     if (bytesMax !== undefined && bytes >= bytesMax) break
   }
-  return found
+  return page
 }

@@ -1,14 +1,14 @@
 /**
- * Since when an LMDB file is clean (SPEC §8): the record `writtenAnew` in its table `meta`.
+ * Records when an LMDB file was created by a scrub or a snapshot (SPEC §8): `writtenAnew` in table `meta`.
  *
- * LMDB keeps old bytes in pages that it has freed. A file that was written anew has none from before: it
- * counts as clean if what was to go was gone by then. Of the state the index is the applied index that its
- * content belonged to when it was begun, so no older row was ever in the file; of the log it is the first
- * index that the file has held. No record: the file is the first of its node, and may hold anything.
+ * LMDB keeps old bytes in freed pages. A new file has no such bytes, so it is clean of all data that was
+ * already gone when the file was created. For the state, the record holds the applied index at which the copy
+ * began, so the file never held an older row. For the log, it holds the first index that the file ever held.
+ * A file without the record is the node's first file, and may hold anything.
  *
- * Shape of the body: `version 0x01 ‖ index(8)`, in a checksummed {@link Record} with the label
- * `writtenAnew/log` or `writtenAnew/state`. What must never happen here: an index that is higher than what
- * the file has held. Proof: `WrittenAnew.test.ts`.
+ * The body is `version 0x01 ‖ index(8)`, in a checksummed {@link Record} with the label `writtenAnew/log` or
+ * `writtenAnew/state`. The index is never higher than the oldest data that the file has held.
+ * Proof: `WrittenAnew.test.ts`.
  */
 import type * as Result from "effect/Result"
 import { ByteReader } from "../bytes/ByteReader.ts"
@@ -18,7 +18,7 @@ import * as Record from "../bytes/Record.ts"
 import type { GroupId, LogIndex } from "../Ids.ts"
 import type { EnvironmentName } from "./FormatVersion.ts"
 
-/** Under which it is kept, in the table `meta` of both environments. */
+/** The key of the record in the table `meta` of both environments. */
 export const key = "writtenAnew"
 
 const version = 0x01

@@ -46,7 +46,7 @@ describe("file systems (SPEC §17)", () => {
 
   it("a drive of Windows under WSL is refused, by its type or its name", () => {
     expect(FileSystem.problemOf({ type: plan9, mount: wsl2 })).toContain("9P is a network file")
-    expect(FileSystem.problemOf({ type: 0, mount: wsl1 })).toContain("a drive of Windows")
+    expect(FileSystem.problemOf({ type: 0, mount: wsl1 })).toContain("a Windows drive")
   })
 
   it("local files that gVisor passes on as 9P are not", () => {
