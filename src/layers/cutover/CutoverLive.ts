@@ -1,9 +1,9 @@
 /**
- * The cutover program (SPEC §12): the steps in their order, as its caller goes through them.
+ * The cutover program (SPEC §12): the steps that its caller goes through, in order.
  *
- * `domain/cutover/CutoverMachine` decides; this waits and proposes. Once the marker may be in the log, the
- * run belongs to the engine's events: an interruption, a client that hangs up or a time-out ends the wait,
- * at once, and never the run. What must never happen: a barrier that was closed and has nobody who will
+ * `domain/cutover/CutoverMachine` makes the decisions; this layer waits and proposes. Once the marker may be
+ * in the log, the engine's events drive the run. An interruption, a disconnected client or a timeout then
+ * ends the caller's wait immediately, but never the run. A closed barrier always belongs to a run that will
  * open it. Proof: `test/layers/cutover/Cutover.test.ts`, `CutoverInterruption.test.ts`,
  * `test/simulation/CutoverInterruptedAnywhere.test.ts`.
  */
@@ -37,22 +37,22 @@ const make = Effect.gen(function* () {
   const report = new CutoverReport(barrier, yield* Telemetry)
   const runs = new CutoverRuns({ barrier, wrapFlag: yield* WrapFlag, report })
   const preflight = yield* CutoverPreflight.make(() => runs.state)
-  const { answered, drained, markerProposed } = yield* makeSteps
+  const { awaitAnswer, awaitDrain, proposeMarker } = yield* makeSteps
   const { drainTimeoutMillis } = yield* NodeConfig
-  const told = <A, R>(preceding: Effect.Effect<A, CutoverFailure, R>) =>
-    Effect.tapError(preceding, (refusal) => Effect.sync(() => report.refused(refusal)))
+  const reportRefusal = <A, R>(step: Effect.Effect<A, CutoverFailure, R>) =>
+    Effect.tapError(step, (refusal) => Effect.sync(() => report.refused(refusal)))
 
   const enableRaftEnvelope = Effect.gen(function* () {
-    const ready = yield* told(preflight.decided)
+    const ready = yield* reportRefusal(preflight.decided)
     if (ready._tag === "AlreadyActive") return wasAlreadyActive(ready.cutoverIndex)
-    const turn = yield* Effect.acquireRelease(told(turns.take("cutover")), ({ end }) =>
+    const turn = yield* Effect.acquireRelease(reportRefusal(turns.take("cutover")), ({ end }) =>
       Effect.sync(end)
     )
-    const preceding = yield* told(preflight.gateTimings)
+    const preceding = yield* reportRefusal(preflight.gateTimings)
 
-    // 1. Close the barrier, in the turn in which nothing refuses: another caller may have come meanwhile.
-    // Who leaves this scope leaves the run, and the machine knows what that means.
-    const begun = yield* Effect.acquireRelease(
+    // 1. Repeat the checks and close the barrier in the same turn: another caller may have started a run.
+    // Closing this scope sends `CallerLeft`; `CutoverMachine` decides whether the barrier may open.
+    const run = yield* Effect.acquireRelease(
       Effect.suspend((): Effect.Effect<CutoverRun | AlreadyActive, Preflight.Refusal> => {
         const decision = preflight.decidedAgain(ready)
         if (decision._tag === "Refused") return Effect.fail(decision.refusal)
@@ -61,17 +61,17 @@ const make = Effect.gen(function* () {
       }),
       (run) => Effect.sync(() => run instanceof CutoverRun && run.tell({ _tag: "CallerLeft" }))
     )
-    if (!(begun instanceof CutoverRun)) return wasAlreadyActive(begun.cutoverIndex)
+    if (!(run instanceof CutoverRun)) return wasAlreadyActive(run.cutoverIndex)
 
-    // 2. Wait until all that was let in is applied.
-    yield* drained(begun)
+    // 2. Wait until all admitted proposals are applied.
+    yield* awaitDrain(run)
 
     // 3. Propose the marker, in plaintext.
-    yield* markerProposed(begun, ready)
+    yield* proposeMarker(run, ready)
 
-    // 4. Wait until it is applied. In that moment the machine sets the wrap flag (5) and opens the
-    // barrier (6), whether or not this caller is there still.
-    const answer = yield* answered(begun)
+    // 4. Wait until the marker is applied. The machine then sets the wrap flag (5) and opens the
+    // barrier (6), whether or not this caller is still waiting.
+    const answer = yield* awaitAnswer(run)
     const barrierClosedMillis = barrier.closedMillis() ?? 0
     return yield* resultOf(answer, { barrierClosedMillis, drainTimeoutMillis })
   }).pipe(Effect.scoped)
@@ -94,35 +94,35 @@ const makeSteps = Effect.gen(function* () {
   const { cutoverTimeoutMillis, drainTimeoutMillis } = yield* NodeConfig
 
   return {
-    drained: (run: CutoverRun) =>
+    awaitDrain: (run: CutoverRun) =>
       RunningClock.timeoutOrElse(barrier.drained, {
         duration: drainTimeoutMillis,
         orElse: () => Effect.sync(() => run.tell({ _tag: "DrainTimedOut" }))
       }),
 
     /**
-     * Hands the marker to the engine and returns. A fibre of its own, so that the machine learns whether
-     * the marker is in the log whatever becomes of the caller, and the caller waits for no disk. It ends
-     * in any case: the engine answers everybody, at the latest when it stops.
+     * Hands the marker to the engine and returns. The proposal runs in its own fiber, so that the machine
+     * learns whether the marker is in the log even if the caller leaves, and the caller never waits for the
+     * disk. The fiber always ends, because the engine answers every proposal, at the latest when it stops.
      */
-    markerProposed: (run: CutoverRun, ready: Preflight.Ready) =>
+    proposeMarker: (run: CutoverRun, ready: Preflight.Ready) =>
       Effect.suspend(() => {
         run.tell({ _tag: "Drained" })
         if (!run.isAppending()) return Effect.void
-        // Of a node that stops with the marker in hand nobody knows; of one that had stopped, we do.
+        // Check first: a stop before proposing is a definite refusal, while a later stop leaves it unknown.
         const refusal = Preflight.leadershipRefusal(ready, engine.intake())
         if (refusal !== undefined) {
           run.tell({ _tag: "MarkerRefused", rejection: refusal })
           return Effect.void
         }
         const { raftKeyId, term } = ready
-        const proposed = engine.propose({
+        const proposal = engine.propose({
           body: Command.encode({ _tag: "EnableRaftEnvelope", raftKeyId }),
           term,
           toBeSealed: false,
           onEvent: (event) => run.tellOfMarker(event)
         })
-        const heard = Effect.match(proposed, {
+        const reportResult = Effect.match(proposal, {
           onSuccess: ({ index }) => run.tell({ _tag: "MarkerAppended", index }),
           onFailure: (rejection) =>
             run.tell(
@@ -131,11 +131,11 @@ const makeSteps = Effect.gen(function* () {
                 : { _tag: "MarkerRefused", rejection }
             )
         })
-        return Effect.asVoid(Effect.forkDetach(heard, { startImmediately: true }))
+        return Effect.asVoid(Effect.forkDetach(reportResult, { startImmediately: true }))
       }).pipe(Effect.uninterruptible),
 
-    /** At the latest when the caller has waited as long as it may. */
-    answered: (run: CutoverRun) =>
+    /** Waits for the run's answer. After the timeout, the answer is `OutcomeUnknown`. */
+    awaitAnswer: (run: CutoverRun) =>
       RunningClock.timeoutOrElse(Deferred.await(run.answer), {
         duration: cutoverTimeoutMillis,
         orElse: () => {
@@ -152,12 +152,12 @@ const wasAlreadyActive = (cutoverIndex: LogIndex): CutoverDone => ({
   barrierClosedMillis: 0
 })
 
-/** What the caller is told. */
+/** Converts the machine's answer to the caller's result. */
 function resultOf(
   answer: Machine.CutoverAnswer,
-  known: { readonly barrierClosedMillis: number; readonly drainTimeoutMillis: number }
+  timings: { readonly barrierClosedMillis: number; readonly drainTimeoutMillis: number }
 ): Effect.Effect<CutoverDone, CutoverFailure> {
-  const { barrierClosedMillis, drainTimeoutMillis } = known
+  const { barrierClosedMillis, drainTimeoutMillis } = timings
   switch (answer._tag) {
     case "CutOver": {
       const { cutoverIndex } = answer

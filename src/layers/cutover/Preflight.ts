@@ -1,8 +1,8 @@
 /**
- * What comes before the barrier: everything that can refuse a cutover without a side effect (SPEC §12,
- * §14).
+ * Runs the checks that precede the barrier. They can refuse a cutover before it has any side effect
+ * (SPEC §12, §14).
  *
- * The decisions are those of `domain/cutover/Preflight`; this asks the node and its cluster.
+ * `domain/cutover/Preflight` makes the decisions; this module gathers the facts from the node and cluster.
  * Proof: `test/layers/cutover/Cutover.test.ts`, `CutoverCluster.test.ts`.
  */
 import * as Duration from "effect/Duration"
@@ -21,13 +21,13 @@ import * as RunningClock from "../RunningClock.ts"
 
 type Accepted = Exclude<Preflight.Decision, { readonly _tag: "Refused" }>
 
-const accepted = (decision: Preflight.Decision): Effect.Effect<Accepted, Preflight.Refusal> =>
+const failIfRefused = (decision: Preflight.Decision): Effect.Effect<Accepted, Preflight.Refusal> =>
   decision._tag === "Refused" ? Effect.fail(decision.refusal) : Effect.succeed(decision)
 
 const millisOf = <A, E, R>(wait: Effect.Effect<A, E, R>) =>
-  Effect.map(Effect.timed(wait), ([passed]) => Duration.toMillis(passed))
+  Effect.map(Effect.timed(wait), ([duration]) => Duration.toMillis(duration))
 
-/** `state`: of the cutover on this node. */
+/** `state` returns the current state of the cutover on this node. */
 export const make = Effect.fnUntraced(function* (state: () => CutoverState) {
   const engine = yield* RaftEngine
   const gate = yield* CapabilityGate
@@ -42,30 +42,30 @@ export const make = Effect.fnUntraced(function* (state: () => CutoverState) {
     markerCounts: engine.markerCounts(),
     spaceLow: space.refusal()
   })
-  const registered = RunningClock.timeoutOrElse(engine.sealingReady, {
+  const awaitRegistration = RunningClock.timeoutOrElse(engine.sealingReady, {
     duration: registrationTimeoutMillis,
     orElse: () => Effect.fail(new LeaderNotReady({ awaits: "registration" }))
   })
-  const decided = Effect.suspend(() => accepted(Preflight.decide(facts())))
+  const decided = Effect.suspend(() => failIfRefused(Preflight.decide(facts())))
 
   const dryRun: Cutover["Service"]["dryRun"] = Effect.gen(function* () {
     const before = yield* decided
     if (before._tag === "AlreadyActive") return { cutoverIndex: before.cutoverIndex, nodes: [] }
     const nodes = yield* gate.survey
-    yield* registered
-    const after = yield* accepted(Preflight.decideAgain(before, facts()))
+    yield* awaitRegistration
+    const after = yield* failIfRefused(Preflight.decideAgain(before, facts()))
     return { cutoverIndex: after._tag === "Ready" ? undefined : after.cutoverIndex, nodes }
   })
   return {
     decided,
-    /** Everybody can take part, and this leader can seal: how long each took. */
+    /** Checks that every member can take part and that this leader can seal. Returns both durations. */
     gateTimings: Effect.gen(function* (): Effect.fn.Return<
       CutoverTimings.Preceding,
       CutoverFailure
     > {
-      return { gate: yield* millisOf(gate.check), registration: yield* millisOf(registered) }
+      return { gate: yield* millisOf(gate.check), registration: yield* millisOf(awaitRegistration) }
     }),
-    /** What was decided, at this moment. */
+    /** Repeats the checks synchronously, with the current facts. */
     decidedAgain: (ready: Preflight.Ready) => Preflight.decideAgain(ready, facts()),
     dryRun
   }

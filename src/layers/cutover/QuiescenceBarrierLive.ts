@@ -1,4 +1,4 @@
-/** The quiescence barrier: the pure transitions of `domain/cutover/Barrier`, and those who wait. */
+/** The quiescence barrier: the pure transitions of `domain/cutover/Barrier`, plus the waiting fibers. */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -16,22 +16,22 @@ const make = Effect.gen(function* () {
   let state = Barrier.initial
   let closedAt: number | undefined
   let closedMillis: number | undefined
-  /** In order of arrival; all requests of a node may be here, and leave in one turn. */
-  const waiting = new Set<Waiter>()
+  /** Waiters in order of arrival. All requests of a node may wait here, and be resumed in one turn. */
+  const waiters = new Set<Waiter>()
 
-  const become = (next: Barrier.Barrier) => {
+  const setState = (next: Barrier.Barrier) => {
     state = next
-    if (waiting.size === 0) return
-    const due = [...waiting].filter(({ isDue }) => isDue(state))
-    for (const waiter of due) waiting.delete(waiter)
-    for (const { resume } of due) resume()
+    if (waiters.size === 0) return
+    const dueWaiters = [...waiters].filter(({ isDue }) => isDue(state))
+    for (const waiter of dueWaiters) waiters.delete(waiter)
+    for (const { resume } of dueWaiters) resume()
   }
-  const until = (isDue: (state: Barrier.Barrier) => boolean) =>
+  const waitUntil = (isDue: (state: Barrier.Barrier) => boolean) =>
     Effect.callback<void>((resume) => {
       if (isDue(state)) return resume(Effect.void)
       const waiter = { isDue, resume: () => resume(Effect.void) }
-      waiting.add(waiter)
-      return Effect.sync(() => waiting.delete(waiter))
+      waiters.add(waiter)
+      return Effect.sync(() => waiters.delete(waiter))
     })
   const now = () => MonotonicClock.nowMillisUnsafe(clock)
 
@@ -42,19 +42,19 @@ const make = Effect.gen(function* () {
       if (next !== undefined) state = next
       return next !== undefined
     },
-    settle: (settled) => become(Barrier.settle(state, settled)),
-    enterTerm: (term) => become(Barrier.enterTerm(state, term)),
+    settle: (proposals) => setState(Barrier.settle(state, proposals)),
+    enterTerm: (term) => setState(Barrier.enterTerm(state, term)),
     close: () => {
       closedAt ??= now()
-      become(Barrier.close(state))
+      setState(Barrier.close(state))
     },
     open: () => {
       if (closedAt !== undefined) closedMillis = now() - closedAt
       closedAt = undefined
-      become(Barrier.open(state))
+      setState(Barrier.open(state))
     },
-    drained: until(Barrier.isDrained),
-    opened: until(({ isClosed }) => !isClosed),
+    drained: waitUntil(Barrier.isDrained),
+    opened: waitUntil(({ isClosed }) => !isClosed),
     closedForMillis: () => (closedAt === undefined ? undefined : now() - closedAt),
     closedMillis: () => closedMillis
   })

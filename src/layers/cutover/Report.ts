@@ -1,6 +1,6 @@
 /**
- * What a run of the cutover tells the counters, the log and the status: each step once, with the time
- * since the barrier was closed, and how it ended. Proof: `test/layers/telemetry/NodeEvents.test.ts`,
+ * Reports a cutover run to the counters, the log and the status: each step once, with the time since the
+ * barrier closed, and then how the run ended. Proof: `test/layers/telemetry/NodeEvents.test.ts`,
  * `test/layers/encryption/EncryptionAdmin.test.ts`.
  */
 import type * as Machine from "../../domain/cutover/CutoverMachine.ts"
@@ -13,7 +13,7 @@ import type { Telemetry } from "../../services/telemetry/Telemetry.ts"
 export class CutoverReport {
   private readonly barrier: QuiescenceBarrier["Service"]
   private readonly telemetry: Telemetry["Service"]
-  /** Of the run in hand, else of the last one in this opening. */
+  /** The timings of the current run, or else of the last run in this opening. */
   timings: CutoverTimings.CutoverTimings | undefined
 
   constructor(barrier: QuiescenceBarrier["Service"], telemetry: Telemetry["Service"]) {
@@ -21,12 +21,12 @@ export class CutoverReport {
     this.telemetry = telemetry
   }
 
-  /** To be called before the run has moved at all. */
+  /** Call this before the run's first transition. */
   began(term: Term, preceding: CutoverTimings.Preceding): void {
     this.timings = CutoverTimings.began(term, preceding)
   }
 
-  /** To be called before the actions of the transition are carried out. */
+  /** Call this before the actions of the transition are performed. */
   moved(from: Machine.CutoverState, to: Machine.CutoverState): void {
     const { barrier, telemetry } = this
     if (from._tag === to._tag) return
@@ -46,7 +46,7 @@ export class CutoverReport {
     }
   }
 
-  /** To be called in the turn that opens the barrier, before it does. */
+  /** Call this just before the barrier opens, in the same turn. */
   ended({ _tag: end }: Machine.CutoverEnd): void {
     const { barrier, telemetry } = this
     const barrierClosedMillis = barrier.closedForMillis() ?? 0
@@ -60,7 +60,7 @@ export class CutoverReport {
     telemetry.report({ _tag: "CutoverEnded", end, barrierClosedMillis })
   }
 
-  /** Of a leader that is not ready yet the caller tries again, many times: no line for that. */
+  /** Logs a refusal, except `LeaderNotReady` and `NotLeader`: the caller retries those many times. */
   refused({ _tag: error, message: reason }: CutoverFailure): void {
     if (error === "LeaderNotReady" || error === "NotLeader") return
     this.telemetry.report({ _tag: "CutoverRefused", error, reason })

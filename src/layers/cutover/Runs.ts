@@ -1,9 +1,8 @@
 /**
- * The run of the cutover that this node is in, if any: the decisions of `domain/cutover/CutoverMachine`,
- * carried out.
+ * Holds this node's current cutover run, and performs the actions of `domain/cutover/CutoverMachine`.
  *
- * Once the marker may be in the log, a run belongs to the engine's events and not to its caller. What must
- * never happen: an event of one run that moves another. Proof: `test/layers/cutover/CutoverHeld.test.ts`.
+ * Once the marker may be in the log, the engine's events drive the run instead of its caller. An event of one
+ * run never affects another run. Proof: `test/layers/cutover/CutoverHeld.test.ts`.
  */
 import * as Deferred from "effect/Deferred"
 import * as Exit from "effect/Exit"
@@ -17,9 +16,9 @@ import type { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier
 import type { WrapFlag } from "../../services/cutover/WrapFlag.ts"
 import type { CutoverReport } from "./Report.ts"
 
-/** One run, for who takes part in it. */
+/** The handle through which the caller and the engine send events to one run. */
 export class CutoverRun {
-  /** What its caller is told. */
+  /** The answer to the run's caller. */
   readonly answer = Deferred.makeUnsafe<Machine.CutoverAnswer>()
   private readonly runs: CutoverRuns
 
@@ -27,18 +26,18 @@ export class CutoverRun {
     this.runs = runs
   }
 
-  /** Does nothing once the run is over. */
+  /** Sends an event to the machine. Does nothing once the run is over. */
   tell(event: Machine.CutoverEvent): void {
     this.runs.dispatch(this, event)
   }
 
-  /** What the engine says of the marker. */
+  /** Forwards the engine's event about the marker to the machine. */
   tellOfMarker(event: ProposalEvent): void {
-    const applied = event._tag === "Applied"
-    this.tell(applied ? { _tag: "MarkerApplied", outcome: markerOutcomeOf(event) } : termLeft)
+    const isApplied = event._tag === "Applied"
+    this.tell(isApplied ? { _tag: "MarkerApplied", outcome: markerOutcomeOf(event) } : termLeft)
   }
 
-  /** Is its marker to be proposed? */
+  /** Returns whether this run is current and its marker should be proposed. */
   isAppending(): boolean {
     return this.runs.isCurrent(this) && this.runs.state._tag === "Appending"
   }
@@ -46,14 +45,14 @@ export class CutoverRun {
 
 const termLeft = { _tag: "TermLeft" } as const
 
-/** How a run begins: in which term, what came before, and whose turn it is. */
-interface Beginning {
+/** The inputs of a run: its term, the durations of the preflight steps, and its administration turn. */
+interface RunStart {
   readonly term: Term
   readonly preceding: CutoverTimings.Preceding
   readonly turn: Turn
 }
 
-/** The machine of this node, and the run that it is in. */
+/** This node's cutover machine and its current run. */
 export class CutoverRuns {
   state: Machine.CutoverState = Machine.idle
   private current: { readonly run: CutoverRun; readonly endTurn: () => void } | undefined
@@ -71,8 +70,8 @@ export class CutoverRuns {
     this.report = parts.report
   }
 
-  /** Closes the barrier. The run has the turn until it ends, also when its caller has gone. */
-  begin({ preceding, term, turn }: Beginning): CutoverRun {
+  /** Closes the barrier. The run holds the administration turn until it ends, even if its caller leaves. */
+  begin({ preceding, term, turn }: RunStart): CutoverRun {
     invariant(this.current === undefined, "one run at a time")
     const run = new CutoverRun(this)
     this.current = { run, endTurn: turn.keep() }
@@ -103,7 +102,7 @@ export class CutoverRuns {
       case "SetWrapFlag":
         return this.wrapFlag.set("cutoverProgram")
       case "ProposeMarker":
-        // By the program, which asks `isAppending`.
+        // `CutoverLive` proposes the marker, after it checks `isAppending`.
         return
       case "End":
         this.current?.endTurn()

@@ -1,6 +1,6 @@
 /**
- * The wrap flag as a cell of this process (SPEC §13). Clear until the applier, when it is built, has
- * read the cutover index; nothing can propose before that.
+ * The wrap flag as a variable in this process (SPEC §13). It starts unset. The applier sets it from the
+ * cutover index when it is built, and nothing can propose before that.
  */
 import * as Layer from "effect/Layer"
 import { WrapFlag, type WrapFlagCause } from "../../services/cutover/WrapFlag.ts"

@@ -1,10 +1,9 @@
 /**
- * Keeps a file of no use in the data directory, for the day the disk is full (SPEC §8).
+ * Keeps a filler file in the data directory, which an operator can delete when the disk is full (SPEC §8).
  *
- * Whoever then deletes it has room at once: enough for the node to start, to be read, and to be stopped
- * in good order while space is made elsewhere. It is the operator's: the node makes it, in the
- * background, where there is ample room, and never deletes it. What must never happen: a start, a
- * write or a stop that waits for it or fails because of it.
+ * Deleting it frees enough space for the node to start, serve reads and shut down cleanly while the operator
+ * makes room elsewhere. The node creates the file in the background if there is enough space, and never
+ * deletes it. No start, write or shutdown ever waits for the file or fails because of it.
  * Proof: `test/layers/storage/Ballast.test.ts`, `test/e2e/FullDisk.test.ts`.
  */
 import { type FileHandle, open } from "node:fs/promises"
@@ -27,12 +26,12 @@ export interface Options {
 export const layer = (
   options: Options
 ): Layer.Layer<never, never, Csprng | FreeSpace | NodeConfig> =>
-  Layer.effectDiscard(Effect.forkScoped(keep(options)))
+  Layer.effectDiscard(Effect.forkScoped(fill(options)))
 
 const chunkBytes = Limits.mebibyte
 
-/** Random, or a file system that compresses would keep next to nothing of it. */
-const keep = Effect.fnUntraced(
+/** Fills the file with random bytes, because a compressing file system would store zeros in no space. */
+const fill = Effect.fnUntraced(
   function* ({ bytes, directory }: Options) {
     if (bytes === 0) return
     const chunk = (yield* Csprng).bytes(chunkBytes)
@@ -53,7 +52,7 @@ const keep = Effect.fnUntraced(
       (file) => Effect.promise(() => file.close())
     )
   },
-  Effect.catch((error) => Effect.logWarning("no ballast file could be made", error.cause))
+  Effect.catch((error) => Effect.logWarning("the ballast file could not be created", error.cause))
 )
 
 async function append(file: FileHandle, bytes: Uint8Array): Promise<void> {

@@ -1,13 +1,12 @@
 /**
  * The exclusive lock on a data directory, held for the scope (SPEC §8).
  *
- * Why it exists: LMDB lets two processes write one environment, and two nodes that share one identity
- * would vote twice. The lock is the kernel's (fcntl, taken by SQLite on the file
- * `LOCK`), so it ends with the process however it dies; SQLite also refuses a second opening inside
- * the same process, which fcntl alone would grant.
+ * LMDB lets two processes write one environment, and two nodes that share an identity would vote twice.
+ * SQLite takes a kernel lock (fcntl) on the file `LOCK`, so the lock ends with the process, however it dies.
+ * SQLite also refuses a second opening inside the same process, which fcntl alone would allow.
  *
- * What must never happen here: opening and closing `LOCK` by other means in this process. POSIX drops
- * all of a process's locks on a file when *any* of its descriptors is closed.
+ * Never open `LOCK` by other means in this process. POSIX drops all of a process's locks on a file when *any*
+ * of its descriptors for that file is closed.
  * Proof: `test/layers/storage/DataDirectoryLock.test.ts`, with real processes.
  */
 import { closeSync, fsyncSync, openSync, realpathSync, statSync } from "node:fs"
@@ -27,7 +26,7 @@ export interface Options {
   readonly directory: string
 }
 
-/** Fails with `DataDirectoryLocked` at once, never waits. */
+/** Fails immediately with `DataDirectoryLocked` if the lock is taken. Never waits. */
 export const layer = (
   options: Options
 ): Layer.Layer<DataDirectory, DataDirectoryLocked | DataDirectoryFailure> =>
@@ -41,7 +40,7 @@ export const layer = (
           database.close()
         })
       )
-      yield* keepFromOthers(path)
+      yield* restrictPermissions(path)
       return DataDirectory.of({ path })
     })
   )
@@ -51,7 +50,7 @@ const lockedPaths = new Set<string>()
 
 const lockName = "LOCK"
 
-/** Everything that a node keeps there. The directory itself may hold more, and has the mode it was given. */
+/** The names that a node creates. Other files, and the mode of the directory itself, are left alone. */
 const ownNames = [
   lockName,
   Ballast.fileName,
@@ -61,13 +60,13 @@ const ownNames = [
   "state"
 ]
 
-const keepFromOthers = (directory: string): Effect.Effect<void> =>
+const restrictPermissions = (directory: string): Effect.Effect<void> =>
   Effect.suspend(() => {
-    const open = OwnerOnly.mend(directory, ownNames)
-    return open.length === 0
+    const exposedPaths = OwnerOnly.mend(directory, ownNames)
+    return exposedPaths.length === 0
       ? Effect.void
       : Effect.logWarning(
-          `others can read ${open.join(", ")}, which belongs to another user than this node's: stop the node, then run "chown -R" of its user and "chmod -R go=" on ${directory}`
+          `others can read ${exposedPaths.join(", ")}, which this node's user does not own: stop the node, then run "chown -R" with the node's user and "chmod -R go=" on ${directory}`
         )
   })
 
@@ -77,17 +76,17 @@ const busy = 5
 const create = (directory: string): Effect.Effect<string, DataDirectoryFailure> =>
   Effect.try({
     try: () => {
-      const created = makeDirectories(directory)
+      const firstCreated = makeDirectories(directory)
       const path = realpathSync(directory)
-      if (created !== undefined) syncNewDirectories(dirname(realpathSync(created)), path)
+      if (firstCreated !== undefined) syncNewDirectories(dirname(realpathSync(firstCreated)), path)
       return path
     },
     catch: (cause) => new DataDirectoryFailure({ directory, operation: "create", cause })
   })
 
 /**
- * The first directory that it had to make, if any. One by one: Node's own `recursive` never returns
- * where there is no directory to be made below one that exists, and says so as if that were missing.
+ * Creates a directory and its parents, and returns the first directory that it created, if any. Node's
+ * `recursive` option is avoided: it loops forever if `mkdir` fails with ENOENT below an existing directory.
  */
 function makeDirectories(directory: string): string | undefined {
   try {
@@ -102,7 +101,7 @@ function makeDirectories(directory: string): string | undefined {
   }
 }
 
-/** Returns nothing if it was there already, or is now, made by somebody else at the same moment. */
+/** Returns `undefined` if the directory already exists, even if another process has just created it. */
 function make(directory: string): string | undefined {
   try {
     OwnerOnly.makeDirectory(directory)
@@ -145,8 +144,8 @@ const isBusy = (cause: unknown): boolean =>
   (cause.errcode & 0xff) === busy
 
 /**
- * Loaded when the first lock is taken, and without the warning that the module is experimental: an
- * operator can do nothing about it. The patch lasts for one synchronous call.
+ * Loads SQLite on first use, and suppresses the warning that the module is experimental, because an operator
+ * cannot act on it. The patch lasts for one synchronous call.
  */
 function loadSqlite(): typeof import("node:sqlite") {
   const emitWarning = process.emitWarning

@@ -1,5 +1,5 @@
 /**
- * The disks that a data directory is on: `log` and `state` may be mount points of their own.
+ * Finds the disks that a data directory is on. `log` and `state` may be separate mount points.
  *
  * Proof: `test/layers/storage/FreeSpace.test.ts`, `test/layers/storage/FileSystemGuard.test.ts`,
  * `test/e2e/OwnDisk.test.ts`.
@@ -10,27 +10,27 @@ import * as Result from "effect/Result"
 import * as FileSystem from "../../domain/state/FileSystem.ts"
 
 /**
- * One directory on each disk, without symbolic links. What an opening creates later is on the disk of
- * the data directory itself. Throws what the file system answers.
+ * Returns one resolved directory path per disk. A subdirectory that is created later is on the disk of the
+ * data directory itself. Throws file system errors.
  */
 export const pathsOf = (directory: string): ReadonlyArray<string> => {
-  const mayBeMounts = ["log", "state"].map((name) => join(directory, name)).filter(existsSync)
+  const subdirectories = ["log", "state"].map((name) => join(directory, name)).filter(existsSync)
   const byDevice = new Map<number, string>()
-  for (const path of [directory, ...mayBeMounts]) {
+  for (const path of [directory, ...subdirectories]) {
     const { dev } = statSync(path)
     if (!byDevice.has(dev)) byDevice.set(dev, realpathSync(path))
   }
   return [...byDevice.values()]
 }
 
-/** The mount that a path without symbolic links is in; `undefined` where the system does not tell. */
+/** Returns the mount that holds a resolved path, or `undefined` if the system does not list its mounts. */
 export const mountOf = (path: string): FileSystem.Mount | undefined =>
   Result.match(
     Result.try(() => readFileSync("/proc/self/mountinfo", "utf8")),
     { onSuccess: (mountInfo) => FileSystem.mountOf(mountInfo, path), onFailure: () => undefined }
   )
 
-/** Whether a directory was given a disk, or a part of one, apart from the directory that it is in. */
+/** Returns whether the directory is a mount point, or is on a different device than its parent. */
 export function isApart(path: string): boolean {
   if (statSync(path).dev !== statSync(dirname(path)).dev) return true
   const real = realpathSync(path)

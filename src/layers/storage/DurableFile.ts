@@ -1,8 +1,8 @@
 /**
- * Small files of a data directory that are replaced as a whole, and are their owner's alone.
+ * Atomically replaces small, owner-only files in a data directory.
  *
- * What must never happen: half a file under its name; one that is gone after a power loss though it was
- * relied on. Proof: `test/layers/storage/NodeIdentityFile.test.ts`,
+ * A partial file never appears under the final name, and a completed write survives a power loss.
+ * Proof: `test/layers/storage/NodeIdentityFile.test.ts`,
  * `test/layers/storage/PeerKeysFile.test.ts`.
  */
 import { closeSync, fsyncSync, openSync, renameSync, writeSync } from "node:fs"
@@ -11,7 +11,7 @@ import * as LmdbFile from "./LmdbFile.ts"
 
 const ownerOnly = 0o600
 
-/** Under its name once it is whole and durable; returns when that is so too. */
+/** Writes and syncs a temporary file, then renames it. Returns when the rename is durable too. */
 export function replace(path: string, content: Uint8Array): void {
   const unfinished = `${path}.unfinished`
   const file = openSync(unfinished, "w", ownerOnly)

@@ -1,9 +1,9 @@
 /**
  * Refuses a data directory on a file system that cannot make a commit durable (SPEC §17).
  *
- * Everything that may be asked without trusting the answer: the type and options of the mount, and
- * whether a file and a directory can be written and synced at all. What must never happen: a node that
- * starts although a sync has failed. Stands between the lock and the environments.
+ * The guard checks the type and options of each mount, and whether a file and a directory can be written and
+ * synced at all. A node never starts after a failed sync. The guard runs after the lock is taken and before
+ * the environments are opened.
  * Proof: `test/layers/storage/FileSystemGuard.test.ts`, `test/e2e/StartUpGuards.test.ts`.
  */
 import { closeSync, fsyncSync, openSync, rmSync, statfsSync, writeSync } from "node:fs"
@@ -17,7 +17,7 @@ import { FreeSpace } from "../../services/storage/FreeSpace.ts"
 import * as DataDisks from "./DataDisks.ts"
 import * as LmdbFile from "./LmdbFile.ts"
 
-/** The directory it was given, if it passes. After `FreeSpace`, because it writes. */
+/** Provides the same `DataDirectory` if it passes. Depends on `FreeSpace`, because the probe writes. */
 export const layer: Layer.Layer<DataDirectory, FileSystemNotDurable, DataDirectory | FreeSpace> =
   Layer.effect(
     DataDirectory,
@@ -42,7 +42,7 @@ const checkMount = Effect.fnUntraced(function* (directory: string) {
   }
 })
 
-/** Left by an opening that was killed in the middle; the next one writes over it. */
+/** A process that is killed during the probe leaves this file behind. The next start overwrites it. */
 const probeName = "PROBE"
 
 const probe = Effect.fnUntraced(function* (directory: string) {

@@ -1,12 +1,13 @@
 /**
- * Free space as the file system tells it (SPEC §8).
+ * Reads the free space from the file system (SPEC §8).
  *
- * Read on this thread: `statfs` of a local file system reads a counter. Requests that arrive together
- * share a reading; it is gone at the end of the turn, when something that was promised is given back, and
- * for each commit, so that it needs no reserve for what happened since. Only where there is far more room
- * than anybody could use up meanwhile is it kept for some milliseconds. `log` and `state` may be mount points
- * of their own; the smallest counts. What must never happen: a write let in that the file system's own answer
- * would keep out. Proof: `test/layers/storage/FreeSpace.test.ts`.
+ * The read is synchronous, because `statfs` on a local file system only reads a counter. Requests that arrive
+ * together share one reading. It is discarded at the end of the turn, when a reservation is released, and
+ * before each commit, so it needs no margin for later writes. It is kept for a few milliseconds only if far
+ * more space is free than could be used in that time.
+ *
+ * `log` and `state` may be separate mount points; the fullest disk counts. A write is never admitted if a
+ * fresh reading would refuse it. Proof: `test/layers/storage/FreeSpace.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -20,7 +21,7 @@ import { FreeSpace } from "../../services/storage/FreeSpace.ts"
 import * as DataDisks from "./DataDisks.ts"
 import * as FreeSpaceUnit from "./FreeSpaceUnit.ts"
 
-/** Fails with `DiskFullFailure` if an opening, which writes, has no room to. */
+/** Fails with `DiskFullFailure` if there is no room for the writes that opening the node makes. */
 export const layer: Layer.Layer<FreeSpace, DiskFullFailure, DataDirectory | NodeConfig> =
   Layer.effect(
     FreeSpace,
@@ -33,47 +34,47 @@ export const layer: Layer.Layer<FreeSpace, DiskFullFailure, DataDirectory | Node
     })
   )
 
-/** How free space is read. */
+/** A cached reading of the free space. */
 export interface Reading {
-  /** As of the call, or of an earlier one that still holds. */
+  /** Returns the free bytes, from the cache if it is still valid. */
   readonly freeBytes: () => number
-  /** Something has been written since. */
+  /** Signals that data was written. Discards the cached value unless there is ample space. */
   readonly outdate: () => void
   readonly forget: () => void
 }
 
-/** Above the mark for users' requests; nobody writes that much to a disk in the time. */
+/** With this much space above the users' mark, a reading is kept: no disk fills that fast. */
 const ample = { bytes: 4 * 1024 * Limits.mebibyte, keptMillis: 20 }
 
-/** What is read once is the answer until the turn of the event loop is over, or for the time above. */
+/** Caches `read` until the end of the event loop's turn, or for `ample.keptMillis` if space is ample. */
 export function readingOfTurn(
   read: () => number,
   { freeBytesMin }: { readonly freeBytesMin: number } = { freeBytesMin: Number.POSITIVE_INFINITY }
 ): Reading {
-  let known: number | undefined
+  let cachedBytes: number | undefined
   let keptUntil = 0
   const forget = () => {
-    known = undefined
+    cachedBytes = undefined
   }
   const outdate = () => {
     if (performance.now() >= keptUntil) forget()
   }
   const freeBytes = () => {
     if (keptUntil > 0) outdate()
-    if (known !== undefined) return known
-    known = read()
-    const isAmple = known >= freeBytesMin + ample.bytes
+    if (cachedBytes !== undefined) return cachedBytes
+    cachedBytes = read()
+    const isAmple = cachedBytes >= freeBytesMin + ample.bytes
     keptUntil = isAmple ? performance.now() + ample.keptMillis : 0
     if (!isAmple) setImmediate(forget)
-    return known
+    return cachedBytes
   }
   return { freeBytes, outdate, forget }
 }
 
-/** The service over a way to read free space; for its twin as well. */
+/** Builds the service from a {@link Reading}. The memory twin uses this too. */
 export const make = Effect.fnUntraced(function* ({ forget, freeBytes, outdate }: Reading) {
   const budget = new SpaceBudget(yield* NodeConfig, freeBytes, yield* OwnName)
-  const anew = <A>(read: () => A): A => {
+  const withFreshReading = <A>(read: () => A): A => {
     outdate()
     return read()
   }
@@ -86,8 +87,8 @@ export const make = Effect.fnUntraced(function* ({ forget, freeBytes, outdate }:
     },
     reserve: (requestBytes, recordedBytes) => budget.reserve(requestBytes, recordedBytes),
     release: (requestBytes, recordedBytes) =>
-      anew(() => budget.release(requestBytes, recordedBytes)),
-    refusal: () => anew(() => budget.refusal()),
-    shortage: (commitBytes) => anew(() => budget.shortage(commitBytes))
+      withFreshReading(() => budget.release(requestBytes, recordedBytes)),
+    refusal: () => withFreshReading(() => budget.refusal()),
+    shortage: (commitBytes) => withFreshReading(() => budget.shortage(commitBytes))
   })
 })

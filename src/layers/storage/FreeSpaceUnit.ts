@@ -1,16 +1,16 @@
 /**
- * How many bytes are free on one disk: the one place that knows in which unit a file system counts.
+ * Computes the free bytes on one disk. This is the only module that knows the file system's block unit.
  *
- * It counts in `frsize`. `bsize` is how much it likes to be given at a time: the same on a local disk,
- * up to 256 times as much on virtiofs and other FUSE mounts. Node.js 22 tells only `bsize`, so there the
- * unit is asked of `stat`, once. What must never happen: an answer better than the file system's own.
+ * File systems count blocks in `frsize`. `bsize` is the preferred I/O size: equal on a local disk, but up to
+ * 256 times larger on virtiofs and other FUSE mounts. Node.js 22 reports only `bsize`, so there the `stat`
+ * command is run once to get the unit. The result never exceeds what the file system has free.
  * Proof: `test/layers/storage/FreeSpaceUnit.test.ts`.
  */
 import { spawnSync } from "node:child_process"
 import { statfsSync } from "node:fs"
 import * as Result from "effect/Result"
 
-/** What is used here of an answer of `statfs`. */
+/** The fields of a `statfs` result that this module uses. */
 export interface Counted {
   /** Blocks that a process without privileges may still write. */
   readonly bavail: number
@@ -19,17 +19,17 @@ export interface Counted {
   readonly frsize?: number
 }
 
-/** Whom to ask; both may throw. */
+/** The system calls, replaceable in tests. Both may throw. */
 export interface Sources {
   readonly statfs: (path: string) => Counted
-  /** `undefined` if nobody says. */
+  /** Returns the block unit, or `undefined` if it cannot be determined. */
   readonly unitOf: (path: string) => number | undefined
 }
 
-/** Where nobody tells the unit: that of nearly every disk. */
+/** The fallback unit, which nearly every disk uses. */
 const usualUnit = 4096
 
-/** `%S` is the unit of the counts. A `stat` that is none of Linux fails, or prints no number. */
+/** `%S` is the unit of the block counts. On systems other than Linux, `stat` fails or prints no number. */
 const unitByStat = (path: string): number | undefined => {
   const { stdout } = spawnSync("stat", ["-f", "-c", "%S", "--", path], { encoding: "utf8" })
   const unit = Number.parseInt(stdout, 10)
@@ -38,18 +38,18 @@ const unitByStat = (path: string): number | undefined => {
 
 const system: Sources = { statfs: (path) => statfsSync(path), unitOf: unitByStat }
 
-/** Reads the free bytes under a path. A file system that does not answer is taken for full. */
+/** Returns a function that reads the free bytes under a path. If `statfs` fails, the disk counts as full. */
 export const reader = (path: string, sources: Partial<Sources> = {}): (() => number) => {
   const { statfs, unitOf } = { ...system, ...sources }
-  let asked: number | undefined
+  let cachedUnit: number | undefined
   const unitIn = ({ bsize, frsize }: Counted): number => {
     if (frsize !== undefined) return frsize
-    asked ??= unitOf(path) ?? Math.min(bsize, usualUnit)
-    return asked
+    cachedUnit ??= unitOf(path) ?? Math.min(bsize, usualUnit)
+    return cachedUnit
   }
   const read = () => {
-    const counted = statfs(path)
-    return counted.bavail * unitIn(counted)
+    const stats = statfs(path)
+    return stats.bavail * unitIn(stats)
   }
   return () => Result.getOrElse(Result.try(read), () => 0)
 }

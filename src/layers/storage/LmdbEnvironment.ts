@@ -1,9 +1,9 @@
 /**
- * How this project opens and closes an LMDB environment (SPEC §8).
+ * Opens and closes an LMDB environment (SPEC §8).
  *
- * Why it exists: every option below was measured or read in lmdb-js, and both environments must
- * have the same ones. What must never happen here: a value cache (`cache`), memory of somebody else in
- * a page (`noMemInit`), a key or value encoding of lmdb-js's own.
+ * Both environments must use the same options, each of which was measured or checked in the lmdb-js source.
+ * Never enable the value cache (`cache`), uninitialized pages that could leak process memory (`noMemInit`),
+ * or one of the key or value encodings of lmdb-js.
  * Proof: `test/layers/storage/LmdbEnvironment.test.ts`, and the contract suites of the stores.
  */
 import { existsSync } from "node:fs"
@@ -26,12 +26,12 @@ export interface Options<Name extends string> {
   /** The data directory. */
   readonly directory: string
   readonly environment: "log" | "state"
-  /** Of the state: the environment is `state/<generation>`; that of the log is `log`. */
+  /** The state's generation. Its environment is `state/<generation>`; the log's is `log`. */
   readonly generation?: StateGeneration | undefined
-  /** May it be made, if there is none? */
+  /** Whether the environment may be created if it does not exist. Defaults to true. */
   readonly isMade?: (() => boolean) | undefined
   readonly tables: ReadonlyArray<Name>
-  /** Address space reserved at first, not disk space; lmdb-js maps again when it is full. */
+  /** The initial address space, not disk space. lmdb-js enlarges the map when it is full. */
   readonly mapSizeBytes: number
 }
 
@@ -40,13 +40,13 @@ export interface LmdbEnvironment<Name extends string> {
   readonly tables: Readonly<Record<Name, TableDatabase>>
 }
 
-/** Released by waiting for the writes under way, flushing them and closing. */
+/** Opens an environment. Releasing it waits for pending writes, flushes them and closes it. */
 export const acquire = <Name extends string>(
   options: Options<Name>
 ): Effect.Effect<LmdbEnvironment<Name>, DataDirectoryFailure, Scope.Scope> =>
   Effect.acquireRelease(
     Effect.tryPromise({
-      try: () => openWhole(options),
+      try: () => openOrCreate(options),
       catch: (cause) =>
         new DataDirectoryFailure({
           directory: options.directory,
@@ -54,10 +54,10 @@ export const acquire = <Name extends string>(
           cause
         })
     }),
-    ({ root }) => closed(options.environment, root)
+    ({ root }) => flushAndClose(options.environment, root)
   )
 
-const closed = (environment: string, root: RootDatabase<Uint8Array, Uint8Array>) =>
+const flushAndClose = (environment: string, root: RootDatabase<Uint8Array, Uint8Array>) =>
   sync(root).pipe(
     Effect.catch((cause) =>
       Effect.logError(`the ${environment} could not be flushed at close`, cause)
@@ -65,13 +65,13 @@ const closed = (environment: string, root: RootDatabase<Uint8Array, Uint8Array>)
     Effect.andThen(Effect.promise(() => root.close()))
   )
 
-/** An environment that is open, whose file may come to be that of another one. */
+/** An open environment whose file can replace the file of another environment. */
 export interface Successor<Name extends string> extends LmdbEnvironment<Name> {
-  /** Its file takes the place of the one at the path of these options; it has been synced. */
+  /** Renames this file over the file of the original environment. Sync it first. */
   readonly succeed: () => void
 }
 
-/** An empty environment beside the file of the one that is open; released like that. */
+/** Creates an empty environment next to the open environment's file. Released like {@link acquire}. */
 export const acquireSuccessor = <Name extends string>(
   options: Options<Name>
 ): Effect.Effect<Successor<Name>, unknown, Scope.Scope> =>
@@ -85,12 +85,12 @@ export const acquireSuccessor = <Name extends string>(
       },
       catch: (cause) => cause
     }),
-    ({ root }) => closed(options.environment, root)
+    ({ root }) => flushAndClose(options.environment, root)
   )
 
 /**
- * Returns when every commit before the call is on disk. Not lmdb-js's `flushed`: that waits for the
- * flush of queued puts and knows nothing of synchronous transactions.
+ * Returns when every earlier commit is on disk. The `flushed` promise of lmdb-js is not enough: it waits for
+ * queued puts, and ignores synchronous transactions.
  */
 export const sync = (root: RootDatabase<Uint8Array, Uint8Array>): Effect.Effect<void, unknown> =>
   Effect.callback((resume) => {
@@ -105,7 +105,7 @@ export const sync = (root: RootDatabase<Uint8Array, Uint8Array>): Effect.Effect<
     }
   })
 
-/** What is used here of a table's statistics, which are read from the root of its tree. */
+/** The table statistics that this module uses. LMDB reads them from the root of the table's tree. */
 interface Stats {
   readonly entryCount: number
   readonly pageSize: number
@@ -116,14 +116,14 @@ interface Stats {
 
 export const rowCountOf = (table: TableDatabase): number => (table.getStats() as Stats).entryCount
 
-/** What the rows of a table take on disk; pages that are free are not among them. */
+/** Returns the disk space that a table's rows use, excluding free pages. */
 export function treeBytesOf(table: TableDatabase): number {
   const stats = table.getStats() as Stats
   const { overflowPages, pageSize, treeBranchPageCount, treeLeafPageCount } = stats
   return (treeBranchPageCount + treeLeafPageCount + overflowPages) * pageSize
 }
 
-/** The directory of an environment. */
+/** Returns the directory of an environment. */
 export const pathOf = ({
   directory,
   environment,
@@ -133,7 +133,7 @@ export const pathOf = ({
     ? join(directory, environment)
     : join(directory, environment, String(generation))
 
-async function openWhole<Name extends string>(
+async function openOrCreate<Name extends string>(
   options: Options<Name>
 ): Promise<LmdbEnvironment<Name>> {
   const { directory, isMade = () => true } = options
@@ -144,14 +144,14 @@ async function openWhole<Name extends string>(
   if (existsSync(path)) LmdbFile.removeUnfinished(path)
   const environment = openFile(path, options)
   // LMDB flushes its file, not the directory entries that lead to it.
-  for (const named of new Set([path, dirname(path), directory])) LmdbFile.syncDirectory(named)
+  for (const ancestor of new Set([path, dirname(path), directory])) LmdbFile.syncDirectory(ancestor)
   return environment
 }
 
-/** What LMDB says of the file itself: that it is none, or of another version of LMDB's format. */
+/** LMDB's error codes for a file that is not an LMDB file, or has another version of LMDB's format. */
 const damageCodes: ReadonlySet<unknown> = new Set([-30793, -30794])
 
-/** Opens an environment that has a data file; never makes one. */
+/** Opens an environment that has a data file. Never creates the file. */
 function openFile<Name extends string>(
   path: string,
   options: Options<Name>
@@ -178,8 +178,8 @@ function openAt<Name extends string>(
     maxDbs: options.tables.length,
     mapSize: options.mapSizeBytes,
     pageSize: Limits.lmdbPageBytes,
-    // A commit that is told is durable. With overlapping syncs a failed sync leaves the commit visible,
-    // takes later ones, and lets whoever waits for a flush wait for ever.
+    // A commit must be durable when it is reported. With overlapping syncs, a failed sync leaves the commit
+    // visible, accepts later commits, and makes a flush wait forever.
     overlappingSync: false,
     ...tableOptions
   })

@@ -1,29 +1,29 @@
 /**
- * How lmdb-js reports a failed commit, and what must be done lest the report end the process.
+ * Handles the ways in which lmdb-js reports a failed commit.
  *
- * What must never happen here: a rejection that nobody looks at. It would end the process before the
- * node can say what failed. Proof: `test/layers/storage/LmdbFailure.test.ts`, with a disk that refuses, and
- * `test/e2e/SyncFailure.test.ts`, with one that fails a sync.
+ * Every rejection must be handled. An unhandled rejection would end the process before the node can report
+ * what failed. Proof: `test/layers/storage/LmdbFailure.test.ts` (a disk that refuses writes), and
+ * `test/e2e/SyncFailure.test.ts` (a disk that fails a sync).
  */
 import type { Database, RootDatabase } from "lmdb"
 
 /**
- * What the operator needs to know. lmdb-js rejects every write of a failed commit with a generic error
- * whose `commitError` is a promise that rejects too, about now, with LMDB's own.
+ * Returns the underlying cause of a failed write. lmdb-js rejects every write of a failed commit with a
+ * generic error. Its `commitError` is a promise that rejects with LMDB's own error at about the same time.
  */
 export async function causeOf(error: unknown): Promise<unknown> {
   if (!(error instanceof Error && "commitError" in error)) return error
-  const own = Promise.resolve(error.commitError).then(
+  const lmdbError = Promise.resolve(error.commitError).then(
     () => error,
     (cause: unknown) => cause
   )
-  const patience = new Promise<unknown>((resolve) => setImmediate(resolve, error))
-  return Promise.race([own, patience])
+  const fallback = new Promise<unknown>((resolve) => setImmediate(resolve, error))
+  return Promise.race([lmdbError, fallback])
 }
 
 /**
- * Call it after the writes of a turn have been issued. At the end of the turn lmdb-js may make one
- * more promise of the commit, which no write returns; only `committed` leads to it.
+ * Handles a hidden rejection; call it after issuing the writes of a turn. At the end of the turn, lmdb-js may
+ * create one more promise for the commit. No write returns it, and only `committed` exposes it.
  */
 export function observeLater(table: Database<Uint8Array, Uint8Array>): void {
   setImmediate(() => {
@@ -31,18 +31,18 @@ export function observeLater(table: Database<Uint8Array, Uint8Array>): void {
   })
 }
 
-/** What is used here of the environment inside lmdb-js. */
+/** The part of the native environment inside lmdb-js that this module uses. */
 interface NativeEnvironment {
   readonly startWriting: (address: number, callback: (status: number) => unknown) => unknown
 }
 
-/** Flushed, committed, and "run the callbacks of the transaction"; any other status is an error code. */
+/** Statuses 0 to 2 mean flushed, committed and "run the transaction's callbacks". Others are error codes. */
 const statusMax = 2
 
 /**
- * lmdb-js prints the error of a failed commit, with its stack, right before it rejects with the same
- * error. The node says it once, in one sentence. Depends on the inside of lmdb-js: were that to change,
- * the error would be printed twice again, and nothing else.
+ * Stops lmdb-js from printing a failed commit's error and stack just before it rejects with the same error.
+ * The node reports the error once, in one sentence. This depends on lmdb-js internals. If they change, the
+ * only consequence is that the error is printed twice.
  */
 export function sayOnce(root: RootDatabase<Uint8Array, Uint8Array>): void {
   const { env } = root as unknown as { readonly env?: Partial<NativeEnvironment> }
@@ -56,7 +56,7 @@ export function sayOnce(root: RootDatabase<Uint8Array, Uint8Array>): void {
   Reflect.defineProperty(env, "startWriting", { value: startWriting })
 }
 
-/** For the length of one synchronous call. */
+/** Silences `console.error` for the duration of one synchronous call. */
 function withoutConsole<A>(body: () => A): A {
   const { error } = console
   console.error = ignore

@@ -1,9 +1,9 @@
 /**
- * How the files of an LMDB environment come to be, on disk and by name (SPEC §8, §17).
+ * Creates and replaces the files of an LMDB environment in a crash-safe way (SPEC §8, §17).
  *
- * Why it exists: LMDB writes the first pages of its file before it syncs them, and makes a new file
- * where none is. What must never happen here: an environment under its own name that is not wholly on
- * disk, one that is taken for new because its file is gone.
+ * LMDB writes the first pages of its file before it syncs them, and creates a new file if there is none.
+ * So an environment gets its final name only once it is completely on disk, and an environment whose file is
+ * missing is never mistaken for a new one.
  * Proof: `test/layers/storage/LmdbEnvironment.test.ts`, and images of power losses in `test/e2e/`.
  */
 import {
@@ -21,8 +21,8 @@ import * as DataDisks from "./DataDisks.ts"
 import * as OwnerOnly from "./OwnerOnly.ts"
 
 /**
- * Makes an environment at `path` if there is nothing: under another name, which a power loss may leave
- * behind, and whole once it has its own. `make` closes what it has opened.
+ * Creates an environment at `path` if none exists. It is built under a temporary name, which a power loss may
+ * leave behind, and renamed when it is complete. `make` must close what it opens.
  */
 export async function ensure(path: string, make: (path: string) => Promise<void>): Promise<void> {
   if (existsSync(path)) {
@@ -31,14 +31,14 @@ export async function ensure(path: string, make: (path: string) => Promise<void>
   }
   makeParent(dirname(path))
   const unfinished = `${path}${unfinishedSuffix}`
-  await makeAnew(unfinished, make)
+  await makeFresh(unfinished, make)
   renameSync(unfinished, path)
   syncDirectory(dirname(path))
 }
 
 const unfinishedSuffix = ".unfinished"
 
-async function makeAnew(path: string, make: (path: string) => Promise<void>): Promise<void> {
+async function makeFresh(path: string, make: (path: string) => Promise<void>): Promise<void> {
   makeEmpty(path)
   await make(path)
   syncDirectory(path)
@@ -51,18 +51,18 @@ function makeEmpty(path: string): void {
   OwnerOnly.makeFile(lockFileOf(path))
 }
 
-/** In place of a mount point no other directory can be put, so the file alone is renamed. */
+/** Creates the environment on a mount point. The directory cannot be replaced, so only the file is moved. */
 async function makeOnDisk(path: string, make: (path: string) => Promise<void>): Promise<void> {
   const unfinished = join(path, `new${unfinishedSuffix}`)
-  await makeAnew(unfinished, make)
+  await makeFresh(unfinished, make)
   renameSync(dataFileOf(unfinished), dataFileOf(path))
   syncDirectory(path)
   rmSync(unfinished, { recursive: true })
 }
 
 /**
- * Where the file is made that is to take the place of the one in this environment, which is in use: within
- * it, because it may be a mount point. Empty, whatever an earlier attempt has left.
+ * Creates an empty directory for the file that will replace this environment's file, and discards any earlier
+ * attempt. The directory is inside the environment, because the environment may be a mount point.
  */
 export function makeSuccessor(path: string): string {
   const unfinished = join(path, `successor${unfinishedSuffix}`)
@@ -71,8 +71,8 @@ export function makeSuccessor(path: string): string {
 }
 
 /**
- * From here on it is the file of the environment, also for who has it open there already. What is in it has
- * been synced. All in one turn: nobody finds one file by its name and another by a handle.
+ * Makes the successor's synced file the file of the environment. Open handles to the successor stay valid.
+ * This is synchronous, so no code sees one file by name and another through a handle.
  */
 export function succeed(successor: string, path: string): void {
   renameSync(dataFileOf(successor), dataFileOf(path))
@@ -81,14 +81,14 @@ export function succeed(successor: string, path: string): void {
   rmSync(successor, { recursive: true })
 }
 
-/** What a crash has left in an environment of a file that was being made. */
+/** Removes the unfinished files that a crash left in an environment. */
 export function removeUnfinished(path: string): void {
   for (const name of readdirSync(path)) {
     if (name.endsWith(unfinishedSuffix)) rmSync(join(path, name), { recursive: true })
   }
 }
 
-/** A disk of its own, on which nothing has been made. Any other empty directory has lost its file. */
+/** Returns whether `path` is a separate, unused disk. Any other empty directory has lost its data file. */
 const isEmptyDisk = (path: string): boolean =>
   readdirSync(path).every((name) => name === "lost+found" || name.endsWith(unfinishedSuffix)) &&
   DataDisks.isApart(path)
@@ -101,10 +101,10 @@ function makeParent(path: string): void {
 
 export const dataFileOf = (path: string): string => join(path, "data.mdb")
 
-/** LMDB's own, of who reads and writes; made at an opening where it is missing. */
+/** LMDB's table of readers and writers. It is created on opening if it is missing. */
 export const lockFileOf = (path: string): string => join(path, "lock.mdb")
 
-/** Throws if LMDB would make a new file in this environment, which had one. */
+/** Throws if the data file is missing or empty, because LMDB would silently create a new one. */
 export function requireNotEmpty(path: string): void {
   const file = dataFileOf(path)
   const size = statSync(file, { throwIfNoEntry: false })?.size
@@ -112,7 +112,7 @@ export function requireNotEmpty(path: string): void {
   throw damaged(file, size === undefined ? "missing; is its disk mounted?" : "empty")
 }
 
-/** What is said of a data file that cannot be used as it is. */
+/** Builds the error for a data file that cannot be used. */
 export const damaged = (file: string, reason: string): Error =>
   new Error(`${file} is damaged (${reason}); restore the data directory from a backup`)
 

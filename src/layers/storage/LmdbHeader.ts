@@ -1,15 +1,15 @@
 /**
- * Looks at the page size that an LMDB file tells, before LMDB does.
+ * Validates the page size in the header of an LMDB file before LMDB opens it.
  *
- * Why it exists: LMDB refuses a header that is damaged, except for this one number, by which it divides:
- * by nothing (SIGFPE), or it says that there is no memory. What must never happen here: a file refused
- * that LMDB would open. Whether the records in it are whole is for their checksums to say.
+ * LMDB refuses a damaged header, but does not check the page size. A bad size makes it divide by zero
+ * (SIGFPE) or report that it is out of memory. This check never refuses a file that LMDB would open. Damage
+ * to the records is left to their checksums.
  * Proof: `test/layers/storage/LmdbHeader.test.ts`.
  */
 import { closeSync, openSync, readSync } from "node:fs"
 import * as LmdbFile from "./LmdbFile.ts"
 
-/** The start of a page, then LMDB's meta record, which ends with the number of its transaction. */
+/** A page header followed by LMDB's meta record, which ends with its transaction id. */
 const headerBytes = 160
 const pageBytesAt = 48
 const transactionAt = 152
@@ -17,7 +17,7 @@ const transactionAt = 152
 const pageBytesMin = 256
 const pageBytesMax = 65536
 
-/** Throws if this file tells no page size. One that has no whole header LMDB refuses by itself. */
+/** Throws if the file has an invalid page size. LMDB itself refuses a file with a truncated header. */
 export function check(path: string): void {
   const descriptor = openSync(path, "r")
   try {
@@ -42,11 +42,11 @@ function problemOf(descriptor: number): string | undefined {
 const isPageSize = (bytes: number): boolean =>
   (bytes & (bytes - 1)) === 0 && bytes >= pageBytesMin && bytes <= pageBytesMax
 
-/** LMDB goes by the newer of its two meta records. */
+/** LMDB uses the newer of its two meta records. */
 const isNewer = (second: Buffer, first: Buffer): boolean =>
   second.readBigUInt64LE(transactionAt) > first.readBigUInt64LE(transactionAt)
 
-/** `undefined` where the file ends before. */
+/** Returns `undefined` if the file ends before the header does. */
 function headerAt(descriptor: number, position: number): Buffer | undefined {
   const header = Buffer.alloc(headerBytes)
   return readSync(descriptor, header, 0, headerBytes, position) < headerBytes ? undefined : header

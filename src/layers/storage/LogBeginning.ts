@@ -1,10 +1,9 @@
 /**
- * How a log comes to begin later: it forgets a prefix, or a snapshot takes the place of one (SPEC §8,
- * §16).
+ * Moves the start of the log, by compacting a prefix or by installing a snapshot (SPEC §8, §16).
  *
- * Where a log begins is one record, the snapshot pointer; what lies below it is no entry any more,
- * whether it is removed yet or not. What must never happen here: a pointer that goes back; an entry
- * above a snapshot that does not follow it; a commit whose size depends on the length of the log.
+ * One record, the snapshot pointer, defines where the log begins. Entries up to the pointer are obsolete,
+ * whether or not they have been removed yet. The pointer never moves back. Entries above a snapshot are kept
+ * only if they follow from it. The size of a commit never depends on the length of the log.
  * Proof: `test/contracts/LogInstallation.ts`, `test/layers/engine/SnapshotCrash.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -21,11 +20,11 @@ import * as Position from "../../domain/raft/Position.ts"
 import type { Compaction, Installation } from "../../services/storage/RaftLogStore.ts"
 import type { LogChanges } from "./LogEnvironment.ts"
 
-/** Where the log begins and ends: it moves with a write that has returned. */
+/** The bounds of the log. They move after a write has returned, except in a compaction. */
 export class Cursor {
   pointer: SnapshotPointer
   last: LogIndex
-  /** Of the entries, about. */
+  /** The approximate size of the entries. */
   bytes: number
 
   constructor(pointer: SnapshotPointer, last: LogIndex, bytes: number) {
@@ -38,7 +37,7 @@ export class Cursor {
     return this.last - this.pointer.index
   }
 
-  /** Some of the entries go, of a size like the others. */
+  /** Reduces `bytes` for `count` removed entries, assuming that they have the average size. */
   forget(count: number): void {
     this.bytes -= this.count === 0 ? 0 : (this.bytes * count) / this.count
   }
@@ -48,7 +47,7 @@ export class Cursor {
   }
 }
 
-/** What is used here of the log. */
+/** The parts of the log that this module uses. */
 export interface Parts {
   readonly groupId: GroupId
   readonly cursor: Cursor
@@ -58,7 +57,7 @@ export interface Parts {
   readonly hardState: () => HardState
 }
 
-/** Entries removed in one commit, and their bytes, about: a long prefix would make a long transaction. */
+/** Limits on the entries removed in one commit, so that a long prefix does not make a long transaction. */
 const removedCountMax = 256
 const removedBytesMax = 8 * Limits.mebibyte
 
@@ -70,7 +69,7 @@ interface Range {
 
 type Records = LogChanges["records"]
 
-/** A commit without entries. */
+/** Describes a commit that appends no entries. */
 export const changesOf = (
   operation: string,
   remove: Range | undefined,
@@ -89,8 +88,8 @@ const pointerRecord = (groupId: GroupId, pointer: SnapshotPointer): Records[numb
 })
 
 export const make = (parts: Parts) => {
-  // A compaction is one commit after the other; the pointer of an installation must not come between
-  // the making of such a commit and its end.
+  // A compaction is a series of commits. An installation must not move the pointer between building such a
+  // commit and finishing it.
   const exclusively = Semaphore.makeUnsafe(1).withPermits(1)
   return {
     compact: makeCompact(parts, exclusively),
@@ -102,8 +101,8 @@ export const make = (parts: Parts) => {
 type Exclusively = <A, E>(effect: Effect.Effect<A, E>) => Effect.Effect<A, E>
 
 /**
- * The cursor moves before the entries go: whoever reads meanwhile is told that they are compacted, and
- * does not miss them.
+ * The cursor moves before the entries are removed, so a concurrent reader sees them as compacted instead of
+ * missing.
  */
 const makeCompact = ({ commit, cursor, groupId, term }: Parts, exclusively: Exclusively) => {
   let isCompacting = false
@@ -112,19 +111,22 @@ const makeCompact = ({ commit, cursor, groupId, term }: Parts, exclusively: Excl
       const from = cursor.first
       if (from > end) return Effect.void
       const through = Position.smaller(Position.plus(from, removedAtOnce(cursor) - 1), end)
-      const known = term(through)
-      invariant(known !== undefined, "what is compacted is in the log")
+      const lastTerm = term(through)
+      invariant(lastTerm !== undefined, "compacted entries are in the log")
       const { generation } = cursor.pointer
-      const crossed = cutover <= through ? cutover : Position.noIndex
-      invariant(crossed >= cursor.pointer.cutover, "a log does not forget that it was cut over")
+      const pointerCutover = cutover <= through ? cutover : Position.noIndex
+      invariant(
+        pointerCutover >= cursor.pointer.cutover,
+        "a log does not forget that it was cut over"
+      )
       cursor.forget(through - from + 1)
-      cursor.pointer = { index: through, term: known, cutover: crossed, generation }
+      cursor.pointer = { index: through, term: lastTerm, cutover: pointerCutover, generation }
       const remove = { from, until: Position.after(through) }
       return commit(changesOf("compact", remove, [pointerRecord(groupId, cursor.pointer)]))
     })
   return Effect.fnUntraced(function* (compaction: Compaction) {
     invariant(!isCompacting, "one compaction at a time")
-    invariant(compaction.through <= cursor.last, "what is compacted is in the log")
+    invariant(compaction.through <= cursor.last, "compacted entries are in the log")
     isCompacting = true
     yield* Effect.whileLoop({
       while: () => cursor.first <= compaction.through,
@@ -140,7 +142,7 @@ const makeCompact = ({ commit, cursor, groupId, term }: Parts, exclusively: Excl
   })
 }
 
-/** Of a log of so many bytes and entries. */
+/** Returns how many entries one commit may remove from a log of this size. */
 export const removedAtOnce = ({ bytes, count }: Pick<Cursor, "bytes" | "count">): number =>
   Math.max(1, Math.min(removedCountMax, Math.floor((removedBytesMax * count) / Math.max(1, bytes))))
 
@@ -149,7 +151,7 @@ const makeReplaceState =
   ({ commit, cursor, groupId }: Parts, exclusively: Exclusively) =>
   (generation: StateGeneration) =>
     Effect.suspend(() => {
-      invariant(generation > cursor.pointer.generation, "a state that is copied is one of its own")
+      invariant(generation > cursor.pointer.generation, "a copied state has a later generation")
       const pointer = { ...cursor.pointer, generation }
       const changes = changesOf("replace the state", undefined, [pointerRecord(groupId, pointer)])
       return Effect.map(commit(changes), () => {
@@ -158,9 +160,11 @@ const makeReplaceState =
     }).pipe(exclusively, Effect.uninterruptible)
 
 /**
- * First what contradicts the snapshot goes, from the end, as if a leader had overwritten it; a crash
- * leaves the old log and state, less entries that were never committed. Then the one commit that
- * counts. Then what lies below, which is no entry any more.
+ * Installs a snapshot in three steps:
+ * 1. Removes the entries that conflict with it, from the end, as if a leader had overwritten them. A crash
+ *    here leaves the old log and state, minus entries that were never committed.
+ * 2. Writes the pointer. This one commit decides the installation.
+ * 3. Removes the obsolete entries up to the pointer.
  */
 const makeInstall = (
   { commit, cursor, groupId, hardState, term }: Parts,
@@ -180,16 +184,16 @@ const makeInstall = (
       step: () => {}
     })
 
-  const point = ({ hardState: given, ...pointer }: Installation) =>
+  const writePointer = ({ hardState: newHardState, ...pointer }: Installation) =>
     Effect.suspend(() => {
       const { index } = pointer
-      const known = given ?? hardState()
-      // The Ready may bring entries above the snapshot: they, and that they are committed, come next.
-      const held = Position.smaller(known.commit, cursor.last)
-      const raised = { ...known, commit: Position.larger(held, index) }
+      const current = newHardState ?? hardState()
+      // The Ready may hold entries above the snapshot. They and their commit index are written afterwards.
+      const storedCommit = Position.smaller(current.commit, cursor.last)
+      const nextHardState = { ...current, commit: Position.larger(storedCommit, index) }
       const records: Records = [
         pointerRecord(groupId, pointer),
-        { name: "hardState", record: HardStateRecord.encode(groupId, raised) }
+        { name: "hardState", record: HardStateRecord.encode(groupId, nextHardState) }
       ]
       return Effect.map(commit(changesOf("install", undefined, records)), () => {
         cursor.forget(Math.min(cursor.last, index) - cursor.pointer.index)
@@ -203,31 +207,31 @@ const makeInstall = (
       const { cutover, generation, index } = installation
       const before = cursor.pointer
       invariant(index >= before.index, "a snapshot is not older than the log's beginning")
-      invariant(generation > before.generation, "a snapshot is a state of its own")
+      invariant(generation > before.generation, "a snapshot's state has a later generation")
       invariant(before.cutover === 0 || before.cutover === cutover, "a cutover is not moved")
       const first = cursor.first
       const end = cursor.last
-      const atOnce = removedAtOnce(cursor)
-      const isContradicted = index <= end && term(index) !== installation.term
+      const batchSize = removedAtOnce(cursor)
+      const hasConflict = index <= end && term(index) !== installation.term
       invariant(
-        !isContradicted || hardState().commit < index,
-        "what contradicts a snapshot was never committed"
+        !hasConflict || hardState().commit < index,
+        "an entry that conflicts with a snapshot was never committed"
       )
       const until = Position.after(Position.smaller(index, end))
-      return (isContradicted ? truncate(Position.after(index)) : Effect.void).pipe(
-        Effect.andThen(point(installation)),
-        Effect.andThen(removeBelow(commit, { from: first, until }, atOnce))
+      return (hasConflict ? truncate(Position.after(index)) : Effect.void).pipe(
+        Effect.andThen(writePointer(installation)),
+        Effect.andThen(removeBelow(commit, { from: first, until }, batchSize))
       )
     }).pipe(exclusively, Effect.uninterruptible)
 }
 
-/** Removes what is no entry any more; also at an opening after a crash that came between. */
-export const removeBelow = (commit: Parts["commit"], { from, until }: Range, atOnce: number) => {
+/** Removes obsolete entries in batches. Also runs on opening, if a crash interrupted an installation. */
+export const removeBelow = (commit: Parts["commit"], { from, until }: Range, batchSize: number) => {
   let next = from
   return Effect.whileLoop({
     while: () => next < until,
     body: () => {
-      const end = Position.smaller(Position.plus(next, atOnce), until)
+      const end = Position.smaller(Position.plus(next, batchSize), until)
       return Effect.map(commit(changesOf("remove", { from: next, until: end }, [])), () => {
         next = end
       })

@@ -1,11 +1,15 @@
 /**
- * The Raft log store and the local store, over any tables that commit atomically (SPEC §8).
+ * Implements the Raft log store and the local store on any tables that commit atomically (SPEC §8).
  *
- * Why it exists: what must hold of a log on disk (checksums, no gap, one failure is final, the cursor
- * moves with the write) is decided here once, so the LMDB store and its memory twin cannot disagree;
- * a backend only keeps bytes. What must never happen here: an entry answered that its checksum does
- * not vouch for, a damaged or missing one answered as "end of log", a cursor ahead of the disk, a
- * write tried again after one failed.
+ * The rules of a durable log live here, so the LMDB store and its memory twin cannot disagree. A backend only
+ * stores bytes.
+ *
+ * **Invariants**
+ * 1. An entry read from disk is returned only if its checksum is valid.
+ * 2. The log has no gaps. A damaged or missing entry is never reported as the end of the log.
+ * 3. The end of the cursor is never ahead of the disk.
+ * 4. No write is attempted after a write has failed.
+ *
  * Proof: `test/contracts/RaftLogStore.ts` and `test/contracts/LocalStore.ts`, against both backends.
  */
 import * as Context from "effect/Context"
@@ -31,34 +35,34 @@ import type { Cursor } from "./LogBeginning.ts"
 import * as LogBeginning from "./LogBeginning.ts"
 import * as LogReading from "./LogReading.ts"
 
-/** The single records: of table `local` the local one, of table `meta` the others. */
+/** The named records. `local` is in the table `local`, and the others are in the table `meta`. */
 export type RecordName = "formatVersion" | "hardState" | "snapshotPointer" | "writtenAnew" | "local"
 
-/** One commit, all or nothing. */
+/** One atomic commit. */
 export interface LogChanges {
-  /** For the journal and for errors. */
+  /** Names the commit in the journal and in errors. */
   readonly operation: string
   /** Entries of `[from, until)` are removed. Applied before `entries`. */
   readonly remove: { readonly from: LogIndex; readonly until: LogIndex } | undefined
-  /** Ascending, above all others by then; the backend takes ownership of the bytes. */
+  /** Ascending, and above all entries that remain after `remove`. The backend owns the bytes afterwards. */
   readonly entries: ReadonlyArray<{ readonly index: LogIndex; readonly record: Buffer }>
-  /** A backend may store large ones in pieces, which earlier releases do not know. */
+  /** Whether the backend may store large entries in pieces, which earlier releases cannot read. */
   readonly mayCut: boolean
   /** Applied last. */
   readonly records: ReadonlyArray<{ readonly name: RecordName; readonly record: Buffer }>
 }
 
-/** What a backend is: bytes under keys. Reads are synchronous and answer the last commit. */
+/** A backend that stores bytes under keys. Reads are synchronous and see the last commit. */
 export interface LogTables {
   /** The bytes belong to the caller. */
   readonly entry: (index: LogIndex) => Uint8Array | undefined
-  /** The first and the last index and how many entries there are; `undefined` if there is none. */
+  /** Returns the first index, last index and number of the stored entries; `undefined` if there are none. */
   readonly extent: () =>
     | {
         readonly first: LogIndex
         readonly last: LogIndex
         readonly count: number
-        /** What they take, about. */
+        /** The approximate size of the entries. */
         readonly bytes: number
       }
     | undefined
@@ -67,32 +71,32 @@ export interface LogTables {
   /** Issues everything in one synchronous turn; returns when it is durable. */
   readonly commit: (changes: LogChanges) => Effect.Effect<void, unknown>
   /**
-   * Puts a file with the same content, and this record, in the place of the one in use; between two
-   * commits, and `recordOf` is asked then.
+   * Replaces the current file with a copy that also holds the `writtenAnew` record. The copy is made between
+   * two commits, and `recordOf` is called at that point.
    */
   readonly writeAnew: (recordOf: () => Buffer) => Effect.Effect<void, unknown>
 }
 
-/** What opening a log can find. */
+/** The failures of opening a log. */
 export type OpenFailure = FormatVersionUnknown | LogCorrupted | RecordCorrupted | LogWriteFailure
 
 export interface Opening {
-  /** Also opens a log that is in a database by now, for the state beside it. */
+  /** Also opens a log that has been moved to a database, to reach the state that belongs to it. */
   readonly mayBeMoved?: boolean | undefined
 }
 
-/** Checks what is on disk and gives the two services of it. */
+/** Validates the stored log, and returns its `RaftLogStore` and `LocalStore`. */
 export const make = Effect.fnUntraced(function* (
   groupId: GroupId,
   tables: LogTables,
   { mayBeMoved = false }: Opening = {}
 ) {
   const writer = makeWriter(tables)
-  if (yield* refusing(() => isNew(groupId, tables, mayBeMoved))) {
-    yield* writer.commit(formatIs(groupId, "create"))
+  if (yield* catchRefusal(() => isNew(groupId, tables, mayBeMoved))) {
+    yield* writer.commit(formatChange(groupId, "create"))
   }
   yield* removeReplaced(groupId, tables, writer)
-  const { store, write } = yield* refusing(() =>
+  const { store, write } = yield* catchRefusal(() =>
     makeRaftLogStore(groupId, tables, writer, mayBeMoved)
   )
   return Context.make(RaftLogStore, store).pipe(
@@ -105,7 +109,7 @@ interface Writer {
   readonly writeAnew: (recordOf: () => Buffer) => Effect.Effect<void, LogWriteFailure>
 }
 
-/** Uninterruptible commits; the first failure is the answer to every later one. */
+/** Makes writes uninterruptible. After the first failure, every later write fails with the same error. */
 function makeWriter(tables: LogTables): Writer {
   let failure: LogWriteFailure | undefined
   const unlessFailed = (operation: string, write: () => Effect.Effect<void, unknown>) =>
@@ -136,7 +140,7 @@ function isNew(groupId: GroupId, tables: LogTables, mayBeMoved: boolean): boolea
   return false
 }
 
-const formatIs = (groupId: GroupId, operation: string, format?: number): LogChanges =>
+const formatChange = (groupId: GroupId, operation: string, format?: number): LogChanges =>
   LogBeginning.changesOf(operation, undefined, [
     { name: "formatVersion", record: FormatVersion.encode("log", groupId, format) }
   ])
@@ -144,7 +148,7 @@ const formatIs = (groupId: GroupId, operation: string, format?: number): LogChan
 const formatOf = (groupId: GroupId, tables: LogTables, mayBeMoved: boolean): number =>
   Result.getOrThrow(FormatVersion.check("log", groupId, tables.record("formatVersion"), mayBeMoved))
 
-/** The store, and how it writes: beside the log also the local record, of a founding. */
+/** Returns the store and its write function, which a founding uses to add the local record to a commit. */
 function makeRaftLogStore(
   groupId: GroupId,
   tables: LogTables,
@@ -168,23 +172,23 @@ function makeRaftLogStore(
       cursor.first <= from && from <= until && until <= Position.after(cursor.last),
       "entries are read within the log"
     )
-    const found: Array<Entry.Entry> = []
+    const result: Array<Entry.Entry> = []
     let bytes = 0
     for (let index = from; index < until; index = Position.after(index)) {
       const entry = read(index)
       bytes += Entry.bytesOf(entry)
-      if (bytes > bytesMax && found.length > 0) break
-      found.push(entry)
+      if (bytes > bytesMax && result.length > 0) break
+      result.push(entry)
     }
-    return found
+    return result
   }
 
-  const alone = makeAlone()
-  const write: WriteLog = (logWrite, beside = []) =>
+  const exclusively = makeExclusive()
+  const write: WriteLog = (logWrite, extraRecords = []) =>
     Effect.suspend(() => {
-      const { changes: ofLog, last } = changesOf(groupId, logWrite, cursor)
+      const { changes: logChanges, last } = changesOf(groupId, logWrite, cursor)
       const mayCut = format >= Level.pieced
-      const changes = { ...ofLog, mayCut, records: [...ofLog.records, ...beside] }
+      const changes = { ...logChanges, mayCut, records: [...logChanges.records, ...extraRecords] }
       if (changes.entries.length === 0 && changes.records.length === 0) return Effect.void
       const moveCursor = Effect.sync(() => {
         const { remove } = changes
@@ -193,7 +197,7 @@ function makeRaftLogStore(
         cursor.last = last
         recent.written(logWrite.entries)
       })
-      return alone(Effect.andThen(writer.commit(changes), moveCursor))
+      return exclusively(Effect.andThen(writer.commit(changes), moveCursor))
     })
 
   const hardState = () => LogReading.readHardState(groupId, tables)
@@ -210,22 +214,22 @@ function makeRaftLogStore(
     hardState,
     persist: (logWrite) => write(logWrite),
     format: () => format,
-    raiseFormat: (raised) =>
-      Effect.map(commit(formatIs(groupId, "raise the format", raised)), () => {
-        format = raised
+    raiseFormat: (newFormat) =>
+      Effect.map(commit(formatChange(groupId, "raise the format", newFormat)), () => {
+        format = newFormat
       }),
     bytes: () => cursor.bytes,
     snapshotPointer: () => cursor.pointer,
     compact: beginning.compact,
-    install: (installation) => alone(beginning.install(installation)),
+    install: (installation) => exclusively(beginning.install(installation)),
     replaceState: beginning.replaceState,
     ...fileOf(groupId, tables, writer)
   }
   return { store, write }
 }
 
-/** The one write of the one writer. */
-function makeAlone() {
+/** Returns a wrapper that runs a write uninterruptibly, and asserts that no other write is in progress. */
+function makeExclusive() {
   let isPersisting = false
   return <A, E>(write: Effect.Effect<A, E>): Effect.Effect<A, E> =>
     Effect.suspend(() => {
@@ -238,10 +242,10 @@ function makeAlone() {
     })
 }
 
-/** One commit of the log, and of records beside it. */
+/** Writes entries, hard state and any extra records in one commit. */
 type WriteLog = (
   write: LogWrite,
-  beside?: LogChanges["records"]
+  extraRecords?: LogChanges["records"]
 ) => Effect.Effect<void, LogWriteFailure>
 
 function makeLocalStore(
@@ -275,7 +279,7 @@ function makeLocalStore(
   }
 }
 
-/** The file that the log is in. */
+/** Returns the store's operations on the log's file. */
 const fileOf = (
   groupId: GroupId,
   tables: LogTables,
@@ -290,15 +294,18 @@ const fileOf = (
   }
 })
 
-/** A crash may have left entries that a snapshot has taken the place of. */
+/** Removes the entries that an installed snapshot has replaced, in case a crash left them behind. */
 const removeReplaced = (groupId: GroupId, tables: LogTables, { commit }: Writer) =>
   Effect.flatMap(
-    refusing(() => ({ pointer: LogReading.pointerOf(groupId, tables), extent: tables.extent() })),
+    catchRefusal(() => ({
+      pointer: LogReading.pointerOf(groupId, tables),
+      extent: tables.extent()
+    })),
     ({ extent, pointer }) => {
       if (extent === undefined || extent.first > pointer.index) return Effect.void
       const until = Position.after(Position.smaller(pointer.index, extent.last))
-      const atOnce = LogBeginning.removedAtOnce(extent)
-      return LogBeginning.removeBelow(commit, { from: extent.first, until }, atOnce)
+      const batchSize = LogBeginning.removedAtOnce(extent)
+      return LogBeginning.removeBelow(commit, { from: extent.first, until }, batchSize)
     }
   )
 
@@ -338,8 +345,8 @@ function changesOf(
 
 type Refusal = LogCorrupted | RecordCorrupted | FormatVersionUnknown
 
-/** Runs `body`; what it throws typed is a failure, the rest a defect. */
-const refusing = <A>(body: () => A): Effect.Effect<A, Refusal> =>
+/** Runs `body`. A thrown `Refusal` becomes a failure, and any other error becomes a defect. */
+const catchRefusal = <A>(body: () => A): Effect.Effect<A, Refusal> =>
   Effect.suspend(() => {
     try {
       return Effect.succeed(body())

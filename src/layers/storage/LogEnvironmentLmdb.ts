@@ -2,10 +2,10 @@
  * The log environment on LMDB: `entries`, `meta` and `local` in one file, so that entries and hard
  * state share a commit (SPEC §8).
  *
- * Why an environment of its own: in the state's, its random pages would be flushed with every batch
- * of the log. What must never happen here: a commit that returns before it is flushed, a write issued
- * in two turns (it would be two transactions), a value whose buffer somebody changes before the
- * commit (LMDB reads it by pointer, on another thread).
+ * The log has its own environment, because otherwise every log batch would also flush the state's scattered
+ * pages. A commit returns only after it is flushed. All its writes are issued in one turn, because two turns
+ * would be two transactions. A value's buffer must not change before the commit, because LMDB reads it by
+ * pointer on another thread.
  * Proof: `test/layers/storage/LmdbStores.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -26,11 +26,11 @@ import * as StateEnvironmentLmdb from "./StateEnvironmentLmdb.ts"
 
 export interface Options extends LogEnvironment.Opening {
   readonly groupId: GroupId
-  /** Address space reserved for the log, not disk space; lmdb-js maps again when it is full. */
+  /** The address space reserved for the log, not disk space. lmdb-js enlarges the map when it is full. */
   readonly mapSizeBytes: number
-  /** Why a commit of so many bytes must not begin (SPEC §8); nothing is watched if not given. */
+  /** Returns a failure if the disk is too full for a commit (SPEC §8). By default, space is not checked. */
   readonly shortage?: FreeSpace["Service"]["shortage"] | undefined
-  /** What stands between the log and its file. */
+  /** Wraps the tables, to intercept the log's reads and writes. */
   readonly over?: ((tables: LogEnvironment.LogTables) => LogEnvironment.LogTables) | undefined
 }
 
@@ -64,17 +64,17 @@ function logTables(
   const tableOf = (name: LogEnvironment.RecordName) =>
     name === "local" ? file.tables.local : file.tables.meta
 
-  /** Everything in one turn, which makes it one transaction, of one promise or of a few. */
+  /** Issues all writes in one turn, which makes them one transaction. They share one or a few promises. */
   const issue = async (changes: LogEnvironment.LogChanges): Promise<void> => {
     const { entries } = file.tables
-    const removed = changes.remove && LogRowsLmdb.remove(file.tables, changes.remove)
-    const written = LogRowsLmdb.put(file.tables, changes)
+    const removals = changes.remove && LogRowsLmdb.remove(file.tables, changes.remove)
+    const writes = LogRowsLmdb.put(file.tables, changes)
     for (const { name, record } of changes.records) {
-      written.add(tableOf(name).put(recordKeys[name], record))
+      writes.add(tableOf(name).put(recordKeys[name], record))
     }
     observeLater(entries)
-    const [done] = await Promise.all([Promise.all(written), Promise.all(removed ?? [])])
-    invariant(!done.includes(false), "LMDB has done every write of a commit")
+    const [results] = await Promise.all([Promise.all(writes), Promise.all(removals ?? [])])
+    invariant(!results.includes(false), "LMDB has done every write of a commit")
   }
 
   return {
@@ -83,15 +83,15 @@ function logTables(
     record: (name) => tableOf(name).get(recordKeys[name]),
     commit: (changes) =>
       Effect.callback<void, unknown>((resume) => {
-        const failed = (error: unknown) => {
+        const onError = (error: unknown) => {
           causeOf(error).then((cause) => resume(Effect.fail(cause)))
         }
         const tooFull = shortage(bytesOf(changes))
         if (tooFull !== undefined) return resume(Effect.fail(tooFull))
         try {
-          file.commit(() => issue(changes)).then(() => resume(Effect.void), failed)
+          file.commit(() => issue(changes)).then(() => resume(Effect.void), onError)
         } catch (error) {
-          failed(error)
+          onError(error)
         }
       }),
     writeAnew: (recordOf) => file.writeAnew(recordKeys.writtenAnew, recordOf)

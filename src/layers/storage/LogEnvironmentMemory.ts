@@ -1,10 +1,9 @@
 /**
  * The memory twin of the log environment: the same records on a {@link MemoryDisk}.
  *
- * For tests and embedders. No promise and no timer of its own: a write is durable when its effect has
- * run, and takes time only if the disk is told to, on Effect's clock. What must never happen: an
- * answer the LMDB store would not give (both are `LogEnvironment`), a write that reaches the disk
- * after the crash of its opening.
+ * For tests and embedders. It uses no promises or real timers: a write is durable once its effect has run,
+ * and takes time on Effect's clock only if the disk is configured to. It behaves like the LMDB store, because
+ * both are built on `LogEnvironment`. A write never reaches the disk after its opening has crashed.
  * Proof: `test/contracts/`, run by `test/layers/storage/MemoryStores.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -36,7 +35,7 @@ export const layer = (
           disk.isOpen = true
           return disk.opening
         }),
-        // After a crash the disk may be another opening's already.
+        // After a crash, the disk may already belong to another opening.
         (opening) =>
           Effect.sync(() => {
             if (disk.opening === opening) disk.isOpen = false
@@ -53,7 +52,7 @@ const logTables = (disk: MemoryDisk, opening: number): LogEnvironment.LogTables 
       return fault === undefined ? Effect.void : Effect.fail(fault)
     })
     if (disk.logWriteMillis === 0) return write
-    // A crash finds it before the disk has it, or after that and before anybody knows.
+    // A crash can then strike before the write is on disk, or after that but before it is reported.
     const half = Effect.sleep(disk.logWriteMillis / 2)
     return half.pipe(Effect.andThen(write), Effect.andThen(half))
   }
@@ -73,7 +72,7 @@ const logTables = (disk: MemoryDisk, opening: number): LogEnvironment.LogTables 
     },
     record: (name) => copyOf(name === "local" ? disk.local : disk.meta.get(name)),
     commit,
-    // It has no pages that could hold what is gone: only the record is written.
+    // A memory disk has no freed pages to scrub, so only the record is written.
     writeAnew: (recordOf) =>
       Effect.suspend(() => {
         const record = { name: "writtenAnew", record: recordOf() } as const

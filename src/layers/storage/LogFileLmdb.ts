@@ -1,10 +1,12 @@
 /**
- * The LMDB file of the log that is in use, and how another one takes its place (SPEC §8).
+ * Holds the log's current LMDB file, and replaces it with a fresh copy during a scrub (SPEC §8).
  *
- * LMDB keeps in freed pages what was in them, so only a new file has nothing of entries that are gone. It is
- * made in the directory of the log, which may be a mount point, and renamed over the old one; who reads or
- * writes asks here for the tables each time. What must never happen: a commit that only one of the two files
- * has; one in the new file before its name is durable; a read without a file.
+ * LMDB keeps old content in freed pages, so only a new file has no trace of removed entries. The copy is
+ * created in the log's directory, which may be a mount point, and renamed over the old file. Readers and
+ * writers therefore fetch the tables from here each time.
+ *
+ * No commit runs between the start of the copy and the moment its name is durable, so both files hold the
+ * same commits. Reads always have an open file.
  * Proof: `test/contracts/LogWrittenAnew.ts`, `test/layers/storage/LogFileLmdb.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -21,54 +23,54 @@ type Environment = LmdbEnvironment.LmdbEnvironment<Name>
 export type Tables = Environment["tables"]
 export type Options = LmdbEnvironment.Options<Name>
 
-interface Open {
+interface OpenFile {
   readonly environment: Environment
   readonly scope: Scope.Closeable
 }
 
 export class LogFile {
   private readonly options: Options
-  private file: Open
-  private underWay = 0
-  /** Called when no commit is under way, by who waits to write the file anew. */
-  private idle: (() => void) | undefined = undefined
-  /** Those that wait for the new file; `undefined` while there is none to wait for. */
-  private held: Array<() => void> | undefined = undefined
+  private file: OpenFile
+  private activeCommits = 0
+  /** Set while `writeAnew` waits for the commits in progress. Called when the last of them ends. */
+  private onIdle: (() => void) | undefined = undefined
+  /** The commits that wait for the new file, or `undefined` if the file is not being replaced. */
+  private waiters: Array<() => void> | undefined = undefined
 
-  constructor(options: Options, file: Open) {
+  constructor(options: Options, file: OpenFile) {
     this.options = options
     this.file = file
   }
 
-  /** Those of the file in use: never to be kept beyond a turn. */
+  /** The tables of the current file. Never keep them beyond the current turn. */
   get tables(): Tables {
     return this.file.environment.tables
   }
 
-  /** Calls `write` at once, or with the new file; what it answers is awaited before another file comes. */
+  /** Calls `write` now, or after a replacement in progress. The file is not replaced until it settles. */
   commit(write: () => Promise<unknown>): Promise<unknown> {
-    if (this.held !== undefined) {
-      const { held } = this
-      return new Promise<void>((resume) => held.push(resume)).then(() => this.commit(write))
+    if (this.waiters !== undefined) {
+      const { waiters } = this
+      return new Promise<void>((resume) => waiters.push(resume)).then(() => this.commit(write))
     }
-    this.underWay += 1
-    // What it throws is a rejection too.
-    const written = async () => write()
-    return written().finally(() => {
-      this.underWay -= 1
-      if (this.underWay === 0) this.idle?.()
+    this.activeCommits += 1
+    // The async wrapper turns a synchronous throw into a rejection.
+    const writeAsync = async () => write()
+    return writeAsync().finally(() => {
+      this.activeCommits -= 1
+      if (this.activeCommits === 0) this.onIdle?.()
     })
   }
 
-  /** The same content in a new file, with this record in `meta`. One at a time. */
+  /** Copies the log to a new file, and adds this record to `meta`. Calls must not overlap. */
   writeAnew(key: Buffer, recordOf: () => Buffer): Effect.Effect<void, unknown> {
     return Effect.gen({ self: this }, function* () {
-      yield* this.alone
+      yield* this.pauseCommits
       const scope = yield* Scope.make()
-      const written = Effect.gen({ self: this }, function* () {
+      const replaceFile = Effect.gen({ self: this }, function* () {
         const successor = yield* LmdbEnvironment.acquireSuccessor(this.options)
         for (const name of tableNames) {
-          yield* copied(this.tables[name], successor.tables[name])
+          yield* copyTable(this.tables[name], successor.tables[name])
         }
         yield* putAll(successor.tables.meta, [{ key, value: recordOf() }])
         yield* LmdbEnvironment.sync(successor.root)
@@ -77,9 +79,9 @@ export class LogFile {
         this.file = { environment: successor, scope }
         return old
       })
-      const old = yield* Scope.provide(written, scope).pipe(
+      const old = yield* Scope.provide(replaceFile, scope).pipe(
         Effect.onError(() => Scope.close(scope, Exit.void)),
-        Effect.ensuring(Effect.sync(() => this.release()))
+        Effect.ensuring(Effect.sync(() => this.resumeCommits()))
       )
       yield* Scope.close(old.scope, Exit.void)
     })
@@ -89,22 +91,22 @@ export class LogFile {
     return Effect.suspend(() => Scope.close(this.file.scope, Exit.void))
   }
 
-  /** Further commits wait; returns when none is under way. */
-  private get alone(): Effect.Effect<void> {
+  /** Holds back new commits, and waits until no commit is in progress. */
+  private get pauseCommits(): Effect.Effect<void> {
     return Effect.callback((resume) => {
-      this.held = []
-      this.idle = () => {
-        this.idle = undefined
+      this.waiters = []
+      this.onIdle = () => {
+        this.onIdle = undefined
         resume(Effect.void)
       }
-      if (this.underWay === 0) this.idle()
+      if (this.activeCommits === 0) this.onIdle()
     })
   }
 
-  private release(): void {
-    const held = this.held ?? []
-    this.held = undefined
-    for (const resume of held) resume()
+  private resumeCommits(): void {
+    const waiters = this.waiters ?? []
+    this.waiters = undefined
+    for (const resume of waiters) resume()
   }
 }
 
@@ -122,8 +124,8 @@ interface Row {
   readonly value: Uint8Array
 }
 
-/** Nobody writes to `from`: the pages are of one moment. */
-const copied = (
+/** Copies a table page by page. Commits are held back, so the pages are consistent. */
+const copyTable = (
   from: LmdbEnvironment.TableDatabase,
   to: LmdbEnvironment.TableDatabase
 ): Effect.Effect<void, unknown> =>
@@ -152,20 +154,20 @@ function pageOf(
   return page
 }
 
-/** In one turn, so one commit; durable when it returns. */
+/** Writes the rows in one turn, and so in one commit. They are durable when the effect succeeds. */
 const putAll = (
   table: LmdbEnvironment.TableDatabase,
   rows: ReadonlyArray<Row>
 ): Effect.Effect<void, unknown> =>
   Effect.callback<void, unknown>((resume) => {
-    const failed = (error: unknown) => {
+    const onError = (error: unknown) => {
       causeOf(error).then((cause) => resume(Effect.fail(cause)))
     }
     try {
       const promises = new Set(rows.map(({ key, value }) => table.put(key, value)))
       observeLater(table)
-      Promise.all(promises).then(() => resume(Effect.void), failed)
+      Promise.all(promises).then(() => resume(Effect.void), onError)
     } catch (error) {
-      failed(error)
+      onError(error)
     }
   })

@@ -1,7 +1,7 @@
 /**
- * What a log on disk says of itself, checked as it is read (SPEC §8).
+ * Reads and validates the records of a stored log (SPEC §8).
  *
- * What must never happen here: a damaged or missing entry answered as the end of the log.
+ * A damaged or missing entry is never reported as the end of the log.
  * Proof: `test/contracts/LogOpening.ts`.
  */
 import * as Result from "effect/Result"
@@ -18,13 +18,14 @@ import { Cursor } from "./LogBeginning.ts"
 import type { LogTables } from "./LogEnvironment.ts"
 
 /**
- * Refuses a log with a gap, with a damaged entry at either end, or that ends below the durable commit
- * index: a committed entry is missing, and to vote without it could lose it for the cluster.
+ * Refuses a log that has a gap, has a damaged entry at either end, or ends below the durable commit index.
+ * A committed entry may be missing from such a log, and voting without it could lose it for the cluster.
  */
 export function openCursor(groupId: GroupId, tables: LogTables): Cursor {
   const pointer = pointerOf(groupId, tables)
   const last = lastOf(groupId, tables, Position.after(pointer.index))
-  if (readHardState(groupId, tables).commit > last) throw missing(groupId, Position.after(last))
+  if (readHardState(groupId, tables).commit > last)
+    throw missingEntry(groupId, Position.after(last))
   return new Cursor(pointer, last, tables.extent()?.bytes ?? 0)
 }
 
@@ -34,16 +35,16 @@ export function pointerOf(groupId: GroupId, tables: LogTables): SnapshotPointer.
   return Result.getOrThrow(SnapshotPointerRecord.decode(groupId, record))
 }
 
-/** Also of entries that are void and not removed yet. */
+/** Returns the first stored index, including obsolete entries that have not been removed yet. */
 export const firstHeldOf = (groupId: GroupId, tables: LogTables): LogIndex =>
   tables.extent()?.first ?? Position.after(pointerOf(groupId, tables).index)
 
 function lastOf(groupId: GroupId, tables: LogTables, first: LogIndex): LogIndex {
   const extent = tables.extent()
   if (extent === undefined) return Position.before(first)
-  if (extent.first !== first) throw missing(groupId, first)
+  if (extent.first !== first) throw missingEntry(groupId, first)
   if (extent.count !== extent.last - extent.first + 1) {
-    throw missing(groupId, firstGap(tables, extent.first, extent.last))
+    throw missingEntry(groupId, firstGap(tables, extent.first, extent.last))
   }
   readEntry(groupId, tables, extent.first)
   readEntry(groupId, tables, extent.last)
@@ -58,7 +59,7 @@ function firstGap(tables: LogTables, first: LogIndex, last: LogIndex): LogIndex 
 
 export function readEntry(groupId: GroupId, tables: LogTables, index: LogIndex): Entry.Entry {
   const record = tables.entry(index)
-  if (record === undefined) throw missing(groupId, index)
+  if (record === undefined) throw missingEntry(groupId, index)
   return Result.getOrThrow(EntryRecord.decode(groupId, index, record))
 }
 
@@ -69,5 +70,5 @@ export function readHardState(groupId: GroupId, tables: LogTables): HardState.Ha
     : Result.getOrThrow(HardStateRecord.decode(groupId, record))
 }
 
-const missing = (groupId: GroupId, index: LogIndex): LogCorrupted =>
+const missingEntry = (groupId: GroupId, index: LogIndex): LogCorrupted =>
   new LogCorrupted({ groupId, index, reason: "missing" })

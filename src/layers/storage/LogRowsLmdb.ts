@@ -1,11 +1,12 @@
 /**
- * How the records of entries lie in LMDB: a small one whole, a large one in pieces (SPEC §8).
+ * Stores entry records in LMDB: a small record whole, and a large record in pieces (SPEC §8).
  *
- * LMDB puts a value of more than half a page into pages of its own, which must lie side by side. In a log
- * that forgets its beginning such places are searched for ever longer, which took a quarter of all writes. A
- * piece fills half a page, so that any free page will do. What must never happen: a piece that is not written
- * and nobody is told; one that stays when its entry is gone. Proof:
- * `test/layers/storage/LogRowsLmdb.test.ts`, `test/contracts/RaftLogStore.ts`.
+ * LMDB puts a value of more than half a page into contiguous overflow pages. In a log that is compacted, the
+ * search for contiguous free pages grows with the log and slows down the writes (see docs/DECISIONS.md).
+ * A piece fills half a page, so any free page will do.
+ *
+ * A failed write of a piece is always reported, and a piece is removed together with its entry.
+ * Proof: `test/layers/storage/LogRowsLmdb.test.ts`, `test/contracts/RaftLogStore.ts`.
  */
 import type { LogIndex } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
@@ -15,18 +16,18 @@ import type * as LogEnvironment from "./LogEnvironment.ts"
 type Table = LmdbEnvironment.TableDatabase
 
 export interface Tables {
-  /** By index: the record, or its first piece. */
+  /** The record or its first piece, keyed by index. */
   readonly entries: Table
-  /** By index and number: the others. */
+  /** The remaining pieces, keyed by index and piece number. */
   readonly pieces: Table
 }
 
-/** Two of them, with their keys, fill a page of LMDB. A record that is cut has a first piece of this size. */
+/** Two pieces and their keys fill an LMDB page. The first piece of a split record has exactly this size. */
 export const pieceBytes = 4_060
 
 const indexBytes = 8
 
-/** LMDB copies a key before the call returns, so one buffer serves them all (values it does not). */
+/** LMDB copies a key (but not a value) before the call returns, so one buffer serves for all keys. */
 const indexScratch = Buffer.allocUnsafeSlow(indexBytes)
 const pieceScratch = Buffer.allocUnsafeSlow(indexBytes + 2)
 
@@ -43,7 +44,7 @@ function pieceKey(index: number, number: number): Buffer {
   return pieceScratch
 }
 
-/** Where the pieces of an entry begin; in memory of its own, since ranges are read bit by bit. */
+/** Returns the key at which an entry's pieces begin. It gets its own buffer, because ranges are lazy. */
 const piecesFrom = (index: number): Buffer => indexInto(Buffer.alloc(indexBytes), index)
 
 function indexOf(key: Uint8Array): LogIndex {
@@ -66,51 +67,51 @@ export function read({ entries, pieces }: Tables, index: LogIndex): Uint8Array |
   return parts.length === 1 ? first : Buffer.concat(parts)
 }
 
-/** Answers what the writes of this turn end with. */
+/** Removes entries and their pieces, and returns the promises of these writes. */
 export function remove(
   { entries, pieces }: Tables,
   { from, until }: NonNullable<LogEnvironment.LogChanges["remove"]>
 ): Set<Promise<boolean>> {
-  const removed = new Set<Promise<boolean>>()
+  const writes = new Set<Promise<boolean>>()
   for (let index = from as number; index < until; index++) {
-    removed.add(entries.remove(entryKey(index)))
+    writes.add(entries.remove(entryKey(index)))
   }
   for (const key of pieces.getKeys({ start: piecesFrom(from), end: piecesFrom(until) })) {
-    removed.add(pieces.remove(key))
+    writes.add(pieces.remove(key))
   }
-  return removed
+  return writes
 }
 
 /**
- * Writes entries that stand behind all others, once those that they replace are removed. Answers what the
- * writes of this turn end with: `false` is one that LMDB has refused.
+ * Writes entries at the end of the log; remove the entries that they replace first. Returns the promises of
+ * these writes. A promise resolves to `false` if LMDB refused the write.
  */
 export function put(
   tables: Tables,
   { entries, mayCut }: Pick<LogEnvironment.LogChanges, "entries" | "mayCut">
 ): Set<Promise<boolean>> {
-  const written = new Set<Promise<boolean>>()
+  const writes = new Set<Promise<boolean>>()
   for (const { index, record } of entries) {
     const isCut = mayCut && record.length > pieceBytes
     const first = isCut ? record.subarray(0, pieceBytes) : record
-    written.add(tables.entries.put(entryKey(index), first))
-    if (isCut) putPieces(tables.pieces, index, record, written)
+    writes.add(tables.entries.put(entryKey(index), first))
+    if (isCut) putPieces(tables.pieces, index, record, writes)
   }
-  return written
+  return writes
 }
 
 function putPieces(
   pieces: Table,
   index: LogIndex,
   record: Buffer,
-  written: Set<Promise<boolean>>
+  writes: Set<Promise<boolean>>
 ): void {
-  // The declaration has these options for `putSync` alone.
+  // The type declarations of lmdb-js list these options only for `putSync`.
   const table: Appending = pieces as never
-  const options = { append: isBehindAll(pieces, index) }
+  const options = { append: canAppend(pieces, index) }
   for (let from = pieceBytes, number = 1; from < record.length; from += pieceBytes, number++) {
     const piece = record.subarray(from, from + pieceBytes)
-    written.add(table.put(pieceKey(index, number), piece, options))
+    writes.add(table.put(pieceKey(index, number), piece, options))
   }
 }
 
@@ -122,11 +123,11 @@ interface Appending {
   ) => Promise<boolean>
 }
 
-/** Then LMDB fills its pages; it would refuse any other piece that is called appended. */
-const isBehindAll = (pieces: Table, index: LogIndex): boolean =>
+/** With `append`, LMDB fills its pages completely, but refuses a key that is not after all other keys. */
+const canAppend = (pieces: Table, index: LogIndex): boolean =>
   (edgeOf(pieces, { isLast: true }) ?? 0) < index
 
-/** The index in the first key of a table, or in its last. */
+/** Returns the index in the first or last key of a table. */
 function edgeOf(table: Table, { isLast }: { readonly isLast: boolean }): LogIndex | undefined {
   for (const key of table.getKeys({ reverse: isLast, limit: 1 })) return indexOf(key)
   return undefined

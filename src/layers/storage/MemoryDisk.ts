@@ -1,14 +1,14 @@
 /**
- * The disk of a node that has none: what the memory stores write to, and what survives a crash.
+ * An in-memory disk: the memory stores write to it, and it models what survives a crash.
  *
- * It outlives the layers over it, so that a test can crash a node and open it again. It holds the
- * same bytes as the files would, checksums included. Its crash model is that of SPEC §8: the log keeps
- * every write that has returned; the state keeps some prefix of its commits that is at least what was
- * flushed. Deterministic: no time and no chance of its own.
+ * The disk outlives the layers on top of it, so a test can crash a node and open it again. It holds the same
+ * bytes as the files would, including checksums. It follows the crash model of SPEC §8: the log keeps every
+ * write that has returned, and the state keeps a prefix of its commits that includes all flushed commits.
+ * It is deterministic, with no clock or randomness of its own.
  *
- * For tests of embedders too. They read what a thief of the disk would (`entries`, `tables`), slow it
- * down (`logWriteMillis`), break it (`nextLogFault`, `nextStateFault`), take its power (`crash`), and
- * open it again by building another node on it. The methods that write are the stores'.
+ * Embedders can use it in their tests too. A test can read what a thief would see (`entries`, `tables`), slow
+ * the disk down (`logWriteMillis`), inject faults (`nextLogFault`, `nextStateFault`), cut the power
+ * (`crash`), and reopen the disk by building another node on it. Only the stores call the write methods.
  * Proof: `test/contracts/`, run by `test/layers/storage/MemoryStores.test.ts`.
  */
 import type { LogIndex, StateGeneration } from "../../domain/Ids.ts"
@@ -31,10 +31,10 @@ export type JournalRecord =
   | { readonly environment: "log"; readonly changes: LogChanges }
   | { readonly environment: "state"; readonly changes: Changes }
 
-/** The journal keeps the newest commits; a long simulation forgets the oldest. */
+/** The journal keeps only the newest commits, so a long simulation drops the oldest. */
 const journalRecordsMax = 10_000
 
-/** Commits that wait for a flush at most; then everything is flushed, as the page cache would. */
+/** Beyond this many unflushed commits, all of them are flushed, as the page cache would do. */
 const unflushedCommitsMax = 64
 
 /** One table in key order. */
@@ -43,7 +43,7 @@ export class SortedTable {
   private keys = new SortedTexts()
   private keptBytes = 0
 
-  /** Of keys and values. */
+  /** The total size of the keys and values. */
   get bytes(): number {
     return this.keptBytes
   }
@@ -57,8 +57,8 @@ export class SortedTable {
   }
 
   set(key: string, value: Buffer | undefined): void {
-    const replaced = this.values.get(key)
-    if (replaced !== undefined) this.keptBytes -= key.length + replaced.length
+    const previous = this.values.get(key)
+    if (previous !== undefined) this.keptBytes -= key.length + previous.length
     if (value === undefined) {
       if (this.values.delete(key)) this.keys.delete(key)
       return
@@ -103,20 +103,20 @@ const emptyTables = (): Tables => ({
 
 /** One generation of the state. */
 export class MemoryState {
-  /** As its readers see it. */
+  /** The tables as readers see them. */
   tables: Tables = emptyTables()
-  /** What a crash leaves at least. */
+  /** The flushed tables, which survive any crash. */
   durableTables: Tables = emptyTables()
   unflushed: Array<Changes> = []
-  /** The applied index that its content was begun with; `undefined` of a first state. */
+  /** The applied index at which this state's content began. `undefined` for a node's first state. */
   writtenAnew: LogIndex | undefined = undefined
 
-  /** Visible at once, whether it reaches the disk or not. */
+  /** Makes changes visible immediately, whether or not they reach the disk. */
   show(changes: Changes): void {
     write(this.tables, changes)
   }
 
-  /** It has reached the disk, and may be lost until the next flush. */
+  /** Records changes that reached the disk. A crash may lose them until the next flush. */
   keep(changes: Changes): void {
     this.unflushed.push(changes)
     if (this.unflushed.length > unflushedCommitsMax) this.flush()
@@ -142,34 +142,34 @@ export const copyOf = (source: Tables): Tables => {
 
 export class MemoryDisk {
   /**
-   * The log, by index: `term(8) ‖ kind(1) ‖ data ‖ checksum(4)` each, durable as soon as it is here. A
-   * test may damage one: the node then refuses to start, or halts when it gets there.
+   * The log records by index, each `term(8) ‖ kind(1) ‖ data ‖ checksum(4)`. A record is durable as soon as
+   * it is here. If a test damages a record, the node refuses to start, or halts when it reads the record.
    */
   readonly entries = new Map<number, Buffer>()
   /** Small records of the log environment, by name: `hardState`, `formatVersion`. */
   readonly meta = new Map<string, Buffer>()
-  /** Name, identity, boot count and epochs of the node; undefined before its first opening. */
+  /** The node's name, identity, boot count and epochs. `undefined` before its first opening. */
   local: Buffer | undefined = undefined
-  /** The states of this node, by generation: the one that counts, and those staged beside it. */
+  /** The node's states by generation: the current state and any staged states. */
   private readonly states = new Map<StateGeneration, MemoryState>()
-  /** Of the state that counts; as the log has said at the last opening or installation. */
+  /** The current generation, as the log named it at the last opening or installation. */
   generation = 0 as StateGeneration
-  /** Is it open? A disk has one opening at a time, as a directory has. */
+  /** Whether the disk is open. Like a data directory, it allows one opening at a time. */
   isOpen = false
-  /** Goes up with every crash: a write of an earlier opening no longer reaches the disk. */
+  /** Increases with every crash, so that writes of an earlier opening no longer reach the disk. */
   opening = 0
-  /** What `FreeSpaceMemory` reports; a test sets it, nothing counts it down. */
+  /** The value that `FreeSpaceMemory` reports. A test sets it; writes do not reduce it. */
   freeBytes = Number.MAX_SAFE_INTEGER
-  /** How long a write to the log takes, on Effect's clock: until then nothing is acknowledged. */
+  /** How long a log write takes on Effect's clock. The write is acknowledged only after that time. */
   logWriteMillis = 0
-  /** The commits that reached the disk, oldest first; the newest 10,000. */
+  /** The last 10,000 commits that reached the disk, oldest first. */
   readonly journal: Array<JournalRecord> = []
-  /** The next write to the log fails with it, and every later one until a crash: the node halts. */
+  /** If set, every log write fails with this error until the next crash, and the node halts. */
   nextLogFault: Error | undefined = undefined
-  /** The same for commits of the state. */
+  /** Like `nextLogFault`, for commits of the state. */
   nextStateFault: Error | undefined = undefined
 
-  /** The state as its readers see it; of `kv`: key → `flags(1) ‖ revisions(16) ‖ value or envelope`. */
+  /** The state as readers see it. `kv` maps a key to `flags(1) ‖ revisions(16) ‖ value or envelope`. */
   get tables(): Tables {
     return this.state.tables
   }
@@ -178,12 +178,12 @@ export class MemoryDisk {
     this.state.tables = tables
   }
 
-  /** What a crash leaves at least. */
+  /** The flushed tables, which survive any crash. */
   get durableTables(): Tables {
     return this.state.durableTables
   }
 
-  /** Commits of the state that a crash may lose. */
+  /** The number of state commits that a crash may lose. */
   get unflushedCommits(): number {
     return this.state.unflushed.length
   }
@@ -192,16 +192,16 @@ export class MemoryDisk {
     return this.state.writtenAnew
   }
 
-  /** Of the state as its readers see it; of all its tables if none is named. */
-  sizeOf(named: ReadonlyArray<Table>): StateSize {
-    const sized = (named.length === 0 ? tables : named).map((table) => this.tables[table])
+  /** Returns the size of these tables as readers see them, or of all tables if the list is empty. */
+  sizeOf(names: ReadonlyArray<Table>): StateSize {
+    const selection = (names.length === 0 ? tables : names).map((table) => this.tables[table])
     return {
-      rowCount: sized.reduce((count, { size }) => count + size, 0),
-      usedBytes: sized.reduce((count, { bytes }) => count + bytes, 0)
+      rowCount: selection.reduce((count, { size }) => count + size, 0),
+      usedBytes: selection.reduce((count, { bytes }) => count + bytes, 0)
     }
   }
 
-  /** Keys and values of the state that counts. */
+  /** The size of the flushed keys and values of the current state. */
   get usedBytes(): number {
     return tables.reduce((bytes, table) => bytes + this.durableTables[table].bytes, 0)
   }
@@ -211,14 +211,14 @@ export class MemoryDisk {
     return [...this.states.keys()]
   }
 
-  /** Opens the state that counts; the others are removed. `false` if it is lost. */
+  /** Makes this generation current and removes all others. Returns false if its state is missing. */
   openState(generation: StateGeneration): boolean {
     this.generation = generation
     for (const other of this.generations) if (other !== generation) this.states.delete(other)
     return generation === 0 || this.states.has(generation)
   }
 
-  /** An empty state beside the one that counts. */
+  /** Creates an empty state next to the current state. */
   stageState(generation: StateGeneration): MemoryState {
     const state = new MemoryState()
     this.states.set(generation, state)
@@ -229,12 +229,12 @@ export class MemoryDisk {
     this.states.delete(generation)
   }
 
-  /** Made by whoever asks for it first. */
+  /** The current state, which is created on first use. */
   private get state(): MemoryState {
     return this.states.get(this.generation) ?? this.stageState(this.generation)
   }
 
-  /** One atomic commit of the log environment, or the fault that kept it from the disk. */
+  /** Commits atomically to the log environment. Returns the fault if the write did not reach the disk. */
   writeLog(opening: number, changes: LogChanges): Error | undefined {
     if (opening !== this.opening) return new Error("the disk has crashed since it was opened")
     if (this.nextLogFault !== undefined) return this.nextLogFault
@@ -251,7 +251,7 @@ export class MemoryDisk {
     return undefined
   }
 
-  /** One atomic commit of the state, visible in any case; or the fault that keeps it from the disk. */
+  /** Commits atomically to the state. On a fault the changes are visible, but do not reach the disk. */
   commit(changes: Changes): Error | undefined {
     this.state.show(changes)
     if (this.nextStateFault !== undefined) return this.nextStateFault
@@ -260,19 +260,19 @@ export class MemoryDisk {
     return undefined
   }
 
-  /** Everything committed so far survives a crash. */
+  /** Makes all commits so far survive a crash. */
   flush(): void {
     this.state.flush()
   }
 
   /**
-   * The power goes: of the commits that were not flushed the first `keptCommits` survive; of a state
-   * that is staged, what was flushed. Faults are gone, and the disk can be opened again.
+   * Simulates a power loss. The first `keptCommits` unflushed commits survive; a staged state keeps only what
+   * was flushed. Injected faults are cleared, and the disk can be opened again.
    */
   crash({ keptCommits }: { readonly keptCommits: number }): void {
     invariant(keptCommits <= this.unflushedCommits, "no more commits survive than there were")
-    const counting = this.state
-    for (const state of this.states.values()) state.crash(state === counting ? keptCommits : 0)
+    const current = this.state
+    for (const state of this.states.values()) state.crash(state === current ? keptCommits : 0)
     this.nextLogFault = undefined
     this.nextStateFault = undefined
     this.isOpen = false

@@ -1,9 +1,9 @@
 /**
- * The key of a node in its data directory: `NODE-KEY`, made at the first start and read at every later one.
+ * Stores the node's private key in the file `NODE-KEY`, which is created at the first start.
  *
- * It is PEM until the cluster seals its values; from then on it lies under the KEKs of the cluster
- * (`SealedNodeKey`). What must never happen: a key that others know and that is not on disk; one that others
- * can read; a sealed key that does not open replaced by another one.
+ * The file is plain PEM until the cluster seals its values. From then on it is sealed under the cluster's
+ * KEKs (`SealedNodeKey`). A key is on disk before any peer learns of it, and only the file's owner can read
+ * it. A sealed key that cannot be opened is never replaced by a new key.
  * Proof: `test/layers/storage/NodeIdentityFile.test.ts`, `test/security/StolenDirectory.test.ts`.
  */
 import { createPrivateKey } from "node:crypto"
@@ -29,7 +29,7 @@ export const fileName = "NODE-KEY"
 const pemBegin = "-----BEGIN"
 
 export interface Options {
-  /** Locked by this process. */
+  /** A data directory that this process has locked. */
   readonly directory: string
 }
 
@@ -37,11 +37,11 @@ type Failure = DataDirectoryFailure | KekMismatch | KekUnavailable
 
 /** Mutable: the keys of one directory. */
 class Keys {
-  /** The newest first. */
+  /** The current and the previous key pair, newest first. */
   pairs: readonly [KeyPair, KeyPair?]
   sealed: SealedNodeKey.SealedNodeKey | undefined
-  /** By which the members know this node, as far as it has applied. */
-  known: Pin | undefined
+  /** The pin that the members have for this node, according to the applied state. */
+  memberPin: Pin | undefined
 
   constructor(pairs: Keys["pairs"], sealed?: SealedNodeKey.SealedNodeKey) {
     this.pairs = pairs
@@ -50,7 +50,7 @@ class Keys {
 
   get current(): KeyPair {
     const [newest, before] = this.pairs
-    return before?.pin === this.known ? (before ?? newest) : newest
+    return before?.pin === this.memberPin ? (before ?? newest) : newest
   }
 
   get other(): KeyPair | undefined {
@@ -83,7 +83,7 @@ const make = Effect.fnUntraced(function* ({ directory }: Options) {
     : yield* Effect.flatMap(
         attempt("read its key,", () => Result.getOrThrow(SealedNodeKey.decode(content))),
         (sealed) =>
-          Effect.catchTag(opened(sealed, keystore, attempt), "KekMismatch", (failure) => {
+          Effect.catchTag(openKeys(sealed, keystore, attempt), "KekMismatch", (failure) => {
             const { keyIds, nodeName } = failure
             const opening = { kind: "nodeKey", path } as const
             return Effect.fail(new KekMismatch({ keyIds, ...(nodeName && { nodeName }), opening }))
@@ -96,42 +96,42 @@ const make = Effect.fnUntraced(function* ({ directory }: Options) {
       keys.sealed = sealed
       keys.pairs = pairs
     })
-  /** The key before stays for the members that have yet to hear of the new one. */
-  const renew = Effect.fnUntraced(function* (clusterId: ClusterId, beside: Uint8Array) {
-    const { key, wrapped } = yield* keystore.drawFileKey(clusterId, beside)
+  /** Creates a new sealed key. The previous key is kept for members that have not learned the new one. */
+  const renew = Effect.fnUntraced(function* (clusterId: ClusterId, wrappedDek: Uint8Array) {
+    const { key, wrapped } = yield* keystore.drawFileKey(clusterId, wrappedDek)
     const before = keys.current
     const sealed = SealedNodeKey.seal(key, wrapped, before.privateKey)
-    yield* held(keystore, sealed)
+    yield* unwrapFileKey(keystore, sealed)
     yield* write(sealed, [pairOf(SealedNodeKey.keyOf(key)), before])
   })
-  /** What has changed in the KEKs since the key was sealed. */
-  const kekChange = (sealed: SealedNodeKey.SealedNodeKey, beside: Uint8Array) => {
+  /** Returns how the cluster's KEKs have changed since the key was sealed. */
+  const kekChange = (sealed: SealedNodeKey.SealedNodeKey, wrappedDek: Uint8Array) => {
     const { slots } = keystore
     if (slots === undefined) return { _tag: "None" } as const
-    const [before, now] = [slots.of(sealed.wrapped).slots, slots.of(beside).slots]
+    const [before, now] = [slots.of(sealed.wrapped).slots, slots.of(wrappedDek).slots]
     const isIn = (list: ReadonlyArray<KeySlot>) => (slot: KeySlot) =>
       list.some(({ publicKey }) => publicKey === slot.publicKey)
     if (!before.every(isIn(now))) return { _tag: "Removed" } as const
     if (now.every(isIn(before))) return { _tag: "None" } as const
     const [wrapped] = slots.wrap([{ ...sealed, createdIndex: 0 as LogIndex }], now)
-    invariant(wrapped !== undefined, "one key is wrapped as one")
+    invariant(wrapped !== undefined, "wrapping one key returns one wrapped key")
     return { _tag: "Added", wrapped: wrapped.wrapped } as const
   }
   const sealing: KeySealing = {
-    isSealedFor: (beside) =>
-      keys.sealed === undefined || kekChange(keys.sealed, beside)._tag === "None",
+    isSealedFor: (wrappedDek) =>
+      keys.sealed === undefined || kekChange(keys.sealed, wrappedDek)._tag === "None",
     newestPin: () => keys.pairs[0].pin,
     knownBy: (pin) => {
-      keys.known = pin
+      keys.memberPin = pin
     },
-    seal: (clusterId, beside) =>
+    seal: (clusterId, wrappedDek) =>
       Effect.suspend((): Effect.Effect<void, Failure> => {
         const { sealed } = keys
-        if (sealed === undefined) return renew(clusterId, beside)
-        const change = kekChange(sealed, beside)
+        if (sealed === undefined) return renew(clusterId, wrappedDek)
+        const change = kekChange(sealed, wrappedDek)
         if (change._tag === "Removed") {
-          // Only two keys are kept, and the members may be about to know the newest.
-          return keys.known === keys.pairs[0].pin ? renew(clusterId, beside) : Effect.void
+          // Only two keys are kept, so renew only after the members have switched to the newest key.
+          return keys.memberPin === keys.pairs[0].pin ? renew(clusterId, wrappedDek) : Effect.void
         }
         if (change._tag === "None") return Effect.void
         return write({ ...sealed, wrapped: change.wrapped }, keys.pairs)
@@ -156,20 +156,20 @@ const isPlain = (content: Buffer): boolean =>
 
 type KeystoreOf = Keystore["Service"]
 
-/** In memory, under its id, so that it can be wrapped for other KEKs. */
-const held = (keystore: KeystoreOf, sealed: SealedNodeKey.SealedNodeKey) =>
+/** Unwraps the file's key into the keystore, so that it can be wrapped for other KEKs. */
+const unwrapFileKey = (keystore: KeystoreOf, sealed: SealedNodeKey.SealedNodeKey) =>
   keystore.unwrap([{ ...sealed, createdIndex: 0 as LogIndex }])
 
-const opened = Effect.fnUntraced(function* (
+const openKeys = Effect.fnUntraced(function* (
   sealed: SealedNodeKey.SealedNodeKey,
   keystore: KeystoreOf,
   attempt: <A>(operation: string, work: () => A) => Effect.Effect<A, DataDirectoryFailure>
 ) {
-  yield* held(keystore, sealed)
+  yield* unwrapFileKey(keystore, sealed)
   return yield* attempt("open its key,", () => {
     const dek = keystore.get(sealed.id)
     const previous = dek && SealedNodeKey.previousOf(sealed, dek)
-    if (dek === undefined || previous === undefined) throw new Error("it was changed")
+    if (dek === undefined || previous === undefined) throw new Error("the file was modified")
     return new Keys([pairOf(SealedNodeKey.keyOf(dek)), pairOf(previous)], sealed)
   })
 })
@@ -180,6 +180,6 @@ function makePlain(path: string, seed: Buffer): void {
   DurableFile.replace(path, Buffer.from(pem))
 }
 
-/** A sealed key needs the KEK of its cluster. */
+/** Opening a sealed key requires the cluster's KEK. */
 export const layer = (options: Options): Layer.Layer<NodeIdentity, Failure, Csprng | Keystore> =>
   Layer.effect(NodeIdentity, make(options))

@@ -1,5 +1,5 @@
 /**
- * The key of a lone node in memory: the same in each opening, and a secret to nobody, since it has no peers.
+ * The key of a single in-memory node. It is derived from the name and is not secret: the node has no peers.
  *
  * Proof: `test/layers/cleanup/Resealing.test.ts`.
  */

@@ -1,8 +1,7 @@
 /**
- * The keys of others in the data directory: `PEER-KEYS`, which a node of a cluster without keys does not
- * have.
+ * Stores the keys of a node's peers in the file `PEER-KEYS`. A cluster without keys has no such file.
  *
- * Releases that do not know the file leave it alone. Proof: `test/layers/storage/PeerKeysFile.test.ts`.
+ * Releases that do not know the file ignore it. Proof: `test/layers/storage/PeerKeysFile.test.ts`.
  */
 import { existsSync, readFileSync } from "node:fs"
 import { join } from "node:path"
@@ -17,7 +16,7 @@ import * as DurableFile from "./DurableFile.ts"
 
 export const fileName = "PEER-KEYS"
 
-/** In a directory that this process has locked. */
+/** `directory` must be locked by this process. */
 export const layer = ({
   directory
 }: {
@@ -36,8 +35,8 @@ export const layer = ({
   )
   return Layer.effect(
     PeerKeys,
-    Effect.map(read, (found) => {
-      let record = found
+    Effect.map(read, (initialRecord) => {
+      let record = initialRecord
       const replaceBy = (next: PeerKeysRecord.PeerKeysRecord) =>
         attempt(`write the keys of its peers, ${fileName}`, () => {
           DurableFile.replace(path, PeerKeysRecord.encode(next))
@@ -46,7 +45,7 @@ export const layer = ({
       return PeerKeys.of({
         told: () => record.told,
         vouchers: () => record.vouchers,
-        admit: (told) => Effect.suspend(() => replaceBy({ ...record, told })),
+        admit: (pins) => Effect.suspend(() => replaceBy({ ...record, told: pins })),
         keep: (voucher) =>
           Effect.suspend(() => {
             const vouchers = Voucher.withNewest(record.vouchers, voucher)

@@ -1,8 +1,8 @@
 /**
- * What lies in a data directory beside the files that the node uses (SPEC §8, §18).
+ * Lists the files in a data directory that the node does not use (SPEC §8, §18).
  *
- * Names only: nothing is opened. What must never happen: a state that was replaced, or an environment that
- * was being made, and is not named. Proof: `test/layers/storage/Remains.test.ts`.
+ * Only names are read; no file is opened. The list includes every replaced state and every unfinished
+ * environment. Proof: `test/layers/storage/Remains.test.ts`.
  */
 import { type Dirent, existsSync, readdirSync } from "node:fs"
 import { join } from "node:path"
@@ -18,7 +18,7 @@ import * as PeerKeysFile from "./PeerKeysFile.ts"
 
 const remainsMax = 256
 
-/** Of the lock, with what SQLite may have beside it. */
+/** The lock file, and the journal that SQLite may create next to it. */
 const lockNames = ["LOCK", "LOCK-journal"]
 const ownNames = [
   ...lockNames,
@@ -29,33 +29,33 @@ const ownNames = [
   "state"
 ]
 const environmentNames = ["data.mdb", "lock.mdb"]
-/** A disk of its own has it, for what a check of the disk has found: that may be anything. */
-const recovered = "lost+found"
+/** A separate disk has this directory for files that fsck recovers, which may contain anything. */
+const lostAndFound = "lost+found"
 
 const kindOf = (folder: string, name: string): Remain["kind"] => {
   if (name.endsWith(".unfinished")) return "unfinished"
   return folder === "state" && /^\d+$/.test(name) ? "otherState" : "unknown"
 }
 
-/** What is in a folder of the directory and not among these names. */
-const others = (
+/** Lists the entries of a folder in the data directory, except for the expected names. */
+const listRemains = (
   directory: string,
   folder: string,
-  known: ReadonlyArray<string>
+  expectedNames: ReadonlyArray<string>
 ): ReadonlyArray<Remain> => {
   // A socket or a pipe holds nothing.
   const holdsSomething = (entry: Dirent) =>
-    !entry.isSocket() && !entry.isFIFO() && !isEmptyOrClosed(directory, folder, entry)
+    !entry.isSocket() && !entry.isFIFO() && !isEmptyOrUnreadable(directory, folder, entry)
   const path = join(directory, folder)
   if (!existsSync(path)) return []
   return readdirSync(path, { withFileTypes: true })
-    .filter((entry) => !known.includes(entry.name) && holdsSomething(entry))
+    .filter((entry) => !expectedNames.includes(entry.name) && holdsSomething(entry))
     .map(({ name }) => ({ path: join(folder, name), kind: kindOf(folder, name) }))
 }
 
-/** Mostly the node may not look into it: what a disk has put aside is out of its reach (SPEC §18). */
-const isEmptyOrClosed = (directory: string, folder: string, { name }: Dirent): boolean => {
-  if (name !== recovered) return false
+/** Skips `lost+found` if it is empty or unreadable. The node usually may not read it (SPEC §18). */
+const isEmptyOrUnreadable = (directory: string, folder: string, { name }: Dirent): boolean => {
+  if (name !== lostAndFound) return false
   try {
     return readdirSync(join(directory, folder, name)).length === 0
   } catch {
@@ -72,10 +72,10 @@ export const layer: Layer.Layer<Remains, never, DataDirectory | RaftLogStore> = 
       read: Effect.sync(() => {
         const generation = String(snapshotPointer().generation)
         return [
-          ...others(path, "", ownNames),
-          ...others(path, "log", environmentNames),
-          ...others(path, "state", [generation]),
-          ...others(path, join("state", generation), environmentNames)
+          ...listRemains(path, "", ownNames),
+          ...listRemains(path, "log", environmentNames),
+          ...listRemains(path, "state", [generation]),
+          ...listRemains(path, join("state", generation), environmentNames)
         ].slice(0, remainsMax)
       })
     })

@@ -1,5 +1,5 @@
 /**
- * The memory twin of what lies in a data directory: a {@link MemoryDisk} has states and nothing else.
+ * The memory twin of `RemainsDirectory`. On a {@link MemoryDisk}, only other state generations can remain.
  *
  * Proof: `test/contracts/Audit.ts`.
  */

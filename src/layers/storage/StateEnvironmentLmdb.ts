@@ -1,10 +1,11 @@
 /**
  * One generation of a node's state: the LMDB environment `state/<generation>` (SPEC §8, §16).
  *
- * Why a directory each: a snapshot is made whole beside the state that counts, and one commit of the
- * log says which one that is. `state` itself may be a mount point. What must never happen here: an
- * environment closed under a read transaction (lmdb-js would read unmapped memory), one removed that
- * the log points to.
+ * Each generation has its own directory. A snapshot is built completely next to the current state, and one
+ * log commit then switches to it. `state` itself may be a mount point.
+ *
+ * An environment is never closed while a read transaction is open, because lmdb-js would read unmapped
+ * memory. The environment that the log points to is never removed.
  * Proof: `test/layers/storage/LmdbStores.test.ts`, `test/layers/engine/SnapshotCrash.test.ts`.
  */
 import { existsSync, readdirSync } from "node:fs"
@@ -38,18 +39,18 @@ export interface Options {
   readonly mapSizeBytes: number
 }
 
-/** `meta` is the store's own: it holds the format version. */
+/** `meta` is private to the store, and holds the format version and the `writtenAnew` record. */
 const tableNames = [...tables, "meta"] as const
 type Environment = LmdbEnvironment.LmdbEnvironment<Table | "meta">
 
 const sum = (numbers: ReadonlyArray<number>): number => numbers.reduce((all, one) => all + one, 0)
 
-/** One reading of the environment; two of one moment may share a transaction, which counts them. */
+/** One reader of the environment. Readers of the same moment may share a reference-counted transaction. */
 interface Reading {
   readonly transaction: Transaction
 }
 
-/** An open environment; its owner ends it, once. */
+/** An open environment. Its owner must close or remove it exactly once. */
 export class StateEnvironment {
   readonly generation: StateGeneration
   readonly databases: Databases
@@ -58,8 +59,8 @@ export class StateEnvironment {
   private readonly root: Environment["root"]
   private readonly scope: Scope.Closeable
   private readonly readings = new Set<Reading>()
-  /** Called when the last read transaction has ended, if somebody waits for it. */
-  private unread: (() => void) | undefined = undefined
+  /** Set while `remove` waits for the readers. Called when the last read transaction ends. */
+  private onLastReadEnd: (() => void) | undefined = undefined
 
   constructor(
     fields: Pick<StateEnvironment, "generation"> & {
@@ -77,7 +78,7 @@ export class StateEnvironment {
     this.scope = scope
   }
 
-  /** Writes since when this file is clean; part of the commit of this turn. */
+  /** Writes the `writtenAnew` record, as part of the current turn's commit. */
   noteWrittenAnew(begunAt: LogIndex): Promise<boolean> {
     const record = WrittenAnew.encode("state", this.options.groupId, begunAt)
     return this.meta.put(writtenAnewKey, record)
@@ -88,21 +89,21 @@ export class StateEnvironment {
     return record && Result.getOrThrow(WrittenAnew.decode("state", this.options.groupId, record))
   }
 
-  /** Read from the roots of their trees; pages that are free are not among the bytes. */
-  sizeOf(named: ReadonlyArray<Table>): StateSize {
-    const databases = (named.length === 0 ? tables : named).map((table) => this.databases[table])
+  /** Returns the size of these tables, or of all if the list is empty. Free pages are not counted. */
+  sizeOf(names: ReadonlyArray<Table>): StateSize {
+    const databases = (names.length === 0 ? tables : names).map((table) => this.databases[table])
     return {
       rowCount: sum(databases.map(LmdbEnvironment.rowCountOf)),
       usedBytes: sum(databases.map(LmdbEnvironment.treeBytesOf))
     }
   }
 
-  /** One moment of what is durable. */
+  /** Opens a consistent view of the durable state, which is valid for the scope. */
   get reading(): Effect.Effect<StateReader, never, Scope.Scope> {
     const begin = Effect.sync(() => {
       const reading = { transaction: this.root.useReadTransaction() }
-      // lmdb-js shares a read transaction among all who read in one turn, and keeps cursors of it for
-      // the next: take this one out of that.
+      // lmdb-js shares a read transaction among all reads of one turn, and keeps its cursors for the next
+      // turn. Reset it, so that later reads do not use this transaction.
       this.root.resetReadTxn()
       this.readings.add(reading)
       return reading
@@ -126,10 +127,10 @@ export class StateEnvironment {
   private end(reading: Reading): void {
     if (!this.readings.delete(reading)) return
     reading.transaction.done()
-    if (this.readings.size === 0) this.unread?.()
+    if (this.readings.size === 0) this.onLastReadEnd?.()
   }
 
-  /** Closed with the store: whoever still reads has lost. */
+  /** Closes the environment when the store closes, and ends any reads that are still open. */
   get close(): Effect.Effect<void> {
     return Effect.suspend(() => {
       for (const reading of this.readings) this.end(reading)
@@ -137,23 +138,23 @@ export class StateEnvironment {
     })
   }
 
-  /** Closed when nobody reads it any more, and removed; also if the waiting is interrupted. */
+  /** Waits for all readers, then closes and removes the environment, even if the wait is interrupted. */
   get remove(): Effect.Effect<void> {
-    const whenUnread = Effect.callback<void>((resume) => {
+    const awaitReaders = Effect.callback<void>((resume) => {
       if (this.readings.size === 0) return resume(Effect.void)
-      this.unread = () => resume(Effect.void)
+      this.onLastReadEnd = () => resume(Effect.void)
     })
-    // What cannot be removed now is tried again at the next opening.
-    const removed = removeGeneration(this.options.directory, String(this.generation)).pipe(
-      Effect.catch((cause) => Effect.logWarning("a state of the past could not be removed", cause))
+    // If the removal fails, the next opening tries again.
+    const removal = removeGeneration(this.options.directory, String(this.generation)).pipe(
+      Effect.catch((cause) => Effect.logWarning("an old state could not be removed", cause))
     )
-    return Effect.ensuring(whenUnread, Effect.andThen(this.close, removed))
+    return Effect.ensuring(awaitReaders, Effect.andThen(this.close, removal))
   }
 }
 
 type OpenFailure = DataDirectoryFailure | FormatVersionUnknown | RecordCorrupted | StateWriteFailure
 
-/** Opens the environment of a generation, which must be there unless it may be made. */
+/** Opens the environment of a generation. It must exist, unless `isMade` allows creating it. */
 export const open = (
   options: Options,
   { generation, isMade }: { readonly generation: StateGeneration; readonly isMade: boolean }
@@ -205,16 +206,16 @@ const checkFormat = (
     }
   )
 
-/** The name of a generation, or of one that was being made. */
+/** Matches the directory name of a complete or unfinished generation. */
 const generationName = /^\d+(\.unfinished)?$/
 
-/** Has any state been made here? Then there is a log of it, or there was. */
+/** Returns whether the directory holds any state. If it does, a log must have existed too. */
 export const isThere = (directory: string): boolean => {
   const path = join(directory, "state")
   return existsSync(path) && readdirSync(path).some((name) => /^\d+$/.test(name))
 }
 
-/** What a crash has left of other generations than the one that counts. */
+/** Removes every generation except the current one. A crash may have left them behind. */
 export const removeOthers = (
   directory: string,
   generation: StateGeneration
@@ -238,7 +239,7 @@ const removeGeneration = (
       new DataDirectoryFailure({ directory, operation: `remove state ${name}`, cause })
   })
 
-/** Opens an empty environment, whatever an earlier attempt has left there. */
+/** Opens an empty environment, and discards anything that an earlier attempt left in its place. */
 export const openStaged = (
   options: Options,
   generation: StateGeneration
@@ -247,6 +248,6 @@ export const openStaged = (
     removeGeneration(options.directory, String(generation)),
     open(options, { generation, isMade: true })
   ).pipe(
-    // A new one has the format of this release.
+    // A new environment always has this release's format.
     Effect.catchTags({ FormatVersionUnknown: Effect.die, RecordCorrupted: Effect.die })
   )

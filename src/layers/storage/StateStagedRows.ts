@@ -1,9 +1,9 @@
 /**
- * The rows of a snapshot on their way into an environment of their own, in bounded batches (SPEC §16).
+ * Writes the rows of a snapshot to their own environment, in bounded batches (SPEC §16).
  *
- * One batch is written while the next is collected; whoever brings more waits. What must never happen
- * here: memory that grows with the snapshot, a disk filled with it below what users must leave, rows
- * called complete that are not durable.
+ * One batch is written while the next is collected, and a faster producer has to wait. Memory use does not
+ * grow with the snapshot, and the rows never use the disk space that user requests must leave free.
+ * `complete` succeeds only when all rows are durable.
  * Proof: `test/contracts/StateGenerations.ts`, `test/e2e/SnapshotMemory.test.ts`.
  */
 import * as Deferred from "effect/Deferred"
@@ -22,19 +22,19 @@ import type { StateEnvironment } from "./StateEnvironmentLmdb.ts"
 
 export interface Options {
   readonly environment: Pick<StateEnvironment, "databases" | "noteWrittenAnew">
-  /** Told of a commit that failed: lmdb-js must not be used after it. */
+  /** Fails when a commit fails. lmdb-js must not be used after that. */
   readonly broken: Deferred.Deferred<never, StateWriteFailure>
   readonly space: Pick<FreeSpace["Service"], "reserve" | "release">
 }
 
 export class StagedRows {
   private readonly options: Options
-  /** Of the content; `undefined` if nobody has said. */
+  /** The applied index at which the content began, or `undefined` if it has not been set. */
   begunAt: LogIndex | undefined = undefined
-  private isNoted = false
+  private hasWrittenBegunAt = false
   private batch: Array<StagedRow> = []
   private batchBytes = 0
-  /** The batch in LMDB's hands: why it could not be written, if so. Never rejects. */
+  /** The batch that LMDB is writing. Resolves to its failure, if any, and never rejects. */
   private writing: Promise<StateWriteFailure | undefined> = Promise.resolve(undefined)
   private state: "open" | "complete" = "open"
 
@@ -63,7 +63,7 @@ export class StagedRows {
 
   get complete(): Effect.Effect<void, SpaceLow | StateWriteFailure> {
     return this.writeBatch.pipe(
-      Effect.andThen(this.written),
+      Effect.andThen(this.awaitWrite),
       Effect.andThen(
         Effect.sync(() => {
           this.state = "complete"
@@ -72,12 +72,12 @@ export class StagedRows {
     )
   }
 
-  /** Nothing is in LMDB's hands any more. */
+  /** Waits until LMDB has no write in progress. */
   get end(): Effect.Effect<void> {
     return Effect.asVoid(Effect.promise(() => this.writing))
   }
 
-  private get written(): Effect.Effect<void, StateWriteFailure> {
+  private get awaitWrite(): Effect.Effect<void, StateWriteFailure> {
     return Effect.flatMap(
       Effect.promise(() => this.writing),
       (failure) => (failure === undefined ? Effect.void : Effect.fail(failure))
@@ -86,22 +86,22 @@ export class StagedRows {
 
   private get writeBatch(): Effect.Effect<void, SpaceLow | StateWriteFailure> {
     return Effect.andThen(
-      this.written,
+      this.awaitWrite,
       Effect.suspend(() => {
         const { batch, batchBytes } = this
         const { release, reserve } = this.options.space
-        const low = reserve(batchBytes)
-        if (low !== undefined) return Effect.fail(low)
+        const spaceLow = reserve(batchBytes)
+        if (spaceLow !== undefined) return Effect.fail(spaceLow)
         this.batch = []
         this.batchBytes = 0
-        // LMDB reads the rows by pointer, so they are kept until then.
+        // LMDB reads the rows by pointer, so this closure keeps them alive until the write ends.
         this.writing = this.put(batch).finally(() => release(bytesOf(batch)))
         return Effect.void
       })
     )
   }
 
-  /** In one turn, so one LMDB transaction; durable when it resolves. */
+  /** Writes the rows in one turn, and so in one LMDB transaction. They are durable when it resolves. */
   private put(rows: ReadonlyArray<StagedRow>): Promise<StateWriteFailure | undefined> {
     const { environment } = this.options
     const { databases } = environment
@@ -111,21 +111,21 @@ export class StagedRows {
           value === undefined ? databases[table].remove(key) : databases[table].put(key, value)
         )
       )
-      if (this.begunAt !== undefined && !this.isNoted) {
+      if (this.begunAt !== undefined && !this.hasWrittenBegunAt) {
         promises.add(environment.noteWrittenAnew(this.begunAt))
       }
-      this.isNoted = this.begunAt !== undefined
+      this.hasWrittenBegunAt = this.begunAt !== undefined
       observeLater(databases.applied)
       return Promise.all(promises).then(
         () => undefined,
-        async (error: unknown) => this.failed(await causeOf(error))
+        async (error: unknown) => this.fail(await causeOf(error))
       )
     } catch (cause) {
-      return Promise.resolve(this.failed(cause))
+      return Promise.resolve(this.fail(cause))
     }
   }
 
-  private failed(cause: unknown): StateWriteFailure {
+  private fail(cause: unknown): StateWriteFailure {
     const failure = new StateWriteFailure({ operation: "stage", cause })
     Deferred.doneUnsafe(this.options.broken, Exit.fail(failure))
     return failure

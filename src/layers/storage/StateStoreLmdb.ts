@@ -1,8 +1,7 @@
 /**
- * The state on LMDB: the generation that counts, and those that are staged beside it (SPEC §8, §16).
+ * The state store on LMDB: the current generation, and any staged generations (SPEC §8, §16).
  *
- * What must never happen here: a read that sees two generations, a staged state that outlives its
- * scope without being installed, or an installed one that does not.
+ * A read never sees two generations. A staged state outlives its scope if and only if it was installed.
  * Proof: `test/layers/storage/LmdbStores.test.ts`, and images of power losses in `test/e2e/`.
  */
 import * as Deferred from "effect/Deferred"
@@ -33,19 +32,23 @@ import { StagedRows } from "./StateStagedRows.ts"
 import { readerOfTables, WriteBehind } from "./StateWriteBehind.ts"
 
 export interface Options {
-  /** Whose state it is; the service runs group 0. */
+  /** The group that the state belongs to. The service runs group 0. */
   readonly groupId?: GroupId
-  /** Address space reserved for the state, not disk space; lmdb-js maps again when it is full. */
+  /** The address space reserved for the state, not disk space. lmdb-js enlarges the map when it is full. */
   readonly mapSizeBytes: number
-  /** Keys and values of commits that wait for the one under way; beyond it there is no room. */
+  /** Limits the key and value bytes of the commits that wait to be written. At the limit, `room` blocks. */
   readonly waitingBytesMax?: number
-  /** Asked before every commit and every staged batch (SPEC §8); nothing is watched if not given. */
+  /** Checked before every commit and every staged batch (SPEC §8). By default, space is not checked. */
   readonly space?: Space | undefined
 }
 
 export type Space = Pick<FreeSpace["Service"], "shortage" | "reserve" | "release">
 
-const endless: Space = { shortage: () => undefined, reserve: () => undefined, release: () => {} }
+const unlimitedSpace: Space = {
+  shortage: () => undefined,
+  reserve: () => undefined,
+  release: () => {}
+}
 
 export const layer = (
   options: Options
@@ -55,7 +58,7 @@ export const layer = (
   DataDirectory | RaftLogStore
 > => Layer.effect(StateStore, make(options))
 
-/** A generation with the commits that are not in it yet. */
+/** A generation, with the commits that have not been written to it yet. */
 interface Current {
   readonly environment: StateEnvironment
   readonly behind: WriteBehind
@@ -64,24 +67,24 @@ interface Current {
 const make = Effect.fnUntraced(function* (options: Options) {
   const { path: directory } = yield* DataDirectory
   const { generation } = (yield* RaftLogStore).snapshotPointer()
-  const { groupId = 0 as GroupId, mapSizeBytes, space = endless, waitingBytesMax } = options
+  const { groupId = 0 as GroupId, mapSizeBytes, space = unlimitedSpace, waitingBytesMax } = options
   const place = { directory, groupId, mapSizeBytes }
   const broken = Deferred.makeUnsafe<never, StateWriteFailure>()
   const storeScope = yield* Effect.scope
-  const over = (environment: StateEnvironment): Current => {
+  const withWriteBehind = (environment: StateEnvironment): Current => {
     const { shortage } = space
     const behind = new WriteBehind(environment.databases, { broken, shortage, waitingBytesMax })
     return { environment, behind }
   }
-  // A state that a snapshot has made is there, or it is lost: a new one would not be of this log.
+  // Only generation 0 may be created here. A later one that is missing is lost: an empty one would not match.
   const opening = StateEnvironmentLmdb.open(place, { generation, isMade: generation === 0 })
-  let current: Current = yield* Effect.acquireRelease(Effect.map(opening, over), () =>
+  let current: Current = yield* Effect.acquireRelease(Effect.map(opening, withWriteBehind), () =>
     Effect.andThen(current.behind.end, current.environment.close)
   )
   yield* StateEnvironmentLmdb.removeOthers(directory, generation)
   let newest = generation
   const watchers = new Watchers()
-  /** Those that may still be installed. */
+  /** The staged states that may still be installed. */
   const staged = new Map<Staging, { readonly environment: StateEnvironment; rows: StagedRows }>()
 
   const stage = Effect.gen(function* () {
@@ -102,12 +105,12 @@ const make = Effect.fnUntraced(function* (options: Options) {
       const next = staged.get(staging)
       invariant(next?.rows.isComplete === true, "a complete state is installed, in its scope, once")
       const { environment } = next
-      // From here on the log may name it.
+      // From here on the log may point to this state, so its finalizer must not remove it.
       staged.delete(staging)
       yield* Effect.onError(decide, () => Scope.addFinalizer(storeScope, environment.close))
-      const replaced = current
-      current = over(environment)
-      const removal = Effect.andThen(replaced.behind.end, replaced.environment.remove)
+      const previous = current
+      current = withWriteBehind(environment)
+      const removal = Effect.andThen(previous.behind.end, previous.environment.remove)
       yield* Effect.forkIn(removal, storeScope, { startImmediately: true })
     }).pipe(Effect.uninterruptible)
 
@@ -152,7 +155,7 @@ const stagingOf = (
   complete: Effect.as(rows.complete, readerOfTables(databases))
 })
 
-/** Reads whichever it is at the call. */
+/** Returns a reader that resolves the underlying reader on every call. */
 const readerOf = (reader: () => StateReader): StateReader => ({
   get: (table, key, bytesMax) => reader().get(table, key, bytesMax),
   range: (table, range) => reader().range(table, range)

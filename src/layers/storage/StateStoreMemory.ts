@@ -1,6 +1,6 @@
 /**
- * The memory twin of the state environments, on a {@link MemoryDisk}: atomic commits, ordered, some of
- * the last of which a crash may take; and states that are staged beside it.
+ * The memory twin of the state store, on a {@link MemoryDisk}. Commits are atomic and ordered, and a crash
+ * may lose the most recent ones. Staged states are kept next to the current state.
  *
  * Proof: `test/contracts/StateStore.ts`, `test/contracts/StateGenerations.ts`, run by
  * `test/layers/storage/MemoryStores.test.ts`.
@@ -53,8 +53,8 @@ function make(disk: MemoryDisk): StateStore["Service"] {
     sizeOf: (...tables) => disk.sizeOf(tables),
     transact: makeTransact({
       begin: () => {
-        const refused = writing.refusal("commit")
-        if (refused !== undefined) throw refused
+        const failure = writing.refusal("commit")
+        if (failure !== undefined) throw failure
         return new OverlayTransaction(reader, [])
       },
       commit: (changes) => {
@@ -72,7 +72,7 @@ function make(disk: MemoryDisk): StateStore["Service"] {
   }
 }
 
-/** Whether this opening may still write. */
+/** Tracks whether this opening may still write. */
 class Writing {
   readonly broken = Deferred.makeUnsafe<never, StateWriteFailure>()
   private readonly disk: MemoryDisk
@@ -93,7 +93,7 @@ class Writing {
     Deferred.doneUnsafe(this.broken, Exit.fail(this.failure))
   }
 
-  /** Why nothing more may be written, if so. */
+  /** Returns the failure that prevents further writes, if any. */
   refusal(operation: string): StateWriteFailure | undefined {
     if (this.failure === undefined && this.isOver) {
       this.fail(operation, new Error("the disk has crashed since it was opened"))
@@ -103,8 +103,8 @@ class Writing {
 
   unlessRefused<A>(operation: string, then: () => A): Effect.Effect<A, StateWriteFailure> {
     return Effect.suspend(() => {
-      const refused = this.refusal(operation)
-      return refused === undefined ? Effect.sync(then) : Effect.fail(refused)
+      const failure = this.refusal(operation)
+      return failure === undefined ? Effect.sync(then) : Effect.fail(failure)
     })
   }
 }
@@ -114,7 +114,7 @@ const makeGenerations = (
   writing: Writing
 ): Pick<StateStore["Service"], "snapshot" | "stage" | "install"> => {
   let newest: StateGeneration = disk.generation
-  /** Those that may still be installed, and whether they are complete. */
+  /** The staged states that may still be installed, and whether each is complete. */
   const staged = new Map<Staging, { isComplete: boolean }>()
   return {
     snapshot: Effect.map(
@@ -164,7 +164,7 @@ const makeGenerations = (
       yield* Effect.addFinalizer(() =>
         Effect.sync(() => {
           const isInstalled = !staged.delete(staging)
-          // After a crash the disk may be another opening's already.
+          // After a crash, the disk may already belong to another opening.
           if (!isInstalled && !writing.isOver) disk.removeState(generation)
         })
       )
@@ -177,7 +177,7 @@ const makeGenerations = (
           progress?.isComplete === true,
           "a complete state is installed, in its scope, once"
         )
-        // From here on the log may name it.
+        // From here on the log may point to this state, so its finalizer must not remove it.
         staged.delete(staging)
         yield* decide
         if (!writing.isOver) disk.openState(staging.generation)

@@ -1,11 +1,14 @@
 /**
- * One state environment on LMDB, written behind (SPEC §8).
+ * A write-behind buffer for one state environment on LMDB (SPEC §8).
  *
- * A commit is visible at once, as changes that lie over the environment, and becomes durable in the
- * background: one LMDB transaction at a time carries all commits that came while the one before it
- * was synced. What must never happen here: a commit split over two LMDB transactions, commits that
- * reach the disk out of order, a change dropped before a read of the environment finds it there, a
- * write tried again after one failed.
+ * A commit is visible immediately, as an overlay on the environment, and becomes durable in the background.
+ * One LMDB transaction runs at a time, and carries all commits that have accumulated since the previous one.
+ *
+ * **Invariants**
+ * 1. A commit is never split across two LMDB transactions, and commits reach the disk in order.
+ * 2. A change stays in the overlay until reads of the environment return it.
+ * 3. A failed write is never retried.
+ *
  * Proof: `test/layers/storage/LmdbStores.test.ts`, and images of power losses in `test/e2e/`.
  */
 import * as Deferred from "effect/Deferred"
@@ -31,23 +34,23 @@ import { causeOf, observeLater } from "./LmdbFailure.ts"
 export type Databases = Readonly<Record<Table, TableDatabase>>
 
 export interface Options {
-  /** Told of the first write that failed. */
+  /** Fails with the first write failure. */
   readonly broken: Deferred.Deferred<never, StateWriteFailure>
-  /** Keys and values of commits that wait for the one under way; beyond it there is no room. */
+  /** Limits the key and value bytes of the commits that wait to be written. At the limit, `room` blocks. */
   readonly waitingBytesMax?: number | undefined
-  /** Why a commit of so many bytes must not begin (SPEC §8); nothing is watched if not given. */
+  /** Returns a failure if the disk is too full for a commit (SPEC §8). By default, space is not checked. */
   readonly shortage?: FreeSpace["Service"]["shortage"] | undefined
 }
 
-/** So much is written at once; less after so long, or if somebody waits for it. */
-const soon = { bytes: 4 * Limits.mebibyte, count: Limits.stateWaitingCountMax / 2 }
-const patienceMillis = 2_000
+/** This much is written immediately. Less is written after the delay, or as soon as a caller waits for it. */
+const writeThreshold = { bytes: 4 * Limits.mebibyte, count: Limits.stateWaitingCountMax / 2 }
+const writeDelayMillis = 2_000
 
-/** The commits that are not durable yet, and the one LMDB transaction under way. */
+/** Holds the commits that are not durable yet, and the LMDB transaction in progress. */
 export class WriteBehind {
   readonly durable: StateReader
   readonly reader: StateReader
-  /** In LMDB's hands; read by pointer until it is durable. */
+  /** The changes that LMDB is writing. It reads them by pointer until they are durable. */
   private writing: Changes | undefined = undefined
   private waiting = new Changes()
   private readonly databases: Databases
@@ -56,9 +59,9 @@ export class WriteBehind {
   private readonly broken: Deferred.Deferred<never, StateWriteFailure>
   private failure: StateWriteFailure | undefined = undefined
   private timer: NodeJS.Timeout | undefined = undefined
-  /** What waits is to be written as soon as it can be. */
+  /** Whether the waiting changes must be written as soon as possible. */
   private isUrgent = false
-  /** Told after every LMDB transaction, whatever became of it. */
+  /** Called after every LMDB transaction, whether it succeeded or failed. */
   private listeners: Array<() => void> = []
 
   constructor(databases: Databases, { broken, shortage, waitingBytesMax }: Options) {
@@ -70,7 +73,7 @@ export class WriteBehind {
     this.reader = readerOver(this.durable, () => this.pending())
   }
 
-  /** The newest first. */
+  /** Returns the changes that are not durable yet, newest first. */
   pending(): ReadonlyArray<Changes> {
     return this.writing === undefined ? [this.waiting] : [this.waiting, this.writing]
   }
@@ -81,22 +84,23 @@ export class WriteBehind {
 
   commit(changes: Changes): void {
     if (changes.isEmpty) return
-    // Nobody changes them any more: a large commit is not copied.
+    // The caller no longer modifies `changes`, so a large commit need not be copied.
     if (this.waiting.isEmpty) this.waiting = changes
     else this.waiting.add(changes)
-    this.isUrgent ||= isForOpening(changes)
-    this.writeInTime()
+    this.isUrgent ||= isReadAtStart(changes)
+    this.scheduleWrite()
   }
 
   /**
-   * A little can wait for more: nobody waits for it, and its sync would hold up that of the log, for which a
-   * lone writer does.
+   * Starts or schedules a write. A small write is delayed, because no caller waits for it. Its sync would
+   * slow down the log's sync, which a single client does wait for.
    */
-  private writeInTime(): void {
+  private scheduleWrite(): void {
     if (this.writing !== undefined || this.waiting.isEmpty) return
     const { bytes, count } = this.waiting
-    if (this.isUrgent || bytes >= soon.bytes || count >= soon.count) return this.writeNow()
-    this.timer ??= setTimeout(() => this.writeNow(), patienceMillis).unref()
+    if (this.isUrgent || bytes >= writeThreshold.bytes || count >= writeThreshold.count)
+      return this.writeNow()
+    this.timer ??= setTimeout(() => this.writeNow(), writeDelayMillis).unref()
   }
 
   private writeNow(): void {
@@ -106,7 +110,7 @@ export class WriteBehind {
   }
 
   get room(): Effect.Effect<void, StateWriteFailure> {
-    return this.until(
+    return this.waitUntil(
       () =>
         this.waiting.bytes < this.waitingBytesMax &&
         this.waiting.count < Limits.stateWaitingCountMax
@@ -116,11 +120,11 @@ export class WriteBehind {
   get flush(): Effect.Effect<void, StateWriteFailure> {
     return Effect.suspend(() => {
       const last = this.waiting.isEmpty ? this.writing : this.waiting
-      return this.until(() => last === undefined || !this.pending().includes(last))
+      return this.waitUntil(() => last === undefined || !this.pending().includes(last))
     })
   }
 
-  /** A failure that was there before is known: whoever drives the store has been told. */
+  /** Flushes at shutdown. An earlier failure is not logged again, because `broken` has reported it. */
   get end(): Effect.Effect<void> {
     return Effect.suspend(() =>
       this.failure !== undefined
@@ -131,20 +135,20 @@ export class WriteBehind {
     )
   }
 
-  /** Somebody waits, so what waits is written now. */
-  private until(holds: () => boolean): Effect.Effect<void, StateWriteFailure> {
+  /** Waits until `holds` is true. Skips the write delay, because a caller is now waiting. */
+  private waitUntil(holds: () => boolean): Effect.Effect<void, StateWriteFailure> {
     return Effect.callback((resume) => {
-      const look = () => {
+      const check = () => {
         if (this.failure !== undefined) return resume(Effect.fail(this.failure))
         if (holds()) return resume(Effect.void)
-        this.listeners.push(look)
+        this.listeners.push(check)
         this.writeNow()
       }
-      look()
+      check()
     })
   }
 
-  /** Everything that waits, in one turn: one LMDB transaction, of one promise or of a few. */
+  /** Issues all waiting changes in one turn, which makes them one LMDB transaction. */
   private write(): void {
     const changes = this.waiting
     this.isUrgent = false
@@ -163,36 +167,36 @@ export class WriteBehind {
     }
     observeLater(this.databases.applied)
     Promise.all(promises).then(
-      () => this.written(),
+      () => this.onWritten(),
       (error) => causeOf(error).then((cause) => this.fail(cause))
     )
   }
 
-  private written(): void {
+  private onWritten(): void {
     this.writing = undefined
-    this.writeInTime()
-    this.tell()
+    this.scheduleWrite()
+    this.notifyListeners()
   }
 
-  /** What could not be written stays visible: the node stops, and replays it from the log. */
+  /** The unwritten changes stay visible. The node stops, and replays them from the log at its next start. */
   private fail(cause: unknown): void {
     this.failure ??= new StateWriteFailure({ operation: "commit", cause })
     Deferred.doneUnsafe(this.broken, Exit.fail(this.failure))
-    this.tell()
+    this.notifyListeners()
   }
 
-  private tell(): void {
+  private notifyListeners(): void {
     const { listeners } = this
     this.listeners = []
     for (const listener of listeners) listener()
   }
 }
 
-/** The next opening looks at members, writers and the sidecar before it has replayed the log. */
-const isForOpening = (changes: Changes): boolean =>
+/** These changes are urgent: a start reads members, writers and the sidecar before it replays the log. */
+const isReadAtStart = (changes: Changes): boolean =>
   changes.has("members") || changes.has("writers") || changes.find("sidecar", "\0") !== undefined
 
-/** Reads what is durable: of now, or of a read transaction. */
+/** Returns a reader of the durable state: the latest one, or the one that `transaction` sees. */
 export const readerOfTables = (
   databases: Databases,
   transaction?: Transaction | undefined
@@ -203,9 +207,9 @@ export const readerOfTables = (
       assertKey(key)
       const database = databases[table]
       if (bytesMax === undefined || transaction !== undefined) return database.get(key, options)
-      // A view of what the next read overwrites; its length is that of the value.
-      const found = database.getBinaryFast(key)
-      return found && Uint8Array.prototype.slice.call(found, 0, Math.min(bytesMax, found.length))
+      // The next read overwrites this buffer, so copy it. Its `length` is the length of the value.
+      const view = database.getBinaryFast(key)
+      return view && Uint8Array.prototype.slice.call(view, 0, Math.min(bytesMax, view.length))
     },
     range: (table, range) => rangeOf(databases[table], range, transaction)
   }

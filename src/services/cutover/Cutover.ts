@@ -1,7 +1,7 @@
 /**
- * The cutover: from plaintext to sealed entries, live, at one exact index (SPEC §12).
+ * Switches a running cluster from plaintext to sealed entries, at one exact index (SPEC §12).
  *
- * Decisions are those of `domain/cutover/CutoverMachine`. Proof: `test/layers/cutover/Cutover.test.ts`.
+ * `domain/cutover/CutoverMachine` makes the decisions. Proof: `test/layers/cutover/Cutover.test.ts`.
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
@@ -32,15 +32,15 @@ import type { ProposeRejection } from "../engine/RaftEngine.ts"
 export interface CutoverDone {
   readonly cutoverIndex: LogIndex
   readonly wasAlreadyActive: boolean
-  /** How long user proposals were held off; 0 if it was already active. */
+  /** How long user proposals were blocked; 0 if the cutover had already happened. */
   readonly barrierClosedMillis: number
 }
 
-/** What a cutover would have met. */
+/** The result of a dry run. */
 export interface CutoverRehearsal {
-  /** Of a cutover that has happened already; nobody is asked then. */
+  /** Set if the cutover has already happened. No member is surveyed in that case. */
   readonly cutoverIndex: LogIndex | undefined
-  /** Every member, and what it answered. */
+  /** Every member, with its response. */
   readonly nodes: ReadonlyArray<Surveyed>
 }
 
@@ -57,9 +57,9 @@ export type CutoverFailure =
   | MembershipChangeInProgress
   | DrainTimedOut
   | RaftDekChanged
-  /** The marker may be in the log of some node; it resolves by itself, ask again for the outcome. */
+  /** The marker may be in some node's log. The cluster resolves it; call again to learn the outcome. */
   | CutoverOutcomeUnknown
-  /** Only of a client. */
+  /** Only a client fails with this. */
   | AccessDenied
 
 export class Cutover extends Context.Service<
@@ -68,17 +68,17 @@ export class Cutover extends Context.Service<
     /** Phase 1 → 2. Idempotent; interruption never opens the barrier early. */
     readonly enableRaftEnvelope: Effect.Effect<CutoverDone, CutoverFailure>
     /**
-     * Everything that comes before the barrier, and nothing else: nothing is proposed. Refused as the
-     * cutover would be, but for nodes that cannot take part: those are in the answer.
+     * Runs the checks that precede the barrier, and proposes nothing. Fails as the cutover would, except that
+     * nodes that cannot take part are listed in the result instead.
      */
     readonly dryRun: Effect.Effect<CutoverRehearsal, CutoverFailure | LeaderLost>
-    /** Of this node. Of a client: what {@link readState} has told it last, at first that there is none. */
+    /** Returns this node's state. A client returns the last result of {@link readState}, or `Idle`. */
     readonly state: () => CutoverState
-    /** The same as it is now, of the node that a client talks to. */
+    /** Reads the current state. A client asks the node that it is connected to. */
     readonly readState: Effect.Effect<CutoverState, NotLeader | AccessDenied>
     /**
-     * Of the run in hand, else of the last one that this opening has run. Of a client: what
-     * {@link readTimings} has told it last.
+     * Returns the timings of the current run, or else of the last run in this opening. On a client, returns
+     * the last result of {@link readTimings}.
      */
     readonly timings: () => CutoverTimings | undefined
     readonly readTimings: Effect.Effect<CutoverTimings | undefined, NotLeader | AccessDenied>

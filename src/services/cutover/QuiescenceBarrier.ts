@@ -1,17 +1,17 @@
 /**
  * The gate on proposal intake that the cutover closes while it flips the wrap flag (SPEC §9, §12).
  *
- * Decisions are those of `domain/cutover/Barrier`; this adds only the waiting.
+ * `domain/cutover/Barrier` makes the decisions; this service only adds the waiting.
  *
- * **What a replacement keeps**
- * 1. From `close` until `open`, `letIn` answers false to each proposal of a user, and true to those of the
+ * **What a replacement must guarantee**
+ * 1. From `close` until `open`, `letIn` returns false for user proposals, and true for proposals of the
  *    encryption administration.
- * 2. Each user proposal that was let in counts until it is settled, or until a later term is entered.
- *    `drained` returns only when the barrier is closed and none counts. If it returns sooner, a write that
- *    was let in can come behind the marker, where the log refuses plaintext: its writer is told so.
- * 3. `opened` returns to all who wait for it. If it does not, their writes wait until they time out.
- * 4. All that is no effect is synchronous and throws nothing: the coordinator and the engine call it for
- *    each request.
+ * 2. An admitted user proposal is counted until it is settled, or until a later term is entered. `drained`
+ *    returns only when the barrier is closed and the count is zero. If it returned sooner, an admitted write
+ *    could land after the marker, where the log refuses plaintext, and its client would get an error.
+ * 3. `opened` resumes every waiter. Otherwise their writes would wait until they time out.
+ * 4. Methods that do not return an `Effect` are synchronous and never throw, because the coordinator and the
+ *    engine call them for each request.
  *
  * Proof: `test/domain/cutover/Barrier.test.ts`, `test/examples/OwnParts.test.ts`.
  */
@@ -24,24 +24,24 @@ export class QuiescenceBarrier extends Context.Service<
   QuiescenceBarrier,
   {
     readonly state: () => Barrier
-    /** Counts a user proposal, or answers false: the barrier is closed to it. */
+    /** Admits a proposal, and counts it if it is a user's. Returns false if the barrier is closed to it. */
     readonly letIn: (options: { readonly source: ProposalSource; readonly term: Term }) => boolean
-    /** `count` user proposals taken in during `term` are applied or have definitely failed. */
+    /** Reports that `count` user proposals admitted during `term` were applied or have definitely failed. */
     readonly settle: (options: { readonly count: number; readonly term: Term }) => void
     /**
-     * What was taken in before `term` is no longer waited for; called by the engine at every change of
-     * term, and with the next one when it ceases to lead.
+     * Stops waiting for the proposals admitted before `term`. The engine calls this at every change of term,
+     * and with the next term when it stops leading.
      */
     readonly enterTerm: (term: Term) => void
     readonly close: () => void
     readonly open: () => void
-    /** Returns once the barrier is closed and no counted proposal is on its way. */
+    /** Returns once the barrier is closed and no counted proposal is in flight. */
     readonly drained: Effect.Effect<void>
     /** Returns once the barrier is open. */
     readonly opened: Effect.Effect<void>
-    /** How long it has been closed by now, in milliseconds; `undefined` while it is open. */
+    /** Returns how many milliseconds the barrier has been closed, or `undefined` while it is open. */
     readonly closedForMillis: () => number | undefined
-    /** How long the barrier was closed last, in milliseconds; `undefined` if it never was. */
+    /** Returns how many milliseconds the last completed closing lasted, or `undefined` if there was none. */
     readonly closedMillis: () => number | undefined
   }
 >()("sealog/QuiescenceBarrier") {}

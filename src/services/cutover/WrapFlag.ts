@@ -1,14 +1,14 @@
 /**
- * Are new proposals sealed? The in-process switch of the write path (SPEC §13).
+ * The in-process switch that decides whether new proposals are sealed (SPEC §13).
  *
- * Set at start-up, by the applied marker, and by an installed snapshot, and never reset.
+ * The flag is set at start-up, by an applied marker or by an installed snapshot. It is never reset.
  *
- * **What a replacement keeps**
- * 1. `isSet` answers false until the first `set`, and true from then on, in the same turn.
- * 2. Both are synchronous and throw nothing.
+ * **What a replacement must guarantee**
+ * 1. `isSet` returns false until the first `set`, and true immediately afterwards.
+ * 2. Both methods are synchronous and never throw.
  *
- * While the flag says another thing than the log, the log refuses every write: the append guard decides by
- * the marker alone. So a wrong flag stops writes, and lets no plaintext in above the marker.
+ * If the flag disagrees with the log, the log refuses every write, because the append guard considers only
+ * the marker. A wrong flag therefore stops writes, but never lets plaintext in above the marker.
  * Proof: `test/layers/node/NodeParts.test.ts`.
  */
 import * as Context from "effect/Context"
@@ -20,7 +20,7 @@ export class WrapFlag extends Context.Service<
   WrapFlag,
   {
     readonly isSet: () => boolean
-    /** Idempotent; the first cause is kept for `status`. */
+    /** Idempotent. Only the first cause is kept. */
     readonly set: (cause: WrapFlagCause) => void
   }
 >()("sealog/WrapFlag") {}

@@ -1,8 +1,8 @@
 /**
  * The data directory of this node, held exclusively (SPEC §8).
  *
- * Whoever has this service knows that no other process, and no other layer of this one, has the
- * directory open: the LMDB layers require it, so they cannot be built beside another opening.
+ * While this service exists, no other process and no other layer of this process has the directory open.
+ * The LMDB layers require it, so they cannot be built while the directory is open elsewhere.
  * Proof: `test/layers/storage/DataDirectoryLock.test.ts`.
  */
 import * as Context from "effect/Context"
@@ -10,7 +10,7 @@ import * as Context from "effect/Context"
 export class DataDirectory extends Context.Service<
   DataDirectory,
   {
-    /** Exists; absolute, symbolic links resolved. */
+    /** The absolute path of the existing directory, with symbolic links resolved. */
     readonly path: string
   }
 >()("sealog/DataDirectory") {}

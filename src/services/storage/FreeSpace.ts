@@ -1,9 +1,9 @@
 /**
- * The free space of the disk under the data directory, and who may still use it (SPEC §8).
+ * Tracks the free space on the data directory's disk, and decides which writes may use it (SPEC §8).
  *
- * What must never happen: LMDB meeting a full disk (it cannot be opened on one). So requests are
- * refused long before, and every commit asks here first. Answers are as of the call; of requests that
- * arrive in one turn of the event loop, as of the first. Plain functions, called per request.
+ * LMDB must never run into a full disk, because it cannot be opened on one. So requests are refused long
+ * before that, and every commit checks here first. Results are current, except that requests in the same turn
+ * of the event loop share one reading. The methods are plain functions, because every request calls them.
  * Proof: `test/layers/storage/FreeSpace.test.ts`, `test/e2e/FullDisk.test.ts`.
  */
 import * as Context from "effect/Context"
@@ -13,18 +13,17 @@ import type { DiskFullFailure } from "../../domain/state/Errors.ts"
 export class FreeSpace extends Context.Service<
   FreeSpace,
   {
-    /** Bytes this process may still write; 0 if the file system does not say. */
+    /** Returns the bytes that this process may still write, or 0 if the file system does not report them. */
     readonly freeBytes: () => number
     /**
-     * Promises room to a user's request, and to what a session records of its answer, until `release`,
-     * which must follow exactly once with the same sizes; or says why it is refused, and then nothing
-     * is promised.
+     * Reserves space for a user request, and for the result that its session records. Call `release` exactly
+     * once afterwards, with the same sizes. If space is low, returns `SpaceLow` and reserves nothing.
      */
     readonly reserve: (requestBytes: number, recordedBytes?: number) => SpaceLow | undefined
     readonly release: (requestBytes: number, recordedBytes?: number) => void
-    /** Why a command of the encryption administration is refused; it may use what users may not. */
+    /** Checks the space for an encryption command, which may use space that user requests may not. */
     readonly refusal: () => SpaceLow | undefined
-    /** Asked before every commit: why one of this size must not begin. */
+    /** Returns a failure if the disk is too full for a commit of this size. Call it before every commit. */
     readonly shortage: (commitBytes: number) => DiskFullFailure | undefined
   }
 >()("sealog/FreeSpace") {}

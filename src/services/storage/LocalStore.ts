@@ -1,8 +1,8 @@
 /**
- * What this node alone knows about itself (SPEC §3, §6, §8: table `local` of the log environment).
+ * Stores the node's record about itself (SPEC §3, §6, §8: table `local` of the log environment).
  *
- * Never replicated, never part of a snapshot, never rebuilt from a peer: by an epoch or a boot count that
- * comes back smaller a restored disk is noticed. Proof: `test/contracts/LocalStore.ts`.
+ * The record is never replicated, included in a snapshot, or rebuilt from a peer. A restored disk is
+ * detected because its epoch or boot count has gone back. Proof: `test/contracts/LocalStore.ts`.
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
@@ -13,13 +13,13 @@ import type { Entry } from "../../domain/raft/Entry.ts"
 export class LocalStore extends Context.Service<
   LocalStore,
   {
-    /** `undefined` in a directory that was never initialised. Throws `RecordCorrupted`. */
+    /** Returns `undefined` if the directory was never initialized. Throws `RecordCorrupted`. */
     readonly read: () => LocalRecord | undefined
     /** Replaces the record; returns when it is durable. A failure is fatal to the node. */
     readonly write: (record: LocalRecord) => Effect.Effect<void, LogWriteFailure>
     /**
-     * Founds a cluster: the record that says so, and the first entries of its log, committed by the
-     * founder alone, in one commit. Only into a log that is empty.
+     * Founds a cluster. Atomically writes the record and the first log entries, which the founder commits
+     * alone. The log must be empty.
      */
     readonly found: (
       record: LocalRecord,

@@ -1,9 +1,9 @@
 /**
- * The key by which the other members know this node (SPEC §9): made at the first start of its directory, and
- * replaced by a sealed one once the cluster seals its values.
+ * The key that identifies this node to the other members (SPEC §9). It is created at the first start, and
+ * replaced by a sealed key once the cluster seals its values.
  *
- * Read the fields afresh each time: both keys change then. What must never happen: the private key in a
- * message, a log line, the log or a snapshot.
+ * Do not cache the fields, because both keys change at that point. The private key never appears in a
+ * message, a log line, the Raft log or a snapshot.
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
@@ -17,28 +17,28 @@ export interface KeyPair {
   readonly pin: Pin
 }
 
-/** Of a key that lies on a disk. */
+/** The operations that seal a key which is stored on disk. */
 export interface KeySealing {
-  /** Do the KEKs open it that open this wrapped DEK? So does a key that is not sealed. */
-  readonly isSealedFor: (beside: Uint8Array) => boolean
-  /** Of the newest key, which the row of this node is to have. */
+  /** Returns whether the key is sealed for the same KEKs as this wrapped DEK. True if it is not sealed. */
+  readonly isSealedFor: (wrappedDek: Uint8Array) => boolean
+  /** Returns the pin of the newest key, which this node's member row should have. */
   readonly newestPin: () => Pin
-  /** The row of this node has this pin now. */
+  /** Reports the pin that this node's member row has now. */
   readonly knownBy: (pin: Pin) => void
   /**
-   * Returns once the key lies under the KEKs that open `beside`, a wrapped DEK of the cluster. Makes a new
-   * key if this one was readable, or sealed for a KEK that is gone.
+   * Seals the key under the KEKs that open `wrappedDek`, a DEK of the cluster. Creates a new key if the
+   * current key was stored in plaintext, or was sealed for a KEK that has been removed.
    */
   readonly seal: (
     clusterId: ClusterId,
-    beside: Uint8Array
+    wrappedDek: Uint8Array
   ) => Effect.Effect<void, DataDirectoryFailure | KekMismatch | KekUnavailable>
 }
 
 export class NodeIdentity extends Context.Service<
   NodeIdentity,
   KeyPair & {
-    /** The key before or after this one: a member may have applied less than this node, or more. */
+    /** The previous or the next key. Other members may have applied less, or more, than this node. */
     readonly other?: KeyPair | undefined
     readonly sealing?: KeySealing
   }

@@ -1,8 +1,8 @@
 /**
- * What this node knows of keys beside its own log (SPEC §9): who the members were when it was let in, and
- * what others have signed for its key.
+ * The key information that this node keeps outside its log (SPEC §9): the members' keys at the time it was
+ * admitted, and the vouchers that other members have signed for its key.
  *
- * What must never happen: a vote before the keys of who may ask for it are durable.
+ * The node never votes before the keys of the possible candidates are durable.
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
@@ -13,13 +13,13 @@ import type { DataDirectoryFailure } from "../../domain/state/Errors.ts"
 export class PeerKeys extends Context.Service<
   PeerKeys,
   {
-    /** Of the members, as they were when this node was let in; its own log goes before it. */
+    /** Returns the members' pins at the time of admission. The node's own log takes precedence. */
     readonly told: () => PinTable
-    /** What speaks for this node where it is not known yet. */
+    /** Returns the vouchers that this node presents to peers that do not know it yet. */
     readonly vouchers: () => ReadonlyArray<Signature>
-    /** Returns when it is durable. Replaces what it was told before. */
-    readonly admit: (told: PinTable) => Effect.Effect<void, DataDirectoryFailure>
-    /** The newest of each signer is kept, durably. */
+    /** Replaces the stored pins, and returns when they are durable. */
+    readonly admit: (pins: PinTable) => Effect.Effect<void, DataDirectoryFailure>
+    /** Stores a voucher durably. Only the newest voucher of each signer is kept. */
     readonly keep: (voucher: Signature) => Effect.Effect<void, DataDirectoryFailure>
   }
 >()("sealog/PeerKeys") {}

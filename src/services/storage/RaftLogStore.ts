@@ -15,23 +15,23 @@ import type { LogReader } from "../../domain/raft/LogReader.ts"
 
 /** One durable commit. */
 export interface LogWrite {
-  /** Contiguous; replace everything in the store from their first index on. May be empty. */
+  /** Contiguous entries, which replace all stored entries at or above their first index. May be empty. */
   readonly entries: ReadonlyArray<Entry>
   /** Written in the same commit as the entries. */
   readonly hardState: HardState | undefined
 }
 
-/** What a log is to forget. */
+/** A request to remove a prefix of the log. */
 export interface Compaction {
-  /** The last entry that goes; it is durable in the state: the caller's to know. */
+  /** The last entry to remove. The caller must ensure that it is durable in the state. */
   readonly through: LogIndex
   /** The cutover index of that state; 0 = not cut over. */
   readonly cutover: LogIndex
 }
 
-/** A snapshot that is whole and durable in a state of its own, to take the place of the log's prefix. */
+/** A snapshot that is complete and durable in its own state generation, and replaces the log's prefix. */
 export interface Installation extends SnapshotPointer {
-  /** Written in the same commit, with a commit index raised to that of the snapshot. */
+  /** Written in the same commit, with its commit index raised to the snapshot's index. */
   readonly hardState?: HardState | undefined
 }
 
@@ -41,50 +41,50 @@ export class RaftLogStore extends Context.Service<
     /**
      * Synchronous reads, for the core and the applier.
      *
-     * **Invariants** (1) answers what the last `persist` that *returned* left; (2) a damaged record is
-     * thrown as `LogCorrupted` or `RecordCorrupted`, never answered as "no entry".
+     * **Invariants** (1) Reads see the result of the last `persist` that has *returned*. (2) A damaged record
+     * throws `LogCorrupted` or `RecordCorrupted`, and is never reported as "no entry".
      */
     readonly reader: Omit<LogReader, "initialState" | "snapshot">
-    /** The last hard state persisted, or the initial one. Throws `RecordCorrupted`. */
+    /** Returns the last persisted hard state, or the initial hard state. Throws `RecordCorrupted`. */
     readonly hardState: () => HardState
     /**
-     * Writes everything in one commit and returns when it is durable (fsynced). All or nothing in a
-     * crash. Uninterruptible. Any failure is fatal to the node: never retried, every later call fails.
+     * Writes everything in one atomic commit, and returns when it is durable (fsynced). Uninterruptible.
+     * Any failure is fatal to the node: the write is never retried, and every later write fails too.
      */
     readonly persist: (write: LogWrite) => Effect.Effect<void, LogWriteFailure>
-    /** The version of its format, which releases that do not know it refuse to open. */
+    /** Returns the log's format version. A release that does not know the version refuses to open the log. */
     readonly format: () => number
-    /** Durable when it returns. Never beside a `persist`; a failure is as fatal. */
+    /** Durably raises the format version. Must not overlap a `persist`. A failure is fatal to the node. */
     readonly raiseFormat: (format: number) => Effect.Effect<void, LogWriteFailure>
-    /** What the entries take on disk, about: counted as they come and go. */
+    /** Returns the approximate size of the entries on disk, tracked as they are added and removed. */
     readonly bytes: () => number
-    /** What the log begins after, and which state goes with it; the initial one in a new log. */
+    /** Returns where the log begins and which state belongs to it. A new log has the initial pointer. */
     readonly snapshotPointer: () => SnapshotPointer
     /**
-     * Forgets the entries up to and including `through`, of which the last one's term stays known; in
-     * small commits, each durable, and beside a `persist` under way. What is forgotten must be durable
-     * in the state (SPEC §8): the caller's to know. A crash leaves a log that begins somewhere between.
+     * Removes the entries up to and including `through`, and keeps the term of the last one. The caller must
+     * ensure that they are durable in the state (SPEC §8). Uses small durable commits and may overlap a
+     * `persist`. After a crash, the log begins somewhere between its old and its new start.
      */
     readonly compact: (compaction: Compaction) => Effect.Effect<void, LogWriteFailure>
     /**
-     * Lets the log begin after a snapshot, and the state of `generation` be the state that counts: one
-     * durable commit, before which a crash leaves the old log and state, and after which the new ones.
-     * Entries above stay if the log holds that of the snapshot, else none stays. Never beside a
-     * `persist`. Uninterruptible; a failure is as fatal as that of a `persist`.
+     * Makes the log begin after a snapshot, and makes `generation` the current state. One durable commit
+     * decides: a crash before it leaves the old log and state, and a crash after it leaves the new ones.
+     * Later entries are kept only if the log holds the snapshot's last entry. Must not overlap a `persist`.
+     * Uninterruptible. A failure is fatal to the node.
      */
     readonly install: (installation: Installation) => Effect.Effect<void, LogWriteFailure>
     /**
-     * Lets the state of a later generation count, which holds what the one before it does: one durable
-     * commit. The log begins where it did.
+     * Switches to a later state generation that has the same content as the current state, in one durable
+     * commit. The start of the log does not change.
      */
     readonly replaceState: (generation: StateGeneration) => Effect.Effect<void, LogWriteFailure>
     /**
-     * Writes the file of the log anew, and goes on in that one: it has nothing of entries that are gone
-     * (SPEC §8). Writes wait meanwhile, so the log had better be short; reads go on. A crash leaves the old
-     * file or the new one, whole. Uninterruptible; a failure is as fatal as that of a `persist`.
+     * Copies the log to a new file, which has no trace of removed entries, and switches to it (SPEC §8).
+     * Reads continue but writes wait, so the log should be short. A crash leaves either the old or the new
+     * file, complete. Uninterruptible. A failure is fatal to the node.
      */
     readonly writeAnew: Effect.Effect<void, LogWriteFailure>
-    /** The first index that this file has held; `undefined` of the first file of a node. */
+    /** Returns the first index that the current file ever held, or `undefined` for the node's first file. */
     readonly writtenAnew: () => LogIndex | undefined
   }
 >()("sealog/RaftLogStore") {}

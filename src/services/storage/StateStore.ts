@@ -1,11 +1,11 @@
 /**
- * The durable state of one group (SPEC §8, environment `state`): what applied entries have made.
+ * The durable state of one group: the result of the applied entries (SPEC §8, environment `state`).
  *
- * Commits are atomic and ordered, visible at once, and written behind: after a crash the state is
- * exactly that of some earlier commit, and the log replays from there. A snapshot that is installed is
- * another environment, which takes the place of this one: the log says which generation counts. What
- * must never happen: a log truncated above what {@link StateStore} `durable` holds; a state that is
- * part of one generation and part of another.
+ * Commits are atomic, ordered and visible immediately, but written in the background. After a crash, the
+ * state is exactly that of some earlier commit, and the log replays from there. Installing a snapshot
+ * replaces the environment with another, and the log records which generation is current.
+ *
+ * The log must never be compacted beyond what `durable` holds. A state never mixes two generations.
  * Proof: `test/contracts/StateStore.ts`, `test/contracts/StateGenerations.ts`.
  */
 import * as Context from "effect/Context"
@@ -18,9 +18,9 @@ import type { Changes } from "../../domain/state/Changes.ts"
 import type { DataDirectoryFailure, StateWriteFailure } from "../../domain/state/Errors.ts"
 import type { StateReader, StateTransaction, Table } from "../../domain/state/StateTransaction.ts"
 
-/** One moment of the durable state. */
+/** A point-in-time view of the durable state. */
 export interface StateSnapshot {
-  /** Answers as of that moment while the scope is open; then it is a bug to ask. */
+  /** Valid while the scope is open. Reading after that is a bug. */
   readonly reader: StateReader
 }
 
@@ -29,83 +29,84 @@ export type StagingFailure = SpaceLow | DataDirectoryFailure | StateWriteFailure
 
 export interface StateSize {
   readonly rowCount: number
-  /** What the rows take on disk, about; never less than what they are. */
+  /** The approximate disk space of the rows. Never less than their actual size. */
   readonly usedBytes: number
 }
 
-/** A row, or a key that has none any more: of a state that is copied while it changes. */
+/** A row to stage. An `undefined` value removes the key, for a state that changes while it is copied. */
 export type StagedRow = Omit<TableRow, "value"> & { readonly value: Uint8Array | undefined }
 
-/** A state that is made beside the one that counts, row by row; one fibre writes it. */
+/** A state that is built row by row, next to the current state. Only one fiber may write to it. */
 export interface Staging {
   readonly generation: StateGeneration
   /**
-   * May no state of an earlier generation be installed any more? Until then this one must not be: the log
-   * goes to later ones only.
+   * Returns whether no earlier generation is still staged. Do not install this state before then, because
+   * the log only moves to later generations.
    */
   readonly isFirst: () => boolean
   /**
-   * Says which applied index its content belongs to, or did when it was begun: the file says since when it
-   * is clean (SPEC §8). Before `complete`, or the file says nothing.
+   * Sets the applied index at which the content began, which the file stores as its `writtenAnew` record
+   * (SPEC §8). Call this before `complete`, or the file has no such record.
    */
   readonly begunAt: (index: LogIndex) => void
   /**
-   * Takes rows, in the order of a snapshot, and returns when there is room for more. The bytes are the
-   * store's until then. Fails with `SpaceLow` where a user's request would.
+   * Adds rows in snapshot order, and returns when there is room for more. The store takes ownership of the
+   * bytes. Fails with `SpaceLow` whenever a user request would.
    */
   readonly write: (rows: ReadonlyArray<StagedRow>) => Effect.Effect<void, StagingFailure>
-  /** Returns when every row is durable, with a reader of them. Then nothing more is written. */
+  /** Waits until every row is durable, and returns a reader of them. No rows may be written afterwards. */
   readonly complete: Effect.Effect<StateReader, StagingFailure>
 }
 
 export class StateStore extends Context.Service<
   StateStore,
   {
-    /** Reads of the last commit, synchronous. */
+    /** Reads the last commit, synchronously. */
     readonly reader: StateReader
-    /** Reads of what a crash at this moment would leave, or of something older. */
+    /** Reads the state that would survive a crash at this moment, or an older state. */
     readonly durable: StateReader
-    /** How much is in these tables, or in all if none is named; the last commits may be missing. */
+    /** Returns the size of these tables, or of all if none is named. Recent commits may not be counted. */
     readonly sizeOf: (...tables: ReadonlyArray<Table>) => StateSize
     /**
-     * Runs `body` and commits what it wrote, all or nothing, before it returns; plain and synchronous
-     * because the applier calls it once per run of entries. If `body` throws, nothing is written and
-     * the same error is thrown. Throws `StateWriteFailure` if an earlier commit could not be written:
-     * the node must stop.
+     * Runs `body` and atomically commits its writes before returning. It is a plain synchronous function,
+     * because the applier calls it for every run of entries. If `body` throws, nothing is written and the
+     * error is rethrown. Throws `StateWriteFailure` if an earlier commit could not be written; the node must
+     * then stop.
      */
     readonly transact: <A>(body: (transaction: StateTransaction) => A) => A
     /**
-     * Returns when the commits that are not durable yet leave room for one more. Wait for it before
-     * a `transact`: this is what bounds the memory of a store whose disk is slow.
+     * Waits until the buffer of unwritten commits has room for another. Wait for it before each `transact`:
+     * this bounds the store's memory when the disk is slow.
      */
     readonly room: Effect.Effect<void, StateWriteFailure>
     /** Returns when everything committed before the call is durable. */
     readonly flush: Effect.Effect<void, StateWriteFailure>
     /**
-     * The durable state of this moment, for as long as the scope lives: no commit changes it, nor does
-     * an installation. It costs disk space meanwhile: pages that are replaced are kept for it.
+     * Opens a view of the current durable state for the scope. Neither commits nor an installation change the
+     * view. It uses disk space while it is open, because replaced pages are kept for it.
      */
     readonly snapshot: Effect.Effect<StateSnapshot, never, Scope.Scope>
     /**
-     * An empty state of a generation of its own. Removed when the scope closes, unless it has been
-     * installed; after a crash, at the next opening.
+     * Creates an empty state with a new generation. Unless it is installed, it is removed when the scope
+     * closes or, after a crash, at the next opening.
      */
     readonly stage: Effect.Effect<Staging, StagingFailure, Scope.Scope>
     /**
-     * Runs `decide`, which says in the log that the complete staging counts (`RaftLogStore.install`);
-     * then readers, transactions and snapshots see it, and the old state is removed when no snapshot of
-     * it is read any more. If `decide` fails, nobody knows which one the log names: both stay until the
-     * next opening, and the node must stop. Uninterruptible; never beside a `transact`.
+     * Installs a complete staged state. Runs `decide`, which records the switch in the log
+     * (`RaftLogStore.install`). Readers, transactions and new snapshots then see the new state, and the old
+     * state is removed once its last snapshot is closed. If `decide` fails, the log may point to either
+     * state: both are kept until the next opening, and the node must stop.
+     * Uninterruptible. Must not overlap a `transact`.
      */
     readonly install: <E, R>(
       staging: Staging,
       decide: Effect.Effect<void, E, R>
     ) => Effect.Effect<void, E, R>
-    /** Called with each commit, in its turn, until what is returned is called; never to change it. */
-    readonly watch: (told: (changes: Changes) => void) => () => void
-    /** The applied index that the content of this file was begun with; `undefined` of a first file. */
+    /** Calls `listener` synchronously with each commit, which it must not modify. Returns an unsubscribe. */
+    readonly watch: (listener: (changes: Changes) => void) => () => void
+    /** Returns the applied index at which this file's content began; `undefined` for the first file. */
     readonly writtenAnew: () => LogIndex | undefined
-    /** Fails when a commit could not be written; whoever drives the store races it. */
+    /** Fails when a commit could not be written. The fiber that drives the store races against it. */
     readonly failed: Effect.Effect<never, StateWriteFailure>
   }
 >()("sealog/StateStore") {}

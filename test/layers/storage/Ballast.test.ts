@@ -105,7 +105,7 @@ describe("the ballast file", () => {
         Effect.provide(Logger.layer([logger]))
       )
       expect(logged).toMatchObject([
-        ["Warn", ["no ballast file could be made", { code: "EISDIR" }]]
+        ["Warn", ["the ballast file could not be created", { code: "EISDIR" }]]
       ])
     })
   )
