@@ -18,7 +18,7 @@ import * as SnapshotPointerRecord from "../../domain/log/SnapshotPointerRecord.t
 import type { HardState } from "../../domain/raft/HardState.ts"
 import * as Position from "../../domain/raft/Position.ts"
 import type { Compaction, Installation } from "../../services/storage/RaftLogStore.ts"
-import type { LogChanges } from "./LogEnvironment.ts"
+import type { LogChanges } from "./LogTables.ts"
 
 /** The bounds of the log. They move after a write has returned, except in a compaction. */
 export class Cursor {

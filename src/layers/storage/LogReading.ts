@@ -15,7 +15,7 @@ import type * as Entry from "../../domain/raft/Entry.ts"
 import * as HardState from "../../domain/raft/HardState.ts"
 import * as Position from "../../domain/raft/Position.ts"
 import { Cursor } from "./LogBeginning.ts"
-import type { LogTables } from "./LogEnvironment.ts"
+import type { LogTables } from "./LogTables.ts"
 
 /**
  * Refuses a log that has a gap, has a damaged entry at either end, or ends below the durable commit index.

@@ -11,7 +11,7 @@
 import type { LogIndex } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import * as LmdbEnvironment from "./LmdbEnvironment.ts"
-import type * as LogEnvironment from "./LogEnvironment.ts"
+import type { LogChanges } from "./LogTables.ts"
 
 type Table = LmdbEnvironment.TableDatabase
 
@@ -70,7 +70,7 @@ export function read({ entries, pieces }: Tables, index: LogIndex): Uint8Array |
 /** Removes entries and their pieces, and returns the promises of these writes. */
 export function remove(
   { entries, pieces }: Tables,
-  { from, until }: NonNullable<LogEnvironment.LogChanges["remove"]>
+  { from, until }: NonNullable<LogChanges["remove"]>
 ): Set<Promise<boolean>> {
   const writes = new Set<Promise<boolean>>()
   for (let index = from as number; index < until; index++) {
@@ -88,7 +88,7 @@ export function remove(
  */
 export function put(
   tables: Tables,
-  { entries, mayCut }: Pick<LogEnvironment.LogChanges, "entries" | "mayCut">
+  { entries, mayCut }: Pick<LogChanges, "entries" | "mayCut">
 ): Set<Promise<boolean>> {
   const writes = new Set<Promise<boolean>>()
   for (const { index, record } of entries) {

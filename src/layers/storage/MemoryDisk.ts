@@ -24,7 +24,7 @@ import {
   taken
 } from "../../domain/state/StateTransaction.ts"
 import type { StateSize } from "../../services/storage/StateStore.ts"
-import type { LogChanges } from "./LogEnvironment.ts"
+import type { LogChanges } from "./LogTables.ts"
 
 /** One commit of either environment that reached the disk. */
 export type JournalRecord =

@@ -1,0 +1,49 @@
+/**
+ * The contract between the log and its backend: tables of bytes that commit atomically (SPEC §8).
+ *
+ * `LogEnvironment` builds the log store on these tables. Proof: `test/contracts/RaftLogStore.ts`.
+ */
+import type * as Effect from "effect/Effect"
+import type { LogIndex } from "../../domain/Ids.ts"
+
+/** The named records. `local` is in the table `local`, and the others are in the table `meta`. */
+export type RecordName = "formatVersion" | "hardState" | "snapshotPointer" | "writtenAnew" | "local"
+
+/** One atomic commit. */
+export interface LogChanges {
+  /** Names the commit in the journal and in errors. */
+  readonly operation: string
+  /** Entries of `[from, until)` are removed. Applied before `entries`. */
+  readonly remove: { readonly from: LogIndex; readonly until: LogIndex } | undefined
+  /** Ascending, and above all entries that remain after `remove`. The backend owns the bytes afterwards. */
+  readonly entries: ReadonlyArray<{ readonly index: LogIndex; readonly record: Buffer }>
+  /** Whether the backend may store large entries in pieces, which earlier releases cannot read. */
+  readonly mayCut: boolean
+  /** Applied last. */
+  readonly records: ReadonlyArray<{ readonly name: RecordName; readonly record: Buffer }>
+}
+
+/** A backend that stores bytes under keys. Reads are synchronous and see the last commit. */
+export interface LogTables {
+  /** The bytes belong to the caller. */
+  readonly entry: (index: LogIndex) => Uint8Array | undefined
+  /** Returns the first index, last index and number of the stored entries; `undefined` if there are none. */
+  readonly extent: () =>
+    | {
+        readonly first: LogIndex
+        readonly last: LogIndex
+        readonly count: number
+        /** The approximate size of the entries. */
+        readonly bytes: number
+      }
+    | undefined
+  /** The bytes belong to the caller. */
+  readonly record: (name: RecordName) => Uint8Array | undefined
+  /** Issues everything in one synchronous turn; returns when it is durable. */
+  readonly commit: (changes: LogChanges) => Effect.Effect<void, unknown>
+  /**
+   * Replaces the current file with a copy that also holds the `writtenAnew` record. The copy is made between
+   * two commits, and `recordOf` is called at that point.
+   */
+  readonly writeAnew: (recordOf: () => Buffer) => Effect.Effect<void, unknown>
+}
