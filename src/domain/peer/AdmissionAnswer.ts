@@ -1,12 +1,12 @@
 /**
- * What a node is told that has introduced itself (SPEC §3, §15).
+ * The answer to a node that has introduced itself (SPEC §3, §15).
  *
  * Proof: `AdmissionAnswer.test.ts`.
  *
  * Shape: `"SEALOGA" ‖ version(1) 0x01 ‖ tag(1)`, then
- * - 1 admitted: `clusterId(16) ‖ memberId(8)`; of version 0x02 with the pins of all members (`PinTable`)
- * - 2 waiting: `addressLength(1) ‖ address` of the leader's peer port, empty if it is not known; of version
- *   0x02 with `length(2) ‖ why` in words, UTF-8
+ * - 1 admitted: `clusterId(16) ‖ memberId(8)`; version 0x02 adds the pins of all members (`PinTable`)
+ * - 2 waiting: `addressLength(1) ‖ address` of the leader's peer port, empty if unknown; version 0x02 adds
+ *   `length(2) ‖ why`, a UTF-8 text
  * - 3 refused: `reason(1)`
  */
 import { ByteReader, type Decoded } from "../bytes/ByteReader.ts"
@@ -15,7 +15,10 @@ import * as Endpoint from "../Endpoint.ts"
 import type { ClusterId, MemberId } from "../Ids.ts"
 import * as PinTable from "./PinTable.ts"
 
-/** What is wrong and what to do; said of the node that introduced itself. */
+/**
+ * The problem and the remedy for each reason. "It" is the node that introduced itself. Only the position of
+ * a reason is sent, so the order must not change.
+ */
 export const refusals = {
   protocolUnknown: "it speaks another version of the protocol; run releases that know each other",
   otherBootstrapList:
@@ -28,12 +31,12 @@ export const refusals = {
     "its invitation has been used, is older than an hour, or was made before that node started last; make another one: sealog member invite"
 } as const
 
-/** What a node logs before it gives up, since a member that was restarted may have yet to learn about it. */
+/** Logged before a joining node gives up: a restarted member may not have applied its admission yet. */
 export const invitationNotKnownYet = "does not know the invitation yet"
 
 export type AdmissionRefusedReason = keyof typeof refusals
 
-/** The byte of a reason is its place. */
+/** A reason is encoded as its index in this list. */
 export const reasons = Object.keys(refusals) as ReadonlyArray<AdmissionRefusedReason>
 
 export type AdmissionAnswer =
@@ -41,27 +44,27 @@ export type AdmissionAnswer =
       readonly _tag: "Admitted"
       readonly clusterId: ClusterId
       readonly memberId: MemberId
-      /** Of all members, for a node that has shown its own. */
+      /** The pins of all members. Present only if the node has proven its own key. */
       readonly pins?: PinTable.PinTable | undefined
     }
-  /** Not yet a member. The leader is the one to ask, if it is known. */
+  /** The node is not a member yet. It should ask the leader, if the leader is known. */
   | {
       readonly _tag: "Waiting"
       readonly leader: Endpoint.Endpoint | undefined
-      /** Why one that was invited is no member yet. */
+      /** Why the node cannot be admitted yet. */
       readonly why?: string | undefined
     }
-  /** Waiting does not help. */
+  /** The refusal is final: retrying does not help. */
   | { readonly _tag: "Refused"; readonly reason: AdmissionRefusedReason }
 
 const magic = "SEALOGA"
-const plain = 0x01
-const pinned = 0x02
+const plainVersion = 0x01
+const pinnedVersion = 0x02
 const addressBytesMax = 255
 export const whyBytesMax = 1024
 
 export function encode(answer: AdmissionAnswer): Buffer {
-  const begin = (bytes: number, tag: number, version = plain) =>
+  const begin = (bytes: number, tag: number, version = plainVersion) =>
     ByteWriter.allocate(magic.length + 2 + bytes)
       .ascii(magic)
       .u8(version)
@@ -70,7 +73,7 @@ export function encode(answer: AdmissionAnswer): Buffer {
     case "Admitted": {
       const { clusterId, memberId, pins } = answer
       if (pins === undefined) return begin(24, 1).hex128(clusterId).u64(memberId).done()
-      const writer = begin(24 + PinTable.bytesOf(pins), 1, pinned)
+      const writer = begin(24 + PinTable.bytesOf(pins), 1, pinnedVersion)
       return PinTable.write(writer.hex128(clusterId).u64(memberId), pins).done()
     }
     case "Waiting": {
@@ -78,7 +81,7 @@ export function encode(answer: AdmissionAnswer): Buffer {
       const why = answer.why === undefined ? undefined : Buffer.from(answer.why)
       const isPlain = why === undefined
       const whyBytes = isPlain ? 0 : 2 + why.length
-      const writer = begin(1 + address.length + whyBytes, 2, isPlain ? plain : pinned)
+      const writer = begin(1 + address.length + whyBytes, 2, isPlain ? plainVersion : pinnedVersion)
         .u8(address.length)
         .ascii(address)
       return (isPlain ? writer : writer.u16(why.length).bytes(why)).done()
@@ -88,11 +91,11 @@ export function encode(answer: AdmissionAnswer): Buffer {
   }
 }
 
-/** Another version of the protocol is `unknownVersion`. */
+/** Fails with `unknownVersion` for another version of the protocol. */
 export function decode(bytes: Uint8Array): Decoded<AdmissionAnswer> {
   const reader = new ByteReader("admission", bytes)
   if (reader.bytes(magic.length).toString("latin1") !== magic) reader.refuse("unknownTag")
-  const isPinned = reader.versionUpTo(pinned) === pinned
+  const isPinned = reader.versionUpTo(pinnedVersion) === pinnedVersion
   return reader.end(readAnswer(reader, isPinned))
 }
 
@@ -115,7 +118,7 @@ function readAnswer(reader: ByteReader, isPinned: boolean): AdmissionAnswer {
   }
 }
 
-/** Printed for an operator: one line. */
+/** The text is printed for an operator, so it must be valid UTF-8 without control characters. */
 function readWhy(reader: ByteReader): string {
   const bytes = reader.block("u16", 0, whyBytesMax)
   const text = bytes.toString()
@@ -128,7 +131,7 @@ function readAddress(reader: ByteReader): Endpoint.Endpoint | undefined {
   const text = reader.block("u8", 0, addressBytesMax).toString("latin1")
   if (text === "") return undefined
   const address = Endpoint.parse(text)
-  const isSpelledSo = address !== undefined && Endpoint.format(address) === text
-  if (!isSpelledSo || address.port === 0) reader.refuse("outOfRange")
+  const isCanonical = address !== undefined && Endpoint.format(address) === text
+  if (!isCanonical || address.port === 0) reader.refuse("outOfRange")
   return address
 }

@@ -1,8 +1,8 @@
 /**
  * The nodes that found a cluster together, as the operator names them: `n1=H:P,n2=H:P,n3=H:P` (SPEC §3).
  *
- * The first is the founder. Every node must be given the same list: two lists would be two clusters, so
- * their nodes recognise each other by the digest. Proof: `BootstrapList.test.ts`.
+ * The first node is the founder. Every node must get the same list, since two lists would found two clusters.
+ * Nodes compare their lists by digest. Proof: `BootstrapList.test.ts`.
  */
 import { createHash } from "node:crypto"
 import * as Schema from "effect/Schema"
@@ -13,19 +13,19 @@ import { BootstrapListRefused } from "./Errors.ts"
 
 export interface Listed {
   readonly nodeName: NodeName
-  /** Where its peers reach it. */
+  /** The address at which peers reach the node. */
   readonly address: Endpoint.Endpoint
 }
 
-/** In the order of the member ids: the founder is 1. */
+/** The nodes in the order of their member ids. The founder gets id 1. */
 export type BootstrapList = ReadonlyArray<Listed>
 
 const isNodeName = Schema.is(NodeName)
 
-/** `undefined` if it is not `NAME=HOST:PORT`, or several of these with commas between them. */
+/** Parses a comma-separated list of `NAME=HOST:PORT`. Returns `undefined` if any item is invalid. */
 export function parse(text: string): BootstrapList | undefined {
   const list = text.split(",").map((item) => parseItem(item.trim()))
-  return list.every((listed) => listed !== undefined) ? list : undefined
+  return list.every((node) => node !== undefined) ? list : undefined
 }
 
 function parseItem(text: string): Listed | undefined {
@@ -36,25 +36,25 @@ function parseItem(text: string): Listed | undefined {
   return { nodeName, address: Endpoint.toBind(address) }
 }
 
-/** Why no cluster can be founded from this list; `undefined` if one can. */
+/** Returns why the list cannot found a cluster, or `undefined` if it can. */
 export function refusalOf(list: BootstrapList, own: NodeName): BootstrapListRefused | undefined {
-  const refused = (reason: BootstrapListRefused["reason"], subject: string) =>
+  const refuse = (reason: BootstrapListRefused["reason"], subject: string) =>
     new BootstrapListRefused({ reason, subject })
-  if (list.length > Limits.foundingVotersMax) return refused("tooMany", `${list.length}`)
+  if (list.length > Limits.foundingVotersMax) return refuse("tooMany", `${list.length}`)
   const names = new Set<string>()
   const addresses = new Set<string>()
   for (const { address, nodeName } of list) {
     const text = Endpoint.format(address)
-    if (address.port === 0) return refused("portZero", nodeName)
-    if (names.has(nodeName)) return refused("nameTwice", nodeName)
-    if (addresses.has(text)) return refused("addressTwice", text)
+    if (address.port === 0) return refuse("portZero", nodeName)
+    if (names.has(nodeName)) return refuse("nameTwice", nodeName)
+    if (addresses.has(text)) return refuse("addressTwice", text)
     names.add(nodeName)
     addresses.add(text)
   }
-  return names.has(own) ? undefined : refused("ownNameMissing", own)
+  return names.has(own) ? undefined : refuse("ownNameMissing", own)
 }
 
-/** What says that two nodes have the same list: 32 hex digits. */
+/** Returns 32 hex digits by which two nodes check that they have the same list. */
 export function digestOf(list: BootstrapList): string {
   const text = list.map(({ address, nodeName }) => `${nodeName}=${Endpoint.format(address)}`)
   return createHash("sha256")

@@ -1,7 +1,8 @@
-/** Why two nodes do not talk to each other. */
+/** Errors of peer connections, snapshot transfers and admission. */
 import * as Schema from "effect/Schema"
 import * as Replacement from "../Replacement.ts"
 
+/** A refusal is sent as the position of its reason in this object, so the order must not change. */
 const sentences = {
   protocolUnknown: "it speaks another version of the protocol; run releases that know each other",
   otherCluster: "it belongs to another cluster; check the address, or the data directory",
@@ -26,7 +27,7 @@ const sentences = {
 
 export type PeerRefusedReason = keyof typeof sentences
 
-/** A connection was refused, by this node or by the other one. `memberId` 0: it is not known. */
+/** This node or its peer refused a connection. `memberId` is 0 if the refused node is unknown. */
 export class PeerRefused extends Schema.TaggedError<PeerRefused>()("PeerRefused", {
   reason: Schema.Literals(Object.keys(sentences) as ReadonlyArray<PeerRefusedReason>),
   peer: Schema.String,
@@ -37,7 +38,7 @@ export class PeerRefused extends Schema.TaggedError<PeerRefused>()("PeerRefused"
   }
 }
 
-/** As many strangers' openings are kept as may be. */
+/** This node already stores the maximum number of openings of non-members. */
 export class PeerOpeningsFull extends Schema.TaggedError<PeerOpeningsFull>()("PeerOpeningsFull", {
   strangersMax: Schema.Int
 }) {
@@ -57,7 +58,7 @@ const transferSentences = {
 
 export type TransferFailedReason = keyof typeof transferSentences
 
-/** A snapshot did not get through, wholly; Raft sends it again if it is still needed. */
+/** A snapshot was not transferred completely. Raft sends it again if it is still needed. */
 export class SnapshotTransferFailure extends Schema.TaggedError<SnapshotTransferFailure>()(
   "SnapshotTransferFailure",
   {
@@ -70,7 +71,7 @@ export class SnapshotTransferFailure extends Schema.TaggedError<SnapshotTransfer
   }
 }
 
-/** The way to a peer broke, or could not be made. */
+/** A connection to a peer broke, or could not be established. */
 export class PeerConnectionFailure extends Schema.TaggedError<PeerConnectionFailure>()(
   "PeerConnectionFailure",
   { address: Schema.String, operation: Schema.String, cause: Schema.Defect() }
@@ -80,9 +81,9 @@ export class PeerConnectionFailure extends Schema.TaggedError<PeerConnectionFail
   }
 }
 
-/** The cluster does not take this node in, and waiting will not change that. */
+/** The cluster refuses to admit this node. Retrying does not help. */
 export class AdmissionRefused extends Schema.TaggedError<AdmissionRefused>()("AdmissionRefused", {
-  /** Who said so: an address. */
+  /** The address of the refusing node, or the flag that caused the refusal. */
   by: Schema.String,
   reason: Schema.String
 }) {
@@ -99,14 +100,14 @@ const listSentences = {
   ownNameMissing: "this node is not in the list; add it, on every node, or mend --name"
 } as const
 
-/** No cluster can be founded from the list that was given with --bootstrap. */
+/** The --bootstrap list cannot found a cluster. */
 export class BootstrapListRefused extends Schema.TaggedError<BootstrapListRefused>()(
   "BootstrapListRefused",
   {
     reason: Schema.Literals(
       Object.keys(listSentences) as ReadonlyArray<keyof typeof listSentences>
     ),
-    /** What in the list it is about. */
+    /** The offending name, address or count. */
     subject: Schema.String
   }
 ) {
@@ -115,7 +116,7 @@ export class BootstrapListRefused extends Schema.TaggedError<BootstrapListRefuse
   }
 }
 
-/** A member without entries, started without an address. */
+/** A member whose log is still empty was started without its peer address. */
 export class PeerAddressUnknown extends Schema.TaggedError<PeerAddressUnknown>()(
   "PeerAddressUnknown",
   {}
@@ -125,12 +126,12 @@ export class PeerAddressUnknown extends Schema.TaggedError<PeerAddressUnknown>()
   }
 }
 
-/** Its peers know this member under another address than the one it was started with. */
+/** This member was started with a different address from the one that its peers know. */
 export class PeerAddressDiffers extends Schema.TaggedError<PeerAddressDiffers>()(
   "PeerAddressDiffers",
   {
     given: Schema.String,
-    /** Empty: they know none. */
+    /** Empty if the peers know no address. */
     known: Schema.String
   }
 ) {
@@ -141,17 +142,17 @@ export class PeerAddressDiffers extends Schema.TaggedError<PeerAddressDiffers>()
   }
 }
 
-/** Members that are known by their addresses serve nobody beyond their machine. */
+/** A member that cannot authenticate its peers by key may listen only on loopback addresses. */
 export class PeerListenRefused extends Schema.TaggedError<PeerListenRefused>()(
   "PeerListenRefused",
   { listen: Schema.String, reason: Schema.Literals(["noKeys", "keysLost"]) }
 ) {
   override get message() {
-    const cures = {
+    const remedies = {
       noKeys:
         "the members of this cluster have no keys yet by which they would know each other; start this node with its old address, run `sealog upgrade finish`, then start it so again",
       keysLost: `this node has nothing of the log yet, and its file PEER-KEYS, by which it would know the others, is gone; put it back, or ${Replacement.stepsOfMember}`
     }
-    return `--peer-listen ${this.listen} is reached from other machines: ${cures[this.reason]}`
+    return `--peer-listen ${this.listen} is reached from other machines: ${remedies[this.reason]}`
   }
 }

@@ -1,10 +1,10 @@
 /**
  * Frames on a connection between two members: a length, a type, a body (SPEC §9).
  *
- * What must never happen here: memory taken for a length before it was checked, bytes of one frame read
- * as another's, a frame copied that arrived in one piece. Proof: `Frame.test.ts`.
+ * A length is checked before memory is allocated for it. The bytes of one frame are never read as part of
+ * another. A frame that arrives in one piece is not copied. Proof: `Frame.test.ts`.
  *
- * Shape: `length(4) ‖ type(1) ‖ body`; the length is that of type and body.
+ * Shape: `length(4) ‖ type(1) ‖ body`; the length covers type and body.
  */
 import * as Result from "effect/Result"
 import { ByteQueue } from "../bytes/ByteQueue.ts"
@@ -12,13 +12,14 @@ import { Malformed } from "../bytes/Errors.ts"
 import * as Limits from "../Limits.ts"
 
 /**
- * What the body is. The first frame says what the connection is for: `hello` for messages,
- * `introduction` of a node that wants to become a member, `proven` the same with a proof, `transfer` of a
- * snapshot, which is as much a greeting as a hello. The first answer is `welcome`, `admission` or
- * `refusal`. On a connection for a snapshot `messages` with its one message follows, then `chunk`s, then
- * `end`; the receiver says `alive` from time to time and the `outcome` at last. A leader's `challenge` is
- * answered with a `capability`. After `requests`, a greeting too, and its welcome there are no more frames:
- * requests for the node itself follow.
+ * The frame types. The first frame of a connection states its purpose:
+ * - `hello`: Raft messages. Answered with `welcome` or `refusal`; `messages` frames follow.
+ * - `transfer`: a snapshot. Answered like `hello`. One `messages` frame with a single message follows, then
+ *   `chunk`s, then `end`. The receiver sends `alive` periodically, and `outcome` at the end.
+ * - `requests`: requests for the node itself. Answered like `hello`; after the welcome, framing ends.
+ * - `introduction`: a node wants to become a member. Answered with `admission`.
+ * - `proven`: an introduction with a proof. Answered with `proven`.
+ * - `challenge`: the leader asks what the node can do. Answered with `capability`.
  */
 export const types = {
   hello: 1,
@@ -59,38 +60,38 @@ export function header(type: FrameType, bodyBytes: number): Buffer {
   return bytes
 }
 
-/** Mutable: one per connection and direction. After a failure the connection is of no more use. */
+/** Mutable: one per connection and direction. After a failure, the connection must be closed. */
 export class FrameReader {
   private bytesMax: number
-  private readonly waiting = new ByteQueue()
+  private readonly queue = new ByteQueue()
 
-  /** `bytesMax`: of type and body; before a peer is known, less is allowed than after. */
+  /** `bytesMax` limits type and body together. The limit is lower until the peer is identified. */
   constructor({ bytesMax = Limits.frameBytesMax }: { readonly bytesMax?: number } = {}) {
     this.bytesMax = bytesMax
   }
 
-  /** From now on frames of this size are taken: the peer is known. */
+  /** Changes the size limit, once the peer is identified. */
   allow(bytesMax: number): void {
     this.bytesMax = bytesMax
   }
 
-  /** The frames that these bytes complete; their bodies are views where no copy is needed. */
+  /** Returns the frames that these bytes complete. A body is a view of the input where possible. */
   push(bytes: Uint8Array): Result.Result<ReadonlyArray<Frame>, Malformed> {
-    const { waiting } = this
-    waiting.push(bytes)
+    const { queue } = this
+    queue.push(bytes)
     const frames: Array<Frame> = []
-    while (waiting.length >= headerBytes) {
-      const head = waiting.peek(headerBytes)
+    while (queue.length >= headerBytes) {
+      const head = queue.peek(headerBytes)
       const length = head.readUInt32BE(0)
-      if (length < 1 || length > this.bytesMax) return refused("outOfRange", 0)
+      if (length < 1 || length > this.bytesMax) return refuse("outOfRange", 0)
       const type = names.get(head[4]!)
-      if (type === undefined) return refused("unknownTag", 4)
-      if (waiting.length < 4 + length) break
-      frames.push({ type, body: waiting.take(4 + length).subarray(headerBytes) })
+      if (type === undefined) return refuse("unknownTag", 4)
+      if (queue.length < 4 + length) break
+      frames.push({ type, body: queue.take(4 + length).subarray(headerBytes) })
     }
     return Result.succeed(frames)
   }
 }
 
-const refused = (reason: Malformed["reason"], offset: number) =>
+const refuse = (reason: Malformed["reason"], offset: number) =>
   Result.fail(new Malformed({ format: "frame", reason, offset }))

@@ -1,16 +1,16 @@
 /**
- * How two nodes find out that they may talk: who each is, and why one refuses the other (SPEC §3, §9).
+ * The handshake between two nodes: how each identifies itself, and when one refuses the other (SPEC §3, §9).
  *
- * The node that dials says hello and is answered with a welcome or a refusal; both sides judge. What
- * must never happen: a node of another cluster, a wiped directory under an old name, or a disk that was
- * rolled back let in, because its votes and acknowledgements would count.
+ * The dialling node sends a hello and receives a welcome or a refusal. Each side checks the other's greeting.
+ * A node of another cluster, a wiped directory under an old name and a rolled-back disk are always refused,
+ * because their votes and acknowledgements would count.
  * Proof: `Handshake.test.ts`.
  *
  * Shapes:
- * - hello `"SEALOGP" ‖ version(1) 0x01 ‖ clusterId(16) ‖ groupId(2) ‖ to(8)` ‖ node, or version 0x02 and
- *   vouchers (`Voucher`) behind it, where both ends know it
- * - welcome: the same, the other way
- * - refusal `reason(1) ‖ memberId(8) ‖ nameLength(1) ‖ nodeName`, of the node that is refused
+ * - hello `"SEALOGP" ‖ version(1) 0x01 ‖ clusterId(16) ‖ groupId(2) ‖ to(8)` ‖ node; version 0x02, used if
+ *   both ends support it, appends vouchers (`Voucher`)
+ * - welcome: the same as a hello, in the other direction
+ * - refusal `reason(1) ‖ memberId(8) ‖ nameLength(1) ‖ nodeName`, which names the refused node
  * - node `memberId(8) ‖ nameLength(1) ‖ nodeName ‖ incarnation(16) ‖ bootCount(8) ‖ openingId(16) ‖
  *   endpointLength(1) ‖ endpoint ‖ addressLength(1) ‖ address`
  */
@@ -32,22 +32,22 @@ export interface Node {
   readonly openingId: OpeningId
   /** `HOST:PORT` at which it serves clients; empty if it serves none. */
   readonly endpoint: string
-  /** `HOST:PORT` at which peers reach it: for those who do not know it as a member yet. */
+  /** `HOST:PORT` at which peers reach it. Used by peers that do not know it as a member yet. */
   readonly address: string
 }
 
-/** The first frame each way. */
+/** The first frame in each direction. */
 export interface Greeting {
   readonly clusterId: ClusterId
   readonly groupId: GroupId
   readonly node: Node
-  /** Whom the sender takes the receiver for. */
+  /** The member that the sender believes it is talking to. */
   readonly to: MemberId
-  /** In a hello those for the sender, in a welcome one for whom it welcomes. */
+  /** A hello carries vouchers for its sender. A welcome carries at most one, for the welcomed node. */
   readonly vouchers?: ReadonlyArray<Signature> | undefined
 }
 
-/** The newest opening that was seen of an incarnation. */
+/** The newest opening of an incarnation that this node has seen. */
 export interface SeenOpening {
   readonly bootCount: number
   readonly openingId: OpeningId
@@ -60,71 +60,70 @@ export interface KnownMember {
   readonly pin?: Pin | undefined
 }
 
-/** What a node judges a greeting by. */
+/** The local state against which a node checks a greeting. */
 export interface Local {
   readonly clusterId: ClusterId
   readonly groupId: GroupId
   readonly memberId: MemberId
-  /** The member of this id as the configuration knows it; the incarnation once it is known. */
+  /** Looks up a member in the configuration. Its incarnation may not be known yet. */
   readonly memberOf: (id: MemberId) => KnownMember | undefined
-  /** Was this id not given yet when this node's configuration was made? Then it is a newer member. */
+  /** Whether the id was still unassigned in this node's configuration, so that it names a newer member. */
   readonly isNewer: (id: MemberId) => boolean
-  /** Why a node that greets as a newer member, and has proven this key, is refused. */
+  /** Returns why a node that claims to be a newer member is refused. `shown` is the pin it has proven. */
   readonly newcomerRefusal: (
     greeting: Greeting,
     shown: Pin | undefined
   ) => PeerRefusedReason | undefined
-  /** As kept durably; what is judged welcome must be kept before anything else is answered. */
+  /** Returns the durably stored opening. An accepted opening must be stored before the peer is answered. */
   readonly seenOf: (incarnation: Incarnation) => SeenOpening | undefined
 }
 
 const magic = "SEALOGP"
-const plain = 0x01
-const vouched = 0x02
-/** A longer name is not one. */
+const plainVersion = 0x01
+const vouchedVersion = 0x02
 const nameBytesMax = 64
 const endpointBytesMax = 255
 
-/** Of a greeting; a receiver takes nothing longer before it knows the sender. */
+/** The size limit of a greeting. A receiver accepts nothing longer from an unidentified sender. */
 export const bytesMax =
   magic.length + 1 + 26 + 8 + 1 + nameBytesMax + 42 + 2 * endpointBytesMax + Voucher.allBytesMax
 
-/** Has the other end shown the key of the member that is meant? One without a pin needs none. */
+/** Whether the other end has proven the member's key. Always true for a member without a pin. */
 export const isKeyOf = (member: { readonly pin?: Pin | undefined } | undefined, shown?: Pin) =>
   member?.pin === undefined || member.pin === shown
 
 /**
- * Why the sender of this greeting is not to be talked to; `undefined` if it may be. `shown`: the pin of the
- * key that the connection has proven.
+ * Returns why the sender of the greeting is refused, or `undefined` if it is accepted. `shown` is the pin of
+ * the key that the sender has proven on this connection.
  */
 export function refusalOf(greeting: Greeting, local: Local, shown?: Pin): PeerRefused | undefined {
   const { clusterId, groupId, node, to } = greeting
-  const refused = (reason: PeerRefusedReason) =>
+  const refuse = (reason: PeerRefusedReason) =>
     new PeerRefused({ reason, peer: node.nodeName, memberId: node.memberId })
-  if (clusterId !== local.clusterId) return refused("otherCluster")
-  if (groupId !== local.groupId) return refused("otherGroup")
-  if (to !== local.memberId) return refused("notThatMember")
+  if (clusterId !== local.clusterId) return refuse("otherCluster")
+  if (groupId !== local.groupId) return refuse("otherGroup")
+  if (to !== local.memberId) return refuse("notThatMember")
   const member = local.memberOf(node.memberId)
   const isNewer = local.isNewer(node.memberId) && node.memberId !== local.memberId
-  if (member === undefined && !isNewer) return refused("notAMember")
-  const ofNewcomer = member === undefined ? local.newcomerRefusal(greeting, shown) : undefined
-  if (ofNewcomer !== undefined) return refused(ofNewcomer)
-  if (member !== undefined && member.nodeName !== node.nodeName) return refused("otherName")
+  if (member === undefined && !isNewer) return refuse("notAMember")
+  const newcomerReason = member === undefined ? local.newcomerRefusal(greeting, shown) : undefined
+  if (newcomerReason !== undefined) return refuse(newcomerReason)
+  if (member !== undefined && member.nodeName !== node.nodeName) return refuse("otherName")
   const incarnation = member?.incarnation
   if (incarnation !== undefined && incarnation !== node.incarnation) {
-    return refused("otherIncarnation")
+    return refuse("otherIncarnation")
   }
-  if (!isKeyOf(member, shown)) return refused("otherKey")
-  return isRolledBack(node, local.seenOf(node.incarnation)) ? refused("diskRolledBack") : undefined
+  if (!isKeyOf(member, shown)) return refuse("otherKey")
+  return isRolledBack(node, local.seenOf(node.incarnation)) ? refuse("diskRolledBack") : undefined
 }
 
-/** Is this opening older than the newest one seen of that directory, or another one of the same count? */
+/** Whether the opening is older than the newest one seen, or is a different opening with the same count. */
 export function isRolledBack(
   { bootCount, openingId }: SeenOpening,
-  seen: SeenOpening | undefined
+  newest: SeenOpening | undefined
 ): boolean {
-  if (seen === undefined || bootCount > seen.bootCount) return false
-  return bootCount < seen.bootCount || openingId !== seen.openingId
+  if (newest === undefined || bootCount > newest.bootCount) return false
+  return bootCount < newest.bootCount || openingId !== newest.openingId
 }
 
 export function encode({ clusterId, groupId, node, to, vouchers }: Greeting): Buffer {
@@ -134,7 +133,7 @@ export function encode({ clusterId, groupId, node, to, vouchers }: Greeting): Bu
   const voucherBytes = vouchers === undefined ? 0 : Voucher.bytesOf(vouchers)
   const writer = ByteWriter.allocate(magic.length + 1 + 26 + 8 + 1 + 42 + textBytes + voucherBytes)
     .ascii(magic)
-    .u8(vouchers === undefined ? plain : vouched)
+    .u8(vouchers === undefined ? plainVersion : vouchedVersion)
     .hex128(clusterId)
     .u16(groupId)
     .u64(to)
@@ -151,11 +150,11 @@ export function encode({ clusterId, groupId, node, to, vouchers }: Greeting): Bu
   return (vouchers === undefined ? writer : Voucher.writeAll(writer, vouchers)).done()
 }
 
-/** Another version of the protocol is `unknownVersion`. */
+/** Fails with `unknownVersion` for another version of the protocol. */
 export function decode(bytes: Uint8Array): Decoded<Greeting> {
   const reader = new ByteReader("greeting of a peer", bytes)
   if (reader.bytes(magic.length).toString("latin1") !== magic) reader.refuse("unknownTag")
-  const isPlain = reader.versionUpTo(vouched) === plain
+  const isPlain = reader.versionUpTo(vouchedVersion) === plainVersion
   const clusterId = reader.hex128() as ClusterId
   const groupId = reader.u16() as GroupId
   const to = readMember(reader)
@@ -184,7 +183,7 @@ const readMember = (reader: ByteReader): MemberId =>
 
 const reasons: ReadonlyArray<PeerRefusedReason> = PeerRefused.fields.reason.literals
 
-/** What the refused one is told: why, and by whom. */
+/** Encodes the reason, and the member id and name of the refused node. */
 export function encodeRefusal({ memberId, peer, reason }: PeerRefused): Buffer {
   const name = Buffer.from(peer, "latin1")
   return ByteWriter.allocate(10 + name.length)
@@ -200,7 +199,7 @@ export function decodeRefusal(bytes: Uint8Array): Decoded<PeerRefused> {
   const reason = reasons[reader.choice(0, reasons.length - 1, "unknownTag")]!
   const memberId = reader.u64()
   const peer = reader.block("u8", 0, nameBytesMax).toString("latin1")
-  // A name, or what a node is called that has not said one.
+  // This is a node name, or a placeholder if the node did not send a readable name.
   if (!/^[ -~]*$/.test(peer)) reader.refuse("outOfRange")
   return Result.map(reader.end({ reason, memberId, peer }), (fields) => new PeerRefused(fields))
 }

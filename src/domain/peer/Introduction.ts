@@ -1,13 +1,13 @@
 /**
- * What a node that belongs to no cluster yet says of itself to one that may take it in (SPEC §3, §15).
+ * The message with which a node that has no cluster yet asks to be admitted (SPEC §3, §15).
  *
- * It comes before anybody knows the sender, so a receiver takes nothing longer than {@link bytesMax} and
- * believes none of it: the name and the address become true when an operator names them in a list or in
+ * The sender is still unknown, so a receiver accepts at most {@link bytesMax} bytes and trusts none of them.
+ * The name and the address count only once an operator confirms them in a bootstrap list or with
  * `member add`. Proof: `Introduction.test.ts`.
  *
  * Shape: `"SEALOGI" ‖ version(1) 0x01 ‖ nameLength(1) ‖ nodeName ‖ incarnation(16) ‖ addressLength(1) ‖
- * address ‖ listDigest(16) ‖ flags(1) ‖ versionLength(1) ‖ softwareVersion`; bit 0 of the flags: it has a
- * KEK. The digest is that of its bootstrap list, zero if it joins.
+ * address ‖ listDigest(16) ‖ flags(1) ‖ versionLength(1) ‖ softwareVersion`. Bit 0 of the flags is set if
+ * the node has a KEK. The digest is that of its bootstrap list, or zero for a joining node.
  */
 import { ByteReader, type Decoded } from "../bytes/ByteReader.ts"
 import { ByteWriter } from "../bytes/ByteWriter.ts"
@@ -18,13 +18,13 @@ import * as Limits from "../Limits.ts"
 export interface Introduction {
   readonly nodeName: NodeName
   readonly incarnation: Incarnation
-  /** Where its peers will reach it. */
+  /** The address at which peers will reach the node. */
   readonly address: Endpoint.Endpoint
-  /** Of the list that it was started with, 32 hex digits; `undefined` of one that joins. */
+  /** The digest of its bootstrap list, 32 hex digits; `undefined` for a joining node. */
   readonly listDigest: string | undefined
   readonly hasKek: boolean
   readonly softwareVersion: string
-  /** Of the key that its connection has proven; not among the bytes. */
+  /** The pin of the key that the node has proven on its connection. Not encoded. */
   readonly pin?: Pin | undefined
 }
 
@@ -35,7 +35,7 @@ const versionBytesMax = 64
 const noDigest = "0".repeat(32)
 const kekFlag = 1
 
-/** A receiver takes nothing longer before it knows the sender. */
+/** A receiver accepts nothing longer from an unidentified sender. */
 export const bytesMax =
   magic.length +
   1 +
@@ -67,7 +67,7 @@ export function encode(introduction: Introduction): Buffer {
     .done()
 }
 
-/** Another version of the protocol is `unknownVersion`. */
+/** Fails with `unknownVersion` for another version of the protocol. */
 export function decode(bytes: Uint8Array): Decoded<Introduction> {
   const reader = new ByteReader("introduction of a node", bytes)
   if (reader.bytes(magic.length).toString("latin1") !== magic) reader.refuse("unknownTag")
@@ -84,11 +84,11 @@ export function decode(bytes: Uint8Array): Decoded<Introduction> {
   return reader.end({ nodeName, incarnation, address, listDigest, hasKek, softwareVersion })
 }
 
-/** One that can be dialled, spelled as `Endpoint.format` spells it. */
+/** The address must have a port, and be spelled as `Endpoint.format` spells it. */
 function readAddress(reader: ByteReader): Endpoint.Endpoint {
   const text = reader.block("u8", 1, addressBytesMax).toString("latin1")
   const address = Endpoint.parse(text)
-  const isSpelledSo = address !== undefined && Endpoint.format(address) === text
-  if (!isSpelledSo || address.port === 0) reader.refuse("outOfRange")
+  const isCanonical = address !== undefined && Endpoint.format(address) === text
+  if (!isCanonical || address.port === 0) reader.refuse("outOfRange")
   return address ?? { host: "", port: 0 }
 }

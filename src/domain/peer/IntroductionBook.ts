@@ -1,8 +1,8 @@
 /**
- * Who has introduced itself to this member lately, and what it is answered (SPEC §15).
+ * The nodes that recently introduced themselves to this member, and the rule for answering them (SPEC §15).
  *
- * Bounded and forgetful: anybody can introduce itself. What must never happen here: `Admitted` for
- * another data directory than the member's. Proof: `IntroductionBook.test.ts`.
+ * Any node can introduce itself, so the book is bounded and its entries expire. Only a member's own data
+ * directory is ever answered `Admitted`. Proof: `IntroductionBook.test.ts`.
  */
 import type { Endpoint } from "../Endpoint.ts"
 import type { ClusterId, Incarnation, MemberId, NodeName, Pin } from "../Ids.ts"
@@ -10,7 +10,7 @@ import type { AdmissionAnswer } from "./AdmissionAnswer.ts"
 import type { Introduction } from "./Introduction.ts"
 import * as PinTable from "./PinTable.ts"
 
-/** A member as this one knows it. */
+/** A member as this node knows it. */
 export interface KnownMember {
   readonly id: MemberId
   readonly nodeName: NodeName
@@ -19,46 +19,46 @@ export interface KnownMember {
   readonly pin?: Pin | undefined
 }
 
-/** What an answer follows from. */
+/** The cluster state from which an answer is derived. */
 export interface Cluster {
   readonly clusterId: ClusterId
-  /** Whoever answers. */
+  /** The member that answers. */
   readonly self: MemberId
   readonly members: Iterable<KnownMember>
   readonly leader: MemberId | undefined
 }
 
 /**
- * What the node is told. Only the leader, or a member that knows of none, refuses: what another one has
- * applied may be old, and a node that is refused does not ask again.
+ * Returns the answer to an introduction. Only the leader, or a member that knows no leader, may refuse: a
+ * follower's state may be stale, and a refused node does not ask again.
  */
 export function answerTo(introduction: Introduction, cluster: Cluster): AdmissionAnswer {
   const { clusterId, leader, self } = cluster
   const members = [...cluster.members]
-  const named = members.find(({ nodeName }) => nodeName === introduction.nodeName)
-  if (named?.incarnation === introduction.incarnation) {
-    const admitted = { _tag: "Admitted", clusterId, memberId: named.id } as const
+  const member = members.find(({ nodeName }) => nodeName === introduction.nodeName)
+  if (member?.incarnation === introduction.incarnation) {
+    const admitted = { _tag: "Admitted", clusterId, memberId: member.id } as const
     if (introduction.pin === undefined) return admitted
-    // Between its founding and its level a cluster has members without pins.
-    if (named.pin === undefined) return { _tag: "Waiting", leader: undefined }
+    // Members have no pins between the founding entries and the entry that raises the level.
+    if (member.pin === undefined) return { _tag: "Waiting", leader: undefined }
     const pins = PinTable.of(members)
-    if (named.pin === introduction.pin) return { ...admitted, pins }
+    if (member.pin === introduction.pin) return { ...admitted, pins }
   }
   const address = members.find(({ id }) => id === leader)?.address
   const waiting = { _tag: "Waiting", leader: address } as const
   if (leader !== undefined && leader !== self) return waiting
-  if (named !== undefined) return { _tag: "Refused", reason: "nameTaken" }
+  if (member !== undefined) return { _tag: "Refused", reason: "nameTaken" }
   if (members.some(({ incarnation }) => incarnation === introduction.incarnation)) {
     return { _tag: "Refused", reason: "directoryCopied" }
   }
-  // The founders are applied one after the other: only who leads is certain to know all of them.
+  // The founding entries are applied one by one, so only the leader is sure to know all founders.
   const isFounded = leader === self
   return isFounded && introduction.listDigest !== undefined
     ? { _tag: "Refused", reason: "foundedWithout" }
     : waiting
 }
 
-interface Kept {
+interface Entry {
   readonly introduction: Introduction
   readonly atMillis: number
 }
@@ -68,41 +68,42 @@ export interface BookLimits {
   readonly keptMillis: number
 }
 
-/** Mutable: the newest introduction under each name, for a while. */
+/** Mutable. Holds the newest introduction for each name until it expires. */
 export class IntroductionBook {
   private readonly limits: BookLimits
   /** Oldest first. */
-  private readonly kept = new Map<NodeName, Kept>()
+  private readonly entries = new Map<NodeName, Entry>()
 
   constructor(limits: BookLimits) {
     this.limits = limits
   }
 
-  /** The oldest gives way when there are too many. */
+  /** Stores the introduction, and evicts the oldest if the book is full. */
   keep(introduction: Introduction, atMillis: number): void {
-    this.kept.delete(introduction.nodeName)
-    this.kept.set(introduction.nodeName, { introduction, atMillis })
-    const [oldest] = this.kept.keys()
-    if (this.kept.size > this.limits.countMax && oldest !== undefined) this.kept.delete(oldest)
+    this.entries.delete(introduction.nodeName)
+    this.entries.set(introduction.nodeName, { introduction, atMillis })
+    const [oldest] = this.entries.keys()
+    if (this.entries.size > this.limits.countMax && oldest !== undefined)
+      this.entries.delete(oldest)
   }
 
-  /** What it introduced itself for is done, or void. */
+  /** Drops an introduction that has been fulfilled or no longer applies. */
   forget(nodeName: NodeName): void {
-    this.kept.delete(nodeName)
+    this.entries.delete(nodeName)
   }
 
   newest(nodeName: NodeName, atMillis: number): Introduction | undefined {
-    const kept = this.kept.get(nodeName)
-    return kept !== undefined && this.isFresh(kept, atMillis) ? kept.introduction : undefined
+    const entry = this.entries.get(nodeName)
+    return entry !== undefined && this.isFresh(entry, atMillis) ? entry.introduction : undefined
   }
 
   /** Oldest first. */
   all(atMillis: number): ReadonlyArray<Introduction> {
-    const fresh = [...this.kept.values()].filter((kept) => this.isFresh(kept, atMillis))
+    const fresh = [...this.entries.values()].filter((entry) => this.isFresh(entry, atMillis))
     return fresh.map(({ introduction }) => introduction)
   }
 
-  private isFresh(kept: Kept, atMillis: number): boolean {
-    return atMillis - kept.atMillis <= this.limits.keptMillis
+  private isFresh(entry: Entry, atMillis: number): boolean {
+    return atMillis - entry.atMillis <= this.limits.keptMillis
   }
 }

@@ -1,6 +1,6 @@
 /**
- * What a node is given that is to join a cluster: where a member is, by which key it is known, and a secret
- * of which that member knows (SPEC §15). One line to paste: `HOST:PORT/PIN/SECRET`.
+ * An invitation to join a cluster: a member's address, the pin of its key, and a secret that this member can
+ * verify (SPEC §15). It is one line, to be pasted: `HOST:PORT/PIN/SECRET`.
  *
  * Proof: `JoinSecret.test.ts`.
  */
@@ -17,11 +17,11 @@ export interface Invitation {
 export const format = (address: Endpoint.Endpoint, pin: Pin, secret: string): string =>
   `${Endpoint.format(address)}/${pin}/${secret}`
 
-/** `undefined` if it is none, or one that was not copied whole. */
+/** Returns `undefined` if the text is not an invitation, or was copied only in part. */
 export function parse(text: string): Invitation | undefined {
-  const [at = "", pin = "", secret = "", ...rest] = text.split("/")
-  const address = Endpoint.parse(at)
+  const [addressText = "", pin = "", secret = "", ...rest] = text.split("/")
+  const address = Endpoint.parse(addressText)
   const key = JoinSecret.parse(secret)
-  const isWhole = rest.length === 0 && address !== undefined && address.port > 0
-  return isWhole && isPin(pin) && key !== undefined ? { address, pin, key } : undefined
+  const isValid = rest.length === 0 && address !== undefined && address.port > 0
+  return isValid && isPin(pin) && key !== undefined ? { address, pin, key } : undefined
 }

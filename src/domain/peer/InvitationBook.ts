@@ -1,21 +1,21 @@
 /**
- * Who may introduce himself to this member by an invitation that it has made (SPEC §15).
+ * The invitations that this member has issued, and the nodes that have claimed them (SPEC §15).
  *
- * In memory, at the member that has made them, and by their public keys: so that no log, disk, snapshot or
- * old copy of a directory can let anybody in, and one invitation is for one directory, once. What must
- * never happen: two nodes let in by one, or one node twice. Proof: `InvitationBook.test.ts`.
+ * Only their public keys are kept, and only in the memory of the issuing member. So a log, disk, snapshot or
+ * old copy of a directory cannot be used to join. An invitation admits one data directory, once: never two
+ * nodes, and never the same node twice. Proof: `InvitationBook.test.ts`.
  */
 import type { Incarnation } from "../Ids.ts"
 import type { Introduction } from "./Introduction.ts"
 
-interface Kept<Host> {
+interface Entry<Host> {
   readonly untilMillis: number
   readonly host: Host
-  /** The directory that has come with it. */
+  /** The data directory that first presented the invitation. */
   claimedBy: Incarnation | undefined
-  /** It is a member, or was one. */
+  /** The invited node is a member, or has been one. */
   isUsed: boolean
-  /** Why nobody has been let in by it, though somebody has asked. */
+  /** Why the last attempt to add the invited node failed. */
   why: string | undefined
 }
 
@@ -26,65 +26,65 @@ export interface InvitationLimits {
 
 const unclaimed = { claimedBy: undefined, isUsed: false, why: undefined }
 
-/** Mutable. `Host`: who has asked for an invitation. */
+/** Mutable. `Host` identifies the caller that requested an invitation. */
 export class InvitationBook<Host> {
   private readonly limits: InvitationLimits
-  /** By the public key in hex; oldest first. */
-  private readonly kept = new Map<string, Kept<Host>>()
+  /** Keyed by the public key in hex, oldest first. */
+  private readonly entries = new Map<string, Entry<Host>>()
 
   constructor(limits: InvitationLimits) {
     this.limits = limits
   }
 
-  /** False if there are as many as may be. */
-  keep(by: Uint8Array, atMillis: number, host: Host): boolean {
-    for (const [key, { untilMillis }] of this.kept) {
-      if (untilMillis <= atMillis) this.kept.delete(key)
+  /** Stores an invitation. Returns false if the limit of unused invitations is reached. */
+  keep(publicKey: Uint8Array, atMillis: number, host: Host): boolean {
+    for (const [key, { untilMillis }] of this.entries) {
+      if (untilMillis <= atMillis) this.entries.delete(key)
     }
-    const open = [...this.kept.values()].filter(({ isUsed }) => !isUsed)
-    if (open.length >= this.limits.countMax) return false
+    const unusedEntries = [...this.entries.values()].filter(({ isUsed }) => !isUsed)
+    if (unusedEntries.length >= this.limits.countMax) return false
     const untilMillis = atMillis + this.limits.keptMillis
-    this.kept.set(hexOf(by), { untilMillis, host, ...unclaimed })
+    this.entries.set(hexOf(publicKey), { untilMillis, host, ...unclaimed })
     return true
   }
 
   /**
-   * Is this signer invited? From the first time on the invitation is for that directory alone, which may
-   * ask until it hears that it is a member.
+   * Returns whether the signer is invited. The first claim binds the invitation to that data directory,
+   * which may keep asking until it learns that it is a member.
    */
   claims(
-    by: Uint8Array,
+    publicKey: Uint8Array,
     { incarnation }: Pick<Introduction, "incarnation">,
     atMillis: number
   ): boolean {
-    const kept = this.kept.get(hexOf(by))
-    if (kept === undefined || kept.untilMillis <= atMillis) return false
-    kept.claimedBy ??= incarnation
-    return kept.claimedBy === incarnation
+    const entry = this.entries.get(hexOf(publicKey))
+    if (entry === undefined || entry.untilMillis <= atMillis) return false
+    entry.claimedBy ??= incarnation
+    return entry.claimedBy === incarnation
   }
 
-  /** Has nobody been let in by it yet? */
-  isOpen(by: Uint8Array): boolean {
-    return this.kept.get(hexOf(by))?.isUsed === false
+  /** Whether the invitation exists and has not admitted a node yet. */
+  isOpen(publicKey: Uint8Array): boolean {
+    return this.entries.get(hexOf(publicKey))?.isUsed === false
   }
 
-  hostOf(by: Uint8Array): Host | undefined {
-    return this.kept.get(hexOf(by))?.host
+  hostOf(publicKey: Uint8Array): Host | undefined {
+    return this.entries.get(hexOf(publicKey))?.host
   }
 
-  use(by: Uint8Array): void {
-    const kept = this.kept.get(hexOf(by))
-    if (kept !== undefined) kept.isUsed = true
+  use(publicKey: Uint8Array): void {
+    const entry = this.entries.get(hexOf(publicKey))
+    if (entry !== undefined) entry.isUsed = true
   }
 
-  fail(by: Uint8Array, why: string): void {
-    const kept = this.kept.get(hexOf(by))
-    if (kept !== undefined) kept.why = why
+  fail(publicKey: Uint8Array, why: string): void {
+    const entry = this.entries.get(hexOf(publicKey))
+    if (entry !== undefined) entry.why = why
   }
 
-  whyNot(by: Uint8Array): string | undefined {
-    return this.kept.get(hexOf(by))?.why
+  whyNot(publicKey: Uint8Array): string | undefined {
+    return this.entries.get(hexOf(publicKey))?.why
   }
 }
 
-const hexOf = (by: Uint8Array): string => Buffer.from(by).toString("hex")
+const hexOf = (publicKey: Uint8Array): string => Buffer.from(publicKey).toString("hex")

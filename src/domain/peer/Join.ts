@@ -1,14 +1,14 @@
-/** Where a node that is to join asks, as `--join` names it (SPEC §15). */
+/** The value of `--join`: the member that a joining node contacts (SPEC §15). */
 import * as Endpoint from "../Endpoint.ts"
 import * as Invitation from "./Invitation.ts"
 
-/** Where a member is, and by which invitation it takes this node in, if by one. */
+/** A member's address, and the invitation that the member issued, if there is one. */
 export interface Join {
   readonly target: Endpoint.Endpoint
   readonly secret: Pick<Invitation.Invitation, "key" | "pin"> | undefined
 }
 
-/** What `member invite` has printed, or an address; `undefined` if it is neither. */
+/** Parses the output of `member invite`, or a plain address. Returns `undefined` for anything else. */
 export function parse(text: string): Join | undefined {
   const invitation = Invitation.parse(text)
   if (invitation !== undefined) return { target: invitation.address, secret: invitation }

@@ -1,9 +1,9 @@
 /**
- * The key by which members know each other, and the certificate that carries it through TLS (SPEC §9).
+ * The key that identifies a member to its peers, and the certificate that presents it in TLS (SPEC §9).
  *
- * TLS wants a certificate, and here it says nothing: no name, no date that ends, no authority. What counts
- * is the **pin**, the SHA-256 of the public key in it, which stands in the replicated row of the member.
- * What must never happen: a pin of anything but an Ed25519 key in the one spelling that there is. Proof:
+ * TLS requires a certificate, but this one asserts nothing: it has no expiry and no authority, and its names
+ * derive from the key. Only the **pin** counts: the SHA-256 of the public key, stored in the member's
+ * replicated row. A pin is only ever computed from an Ed25519 key in its canonical encoding. Proof:
  * `NodeKey.test.ts`.
  */
 import {
@@ -17,7 +17,7 @@ import {
 import { Pin } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
 
-/** Prints as nothing that could be used. */
+/** Printing it reveals no key material. */
 export type PrivateKey = KeyObject
 
 export const seedBytes = 32
@@ -28,7 +28,7 @@ const privateHead = Buffer.from("302e020100300506032b657004220420", "hex")
 const publicHead = Buffer.from("302a300506032b6570032100", "hex")
 const publicBytes = publicHead.length + 32
 
-/** `seed`: 32 random bytes; zeroed by whoever made them. */
+/** Derives the key from 32 random bytes. The caller zeroes `seed`. */
 export const ofSeed = (seed: Uint8Array): KeyObject => {
   invariant(seed.length === seedBytes, "an Ed25519 key is made of 32 bytes")
   const key = Buffer.concat([privateHead, seed])
@@ -39,22 +39,22 @@ export const ofSeed = (seed: Uint8Array): KeyObject => {
   }
 }
 
-/** The 32 bytes that it is made of; the caller zeroes them. */
+/** Returns the key's 32-byte seed. The caller zeroes it. */
 export const seedOf = (privateKey: KeyObject): Buffer => {
-  const spelled = privateKey.export({ format: "der", type: "pkcs8" })
-  invariant(spelled.length === privateHead.length + seedBytes, "a node's key is an Ed25519 key")
+  const der = privateKey.export({ format: "der", type: "pkcs8" })
+  invariant(der.length === privateHead.length + seedBytes, "a node's key is an Ed25519 key")
   const seed = Buffer.alloc(seedBytes)
-  spelled.copy(seed, 0, privateHead.length)
-  spelled.fill(0)
+  der.copy(seed, 0, privateHead.length)
+  der.fill(0)
   return seed
 }
 
-/** `undefined` if it is no Ed25519 key in its one spelling. */
+/** Returns `undefined` unless the key is an Ed25519 key in its canonical encoding. */
 const pinOfPublic = (key: KeyObject): Pin | undefined => {
-  const spelled = key.export({ format: "der", type: "spki" })
-  const isOurs =
-    spelled.length === publicBytes && spelled.subarray(0, publicHead.length).equals(publicHead)
-  return isOurs ? Pin.make(createHash("sha256").update(spelled).digest("hex")) : undefined
+  const der = key.export({ format: "der", type: "spki" })
+  const isEd25519 =
+    der.length === publicBytes && der.subarray(0, publicHead.length).equals(publicHead)
+  return isEd25519 ? Pin.make(createHash("sha256").update(der).digest("hex")) : undefined
 }
 
 export const pinOf = (privateKey: KeyObject): Pin => {
@@ -63,11 +63,11 @@ export const pinOf = (privateKey: KeyObject): Pin => {
   return pin
 }
 
-/** The 32 bytes of the public key itself. */
+/** Returns the raw 32-byte public key. */
 export const publicOf = (privateKey: KeyObject): Buffer =>
   createPublicKey(privateKey).export({ format: "der", type: "spki" }).subarray(publicHead.length)
 
-/** Of the 32 bytes of a public key. */
+/** Builds a key object from a raw 32-byte public key. */
 export const publicKeyOf = (bytes: Uint8Array): KeyObject =>
   createPublicKey({ key: Buffer.concat([publicHead, bytes]), format: "der", type: "spki" })
 
@@ -78,38 +78,38 @@ export const pinOfBytes = (bytes: Uint8Array): Pin =>
       .digest("hex")
   )
 
-/** Of what the other end of a connection has shown; the handshake has proven that it holds the key. */
+/** Returns the pin of a peer's certificate. The TLS handshake has proven that the peer holds the key. */
 export const pinOfCertificate = (certificate: X509Certificate): Pin | undefined =>
   pinOfPublic(certificate.publicKey)
 
-/** By which a client says whom it means, as the name of a host: each label has 63 characters at most. */
+/** Returns the host name by which a client asks for this key. A DNS label has at most 63 characters. */
 export const hostNameOf = (pin: Pin): string => `${pin.slice(0, 32)}.${pin.slice(32)}.sealog`
 
-/** Is it the name of some key, of this cluster or another one? */
+/** Whether the text is the host name of any key, in this cluster or another. */
 export const isHostName = (text: string): boolean =>
   /^[0-9a-f]{32}\.[0-9a-f]{32}\.sealog$/.test(text)
 
 /**
- * The one certificate of a key, as DER: version 3, a serial number of the key's digest, given by its pin to
- * itself, for {@link hostNameOf}, good from 1970 until 9999. Two of them have different names, since
- * OpenSSL finds what it trusts by name.
+ * Returns the key's certificate as DER; it is always the same. It is a self-signed version 3 certificate for
+ * {@link hostNameOf}, valid from 1970 until 9999, with a serial number taken from the key's digest. Subject
+ * and issuer are the pin: OpenSSL looks up trusted certificates by name, so the names must differ.
  */
 export function certificateOf(privateKey: KeyObject): Buffer {
   const key = createPublicKey(privateKey).export({ format: "der", type: "spki" })
   const serial = createHash("sha256").update(key).digest().subarray(0, 16)
-  // Positive, and of 16 bytes.
+  // Make the serial number positive and exactly 16 bytes long.
   serial[0] = (serial[0]! & 0x3f) | 0x40
   const pin = pinOf(privateKey)
   const name = Buffer.concat([nameHead, Buffer.from(pin)])
   const hostName = Buffer.from(hostNameOf(pin))
-  const signed = sequence(
+  const body = sequence(
     ...[serialHead, serial, algorithm, name, validity, name, key],
     ...[hostNameHead, hostName]
   )
-  return sequence(signed, algorithm, signatureHead, sign(null, signed, privateKey))
+  return sequence(body, algorithm, signatureHead, sign(null, body, privateKey))
 }
 
-/** Of 128 bytes or more, as both are: the length is written in as few bytes as hold it. */
+/** Encodes a DER sequence with the shortest length field. The content must have at least 128 bytes. */
 const sequence = (...parts: ReadonlyArray<Uint8Array>): Buffer => {
   const content = Buffer.concat(parts)
   const { length } = content
@@ -136,7 +136,7 @@ const hostNameHead = Buffer.from("a357305530530603551d11044c304a8248", "hex")
 
 const pemColumns = 64
 
-/** As OpenSSL and Node take it. */
+/** Converts a DER certificate to PEM, which OpenSSL and Node expect. */
 export const pemOf = (certificate: Uint8Array): string => {
   const lines = Buffer.from(certificate)
     .toString("base64")

@@ -1,10 +1,10 @@
 /**
- * What a node keeps about keys beside its own log: the file `PEER-KEYS` (SPEC §9).
+ * The file `PEER-KEYS`: the pins and vouchers that a node stores outside its log (SPEC §9).
  *
  * Proof: `Voucher.test.ts`.
  *
  * Shape of the body: `version 0x01 ‖ count(2)`, then `memberId(8) ‖ pin(32)` ascending; then the vouchers,
- * in the order in which they came. A checksummed {@link Record} around it.
+ * in order of arrival. The body is wrapped in a checksummed {@link Record}.
  */
 import type * as Result from "effect/Result"
 import { ByteReader, type Decoded } from "../bytes/ByteReader.ts"
@@ -17,9 +17,9 @@ import type { Signature } from "./Signature.ts"
 import * as Voucher from "./Voucher.ts"
 
 export interface PeerKeysRecord {
-  /** Who the members were when this node was let in. */
+  /** The pins that this node received at its admission, and those that an operator has accepted since. */
   readonly told: ReadonlyMap<MemberId, Pin>
-  /** What other members have signed for the key of this one. */
+  /** Other members' signatures for this node's key. */
   readonly vouchers: ReadonlyArray<Signature>
 }
 
@@ -28,9 +28,9 @@ export const empty: PeerKeysRecord = { told: new Map(), vouchers: [] }
 const version = 0x01
 const identity: Record.Identity = { label: "peerKeys", groupId: 0 as GroupId }
 
-export function encode({ told, vouchers }: PeerKeysRecord): Buffer {
-  const size = 1 + PinTable.bytesOf(told) + Voucher.bytesOf(vouchers)
-  const writer = PinTable.write(ByteWriter.allocate(size).u8(version), told)
+export function encode({ told: pins, vouchers }: PeerKeysRecord): Buffer {
+  const size = 1 + PinTable.bytesOf(pins) + Voucher.bytesOf(vouchers)
+  const writer = PinTable.write(ByteWriter.allocate(size).u8(version), pins)
   return Record.encode(identity, Voucher.writeAll(writer, vouchers).done())
 }
 
@@ -40,6 +40,6 @@ export const decode = (bytes: Uint8Array): Result.Result<PeerKeysRecord, RecordC
 function decodeBody(body: Buffer): Decoded<PeerKeysRecord> {
   const reader = new ByteReader("peer keys", body)
   reader.version(version)
-  const told = PinTable.read(reader)
-  return reader.end({ told, vouchers: Voucher.readAll(reader) })
+  const pins = PinTable.read(reader)
+  return reader.end({ told: pins, vouchers: Voucher.readAll(reader) })
 }

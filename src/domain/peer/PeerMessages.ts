@@ -1,9 +1,9 @@
 /**
- * Raft messages as bytes: those of one frame between two members (SPEC §9).
+ * Encodes the Raft messages of one frame between two members (SPEC §9).
  *
- * Who speaks to whom is said by the connection, and so is not in the bytes: a peer cannot speak for
- * another. What must never happen here: a message read in two ways, an entry at another index than the
- * sender's, an allocation by a length that was not checked. Proof: `PeerMessages.test.ts`.
+ * Sender and receiver come from the connection and are not encoded, so a peer cannot impersonate another.
+ * A message has only one reading, an entry always gets the index that it has at the sender, and every length
+ * is checked before memory is allocated. Proof: `PeerMessages.test.ts`.
  *
  * Shape: `count(2)`, then `length(4) ‖ tag(1) ‖ fields` each. Every message but `ReadIndex` begins with
  * `term(8)`. A position is `term(8) ‖ index(8)`, a flag 1 byte, 0 or 1, an entry `term(8) ‖ kind(1) ‖
@@ -58,7 +58,7 @@ const tags = {
 const kinds: ReadonlyArray<EntryKind> = ["normal", "noop", "membership", "registration"]
 const entryHeaderBytes = 13
 
-/** Bytes of one message in a frame, its length included. */
+/** Returns the size of a message in a frame, including its length field. */
 export function bytesOf(message: Message): number {
   const fixed = 4 + 1 + (message._tag === "ReadIndex" ? 0 : 8)
   switch (message._tag) {
@@ -89,7 +89,7 @@ export function bytesOf(message: Message): number {
   }
 }
 
-/** One allocation. */
+/** Encodes the messages with a single allocation. */
 export function encode(messages: ReadonlyArray<Message>): Buffer {
   const size = messages.reduce((sum, message) => sum + bytesOf(message), 2)
   const writer = ByteWriter.allocate(size).u16(messages.length)
@@ -101,7 +101,7 @@ export function encode(messages: ReadonlyArray<Message>): Buffer {
   return writer.done()
 }
 
-/** The data of entries are views of `bytes`. */
+/** The `data` of each decoded entry is a view of `bytes`. */
 export function decode(ends: Ends, bytes: Uint8Array): Decoded<ReadonlyArray<Message>> {
   const reader = new ByteReader("peer messages", bytes)
   const count = reader.count("u16", 5)

@@ -11,7 +11,7 @@ const rowBytes = 8 + 32
 
 export type PinTable = ReadonlyMap<MemberId, Pin>
 
-/** Of the members that have shown their keys. */
+/** Builds the table from the members that have a pin. */
 export const of = (
   members: Iterable<{ readonly id: MemberId; readonly pin?: Pin | undefined }>
 ): PinTable =>
@@ -28,7 +28,11 @@ export function write(writer: ByteWriter, pins: PinTable): ByteWriter {
 export function read(reader: ByteReader): PinTable {
   const pins = new Map<MemberId, Pin>()
   let previous = 0
-  for (let left = reader.count("u16", rowBytes); left > 0 && !reader.isRefused; left--) {
+  for (
+    let remaining = reader.count("u16", rowBytes);
+    remaining > 0 && !reader.isRefused;
+    remaining--
+  ) {
     previous = reader.within("u64", previous + 1, Number.MAX_SAFE_INTEGER)
     pins.set(previous as MemberId, reader.hex256() as Pin)
   }

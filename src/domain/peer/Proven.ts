@@ -1,14 +1,14 @@
 /**
- * What a node says of itself before it is a member, or is answered then, signed by a secret that both know
- * of (SPEC §15).
+ * An introduction, or its answer, with a signature that authenticates it before the node is a member
+ * (SPEC §15).
  *
- * The proof counts for this connection, this direction and this node's key only: who stands between two
- * nodes has another connection with each of them. What must never happen: a proof of one connection taken
- * on another. Proof: `JoinSecret.test.ts`.
+ * A proof is bound to one connection, one direction and the sender's key, and is never accepted on another
+ * connection. This defeats a man in the middle, which has a separate connection to each node.
+ * Proof: `JoinSecret.test.ts`.
  *
- * Shape: `signature(96) ‖ said`. Signed is `"sealog/join" ‖ direction(1: 1 introduction, 2 answer) ‖
- * binding(32) ‖ pin(32) ‖ said`; the binding is the keying material that the connection exports, the pin
- * that of the node that speaks.
+ * Shape: `signature(96) ‖ said`. The signature covers `"sealog/join" ‖ direction(1: 1 introduction, 2 answer)
+ * ‖ binding(32) ‖ pin(32) ‖ said`. The binding is the keying material that the TLS connection exports, and
+ * the pin is the sender's.
  */
 import { ByteReader, type Decoded } from "../bytes/ByteReader.ts"
 import { ByteWriter } from "../bytes/ByteWriter.ts"
@@ -18,38 +18,38 @@ import * as Signature from "./Signature.ts"
 
 export interface Proven {
   readonly signature: Signature.Signature
-  /** An introduction, or the answer to one. */
+  /** An encoded introduction or answer. */
   readonly said: Buffer
 }
 
-/** What a proof counts for. */
+/** The context to which a proof is bound. */
 export interface Place {
   readonly direction: "introduction" | "answer"
-  /** Of the connection. */
+  /** The keying material that the connection exports. */
   readonly binding: Buffer
-  /** Of the node that speaks. */
+  /** The sender's pin. */
   readonly pin: Pin
 }
 
 const label = "sealog/join"
 export const bindingBytes = 32
 
-const signed = ({ binding, direction, pin }: Place, said: Uint8Array): Buffer =>
-  ByteWriter.allocate(label.length + 1 + bindingBytes + 32 + said.length)
+const signedBytesOf = ({ binding, direction, pin }: Place, message: Uint8Array): Buffer =>
+  ByteWriter.allocate(label.length + 1 + bindingBytes + 32 + message.length)
     .ascii(label)
     .u8(direction === "introduction" ? 1 : 2)
     .bytes(binding)
     .hex256(pin)
-    .bytes(said)
+    .bytes(message)
     .done()
 
 export const by = (key: JoinKey, place: Place, said: Buffer): Proven => ({
-  signature: Signature.make(key, signed(place, said)),
+  signature: Signature.make(key, signedBytesOf(place, said)),
   said
 })
 
 export const isGood = ({ said, signature }: Proven, place: Place): boolean =>
-  Signature.isOf(signature, signed(place, said))
+  Signature.isOf(signature, signedBytesOf(place, said))
 
 export const encode = ({ said, signature }: Proven): Buffer =>
   Signature.write(ByteWriter.allocate(Signature.bytes + said.length), signature)

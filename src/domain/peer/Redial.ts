@@ -1,8 +1,9 @@
 /**
  * How long a member waits before it dials a peer again. Proof: `Redial.test.ts`.
  *
- * Twice as long after each failure. A connection that worked and was closed is dialled anew at once, because
- * a peer closes one when it learns who its members are; after a second one of that kind the waits grow again.
+ * The pause doubles after each failure. After an accepted connection closes, the pause is reset to the
+ * minimum, because a peer closes connections when it learns its members. If the next accepted connection is
+ * short-lived too, the pause grows again.
  */
 interface Session {
   /** Was the connection accepted by the peer? */
@@ -22,12 +23,12 @@ export class Redial {
     this.pauseMillis = min
   }
 
-  /** After this session; the caller shortens it by chance, so that not all dial at once. */
+  /** Returns the pause in milliseconds. The caller adds jitter, so that nodes do not all dial at once. */
   pauseAfter({ isWelcomed, lastedMillis }: Session): number {
-    const isNews = isWelcomed && !this.wasWelcomed
+    const isFirstWelcome = isWelcomed && !this.wasWelcomed
     this.wasWelcomed = isWelcomed
-    const isFresh = isNews || lastedMillis > this.max
-    this.pauseMillis = isFresh ? this.min : Math.min(this.max, 2 * this.pauseMillis)
+    const shouldReset = isFirstWelcome || lastedMillis > this.max
+    this.pauseMillis = shouldReset ? this.min : Math.min(this.max, 2 * this.pauseMillis)
     return this.pauseMillis
   }
 }

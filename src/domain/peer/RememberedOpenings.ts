@@ -1,11 +1,11 @@
 /**
- * Which peers' openings a node remembers, so that they are bounded (SPEC §3).
+ * Bounds the set of peer openings that a node remembers (SPEC §3).
  *
- * Who says that it is a newer member than this node knows is believed so far as to be heard, and its
- * opening must be kept before. Anybody can say so, under a new incarnation each time: so only a few
- * *strangers* are remembered, those that are no members as far as this node knows. What must never
- * happen here: a member's opening forgotten, or a stranger's to make room for another that is heard
- * now, since its disk could go back unnoticed. Proof: `RememberedOpenings.test.ts`.
+ * A node may accept a peer that claims to be a newer member, but must store its opening first. Any node can
+ * make that claim, with a new incarnation each time. So only a few *strangers* are remembered: nodes that are
+ * not members as far as this node knows. A member's opening is never forgotten. A stranger that has connected
+ * since this node started is never evicted, because a rollback of its disk would then go unnoticed.
+ * Proof: `RememberedOpenings.test.ts`.
  */
 import * as Result from "effect/Result"
 import type { Incarnation, MemberId } from "../Ids.ts"
@@ -18,11 +18,11 @@ export type Openings = ReadonlyMap<Incarnation, SeenOpening>
 /** The members that this node knows. */
 export interface KnownMembers {
   readonly incarnations: ReadonlySet<Incarnation>
-  /** No id below it will be given again. */
+  /** Ids below this one are never assigned again. */
   readonly nextMemberId: MemberId
 }
 
-/** A node that is to be remembered, as it presents itself. */
+/** A node whose opening is to be remembered, as its greeting describes it. */
 export interface Heard {
   readonly incarnation: Incarnation
   readonly memberId: MemberId
@@ -31,61 +31,61 @@ export interface Heard {
 
 /** Mutable: one per opening of this node. */
 export class RememberedOpenings {
-  private known: KnownMembers | undefined = undefined
-  /** The ids that strangers have claimed in this opening; bounded as they are. */
+  private members: KnownMembers | undefined = undefined
+  /** The ids that strangers have claimed during this opening. The limit on strangers bounds this map too. */
   private readonly claims = new Map<Incarnation, MemberId>()
 
-  /** From now on these are the members. One that no longer is can be forgotten: its id is used up. */
-  know(known: KnownMembers): void {
-    for (const incarnation of this.known?.incarnations ?? []) {
-      if (!known.incarnations.has(incarnation)) this.claims.set(incarnation, 0 as MemberId)
+  /** Sets the current members. A removed member can be forgotten, because its id is never used again. */
+  know(members: KnownMembers): void {
+    for (const incarnation of this.members?.incarnations ?? []) {
+      if (!members.incarnations.has(incarnation)) this.claims.set(incarnation, 0 as MemberId)
     }
-    for (const incarnation of known.incarnations) this.claims.delete(incarnation)
-    this.known = known
+    for (const incarnation of members.incarnations) this.claims.delete(incarnation)
+    this.members = members
   }
 
-  /** What is to be kept now; `undefined` if that is nothing new. */
-  with(openings: Openings, heard: Heard): Result.Result<Openings | undefined, PeerOpeningsFull> {
-    const { incarnation, seen } = heard
-    const before = openings.get(incarnation)
-    if (before !== undefined && seen.bootCount <= before.bootCount) {
-      this.claim(heard)
+  /** Returns the openings to store, or `undefined` if nothing has changed. */
+  with(openings: Openings, peer: Heard): Result.Result<Openings | undefined, PeerOpeningsFull> {
+    const { incarnation, seen } = peer
+    const previous = openings.get(incarnation)
+    if (previous !== undefined && seen.bootCount <= previous.bootCount) {
+      this.claim(peer)
       return Result.succeed(undefined)
     }
-    const kept = this.withoutFormer(openings)
-    if (!this.isMember(incarnation) && !kept.has(incarnation) && !this.makesRoom(kept)) {
+    const remaining = this.withoutFormer(openings)
+    if (!this.isMember(incarnation) && !remaining.has(incarnation) && !this.makeRoom(remaining)) {
       return Result.fail(new PeerOpeningsFull({ strangersMax: Limits.strangersMax }))
     }
-    this.claim(heard)
-    return Result.succeed(kept.set(incarnation, seen))
+    this.claim(peer)
+    return Result.succeed(remaining.set(incarnation, seen))
   }
 
   private isMember(incarnation: Incarnation): boolean {
-    return this.known?.incarnations.has(incarnation) === true
+    return this.members?.incarnations.has(incarnation) === true
   }
 
   private claim({ incarnation, memberId }: Heard): void {
     if (!this.isMember(incarnation)) this.claims.set(incarnation, memberId)
   }
 
-  /** Without those whose claimed ids were given to others, or are theirs no more. */
+  /** Drops the strangers whose claimed id belongs to another node or has been retired. */
   private withoutFormer(openings: Openings): Map<Incarnation, SeenOpening> {
-    const kept = new Map(openings)
+    const remaining = new Map(openings)
     for (const [incarnation, memberId] of this.claims) {
-      if (this.known === undefined || memberId >= this.known.nextMemberId) continue
-      kept.delete(incarnation)
+      if (this.members === undefined || memberId >= this.members.nextMemberId) continue
+      remaining.delete(incarnation)
       this.claims.delete(incarnation)
     }
-    return kept
+    return remaining
   }
 
-  /** Is there room for one more stranger? One of an earlier opening, not heard since, gives way. */
-  private makesRoom(kept: Map<Incarnation, SeenOpening>): boolean {
-    const strangers = [...kept.keys()].filter((incarnation) => !this.isMember(incarnation))
+  /** Makes room for one more stranger, if needed by evicting one that has not connected in this opening. */
+  private makeRoom(remaining: Map<Incarnation, SeenOpening>): boolean {
+    const strangers = [...remaining.keys()].filter((incarnation) => !this.isMember(incarnation))
     if (strangers.length < Limits.strangersMax) return true
     const leftover = strangers.find((incarnation) => !this.claims.has(incarnation))
-    // Who the members are is not known yet: it could be one.
-    if (leftover === undefined || this.known === undefined) return false
-    return kept.delete(leftover)
+    // While the members are unknown, the leftover could be a member.
+    if (leftover === undefined || this.members === undefined) return false
+    return remaining.delete(leftover)
   }
 }

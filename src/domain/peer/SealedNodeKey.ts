@@ -1,11 +1,10 @@
 /**
- * The key of a node as it lies in its directory once the cluster seals its values: whoever copies the disk
- * cannot speak for the node (SPEC §9).
+ * A node's key as stored in its data directory once the cluster seals its values. A copy of the disk is then
+ * not enough to impersonate the node (SPEC §9).
  *
- * It is made of a key that every KEK of the cluster opens, as it opens a DEK (§4). Beside it is the key that
- * the node had before, sealed under the new one: members that have yet to apply the change know the node by
- * that one.
- * What must never happen: a key that opens without a KEK. Proof: `SealedNodeKey.test.ts`.
+ * The node key is derived from a key that every KEK of the cluster can unwrap, like a DEK (§4). The record
+ * also holds the node's previous key, sealed: members that have not applied the change yet still know the
+ * node by that key. Neither key can be opened without a KEK. Proof: `SealedNodeKey.test.ts`.
  *
  * Shape: a {@link Record} of `version 0x01 ‖ clusterId(16) ‖ keyId(4) ‖ length(2) ‖ wrapped ‖ length(1) ‖
  * previous`. `previous` is an {@link Envelope} of the 32 bytes of the earlier key, with the AAD label `"N"`.
@@ -24,7 +23,7 @@ import * as NodeKey from "./NodeKey.ts"
 
 export interface SealedNodeKey extends DataKeyIdentity {
   readonly wrapped: Uint8Array
-  /** The seed of the key before this one, sealed. */
+  /** The sealed seed of the previous node key. */
   readonly previous: Uint8Array
 }
 
@@ -36,7 +35,7 @@ const previousBytes = NodeKey.seedBytes + Envelope.overheadBytes
 
 const aadOf = (key: DataKey): Buffer => Envelope.beginAad("N", { key, groupId }, 0).done()
 
-/** The key of the node that is made of this one. */
+/** Derives the node key from `dek`. */
 export function keyOf(dek: DataKey): NodeKey.PrivateKey {
   const seed = dek.derived(use).material.export()
   const key = NodeKey.ofSeed(seed)
@@ -44,21 +43,21 @@ export function keyOf(dek: DataKey): NodeKey.PrivateKey {
   return key
 }
 
-/** `wrapped` is `dek` as the KEKs of the cluster open it. */
+/** `wrapped` is `dek`, wrapped under the KEKs of the cluster. */
 export function seal(
   dek: DataKey,
   wrapped: Uint8Array,
   previous: NodeKey.PrivateKey
 ): SealedNodeKey {
   const seed = NodeKey.seedOf(previous)
-  const sealed = Buffer.alloc(previousBytes)
-  Envelope.sealInto(sealed, 0, { key: dek, aad: aadOf(dek) }, seed)
+  const envelope = Buffer.alloc(previousBytes)
+  Envelope.sealInto(envelope, 0, { key: dek, aad: aadOf(dek) }, seed)
   seed.fill(0)
   const { clusterId, id, purpose } = dek
-  return { clusterId, id, purpose, wrapped, previous: sealed }
+  return { clusterId, id, purpose, wrapped, previous: envelope }
 }
 
-/** The key before; `undefined` if the file was changed. */
+/** Returns the previous node key, or `undefined` if the file was tampered with. */
 export function previousOf(
   { previous }: SealedNodeKey,
   dek: DataKey

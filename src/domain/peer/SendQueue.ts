@@ -1,7 +1,7 @@
 /**
- * What waits to be sent to one peer: bounded, in order, cut into frames (SPEC §9).
+ * The bounded queue of messages for one peer. It keeps their order and splits them into frames (SPEC §9).
  *
- * A peer that is slow or gone must cost no memory: what does not fit is dropped, and Raft sends again
+ * A slow or dead peer must not make memory grow. Messages that do not fit are dropped, and Raft sends again
  * what is still needed. Proof: `SendQueue.test.ts`.
  */
 import type { Message } from "../raft/Message.ts"
@@ -10,17 +10,17 @@ import * as PeerMessages from "./PeerMessages.ts"
 export interface SendQueueLimits {
   readonly countMax: number
   readonly bytesMax: number
-  /** Of one frame, unless a single message is larger. */
+  /** The size limit of a frame. A single larger message gets a frame of its own. */
   readonly frameBytesMax: number
 }
 
-/** Messages that fit the count of a frame. */
+/** The message count of a frame has 16 bits. */
 const frameCountMax = 0xffff
 
 /** Mutable: one per peer. */
 export class SendQueue {
   private readonly limits: SendQueueLimits
-  private waiting: Array<Message> = []
+  private messages: Array<Message> = []
   private waitingBytes = 0
   private droppedCount = 0
 
@@ -29,36 +29,36 @@ export class SendQueue {
   }
 
   get isEmpty(): boolean {
-    return this.waiting.length === 0
+    return this.messages.length === 0
   }
 
   get bytes(): number {
     return this.waitingBytes
   }
 
-  /** Messages dropped so far. */
+  /** The number of messages dropped so far. */
   get dropped(): number {
     return this.droppedCount
   }
 
-  /** Takes the message, or drops it. A lone message always fits. */
+  /** Queues the message, or drops it if the queue is full. An empty queue accepts any message. */
   add(message: Message): void {
     const bytes = PeerMessages.bytesOf(message)
     const { bytesMax, countMax } = this.limits
-    const hasRoom = this.waiting.length < countMax && this.waitingBytes + bytes <= bytesMax
-    if (this.waiting.length > 0 && !hasRoom) {
+    const hasRoom = this.messages.length < countMax && this.waitingBytes + bytes <= bytesMax
+    if (this.messages.length > 0 && !hasRoom) {
       this.droppedCount += 1
       return
     }
-    this.waiting.push(message)
+    this.messages.push(message)
     this.waitingBytes += bytes
   }
 
-  /** The messages of the next frame; none if nothing waits. */
+  /** Removes and returns the messages of the next frame. */
   takeFrame(): ReadonlyArray<Message> {
     let bytes = 0
     let count = 0
-    for (const message of this.waiting) {
+    for (const message of this.messages) {
       const size = PeerMessages.bytesOf(message)
       const fits = count === 0 || bytes + size <= this.limits.frameBytesMax
       if (!fits || count === frameCountMax) break
@@ -66,13 +66,13 @@ export class SendQueue {
       count += 1
     }
     this.waitingBytes -= bytes
-    return this.waiting.splice(0, count)
+    return this.messages.splice(0, count)
   }
 
-  /** Drops everything. */
+  /** Empties the queue, and counts its messages as dropped. */
   clear(): void {
-    this.droppedCount += this.waiting.length
-    this.waiting = []
+    this.droppedCount += this.messages.length
+    this.messages = []
     this.waitingBytes = 0
   }
 }

@@ -1,9 +1,9 @@
 /**
- * What a key has signed, with the key beside it (SPEC §9).
+ * A signature together with the public key that made it (SPEC §9).
  *
- * The bytes alone say nothing: whoever checks them knows what must have been signed, and whose key that may
- * be. Each thing that is signed begins with a label of its own, so that nothing signed for one purpose
- * counts for another. Proof: `Voucher.test.ts`, `JoinSecret.test.ts`.
+ * On its own it proves nothing: the verifier must know the signed message and decide whether to trust the
+ * key. Every kind of signed message begins with its own label, so a signature made for one purpose is never
+ * valid for another. Proof: `Voucher.test.ts`, `JoinSecret.test.ts`.
  *
  * Shape: `publicKey(32) ‖ signature(64)`, Ed25519.
  */
@@ -23,22 +23,22 @@ const keyBytes = 32
 const proofBytes = 64
 export const bytes = keyBytes + proofBytes
 
-export const make = (privateKey: NodeKey.PrivateKey, said: Uint8Array): Signature => ({
+export const make = (privateKey: NodeKey.PrivateKey, message: Uint8Array): Signature => ({
   by: NodeKey.publicOf(privateKey),
-  proof: sign(null, said, privateKey)
+  proof: sign(null, message, privateKey)
 })
 
-/** Has the key that stands beside it signed this? */
-export const isOf = ({ by, proof }: Signature, said: Uint8Array): boolean =>
-  verify(null, said, NodeKey.publicKeyOf(by), proof)
+/** Whether the enclosed public key signed the message. */
+export const isOf = ({ by, proof }: Signature, message: Uint8Array): boolean =>
+  verify(null, message, NodeKey.publicKeyOf(by), proof)
 
-/** Of the key that stands beside it. */
+/** Returns the pin of the enclosed public key. */
 export const pinOf = ({ by }: Signature): Pin => NodeKey.pinOfBytes(by)
 
 export const write = (writer: ByteWriter, { by, proof }: Signature): ByteWriter =>
   writer.bytes(by).bytes(proof)
 
-/** In memory of its own: what it was read from may be reused. */
+/** Copies the bytes, because the reader's buffer may be reused. */
 export const read = (reader: ByteReader): Signature => ({
   by: Buffer.from(reader.bytes(keyBytes)),
   proof: Buffer.from(reader.bytes(proofBytes))

@@ -1,13 +1,13 @@
 /**
- * What one member signs of another: this node, with this key, is that member of this cluster (SPEC §9).
+ * A voucher is one member's signed statement that a node, with a given key, is a given member of the cluster
+ * (SPEC §9).
  *
- * Who was away long does not know the members that came meanwhile, and everybody can say to be one. A newer
- * member therefore shows what others have signed for it, and is heard if one of them is known. What must
- * never happen: a voucher that counts for another key, member, directory or cluster. Proof:
- * `Voucher.test.ts`.
+ * A node that was away for long does not know the members that joined meanwhile, and any node can claim to be
+ * one. So a newer member presents its vouchers, and is considered only if one of the signers is known. A
+ * voucher is never valid for another key, member, directory or cluster. Proof: `Voucher.test.ts`.
  *
- * Signed is `"sealog/voucher" ‖ clusterId(16) ‖ memberId(8) ‖ incarnation(16) ‖ pin(32)`. Several are
- * `count(1)`, then as many signatures.
+ * The signature covers `"sealog/voucher" ‖ clusterId(16) ‖ memberId(8) ‖ incarnation(16) ‖ pin(32)`. A list
+ * of vouchers is `count(1)`, then that many signatures.
  */
 import type { ByteReader } from "../bytes/ByteReader.ts"
 import { ByteWriter } from "../bytes/ByteWriter.ts"
@@ -15,7 +15,7 @@ import type { ClusterId, Incarnation, MemberId, Pin } from "../Ids.ts"
 import type { PrivateKey } from "./NodeKey.ts"
 import * as Signature from "./Signature.ts"
 
-/** Who it is about. */
+/** The member that a voucher is for. */
 export interface Subject {
   readonly clusterId: ClusterId
   readonly memberId: MemberId
@@ -25,7 +25,7 @@ export interface Subject {
 
 const label = "sealog/voucher"
 
-const said = ({ clusterId, incarnation, memberId, pin }: Subject): Buffer =>
+const signedBytesOf = ({ clusterId, incarnation, memberId, pin }: Subject): Buffer =>
   ByteWriter.allocate(label.length + 16 + 8 + 16 + 32)
     .ascii(label)
     .hex128(clusterId)
@@ -35,23 +35,23 @@ const said = ({ clusterId, incarnation, memberId, pin }: Subject): Buffer =>
     .done()
 
 export const of = (subject: Subject, signer: PrivateKey): Signature.Signature =>
-  Signature.make(signer, said(subject))
+  Signature.make(signer, signedBytesOf(subject))
 
 export const isFor = (voucher: Signature.Signature, subject: Subject): boolean =>
-  Signature.isOf(voucher, said(subject))
+  Signature.isOf(voucher, signedBytesOf(subject))
 
-/** Of the newest signers; who was away for longer than they are members learns of this one by its log. */
+/** Only the newest vouchers are kept. A peer that knows none of their signers has to catch up first. */
 export const countMax = 16
 export const allBytesMax = 1 + countMax * Signature.bytes
 
-/** With this one, in the place of an older one of its signer; the same list if it has it already. */
+/** Adds the voucher, replacing any older one by the same signer. Returns the same list if nothing changes. */
 export function withNewest(
   vouchers: ReadonlyArray<Signature.Signature>,
   voucher: Signature.Signature
 ): ReadonlyArray<Signature.Signature> {
-  const known = vouchers.find(({ by }) => by.equals(voucher.by))
-  if (known?.proof.equals(voucher.proof) === true) return vouchers
-  return [...vouchers.filter((other) => other !== known), voucher].slice(-countMax)
+  const previous = vouchers.find(({ by }) => by.equals(voucher.by))
+  if (previous?.proof.equals(voucher.proof) === true) return vouchers
+  return [...vouchers.filter((other) => other !== previous), voucher].slice(-countMax)
 }
 
 export const bytesOf = (vouchers: ReadonlyArray<Signature.Signature>): number =>

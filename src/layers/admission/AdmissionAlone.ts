@@ -1,5 +1,5 @@
 /**
- * A new directory founds a cluster of one voter: itself (SPEC §3).
+ * Admission in which a new directory founds a cluster with itself as the only voter (SPEC §3).
  *
  * Proof: `test/layers/admission/Opening.test.ts`.
  */
@@ -13,9 +13,9 @@ import { Csprng } from "../../services/node/Csprng.ts"
 import { NodeIdentity } from "../../services/storage/NodeIdentity.ts"
 
 export interface Options {
-  /** Where peers will reach it, if it is to have any. */
+  /** The address at which future peers will reach the node. */
   readonly address?: Endpoint.Endpoint | undefined
-  /** Its row has its key from the beginning, which every level above the first needs. */
+  /** Whether the node's row has a pin from the start. Every level above the first requires that. */
   readonly isPinned?: boolean
 }
 

@@ -1,11 +1,11 @@
 /**
- * New directories found a cluster together (SPEC §3, §15). The first of the list is the founder: it
- * waits until each of the others has introduced itself, and then draws the cluster. The others
- * introduce themselves to it until they are admitted.
+ * Admission in which new directories found a cluster together (SPEC §3, §15). The first node in the list is
+ * the founder. It waits until every other node has introduced itself, and then generates the cluster id. The
+ * other nodes keep introducing themselves to the founder until they are admitted.
  *
- * What must never happen: two clusters out of one list. The founder founds once in the life of its
- * directory, durably (the opening sees to that), and needs every other node for it; whoever is admitted
- * introduces itself no more. So a founder that was wiped is told by the cluster it has founded, or waits.
+ * One list never produces two clusters. A directory founds a cluster only once, which the opening records
+ * durably. Founding needs every other node, and an admitted node never introduces itself again. So a founder
+ * whose directory was wiped either gets an answer from its old cluster or keeps waiting.
  * Proof: `test/layers/admission/Admission.test.ts`, `test/domain/members/Founding.test.ts`.
  */
 import * as Deferred from "effect/Deferred"
@@ -47,37 +47,37 @@ import * as Wait from "./Wait.ts"
 
 export interface Options {
   readonly list: BootstrapList.BootstrapList
-  /** This node; it is in the list. */
+  /** The name of this node, which must be in the list. */
   readonly own: NodeName
-  /** Where it listens, if that is not what the list says. */
+  /** The address to listen on, if it differs from the address in the list. */
   readonly listen?: Endpoint.Endpoint | undefined
   readonly hasKek: boolean
-  /** The key of the secret that all of them were given. Without it they trust each other, on one machine. */
+  /** The key of the shared founding secret. Without it, the nodes must be on one machine. */
   readonly key?: JoinKey | undefined
 }
 
-/** On one machine every node knows this secret. It makes the nodes show their keys, and proves nothing. */
+/** A publicly known key for founding on one machine. It makes nodes present their keys but proves nothing. */
 const openKey = JoinSecret.make(Buffer.alloc(NodeKey.seedBytes)).key
 
-/** With what its node can do. */
-interface Able extends Options {
+/** The options, together with what this node supports. */
+interface ResolvedOptions extends Options {
   readonly ability: FounderAbility.FounderAbility
-  /** It can show a key. */
+  /** Whether the node has a key to present. */
   readonly hasKey: boolean
 }
 
 const abilityOf = Effect.gen(function* () {
   const slots = Option.getOrUndefined(yield* Effect.serviceOption(Keystore))?.slots
-  // Of bytes that name no KEK it knows the one that this node has started with.
-  const [own] = slots?.of(new Uint8Array(1)).slots ?? []
-  return { level: yield* LevelLimit, kekId: own && FounderAbility.kekIdOf(own.publicKey) }
+  // For bytes that name no KEK, `slots.of` returns the slot of the KEK that this node started with.
+  const [ownSlot] = slots?.of(new Uint8Array(1)).slots ?? []
+  return { level: yield* LevelLimit, kekId: ownSlot && FounderAbility.kekIdOf(ownSlot.publicKey) }
 })
 
-const make = Effect.fnUntraced(function* (given: Options) {
+const make = Effect.fnUntraced(function* (baseOptions: Options) {
   const context = yield* Effect.context<Csprng | NodeConfig | Telemetry>()
-  const { list, own } = given
+  const { list, own } = baseOptions
   const hasKey = Option.isSome(yield* Effect.serviceOption(NodeIdentity))
-  const options = { ...given, hasKey, ability: yield* abilityOf }
+  const options = { ...baseOptions, hasKey, ability: yield* abilityOf }
   const refusal = BootstrapList.refusalOf(list, own)
   if (refusal !== undefined) return yield* refusal
   const [founder] = list
@@ -86,7 +86,7 @@ const make = Effect.fnUntraced(function* (given: Options) {
       Effect.provideContext(
         Effect.suspend(
           (): Effect.Effect<Admitted, AdmissionFailure, Csprng | NodeConfig | Telemetry> =>
-            founder?.nodeName === own ? found(options, node) : follow(options, node)
+            founder?.nodeName === own ? foundCluster(options, node) : follow(options, node)
         ),
         context
       )
@@ -94,90 +94,92 @@ const make = Effect.fnUntraced(function* (given: Options) {
 })
 
 const introductionOf = (
-  { ability, hasKek, hasKey, list, own }: Able,
+  { ability, hasKek, hasKey, list, own }: ResolvedOptions,
   node: WriterIdentity
 ): Introduction => {
-  const listed = list.find(({ nodeName }) => nodeName === own)
-  invariant(listed !== undefined, "a node that bootstraps is in its list")
+  const entry = list.find(({ nodeName }) => nodeName === own)
+  invariant(entry !== undefined, "a node that bootstraps is in its list")
   const { incarnation, nodeName } = node
-  const { address } = listed
+  const { address } = entry
   const listDigest = BootstrapList.digestOf(list)
   const softwareVersion = hasKey ? FounderAbility.format(version, ability) : version
   return { nodeName, incarnation, address, listDigest, hasKek, softwareVersion }
 }
 
-/** Introduces itself to the founder until there is a cluster. */
-const follow = Effect.fnUntraced(function* (options: Able, node: WriterIdentity) {
-  const tell = yield* Wait.makeTell
+/** Introduces this node to the founder until the cluster exists. */
+const follow = Effect.fnUntraced(function* (options: ResolvedOptions, node: WriterIdentity) {
+  const reportWaiting = yield* Wait.makeTell
   const { address: founder, nodeName } = options.list[0]!
   const introduction = introductionOf(options, node)
-  const asked = Effect.gen(function* () {
+  const attempt = Effect.gen(function* () {
     const answer = yield* introduce(founder, introduction, options)
     if (answer._tag === "Refused") return yield* Wait.refused(founder, answer.reason)
     if (answer._tag === "Waiting") {
       const why =
         answer.why ?? `the founder ${nodeName} (${Endpoint.format(founder)}) waits for other nodes`
-      tell(why)
+      reportWaiting(why)
     }
     return answer._tag === "Admitted" ? answer : undefined
   })
   const { clusterId, memberId, pins } = yield* Wait.until(
-    Effect.catchTag(asked, "PeerConnectionFailure", ({ message }) =>
-      Effect.sync(() => tell(`the founder ${nodeName} is not there yet: ${message}`))
+    Effect.catchTag(attempt, "PeerConnectionFailure", ({ message }) =>
+      Effect.sync(() => reportWaiting(`the founder ${nodeName} is not there yet: ${message}`))
     )
   )
   return { clusterId, memberId, founding: undefined, pins }
 })
 
-/** On one machine a founder of an earlier release answers only in plaintext. */
+/** Without a secret, falls back to plaintext, which is all that a founder of an earlier release answers. */
 const introduce = Effect.fnUntraced(function* (
   address: Endpoint.Endpoint,
   introduction: Introduction,
-  { hasKey, key }: Able
+  { hasKey, key }: ResolvedOptions
 ) {
-  const plain = IntroductionDial.introduce(address, introduction)
-  if (key === undefined && !hasKey) return yield* plain
-  const proven = IntroductionDial.introduce(address, introduction, { key: key ?? openKey })
-  if (key !== undefined) return yield* proven
-  return yield* Effect.catchTag(proven, "PeerConnectionFailure", () => plain)
+  const introducePlain = IntroductionDial.introduce(address, introduction)
+  if (key === undefined && !hasKey) return yield* introducePlain
+  const introduceWithProof = IntroductionDial.introduce(address, introduction, {
+    key: key ?? openKey
+  })
+  if (key !== undefined) return yield* introduceWithProof
+  return yield* Effect.catchTag(introduceWithProof, "PeerConnectionFailure", () => introducePlain)
 })
 
-/** Waits for everybody, and asks meanwhile whether they have a cluster already. */
-const found = (options: Able, node: WriterIdentity) =>
-  Effect.raceFirst(collect(options, node), lookAround(options, node))
+/** Waits for all other nodes, and meanwhile asks them whether they already have a cluster. */
+const foundCluster = (options: ResolvedOptions, node: WriterIdentity) =>
+  Effect.raceFirst(collect(options, node), probeOthers(options, node))
 
-const collect = Effect.fnUntraced(function* (options: Able, node: WriterIdentity) {
+const collect = Effect.fnUntraced(function* (options: ResolvedOptions, node: WriterIdentity) {
   const csprng = yield* Csprng
-  const tell = yield* Wait.makeTell
+  const reportWaiting = yield* Wait.makeTell
   const complete = yield* Deferred.make<ReadonlyArray<Member>>()
-  const refused = yield* makeTellRefused
-  const own = Option.getOrUndefined(yield* Effect.serviceOption(NodeIdentity))
+  const reportRefusal = yield* makeReportRefusal
+  const identity = Option.getOrUndefined(yield* Effect.serviceOption(NodeIdentity))
   const isSealed = yield* BeginsSealed
   const { ability } = options
-  let founding = Founding.begin(options.list, { ...node, pin: own?.pin, ability })
+  let founding = Founding.begin(options.list, { ...node, pin: identity?.pin, ability })
   const conflict = () => (isSealed ? Founding.kekConflict(founding) : undefined)
-  const look = () => {
+  const checkProgress = () => {
     const voters = Founding.voters(founding)
     const missing = Founding.missing(founding)
     const why = conflict()
-    if (why !== undefined) tell(why)
+    if (why !== undefined) reportWaiting(why)
     else if (voters !== undefined) Deferred.doneUnsafe(complete, Effect.succeed(voters))
-    else tell(`the cluster is founded once these are here: ${missing.join(", ")}`)
+    else reportWaiting(`the cluster is founded once these are here: ${missing.join(", ")}`)
   }
   const answer = (introduction: Introduction): AdmissionAnswer.AdmissionAnswer => {
     const { answer, founding: next } = Founding.introduce(founding, introduction)
     founding = next
-    if (answer._tag === "Refused") refused(introduction.nodeName, answer.reason)
-    look()
+    if (answer._tag === "Refused") reportRefusal(introduction.nodeName, answer.reason)
+    checkProgress()
     const why = conflict()
     return answer._tag === "Waiting" && why !== undefined ? { ...answer, why } : answer
   }
   const { address } = introductionOf(options, node)
   yield* PeerListener.listen(
     options.listen ?? address,
-    yield* makeAccept(doorOf(options, answer), own)
+    yield* makeAccept(doorOf(options, answer), identity)
   )
-  look()
+  checkProgress()
   const voters = yield* Deferred.await(complete)
   const clusterId = csprng.bytes(16).toString("hex") as ClusterId
   const pins = PinTable.of(voters)
@@ -191,36 +193,38 @@ const collect = Effect.fnUntraced(function* (options: Able, node: WriterIdentity
   return admitted
 }, Effect.scoped)
 
-/** Who is refused is told about once for each reason. */
-const makeTellRefused = Effect.gen(function* () {
+/** Returns a function that reports refused introductions, once for each reason. */
+const makeReportRefusal = Effect.gen(function* () {
   const { report } = yield* Telemetry
-  const told = new Set<string>()
+  const reportedReasons = new Set<string>()
   return (name: string, reason: AdmissionAnswer.AdmissionRefusedReason) => {
-    // Strangers choose their names; what is told of them is bounded by the reasons and the list.
-    if (told.has(reason)) return
-    told.add(reason)
+    // Strangers choose their own names, so reports are limited by reason and not by name.
+    if (reportedReasons.has(reason)) return
+    reportedReasons.add(reason)
     report({ _tag: "IntroductionRefused", name, reason, detail: AdmissionAnswer.refusals[reason] })
   }
 })
 
-/** Who has a secret answers nobody who has not. */
+/** A founder that has a secret answers only nodes that prove the same secret. */
 const doorOf = ({ key }: Options, answer: NonNullable<PeerIntroduced.Door["answer"]>) => {
-  const known = key ?? openKey
+  const foundingKey = key ?? openKey
   const answerProven: PeerIntroduced.Door["answerProven"] = (introduction, by) =>
-    by.equals(NodeKey.publicOf(known)) ? { answer: answer(introduction), key: known } : undefined
+    by.equals(NodeKey.publicOf(foundingKey))
+      ? { answer: answer(introduction), key: foundingKey }
+      : undefined
   return key === undefined ? { answer, answerProven } : { answerProven }
 }
 
-/** Before there is a cluster only introductions are heard. */
+/** Until the cluster exists, the peer port serves only introductions. */
 const makeAccept = Effect.fnUntraced(function* (
   door: PeerIntroduced.Door,
-  own: NodeIdentity["Service"] | undefined
+  identity: NodeIdentity["Service"] | undefined
 ) {
   const { peerConnectTimeoutMillis } = yield* NodeConfig
   return (socket: PeerSocket) =>
     Effect.gen(function* () {
       const frame = yield* socket.first
-      const answer = frame && PeerIntroduced.answerTo(frame, socket, door, own)
+      const answer = frame && PeerIntroduced.answerTo(frame, socket, door, identity)
       if (answer === undefined) return
       socket.endWith(answer.type, answer.body)
       yield* socket.closed
@@ -228,13 +232,13 @@ const makeAccept = Effect.fnUntraced(function* (
 })
 
 /**
- * A founder introduces itself to the others too. Those that wait for it do not listen; whoever answers is
- * another founder, whose list is another one, or a member of a cluster that this node may have founded
- * in an earlier life.
+ * The founder also introduces itself to the other nodes. Nodes that are waiting for the founder do not
+ * listen. So a node that answers is either a founder with a different list, or a member of an existing
+ * cluster, which this node may have founded before it was wiped.
  */
-const lookAround = Effect.fnUntraced(function* (options: Able, node: WriterIdentity) {
-  const refused = yield* makeTellRefused
-  const tell = yield* Wait.makeTell
+const probeOthers = Effect.fnUntraced(function* (options: ResolvedOptions, node: WriterIdentity) {
+  const reportRefusal = yield* makeReportRefusal
+  const reportWaiting = yield* Wait.makeTell
   const introduction = introductionOf(options, node)
   const others = options.list.filter(({ nodeName }) => nodeName !== options.own)
   const ask = Effect.fnUntraced(function* ({ address, nodeName }: BootstrapList.Listed) {
@@ -244,19 +248,21 @@ const lookAround = Effect.fnUntraced(function* (options: Able, node: WriterIdent
       const { clusterId, memberId, pins } = answer
       return { clusterId, memberId, founding: undefined, pins }
     }
-    // The other one mends its list, or this one does; the one with the right list can wait for it.
+    // Either list may be the wrong one. Keep waiting, so that only the node with the wrong list restarts.
     if (answer.reason !== "otherBootstrapList") {
       return yield* Wait.refused(address, answer.reason)
     }
-    refused(nodeName, answer.reason)
+    reportRefusal(nodeName, answer.reason)
     return undefined
   })
   return yield* Wait.until(
     Effect.gen(function* () {
       for (const other of others) {
         const answer = yield* Effect.catchTag(ask(other), "PeerConnectionFailure", (failure) =>
-          // Who waits for this node does not listen.
-          Effect.sync(() => (failure.operation === "greet" ? tell(failure.message) : undefined))
+          // A node that is waiting for this founder does not listen, so a failed connect is normal.
+          Effect.sync(() =>
+            failure.operation === "greet" ? reportWaiting(failure.message) : undefined
+          )
         )
         if (answer !== undefined) return answer
       }

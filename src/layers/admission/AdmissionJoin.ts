@@ -1,9 +1,9 @@
 /**
- * A new directory becomes a member of a cluster that exists (SPEC §3, §15): it introduces itself to one
- * member, and to the leader as soon as it is told who that is, until somebody has added it. Meanwhile it
- * answers at its own peer address whether it could use the keys of the cluster.
+ * Admission in which a new directory joins an existing cluster (SPEC §3, §15). The node keeps introducing
+ * itself to one member, and to the leader once it knows the leader, until it has been added. Meanwhile it
+ * answers challenges at its own peer address, to show whether it can use the cluster's keys.
  *
- * What must never happen: a start that ends because the cluster is not ready yet.
+ * The node never gives up merely because the cluster is not ready yet.
  * Proof: `test/layers/admission/Admission.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -26,22 +26,22 @@ import * as Wait from "./Wait.ts"
 export interface Options {
   /** The peer address of any member. */
   readonly target: Endpoint.Endpoint
-  /** Where the members will reach this node. */
+  /** The address at which the members will reach this node. */
   readonly address: Endpoint.Endpoint
-  /** Where it listens, if that is not where they reach it. */
+  /** The address to listen on, if it differs from `address`. */
   readonly listen?: Endpoint.Endpoint | undefined
   readonly hasKek: boolean
-  /** By which it was invited; without it somebody adds it, on this machine. */
+  /** The secret of the invitation. Without it, the node must be local and an operator must add it. */
   readonly secret?: IntroductionDial.Secret | undefined
 }
 
-/** Longer than an election takes. */
-const learnsMillis = 4_000
+/** How long `invitationUnknown` is retried after the start. This is longer than an election takes. */
+const graceMillis = 4_000
 
 const make = Effect.fnUntraced(function* (options: Options) {
   const { address, hasKek, secret, target } = options
   const context = yield* Effect.context<Keystore | NodeConfig | Telemetry>()
-  const tell = yield* Wait.makeTell
+  const reportWaiting = yield* Wait.makeTell
   const admit = Effect.fnUntraced(function* ({ incarnation, nodeName }: WriterIdentity) {
     yield* Challenge.listen(options.listen ?? address, { nodeName, incarnation })
     const introduction: Introduction = {
@@ -49,41 +49,42 @@ const make = Effect.fnUntraced(function* (options: Options) {
       ...{ listDigest: undefined, softwareVersion: version }
     }
     const startedAt = yield* MonotonicClock.nowMillis
-    /** A member that was started again may have yet to learn that this node has been let in. */
-    const isEarly = Effect.map(MonotonicClock.nowMillis, (now) => now - startedAt < learnsMillis)
+    /** A restarted member may not have applied the entry that added this node yet. */
+    const isEarly = Effect.map(MonotonicClock.nowMillis, (now) => now - startedAt < graceMillis)
     let leader: Endpoint.Endpoint | undefined
     const ask = Effect.fnUntraced(function* (at: Endpoint.Endpoint) {
       const answer = yield* IntroductionDial.introduce(at, introduction, secret)
       if (answer._tag === "Refused") {
-        const isNew = answer.reason === "invitationUnknown" && (yield* isEarly)
-        if (isNew) return tell(`${Endpoint.format(at)} ${AdmissionAnswer.invitationNotKnownYet}`)
+        const shouldRetry = answer.reason === "invitationUnknown" && (yield* isEarly)
+        if (shouldRetry)
+          return reportWaiting(`${Endpoint.format(at)} ${AdmissionAnswer.invitationNotKnownYet}`)
         return yield* Wait.refused(at, answer.reason)
       }
       if (answer._tag === "Admitted") return answer
       if (secret !== undefined) {
-        const by = Endpoint.format(at)
-        return tell(
+        const member = Endpoint.format(at)
+        return reportWaiting(
           answer.why === undefined
-            ? `${by} lets this node in`
-            : `${by} cannot let this node in yet: ${answer.why}`
+            ? `${member} lets this node in`
+            : `${member} cannot let this node in yet: ${answer.why}`
         )
       }
       leader = answer.leader
-      const named = `${nodeName}=${Endpoint.format(address)}`
-      const add = ShellCommand.of("sealog", "member", "add", named)
-      tell(`${Endpoint.format(leader ?? at)} knows this node; add it: ${add}`)
+      const argument = `${nodeName}=${Endpoint.format(address)}`
+      const addCommand = ShellCommand.of("sealog", "member", "add", argument)
+      reportWaiting(`${Endpoint.format(leader ?? at)} knows this node; add it: ${addCommand}`)
       return undefined
     })
-    const tried = (at: Endpoint.Endpoint) =>
+    const tryAsk = (at: Endpoint.Endpoint) =>
       Effect.catchTag(ask(at), "PeerConnectionFailure", ({ message }) =>
-        Effect.sync(() => tell(message))
+        Effect.sync(() => reportWaiting(message))
       )
     return yield* Wait.until(
       Effect.gen(function* () {
-        const answer = yield* tried(target)
-        const isElsewhere =
+        const answer = yield* tryAsk(target)
+        const isLeaderElsewhere =
           leader !== undefined && Endpoint.format(leader) !== Endpoint.format(target)
-        return answer ?? (isElsewhere ? yield* tried(leader!) : undefined)
+        return answer ?? (isLeaderElsewhere ? yield* tryAsk(leader!) : undefined)
       })
     )
   }, Effect.scoped)

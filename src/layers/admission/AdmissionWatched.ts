@@ -1,6 +1,6 @@
 /**
- * An admission that others can watch: before a new directory asks for its cluster `begin` runs, and
- * whatever it then waits for is told, so that a node which waits for days does not look dead.
+ * Makes an admission observable. `begin` runs before a new directory asks for admission, and `waitsFor`
+ * receives each reason for waiting. A node that waits for days then does not look dead.
  *
  * Proof: `test/e2e/Readiness.test.ts`.
  */
@@ -18,7 +18,7 @@ export interface Watcher {
   readonly waitsFor: (detail: string) => void
 }
 
-/** What every way into a cluster may ask for. */
+/** The services that any admission layer may require. */
 type Requirements = Csprng | Keystore | NodeConfig | Telemetry
 
 export const layer = <E>(
@@ -29,15 +29,15 @@ export const layer = <E>(
     Admission,
     Effect.gen(function* () {
       const telemetry = yield* Telemetry
-      const overheard = Telemetry.of({
+      const watchingTelemetry = Telemetry.of({
         ...telemetry,
         report: (event) => {
           if (event._tag === "AdmissionWaiting") waitsFor(event.detail)
           telemetry.report(event)
         }
       })
-      const told = Layer.provide(admission, Layer.succeed(Telemetry, overheard))
-      const { admit } = Context.get(yield* Layer.build(told), Admission)
+      const watchedLayer = Layer.provide(admission, Layer.succeed(Telemetry, watchingTelemetry))
+      const { admit } = Context.get(yield* Layer.build(watchedLayer), Admission)
       return Admission.of({ admit: (node) => Effect.andThen(begin, admit(node)) })
     })
   )

@@ -1,9 +1,9 @@
 /**
- * What a node that waits to be let in answers at its peer address: whether it could use the keys of the
- * cluster, which come wrapped with the challenge (SPEC §14, §15).
+ * Answers challenges at the peer address of a node that is waiting for admission. A challenge carries the
+ * cluster's wrapped keys, and the answer says whether the node can use them (SPEC §14, §15).
  *
- * Only of a fresh directory, which has nothing to guard; the port closes before the transport opens it.
- * What must never happen: a key kept that somebody has only asked about. Proof:
+ * Only a new directory, which has no data to protect, listens here. The port closes before the transport
+ * opens it. A key that arrives in a challenge is never kept. Proof:
  * `test/layers/admission/Admission.test.ts`, `test/e2e/JoinEncrypted.test.ts`.
  */
 import * as Effect from "effect/Effect"

@@ -1,9 +1,9 @@
 /**
- * The first entries of a new cluster (SPEC §3, §15): one for each voter, the levels, and the encryption if
- * the cluster begins sealed. The founder writes all of them in one commit.
+ * The first entries of a new cluster (SPEC §3, §15): one per voter, then the levels, then the encryption
+ * commands if the cluster begins sealed. The founder writes all of them in one commit.
  *
- * Nobody leads without these entries: a node without them has no configuration, and does not campaign. What
- * must never happen: a write in front of the marker; a founding without its marker. Proof:
+ * A node without these entries has no configuration and does not campaign, so every leader has them. In a
+ * cluster that begins sealed, the marker is therefore never missing and no write precedes it. Proof:
  * `test/layers/admission/Opening.test.ts`, `test/e2e/SealedFounding.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -22,10 +22,10 @@ import type { Keystore } from "../../services/encryption/Keystore.ts"
 
 type Content = Pick<Entry, "data" | "kind">
 
-/** Nobody waits for the answer. */
+/** No caller waits for these proposals. */
 const proposalId = 0n as ProposalId
 
-const proposed = (body: Uint8Array): Content => ({
+const proposalOf = (body: Uint8Array): Content => ({
   kind: "normal",
   data: ProposalEnvelope.encode({ proposalId, body })
 })
@@ -36,36 +36,36 @@ const membershipOf = (voters: ReadonlyArray<Member>): ReadonlyArray<Content> =>
     data: MembershipChange.encode(change)
   }))
 
-/** Without the keys of all voters the cluster begins at the first level. */
+/** If the voters have no pins, the cluster begins at the first level. */
 const levelsOf = (voters: ReadonlyArray<Member>, last: number): ReadonlyArray<Content> => {
   const pins = PinTable.of(voters)
   const levels = pins.size === 0 ? [] : Level.between(Level.pinned, last)
-  return levels.map((level) => proposed(Level.encode({ level, pins })))
+  return levels.map((level) => proposalOf(Level.encode({ level, pins })))
 }
 
-/** New data keys, the storage envelope, and the marker behind which all entries are sealed. */
+/** Returns the entries that add new data keys, enable the storage envelope and set the cutover marker. */
 const sealingOf = Effect.fnUntraced(function* (
   keystore: Keystore["Service"],
   clusterId: ClusterId,
   voters: ReadonlyArray<Member>
 ) {
   const storage = yield* keystore.draw({ purpose: "storage", clusterId, taken: new Set() })
-  const taken = new Set([storage.keyId])
-  const raft = yield* keystore.draw({ purpose: "raft", clusterId, taken })
+  const usedKeyIds = new Set([storage.keyId])
+  const raft = yield* keystore.draw({ purpose: "raft", clusterId, taken: usedKeyIds })
   const writers = voters.map(({ incarnation, nodeName }) => ({ nodeName, incarnation }))
   return [
     Command.encode({ _tag: "Bootstrap", storage, raft, writers }),
     Command.encode({ _tag: "EnableStorageEnvelope", storageKeyId: storage.keyId }),
     Command.encode({ _tag: "EnableRaftEnvelope", raftKeyId: raft.keyId })
-  ].map(proposed)
+  ].map(proposalOf)
 })
 
 export interface Founded {
   readonly clusterId: ClusterId
   readonly voters: ReadonlyArray<Member>
-  /** The level that all of them can read. */
+  /** The newest level that all voters can read. */
   readonly level: number
-  /** `undefined`: the cluster begins in plaintext. */
+  /** `undefined` if the cluster begins in plaintext. */
   readonly keystore: Keystore["Service"] | undefined
 }
 

@@ -1,6 +1,6 @@
 /**
- * Reads the secret by which nodes on several machines found a cluster, as `sealog secret generate` has
- * written it (SPEC §15). Proof: `test/e2e/Invited.test.ts`.
+ * Reads the file, written by `sealog secret generate`, with which nodes on several machines found a cluster
+ * (SPEC §15). Proof: `test/e2e/Invited.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
@@ -13,18 +13,18 @@ const decode = (content: Buffer) => {
   return key === undefined ? Result.fail({ reason: "notMade" as const }) : Result.succeed(key)
 }
 
-const cures = {
+const remedies = {
   ...SecretFile.cures,
   unreadable: "it cannot be read; let the user of the node read it",
   notMade: "it is not what `sealog secret generate` has written; copy that file whole"
 }
 
-/** A node that belongs to a cluster needs it no more. */
+/** Fails with `AdmissionRefused`, which affects only a node that has no cluster yet. */
 export const read = (path: string): Effect.Effect<JoinSecret.JoinKey, AdmissionRefused> =>
   SecretFile.read(path, JoinSecret.fileBytesMax, decode).pipe(
     Effect.map(({ value }) => value),
     Effect.mapError(
       ({ reason }) =>
-        new AdmissionRefused({ by: `--bootstrap-secret ${path}`, reason: cures[reason] })
+        new AdmissionRefused({ by: `--bootstrap-secret ${path}`, reason: remedies[reason] })
     )
   )

@@ -1,7 +1,7 @@
 /**
- * A node introduces itself to another one, once (SPEC §15).
+ * Makes one attempt to introduce this node to another node (SPEC §15).
  *
- * What must never happen here: a port that is not a peer's taken for one that will answer later.
+ * A client port that was dialled by mistake is reported as an error, so the node does not wait for it.
  * Proof: `test/layers/admission/Admission.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -24,7 +24,7 @@ import * as RpcClientSocket from "../client/RpcClientSocket.ts"
 import * as PeerDial from "../peer/Dial.ts"
 import * as PeerTls from "../peer/Tls.ts"
 
-/** Fails if there is no answer. In clear, on this machine, unless there is a secret to be proven. */
+/** Fails if no answer arrives. Uses TLS with a proof if there is a secret, and local plaintext otherwise. */
 export const introduce = Effect.fnUntraced(function* (
   address: Endpoint.Endpoint,
   introduction: Introduction.Introduction,
@@ -32,7 +32,7 @@ export const introduce = Effect.fnUntraced(function* (
 ) {
   const { peerConnectTimeoutMillis } = yield* NodeConfig
   if (secret !== undefined) {
-    return yield* proven(address, introduction, secret).pipe(
+    return yield* introduceWithProof(address, introduction, secret).pipe(
       Effect.scoped,
       PeerDial.inTime(address, peerConnectTimeoutMillis)
     )
@@ -43,28 +43,28 @@ export const introduce = Effect.fnUntraced(function* (
     Effect.scoped,
     Effect.flatMap((answer) => answerOf(address, answer)),
     PeerDial.inTime(address, peerConnectTimeoutMillis),
-    Effect.catch((failure) => notAClientPort(address, failure, peerConnectTimeoutMillis))
+    Effect.catch((failure) => diagnoseFailure(address, failure, peerConnectTimeoutMillis))
   )
 })
 
-/** What this node was given to prove, and how it knows the other one. */
+/** The secret that this node proves, and the way it authenticates the other node. */
 export interface Secret {
   readonly key: JoinKey
-  /** Of the member that has made the invitation; without it the other one proves the same secret. */
+  /** The pin of the member that issued the invitation. Without it, the other node must prove the secret. */
   readonly pin?: Pin | undefined
 }
 
-/** The other end learns nothing before it has shown the key that is expected, if one is. */
-const proven = Effect.fnUntraced(function* (
+/** If a pin is expected, the introduction is sent only after the other node has proven that key. */
+const introduceWithProof = Effect.fnUntraced(function* (
   address: Endpoint.Endpoint,
   introduction: Introduction.Introduction,
   { key, pin: expected }: Secret
 ) {
-  const own = Option.getOrUndefined(yield* Effect.serviceOption(NodeIdentity))
-  invariant(own !== undefined, "a node that proves a secret has a key of its own")
+  const identity = Option.getOrUndefined(yield* Effect.serviceOption(NodeIdentity))
+  invariant(identity !== undefined, "a node that proves a secret has a key of its own")
   const socket = yield* PeerDial.dialled(
     address,
-    PeerTls.diallingFor(PeerTls.keysOf(own), expected)
+    PeerTls.diallingFor(PeerTls.keysOf(identity), expected)
   )
   const { binding, pin } = socket
   if (expected !== undefined && expected !== pin) {
@@ -73,22 +73,22 @@ const proven = Effect.fnUntraced(function* (
   if (pin === undefined || binding === undefined) {
     return yield* PeerDial.failure(address, "greet", "no node is there")
   }
-  // The answer has the keys of all members.
+  // The answer contains the pins of all members, so it may exceed the initial frame limit.
   socket.trust(answerBytesMax)
-  const place = { direction: "introduction", binding, pin: own.pin } as const
-  const said = Proven.by(key, place, Introduction.encode(introduction))
-  const first = { type: "proven", body: Proven.encode(said) } as const
+  const place = { direction: "introduction", binding, pin: identity.pin } as const
+  const proof = Proven.by(key, place, Introduction.encode(introduction))
+  const first = { type: "proven", body: Proven.encode(proof) } as const
   const { body, type } = yield* Effect.mapError(
     PeerDial.asked(address, socket, first),
-    // So does a node that does not know the secret.
+    // A node that does not know the secret also closes the connection without an answer.
     (failure) => (expected === undefined ? PeerDial.failure(address, "greet", notProven) : failure)
   )
   const answer = type === "proven" ? Result.getOrUndefined(Proven.decode(body)) : undefined
-  const isGood =
+  const isValid =
     answer !== undefined &&
     Proven.isGood(answer, { direction: "answer", binding, pin }) &&
     (expected !== undefined || answer.signature.by.equals(NodeKey.publicOf(key)))
-  if (!isGood) return yield* PeerDial.failure(address, "greet", notProven)
+  if (!isValid) return yield* PeerDial.failure(address, "greet", notProven)
   return yield* answerOf(address, { type: "admission", body: answer.said })
 })
 
@@ -110,13 +110,13 @@ const answerOf = (
     : Effect.fail(PeerDial.failure(address, "greet", "its answer cannot be read"))
 }
 
-/** Who is not answered may have dialled the port for clients: there a client is. */
-const notAClientPort = Effect.fnUntraced(function* (
+/** After an introduction got no answer, checks whether the address is a client port. Always fails. */
+const diagnoseFailure = Effect.fnUntraced(function* (
   address: Endpoint.Endpoint,
   failure: PeerConnectionFailure,
   millis: number
 ): Effect.fn.Return<never, AdmissionRefused | PeerConnectionFailure> {
-  // Nobody is there at all.
+  // A socket error means that nothing is listening there.
   if (failure.cause instanceof Error) return yield* failure
   const client = Effect.flatMap(RpcClientSocket.connect(address), ({ status }) => status)
   const status = yield* Effect.option(Effect.timeout(Effect.scoped(client), millis))

@@ -1,5 +1,5 @@
 /**
- * Answers nodes that introduce themselves, from the applied members and the leader (SPEC §15).
+ * Answers introductions from the applied membership and the current leader (SPEC §15).
  *
  * Proof: `test/layers/admission/Introductions.test.ts`, `test/domain/peer/IntroductionBook.test.ts`.
  */
@@ -36,10 +36,10 @@ const make = Effect.gen(function* () {
       if (!isLetIn && answer._tag !== "Admitted") {
         return { _tag: "Refused", reason: "invitationUnknown" }
       }
-      // Also under a member's name: the operator who adds it is to be told that it is another one.
-      const isKept = answer._tag === "Waiting" || isNameTaken(answer)
-      if (isKept) book.keep(introduction, clock.currentTimeMillisUnsafe())
-      // Kept, it would be taken for the node that comes after this one was removed and wiped.
+      // Keep it under a taken name too, so that `member add` can report that this is a different node.
+      const shouldKeep = answer._tag === "Waiting" || isNameTaken(answer)
+      if (shouldKeep) book.keep(introduction, clock.currentTimeMillisUnsafe())
+      // A leftover introduction could be mistaken for this node's successor after a removal and a wipe.
       if (answer._tag === "Admitted") book.forget(introduction.nodeName)
       return answer
     },
@@ -49,9 +49,11 @@ const make = Effect.gen(function* () {
       const members = new Set(
         Array.from(cluster?.members() ?? [], ({ incarnation }) => incarnation)
       )
-      const kept = book.all(clock.currentTimeMillisUnsafe())
-      // Who has shown a key comes in by itself.
-      return kept.filter(({ incarnation, pin }) => pin === undefined && !members.has(incarnation))
+      const introductions = book.all(clock.currentTimeMillisUnsafe())
+      // A node that has proven a key is added automatically, so it is not waiting for an operator.
+      return introductions.filter(
+        ({ incarnation, pin }) => pin === undefined && !members.has(incarnation)
+      )
     },
     attach: (view) => {
       invariant(cluster === undefined, "the introductions are attached once")
@@ -62,7 +64,7 @@ const make = Effect.gen(function* () {
 
 export const layer: Layer.Layer<Introductions, never, Opening> = Layer.effect(Introductions, make)
 
-/** Attaches it to the node's own state and engine, which are built after the port that asks it. */
+/** Attaches the node's state and engine. They are built after the peer port, which needs this service. */
 export const attached: Layer.Layer<never, never, AppliedState | Introductions | RaftEngine> =
   Layer.effectDiscard(
     Effect.gen(function* () {

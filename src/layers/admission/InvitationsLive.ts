@@ -1,5 +1,5 @@
 /**
- * The invitations that this member has made, in memory (SPEC §15).
+ * Keeps the invitations that this member has issued, in memory (SPEC §15).
  *
  * Proof: `test/e2e/Invited.test.ts`.
  */
@@ -23,7 +23,7 @@ import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
 import { NodeIdentity } from "../../services/storage/NodeIdentity.ts"
 
 const limits = { countMax: 64, keptMillis: 3_600_000 }
-/** Who finds no room introduces itself again. */
+/** When the queue is full, an introduction is dropped. The node then introduces itself again. */
 const waitingMax = 8
 
 interface Waiting {
@@ -43,12 +43,12 @@ const make = Effect.fnUntraced(function* (foundingKey: JoinSecret.JoinKey | unde
   return Invitations.of({
     foundingKey,
     invite: Effect.flatMap(RequestCaller, (host) => {
-      const refused = (reason: InvitationRefused["reason"]) =>
+      const refuse = (reason: InvitationRefused["reason"]) =>
         Effect.fail(new InvitationRefused({ reason }))
-      if (address === undefined) return refused("noPeerAddress")
-      if (applied.members.level < Level.pinned) return refused("noKeys")
+      if (address === undefined) return refuse("noPeerAddress")
+      if (applied.members.level < Level.pinned) return refuse("noKeys")
       const { key, text } = JoinSecret.make(csprng.bytes(NodeKey.seedBytes))
-      if (!book.keep(NodeKey.publicOf(key), now(), host)) return refused("tooMany")
+      if (!book.keep(NodeKey.publicOf(key), now(), host)) return refuse("tooMany")
       const join = Invitation.format(address, identity.pin, text)
       return Effect.succeed({ join, validMillis: limits.keptMillis })
     }),
@@ -61,7 +61,7 @@ const make = Effect.fnUntraced(function* (foundingKey: JoinSecret.JoinKey | unde
       Effect.repeat({ until: ({ by }) => book.isOpen(by) }),
       Effect.map(({ by, introduction }) => ({
         introduction,
-        // Whose invitation is gone by now is nobody any more.
+        // If the invitation is gone by now, the inviter counts as an unidentified local user.
         invitedBy: book.hostOf(by) ?? { _tag: "Anybody" },
         isIn: () => book.use(by),
         isNotIn: (why) => book.fail(by, why)
@@ -70,6 +70,6 @@ const make = Effect.fnUntraced(function* (foundingKey: JoinSecret.JoinKey | unde
   })
 })
 
-/** `foundingKey`: of the secret that this node was started with, if it was. */
+/** `foundingKey` is the key of the founding secret, if this node was started with one. */
 export const layer = (foundingKey?: JoinSecret.JoinKey) =>
   Layer.effect(Invitations, make(foundingKey))

@@ -1,9 +1,9 @@
 /**
- * Seals the key of this node once the cluster seals its values, and finds out which members have a new key,
- * so that their rows can have its pin (SPEC §9).
+ * Seals this node's key once the cluster seals its values. On the leader, also finds the members that have a
+ * new key, so that their rows can be updated with the new pin (SPEC §9).
  *
- * A sealed key is a new one: the old one may lie in a copy of the disk. What must never happen: a node that
- * its peers do not know any more; a key that stays readable, or open to a KEK that was removed.
+ * Sealing generates a new key, because a copy of the disk may contain the old one. Peers must recognise the
+ * node throughout the change. The key must not stay in plaintext, or stay readable with a removed KEK.
  * Proof: `test/security/StolenDirectory.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -19,18 +19,18 @@ import { Sidecar } from "../../services/engine/Sidecar.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { NodeIdentity } from "../../services/storage/NodeIdentity.ts"
 
-/** A key that could not be sealed waits this long for the next attempt. */
-const failedMillis = 60_000
-/** After a change of the keys, or of who leads, members are asked in each second. */
+/** The pause before the next attempt after sealing has failed. */
+const retryMillis = 60_000
+/** For this long after a change of the keys or the leader, members are polled every second. */
 const eagerMillis = 30_000
-const askedEagerlyMillis = 1_000
-/** A member that was down may have sealed its key since. */
-const askedMillis = 60_000
-/** A pause ends this soon after a change of the keys, or of who leads. */
-const lookMillis = 1_000
+const eagerPollMillis = 1_000
+/** Polling continues at this interval, because a member that was down may have sealed its key since. */
+const pollMillis = 60_000
+/** During a pause, a change of the keys or the leader is noticed within this time. */
+const checkMillis = 1_000
 
 export interface NodeKeyChange {
-  /** Of the key that the member has now, if it was asked and its row has another pin. */
+  /** Returns the pin that the member last reported, if it differs from the pin in its row. */
   readonly newestPinOf: (member: Member) => Pin | undefined
 }
 
@@ -44,30 +44,32 @@ export const make = Effect.gen(function* () {
     applied.members.level >= Level.sealedKeys && sidecar.state().storageEnvelopeIndex !== 0
 
   const seal = yield* makeSeal
-  const sealed = Effect.suspend(() => (isSealing() ? Effect.andThen(seal, pause) : pause)).pipe(
+  const sealIfNeeded = Effect.suspend(() =>
+    isSealing() ? Effect.andThen(seal, pause) : pause
+  ).pipe(
     Effect.catch((failure) =>
       Effect.as(
         Effect.logWarning(`the key of this node is not sealed: ${failure.message}`),
-        failedMillis
+        retryMillis
       )
     )
   )
-  yield* Effect.forkScoped(Effect.forever(change.sleepAfter(sealed)))
+  yield* Effect.forkScoped(Effect.forever(change.sleepAfter(sealIfNeeded)))
 
   const newest = new Map<MemberId, Pin>()
   const ask = yield* makeAsk(newest, change)
-  const asked = Effect.suspend(() => (isSealing() ? ask : Effect.succeed(askedEagerlyMillis)))
-  yield* Effect.forkScoped(Effect.forever(change.sleepAfter(asked)))
+  const askIfNeeded = Effect.suspend(() => (isSealing() ? ask : Effect.succeed(eagerPollMillis)))
+  yield* Effect.forkScoped(Effect.forever(change.sleepAfter(askIfNeeded)))
   return {
     newestPinOf: ({ id, pin }) => {
-      const found = newest.get(id)
-      return found === pin ? undefined : found
+      const newestPin = newest.get(id)
+      return newestPin === pin ? undefined : newestPin
     }
   } satisfies NodeKeyChange
 })
 
 interface Change {
-  /** Differs after a change of the KEKs, of the level, or of who leads. */
+  /** Returns a value that changes when the KEKs, the level or the leadership change. */
   readonly current: () => string
   /** Sleeps for as many milliseconds as `work` returns, or until there is a change. */
   readonly sleepAfter: <E, R>(work: Effect.Effect<number, E, R>) => Effect.Effect<void, E, R>
@@ -83,11 +85,11 @@ const makeChange = Effect.gen(function* () {
   }
   const sleep = (millis: number, before: string): Effect.Effect<void> =>
     Effect.andThen(
-      Effect.sleep(Math.min(millis, lookMillis)),
+      Effect.sleep(Math.min(millis, checkMillis)),
       Effect.suspend(() =>
-        millis <= lookMillis || current() !== before
+        millis <= checkMillis || current() !== before
           ? Effect.void
-          : sleep(millis - lookMillis, before)
+          : sleep(millis - checkMillis, before)
       )
     )
   return {
@@ -100,7 +102,7 @@ const makeChange = Effect.gen(function* () {
   } satisfies Change as Change
 })
 
-/** The key of this node, under the KEKs that there are now. */
+/** Builds the effect that seals this node's key under the current KEKs. */
 const makeSeal = Effect.gen(function* () {
   const applied = yield* AppliedState
   const sidecar = yield* Sidecar
@@ -109,15 +111,15 @@ const makeSeal = Effect.gen(function* () {
   return Effect.suspend(() => {
     const sealing = identity?.sealing
     const { clusterId, keys } = sidecar.state()
-    const [beside] = keys
-    if (sealing === undefined || beside === undefined) return Effect.void
+    const [firstKey] = keys
+    if (sealing === undefined || firstKey === undefined) return Effect.void
     const pin = applied.members.byId.get(self)?.pin
     if (pin !== undefined) sealing.knownBy(pin)
-    return sealing.seal(clusterId, beside.wrapped)
+    return sealing.seal(clusterId, firstKey.wrapped)
   })
 })
 
-/** Asks each member for its pin, if this node leads. Returns the pause until the next time. */
+/** Builds the effect with which the leader polls each member's pin. It returns the pause in milliseconds. */
 const makeAsk = Effect.fnUntraced(function* (
   newest: Map<MemberId, Pin>,
   { current }: Pick<Change, "current">
@@ -125,17 +127,17 @@ const makeAsk = Effect.fnUntraced(function* (
   const applied = yield* AppliedState
   const engine = yield* RaftEngine
   const gate = yield* CapabilityGate
-  let seen = ""
-  let eagerLeftMillis = 0
+  let lastState = ""
+  let eagerRemainingMillis = 0
   return Effect.suspend(() => {
     if (engine.status().role !== "Leader") {
       newest.clear()
-      return Effect.succeed(askedEagerlyMillis)
+      return Effect.succeed(eagerPollMillis)
     }
-    const now = current()
-    if (now !== seen) eagerLeftMillis = eagerMillis
-    seen = now
-    const asked = Effect.forEach(
+    const state = current()
+    if (state !== lastState) eagerRemainingMillis = eagerMillis
+    lastState = state
+    const askAll = Effect.forEach(
       [...applied.members.byId.values()],
       (member) =>
         Effect.match(gate.pinOf({ ...member, memberId: member.id }), {
@@ -144,9 +146,9 @@ const makeAsk = Effect.fnUntraced(function* (
         }),
       { concurrency: "unbounded", discard: true }
     )
-    return Effect.map(asked, () => {
-      eagerLeftMillis -= askedEagerlyMillis
-      return eagerLeftMillis > 0 ? askedEagerlyMillis : askedMillis
+    return Effect.map(askAll, () => {
+      eagerRemainingMillis -= eagerPollMillis
+      return eagerRemainingMillis > 0 ? eagerPollMillis : pollMillis
     })
   })
 })

@@ -1,10 +1,10 @@
 /**
- * Opens a data directory: creates its identity once, has it admitted to a cluster once, counts this
- * opening, hands out its epochs, and keeps what is seen of its peers (SPEC §3, §6).
+ * Opens a data directory (SPEC §3, §6). The first opening creates its identity and has it admitted to a
+ * cluster. Every opening increments the boot count, hands out epochs, and stores the openings of peers.
  *
- * It owns the local record: everything in it is written here, one write at a time. What must never
- * happen: an epoch, a boot count or a peer's opening used before it is durable, or an identity replaced
- * by another. Proof: `test/layers/admission/Opening.test.ts`.
+ * This layer owns the local record and writes it one change at a time. An epoch, a boot count or a peer's
+ * opening is never used before it is durable, and the identity is never replaced.
+ * Proof: `test/layers/admission/Opening.test.ts`.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -48,15 +48,17 @@ const make = Effect.fnUntraced(function* (options: { readonly nodeName: NodeName
   const local = yield* LocalStore
   const { nodeName } = options
 
-  const found = yield* attempt(local.read)
-  if (found !== undefined && found.nodeName !== nodeName) {
-    return yield* new DirectoryOfAnotherNode({ expected: nodeName, found: found.nodeName })
+  const stored = yield* attempt(local.read)
+  if (stored !== undefined && stored.nodeName !== nodeName) {
+    return yield* new DirectoryOfAnotherNode({ expected: nodeName, found: stored.nodeName })
   }
-  const opened: LocalRecord =
-    found === undefined ? created(nodeName, csprng) : { ...found, bootCount: found.bootCount + 1 }
-  yield* local.write(opened)
-  const admitted = opened.admitted ?? (yield* admit(opened))
-  const { change, current } = makeRecord(local, { ...opened, admitted })
+  const openedRecord: LocalRecord =
+    stored === undefined
+      ? createRecord(nodeName, csprng)
+      : { ...stored, bootCount: stored.bootCount + 1 }
+  yield* local.write(openedRecord)
+  const admitted = openedRecord.admitted ?? (yield* admit(openedRecord))
+  const { change, current } = makeRecord(local, { ...openedRecord, admitted })
   const openingId = hex128(csprng.bytes(16)) as OpeningId
   const epochs = makeEpochs(change)
   return Context.make(
@@ -64,10 +66,10 @@ const make = Effect.fnUntraced(function* (options: { readonly nodeName: NodeName
     Opening.of({
       nodeName,
       ...admitted,
-      incarnation: opened.incarnation,
-      groupId: opened.groupId,
+      incarnation: openedRecord.incarnation,
+      groupId: openedRecord.groupId,
       openingId,
-      bootCount: opened.bootCount,
+      bootCount: openedRecord.bootCount,
       ...epochs,
       newestEpoch: (keyId) => ({
         epoch: current().epochs.get(keyId) ?? 0,
@@ -77,7 +79,7 @@ const make = Effect.fnUntraced(function* (options: { readonly nodeName: NodeName
   ).pipe(Context.add(PeerOpenings, PeerOpenings.of(makePeerOpenings(change, current))))
 })
 
-const created = (nodeName: NodeName, csprng: Csprng["Service"]): LocalRecord => ({
+const createRecord = (nodeName: NodeName, csprng: Csprng["Service"]): LocalRecord => ({
   nodeName,
   incarnation: hex128(csprng.bytes(16)) as Incarnation,
   groupId: 0 as GroupId,
@@ -87,24 +89,29 @@ const created = (nodeName: NodeName, csprng: Csprng["Service"]): LocalRecord => 
   peers: new Map()
 })
 
-/** Once in the life of a directory; durable when it returns. */
+/** Runs once in the life of a directory. The admission is durable when it returns. */
 const admit = Effect.fnUntraced(function* (record: LocalRecord) {
   const admission = yield* Admission
   const local = yield* LocalStore
   const keys = Option.getOrUndefined(yield* Effect.serviceOption(PeerKeys))
   const limit = yield* LevelLimit
-  const { founding, level: common, pins: told, ...admitted } = yield* admission.admit(record)
-  const pins = limit < Level.pinned ? undefined : told
-  // Before the first vote, and so before this node knows that it may have one.
-  // What an earlier attempt was told, of another cluster perhaps, counts no more.
-  const isOther = pins !== undefined || (keys?.told().size ?? 0) > 0
-  if (keys !== undefined && isOther) yield* keys.admit(pins ?? new Map())
+  const {
+    founding,
+    level: commonLevel,
+    pins: receivedPins,
+    ...admitted
+  } = yield* admission.admit(record)
+  const pins = limit < Level.pinned ? undefined : receivedPins
+  // Store the pins before the admission, so that they are durable before this node can vote.
+  // They replace any pins from an earlier attempt, which may have come from another cluster.
+  const shouldStorePins = pins !== undefined || (keys?.told().size ?? 0) > 0
+  if (keys !== undefined && shouldStorePins) yield* keys.admit(pins ?? new Map())
   if (founding === undefined) yield* local.write({ ...record, admitted })
   else {
     const { clusterId } = admitted
     const keystore = yield* foundingKeystore
     const entries = yield* FoundingEntries.make({
-      ...{ clusterId, keystore, voters: founding, level: Math.min(common ?? limit, limit) }
+      ...{ clusterId, keystore, voters: founding, level: Math.min(commonLevel ?? limit, limit) }
     })
     yield* local.found({ ...record, admitted }, entries)
     const telemetry = Option.getOrUndefined(yield* Effect.serviceOption(Telemetry))
@@ -113,7 +120,7 @@ const admit = Effect.fnUntraced(function* (record: LocalRecord) {
   return admitted
 })
 
-/** `undefined` if the cluster is to begin in plaintext. */
+/** Returns `undefined` if the cluster is to begin in plaintext. */
 const foundingKeystore = Effect.gen(function* () {
   if (!(yield* BeginsSealed)) return undefined
   const keystore = Option.getOrUndefined(yield* Effect.serviceOption(Keystore))
@@ -123,20 +130,20 @@ const foundingKeystore = Effect.gen(function* () {
 
 type Admitted = LocalRecord & { readonly admitted: AdmittedAs }
 
-/** Changes the record durably, or not if there is nothing to change; `then` follows in the same turn. */
+/** Writes the record that `next` returns, if any, durably. `then` runs before any other change starts. */
 type Change = <A, E = never>(
   next: (record: Admitted) => Result.Result<Admitted | undefined, E>,
   then: (record: Admitted) => A
 ) => Effect.Effect<A, E | LogWriteFailure>
 
-function makeRecord(local: LocalStore["Service"], opened: Admitted) {
-  let record = opened
+function makeRecord(local: LocalStore["Service"], openedRecord: Admitted) {
+  let record = openedRecord
   const oneAtATime = Semaphore.makeUnsafe(1)
   const change: Change = (next, then) =>
     Effect.gen(function* () {
-      const changed = yield* Effect.fromResult(next(record))
-      if (changed !== undefined) yield* local.write(changed)
-      record = changed ?? record
+      const nextRecord = yield* Effect.fromResult(next(record))
+      if (nextRecord !== undefined) yield* local.write(nextRecord)
+      record = nextRecord ?? record
       return then(record)
     }).pipe(Effect.uninterruptible, oneAtATime.withPermits(1))
   return { change, current: () => record }
@@ -144,7 +151,7 @@ function makeRecord(local: LocalStore["Service"], opened: Admitted) {
 
 function makeEpochs(change: Change): Pick<Opening["Service"], "epochFor" | "currentEpoch"> {
   const epochs = new Map<KeyId, LocalEpoch>()
-  const advanced = (keyId: KeyId) => (record: Admitted) => {
+  const advanceEpoch = (keyId: KeyId) => (record: Admitted) => {
     if (epochs.has(keyId)) return Result.succeed(undefined)
     const last = record.epochs.get(keyId) ?? 0
     if (last >= Limits.localEpochMax) return Result.fail(new LocalEpochExhausted({ keyId }))
@@ -153,7 +160,7 @@ function makeEpochs(change: Change): Pick<Opening["Service"], "epochFor" | "curr
   }
   return {
     epochFor: (keyId) =>
-      change(advanced(keyId), (record) => {
+      change(advanceEpoch(keyId), (record) => {
         const epoch = record.epochs.get(keyId)
         invariant(epoch !== undefined, "an epoch that was advanced is in the record")
         epochs.set(keyId, epoch)
@@ -164,14 +171,14 @@ function makeEpochs(change: Change): Pick<Opening["Service"], "epochFor" | "curr
 }
 
 function makePeerOpenings(change: Change, current: () => Admitted): PeerOpenings["Service"] {
-  const remembered = new RememberedOpenings()
+  const openings = new RememberedOpenings()
   return {
     seenOf: (incarnation) => current().peers.get(incarnation),
-    know: (members) => remembered.know(members),
-    remember: (heard) =>
+    know: (members) => openings.know(members),
+    remember: (peer) =>
       change(
         (record) =>
-          Result.map(remembered.with(record.peers, heard), (peers) =>
+          Result.map(openings.with(record.peers, peer), (peers) =>
             peers === undefined ? undefined : { ...record, peers }
           ),
         () => {}

@@ -1,11 +1,10 @@
 /**
- * Finds out where this node is reached by its peers, and listens for them (SPEC §15).
+ * Determines the address at which peers reach this node, and the address on which it listens (SPEC §15).
  *
- * Its row among the members says so, or the entry of its log that adds it, or, while it has neither, the
- * command line. It may be started with another address if nobody dials the old one, because it is alone, or
- * if members have pins; `PeerAddressUpdate` then writes it down. What must never happen here: a node that
- * listens where its peers will never dial; one that is reached from elsewhere while members are known by
- * their addresses.
+ * The address comes from the node's member row or from the log entry that adds it. While the node has
+ * neither, it comes from the command line. A node may start with a new address if it is the only member or
+ * has a pin; `PeerAddressUpdate` then records the change. A node never listens where its peers will not dial.
+ * Without pins, members are identified by address alone, so the node listens only on loopback addresses.
  * Proof: `test/layers/admission/PeerAddress.test.ts`, `test/e2e/Cluster.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -30,20 +29,20 @@ import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import { attempt } from "../SynchronousFailure.ts"
 
 export interface Options {
-  /** Where peers reach it, as the command line says. */
+  /** The address at which peers reach the node, according to the command line. */
   readonly given?: Endpoint.Endpoint | undefined
-  /** `--peer-listen`, if that is another address. */
+  /** The value of `--peer-listen`, if it differs from `given`. */
   readonly listen?: Endpoint.Endpoint | undefined
-  /** In the bootstrap list. */
+  /** The node's address in the bootstrap list. */
   readonly listed?: Endpoint.Endpoint | undefined
 }
 
 const make = Effect.fnUntraced(function* (options: Options) {
-  const own = yield* reachedAt(options)
+  const own = yield* resolveAddress(options)
   if (own.isRemoved) return { address: undefined, listen: undefined, isRemoved: true }
   const { address, isEmpty, isKnownByKey } = own
   const listen = options.listen ?? address
-  // Whoever could connect would be taken for a member.
+  // Without keys, any process that can connect would be treated as a member.
   if (listen !== undefined && !Endpoint.isLoopback(listen) && !isKnownByKey) {
     const reason = isEmpty ? "keysLost" : "noKeys"
     return yield* new PeerListenRefused({ listen: Endpoint.format(listen), reason })
@@ -51,13 +50,13 @@ const make = Effect.fnUntraced(function* (options: Options) {
   return { address, listen }
 })
 
-const reachedAt = Effect.fnUntraced(function* ({ given, listed }: Options) {
+const resolveAddress = Effect.fnUntraced(function* ({ given, listed }: Options) {
   const { memberId } = yield* Opening
   const state = yield* AppliedState
   const { reader } = yield* RaftLogStore
-  const described = new Map(state.members.byId)
-  yield* attempt(() => describeFromLog(described, reader, state.position.index))
-  const own = described.get(memberId)
+  const membersById = new Map(state.members.byId)
+  yield* attempt(() => describeFromLog(membersById, reader, state.position.index))
+  const own = membersById.get(memberId)
   const keys = Option.getOrUndefined(yield* Effect.serviceOption(PeerKeys))
   const isKnownByKey = own?.pin !== undefined || (keys?.told().size ?? 0) > 0
   if (own === undefined) {
@@ -66,29 +65,29 @@ const reachedAt = Effect.fnUntraced(function* ({ given, listed }: Options) {
     if (address === undefined) return yield* new PeerAddressUnknown()
     return { address, isKnownByKey, isEmpty: true, isRemoved: false } as const
   }
-  const known = own.address && Endpoint.format(own.address)
-  const asked = given && Endpoint.format(given)
-  if (asked === undefined || asked === known)
+  const recordedText = own.address && Endpoint.format(own.address)
+  const givenText = given && Endpoint.format(given)
+  if (givenText === undefined || givenText === recordedText)
     return { address: own.address, isKnownByKey, isEmpty: false, isRemoved: false } as const
-  // A member with a pin is known by its key, wherever it is.
-  if (described.size === 1 || own.pin !== undefined)
+  // A member with a pin is identified by its key, so it may change its address.
+  if (membersById.size === 1 || own.pin !== undefined)
     return { address: given, isKnownByKey, isEmpty: false, isRemoved: false } as const
-  return yield* new PeerAddressDiffers({ given: asked, known: known ?? "" })
+  return yield* new PeerAddressDiffers({ given: givenText, known: recordedText ?? "" })
 })
 
-/** Adds whom the entries that are not applied yet describe; the newest description counts. */
+/** Adds the members that unapplied log entries describe. The newest description wins. */
 function describeFromLog(
-  described: Map<MemberId, Member>,
+  membersById: Map<MemberId, Member>,
   reader: RaftLogStore["Service"]["reader"],
-  applied: LogIndex
+  appliedIndex: LogIndex
 ): void {
   const last = reader.lastIndex()
-  for (let from = applied + 1; from <= last; ) {
+  for (let from = appliedIndex + 1; from <= last; ) {
     const entries = reader.entries(from as LogIndex, (last + 1) as LogIndex, Limits.mebibyte)
     for (const { data, kind } of entries) {
       const change = kind === "membership" ? MembershipChange.decode(data) : undefined
       const members = change && MembersContext.decode(change.context)
-      for (const member of members ?? []) described.set(member.id, member)
+      for (const member of members ?? []) membersById.set(member.id, member)
     }
     from += entries.length
   }

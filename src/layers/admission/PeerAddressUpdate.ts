@@ -1,8 +1,8 @@
 /**
- * Updates the rows of members in the log (SPEC §15): the address of the only member of a cluster, which can
- * be joined from then on, and of one that has moved; and the pin of a member that has a new key.
+ * Proposes updates to member rows (SPEC §15). It records the address of a sole member, so that other nodes
+ * can join; the address of a member that has moved; and the pin of a member that has a new key.
  *
- * What must never happen here: a row that sends members to a copy, while the original is where it was.
+ * A row is never pointed at a copy of a member while the original still answers at the old address.
  * Proof: `test/e2e/ServePeers.test.ts`, `test/e2e/MovedMember.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -30,34 +30,36 @@ const make = Effect.gen(function* () {
   const { address: own } = yield* PeerAddress
   const { newestPinOf } = yield* NodeKeyChange.make
 
-  /** The first row that says something else than is true now, as it should be. */
-  const changed = () => {
+  /** Returns the corrected version of the first row that is out of date. */
+  const nextUpdatedRow = () => {
     const others = transport.connections().map(({ movedTo, peer }) => ({ id: peer, at: movedTo }))
     return [{ id: self, at: own }, ...others].flatMap(({ at: address, id }) => {
       const row = state.members.byId.get(id)
       if (row === undefined) return []
-      const isThere = address === undefined || text(row.address) === text(address)
+      const isSameAddress = address === undefined || text(row.address) === text(address)
       const pin = newestPinOf(row)
-      if (isThere && pin === undefined) return []
-      return [{ ...row, ...(isThere ? {} : { address }), ...(pin === undefined ? {} : { pin }) }]
+      if (isSameAddress && pin === undefined) return []
+      return [
+        { ...row, ...(isSameAddress ? {} : { address }), ...(pin === undefined ? {} : { pin }) }
+      ]
     })[0]
   }
   const update = Effect.suspend(() => {
-    const row = changed()
+    const row = nextUpdatedRow()
     if (row === undefined) return Effect.void
     const steps = [{ action: "update", member: row.id }] as const
     return engine.changeMembership(Members.changeOf({ transition: "auto", steps }, [row]))
   })
-  /** Nobody waits for it, so it does not take the last room on the disk, without which the node halts. */
+  /** An update is never urgent, so it must not use the last free disk space, which would halt the node. */
   const mayPropose = () => engine.status().role === "Leader" && space.refusal() === undefined
-  /** What is in the way passes by itself, and it is tried again. */
-  const followed = Effect.forever(
+  /** Failures are transient, so they are ignored and the update is retried on the next tick. */
+  const updateLoop = Effect.forever(
     Effect.andThen(
       Effect.ignore(Effect.suspend(() => (mayPropose() ? update : Effect.void))),
       Effect.sleep(tickMillis)
     )
   )
-  yield* Effect.forkScoped(followed)
+  yield* Effect.forkScoped(updateLoop)
 })
 
 export const layer = Layer.effectDiscard(make)

@@ -1,6 +1,6 @@
 /**
- * What both ways into a cluster do while they wait: ask again after a pause, and say what they wait for
- * whenever that has changed (SPEC §15).
+ * The waiting that founding and joining share: retry after a pause, and report the reason for waiting
+ * whenever it changes (SPEC §15).
  *
  * Proof: `test/layers/admission/Admission.test.ts`.
  */
@@ -12,30 +12,30 @@ import { AdmissionRefused } from "../../domain/peer/Errors.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 
-/** The pause is a part of the longest one between two dials of a peer: somebody waits for this node. */
-const pausePart = 0.5
+/** The longest pause, as a fraction of the longest redial pause. It is shorter because a user is waiting. */
+const pauseFraction = 0.5
 
-/** Says what is waited for, once for each change. */
+/** Returns a function that reports what the node is waiting for, skipping immediate repetitions. */
 export const makeTell = Effect.gen(function* () {
   const { report } = yield* Telemetry
-  let told = ""
+  let lastDetail = ""
   return (detail: string): undefined => {
-    if (detail !== told) report({ _tag: "AdmissionWaiting", detail })
-    told = detail
+    if (detail !== lastDetail) report({ _tag: "AdmissionWaiting", detail })
+    lastDetail = detail
   }
 })
 
-/** Asks until there is an answer other than "not yet": from the shortest pause to half the longest. */
+/** Repeats the attempt until it returns a value. The pause doubles up to half the longest redial pause. */
 export const until = Effect.fnUntraced(function* <A, E, R>(
-  asked: Effect.Effect<A | undefined, E, R>
+  attempt: Effect.Effect<A | undefined, E, R>
 ) {
   const { max, min } = (yield* NodeConfig).peerBackoffMillis
   let pauseMillis = min
   for (;;) {
-    const answer = yield* asked
+    const answer = yield* attempt
     if (answer !== undefined) return answer
     yield* Effect.sleep(pauseMillis * (0.5 + (yield* Random.next) / 2))
-    pauseMillis = Math.min(max * pausePart, 2 * pauseMillis)
+    pauseMillis = Math.min(max * pauseFraction, 2 * pauseMillis)
   }
 })
 

@@ -1,8 +1,9 @@
 /**
- * What the settings of a node say about peers: the way into a cluster, and the peer address (SPEC §3, §15).
- * Refusals name them as the flags of `sealog serve` do. Everything that can be refused is, before anything
- * is opened. But a directory that was served before has its cluster, and a way into one is refused only if
- * it turns out that it has none.
+ * Derives a node's admission layer and peer address from its settings (SPEC §3, §15).
+ *
+ * Errors name the settings by their `sealog serve` flags. Invalid settings are rejected before anything is
+ * opened. The exception is a directory that has been used before, which probably has a cluster already. For
+ * such a directory, some errors are deferred and raised only if it still needs admission.
  *
  * Proof: `test/e2e/ServePeers.test.ts`.
  */
@@ -29,28 +30,28 @@ import * as AdmissionJoin from "./AdmissionJoin.ts"
 import * as FoundingSecret from "./FoundingSecret.ts"
 import type * as PeerAddressLive from "./PeerAddressLive.ts"
 
-/** A node founds a cluster with others, or joins one. */
+/** A node either founds a cluster or joins one, not both. */
 export class TwoWaysIntoCluster extends Data.TaggedError("TwoWaysIntoCluster") {
   override get message() {
     return "--bootstrap and --join were both given; give --bootstrap to the nodes that found a cluster, and --join to one that is added to it"
   }
 }
 
-/** The members must be able to reach who joins. */
+/** A joining node needs an address at which the members can reach it. */
 export class PeerListenMissing extends Data.TaggedError("PeerListenMissing") {
   override get message() {
     return "--join was given without --peer-listen; say where the other members will reach this node"
   }
 }
 
-/** It would wait for itself. */
+/** A node that joins its own address would wait forever. */
 export class JoinOfItself extends Data.TaggedError("JoinOfItself") {
   override get message() {
     return "--join names this node's own --peer-listen; name the peer address of a member"
   }
 }
 
-/** The list says where the others will dial. */
+/** The other founders dial the address in the list, so the node must be reachable there. */
 export class PeerListenNotListed extends Data.TaggedError("PeerListenNotListed")<{
   readonly given: string
   readonly listed: string
@@ -60,7 +61,7 @@ export class PeerListenNotListed extends Data.TaggedError("PeerListenNotListed")
   }
 }
 
-/** Nobody can dial all interfaces. */
+/** A wildcard address cannot be dialled. */
 export class PeerAdvertiseMissing extends Data.TaggedError("PeerAdvertiseMissing")<{
   readonly listen: string
 }> {
@@ -69,7 +70,7 @@ export class PeerAdvertiseMissing extends Data.TaggedError("PeerAdvertiseMissing
   }
 }
 
-/** Whoever answers there first would be believed. */
+/** Without a secret, any process that answered first at a remote address would be trusted. */
 export class BootstrapSecretMissing extends Data.TaggedError("BootstrapSecretMissing")<{
   readonly address: string
 }> {
@@ -78,14 +79,14 @@ export class BootstrapSecretMissing extends Data.TaggedError("BootstrapSecretMis
   }
 }
 
-/** It would found a cluster of its own. */
+/** Without the list, the node would found a cluster of its own. */
 export class BootstrapMissing extends Data.TaggedError("BootstrapMissing") {
   override get message() {
     return "--bootstrap-secret was given without --bootstrap; give this node the list of those that found the cluster, as on the others"
   }
 }
 
-/** The others would dial themselves. */
+/** A node on another machine that dialled a loopback address would reach its own machine. */
 export class PeerAddressLocal extends Data.TaggedError("PeerAddressLocal")<{
   readonly local: string
   readonly distant: string
@@ -95,7 +96,7 @@ export class PeerAddressLocal extends Data.TaggedError("PeerAddressLocal")<{
   }
 }
 
-/** The same of who joins. */
+/** Joining across machines needs an invitation, for the same reason that founding needs a secret. */
 export class InvitationMissing extends Data.TaggedError("InvitationMissing")<{
   readonly address: string
 }> {
@@ -121,16 +122,16 @@ export interface Peers<E> {
   readonly joinKey?: JoinKey | undefined
 }
 
-/** Where this node listens, and where the others reach it. */
-interface Place {
+/** The address on which this node listens, and the address (`given`) at which peers reach it. */
+interface Addresses {
   readonly listen: Endpoint.Endpoint | undefined
   readonly given: Endpoint.Endpoint | undefined
 }
 
-/** Why settings say of no way into a cluster, or of two. */
+/** The errors for invalid or contradictory peer settings. */
 export type Refusal = Effect.Error<ReturnType<typeof peersOf>>
 
-/** Beyond this machine nobody is believed without a proof. */
+/** Validates the settings. Founding or joining across machines requires a secret or an invitation. */
 export const peersOf = Effect.fnUntraced(function* (settings: PeerSettings) {
   const { bootstrap, join, peerAdvertise, peerListen } = settings
   if (bootstrap !== undefined && join !== undefined) return yield* new TwoWaysIntoCluster()
@@ -139,26 +140,26 @@ export const peersOf = Effect.fnUntraced(function* (settings: PeerSettings) {
   }
   const listen = peerListen && Endpoint.toBind(peerListen)
   const isEverywhere = listen !== undefined && Endpoint.isEveryInterface(listen)
-  const advertised = peerAdvertise && Endpoint.toBind(peerAdvertise)
-  const given = advertised ?? (isEverywhere ? undefined : listen)
-  const place = { listen, given }
-  if (bootstrap !== undefined) return yield* founding(settings, bootstrap, place)
+  const advertisedAddress = peerAdvertise && Endpoint.toBind(peerAdvertise)
+  const given = advertisedAddress ?? (isEverywhere ? undefined : listen)
+  const addresses = { listen, given }
+  if (bootstrap !== undefined) return yield* planFounding(settings, bootstrap, addresses)
   if (isEverywhere && given === undefined) {
     return yield* new PeerAdvertiseMissing({ listen: Endpoint.format(listen) })
   }
-  if (join !== undefined) return yield* joining(settings, join, place)
-  return { admission: AdmissionAlone.layer({ address: given, isPinned: true }), address: place }
+  if (join !== undefined) return yield* planJoin(settings, join, addresses)
+  return { admission: AdmissionAlone.layer({ address: given, isPinned: true }), address: addresses }
 })
 
-/** For a directory that may belong to a cluster, which has no use for a way into one. */
-const refusedIfAsked = (failure: AdmissionRefused) =>
+/** Defers a failure until admission. A directory that already has a cluster never gets that far. */
+const deferRefusal = (failure: AdmissionRefused) =>
   Layer.succeed(Admission, Admission.of({ admit: () => Effect.fail(failure) }))
 
-/** A node was started in it before, and has its cluster most likely. */
-const isBegun = (directory: string): boolean => existsSync(joinPath(directory, "log"))
+/** Whether a node has run in the directory before. If so, the directory probably has a cluster. */
+const hasLog = (directory: string): boolean => existsSync(joinPath(directory, "log"))
 
-/** One that is reached from other machines, if there is one; then all have to be. */
-const distantOf = (addresses: ReadonlyArray<Endpoint.Endpoint>) => {
+/** Returns a non-loopback address, if there is one. Fails if loopback and other addresses are mixed. */
+const findRemote = (addresses: ReadonlyArray<Endpoint.Endpoint>) => {
   const local = addresses.find(Endpoint.isLoopback)
   const distant = addresses.find((address) => !Endpoint.isLoopback(address))
   return local === undefined || distant === undefined
@@ -168,58 +169,64 @@ const distantOf = (addresses: ReadonlyArray<Endpoint.Endpoint>) => {
       )
 }
 
-const founding = Effect.fnUntraced(function* (
+const planFounding = Effect.fnUntraced(function* (
   { bootstrapSecret, directory, hasKek, nodeName: own }: PeerSettings,
   list: BootstrapList.BootstrapList,
-  { given, listen }: Place
+  { given, listen }: Addresses
 ) {
   const refusal = BootstrapList.refusalOf(list, own)
   const listed = list.find(({ nodeName }) => nodeName === own)?.address
   if (refusal !== undefined || listed === undefined) {
-    if (!isBegun(directory)) return yield* refusal!
-    const refused = new AdmissionRefused({ by: "--bootstrap", reason: refusal!.message })
-    return { admission: refusedIfAsked(refused), address: { given, listen } }
+    if (!hasLog(directory)) return yield* refusal!
+    const failure = new AdmissionRefused({ by: "--bootstrap", reason: refusal!.message })
+    return { admission: deferRefusal(failure), address: { given, listen } }
   }
   if (given !== undefined && Endpoint.format(given) !== Endpoint.format(listed)) {
-    const [asked, known] = [given, listed].map(Endpoint.format) as [string, string]
-    return yield* new PeerListenNotListed({ given: asked, listed: known })
+    const [givenText, listedText] = [given, listed].map(Endpoint.format) as [string, string]
+    return yield* new PeerListenNotListed({ given: givenText, listed: listedText })
   }
-  const distant = yield* distantOf(list.map(({ address }) => address))
+  const distant = yield* findRemote(list.map(({ address }) => address))
   if (distant !== undefined && bootstrapSecret === undefined) {
     return yield* new BootstrapSecretMissing({ address: Endpoint.format(distant) })
   }
   const address = { given, listen, listed }
-  const bootstrapping = { list, own, listen, hasKek }
+  const options = { list, own, listen, hasKek }
   if (bootstrapSecret === undefined) {
-    return { admission: AdmissionBootstrap.layer(bootstrapping), address }
+    return { admission: AdmissionBootstrap.layer(options), address }
   }
   const key = yield* Effect.result(FoundingSecret.read(bootstrapSecret))
   if (Result.isFailure(key)) {
-    // Its time is over if the directory belongs to a cluster.
-    return { admission: refusedIfAsked(key.failure), address }
+    // A directory that already belongs to a cluster does not need the secret any more.
+    return { admission: deferRefusal(key.failure), address }
   }
-  const admission = AdmissionBootstrap.layer({ ...bootstrapping, key: key.success })
+  const admission = AdmissionBootstrap.layer({ ...options, key: key.success })
   return { admission, address, joinKey: key.success }
 })
 
-const joining = Effect.fnUntraced(function* (
+const planJoin = Effect.fnUntraced(function* (
   { directory, hasKek }: PeerSettings,
   { secret, target }: Join,
-  { given, listen }: Place
+  { given, listen }: Addresses
 ) {
   if (given === undefined) return yield* new PeerListenMissing()
-  const dialled = Endpoint.toBind(target)
-  if (Endpoint.format(dialled) === Endpoint.format(given)) {
+  const memberAddress = Endpoint.toBind(target)
+  if (Endpoint.format(memberAddress) === Endpoint.format(given)) {
     const refusal = new JoinOfItself()
-    if (!isBegun(directory)) return yield* refusal
-    // All nodes of one template are told the same, and one of them has made the invitation.
-    const refused = new AdmissionRefused({ by: "--join", reason: refusal.message })
-    return { admission: refusedIfAsked(refused), address: { given, listen } }
+    if (!hasLog(directory)) return yield* refusal
+    // Nodes started from one template get the same --join, including the node that issued the invitation.
+    const failure = new AdmissionRefused({ by: "--join", reason: refusal.message })
+    return { admission: deferRefusal(failure), address: { given, listen } }
   }
-  const distant = yield* distantOf([dialled, given])
+  const distant = yield* findRemote([memberAddress, given])
   if (distant !== undefined && secret === undefined) {
     return yield* new InvitationMissing({ address: Endpoint.format(distant) })
   }
-  const admission = AdmissionJoin.layer({ target: dialled, address: given, listen, hasKek, secret })
+  const admission = AdmissionJoin.layer({
+    target: memberAddress,
+    address: given,
+    listen,
+    hasKek,
+    secret
+  })
   return { admission, address: { given, listen } }
 })

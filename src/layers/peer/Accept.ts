@@ -1,8 +1,9 @@
 /**
- * What is done with a connection that somebody opened to this node: the first frame says what for.
+ * Serves an inbound peer connection. Its first frame states its purpose.
  *
- * A member is heard, or sends a snapshot, once it is judged; a node that introduces itself is answered
- * and hung up on; anybody else is hung up on. Proof: `test/layers/peer/TransportSocket.test.ts`.
+ * A member may send messages, a snapshot or requests once its greeting is accepted. An introduction or a
+ * challenge gets one answer, and then the connection is closed. Any other connection is closed at once.
+ * Proof: `test/layers/peer/TransportSocket.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -31,25 +32,25 @@ import * as Transfer from "./Transfer.ts"
 
 export const make = Effect.fnUntraced(function* (table: PeerTable, identity: PeerIdentity) {
   const { peerConnectTimeoutMillis, peerStallMillis, snapshotTransfersMax } = yield* NodeConfig
-  const introduced = yield* makeIntroduced
-  const challenged = yield* makeChallenged(table)
-  const requested = yield* makeRequested(table, identity)
+  const answerIntroduction = yield* makeAnswerIntroduction
+  const answerChallenge = yield* makeAnswerChallenge(table)
+  const serveRequests = yield* makeServeRequests(table, identity)
   const slots = new Transfer.TransferSlots(snapshotTransfersMax)
 
-  const heard = Effect.fnUntraced(function* (socket: PeerSocket, hello: Handshake.Greeting) {
+  const servePeer = Effect.fnUntraced(function* (socket: PeerSocket, hello: Handshake.Greeting) {
     const { node } = hello
     const greeting = yield* identity.greetingTo(node.memberId)
     table.admit(hello, socket)
     socket.trust()
     socket.onFrame = (frame) =>
-      received(table, socket, { from: node, to: identity.memberId }, frame)
+      receiveFrame(table, socket, { from: node, to: identity.memberId }, frame)
     socket.send("welcome", identity.welcomeOf(greeting, node, socket))
     yield* Effect.ensuring(
       socket.closed,
       Effect.sync(() => table.leave(node.memberId, socket))
     )
   })
-  const transferred = Effect.fnUntraced(function* (socket: PeerSocket, node: Handshake.Node) {
+  const receiveSnapshot = Effect.fnUntraced(function* (socket: PeerSocket, node: Handshake.Node) {
     const { memberId: from } = node
     const snapshot = table.receiver?.snapshot
     if (snapshot === undefined) return
@@ -60,7 +61,7 @@ export const make = Effect.fnUntraced(function* (table: PeerTable, identity: Pee
     socket.send("welcome", identity.welcomeOf(greeting, node, socket))
     yield* Transfer.receive(socket, ends, snapshot, { stallMillis: peerStallMillis })
   }, Effect.scoped)
-  const greeted = Effect.fnUntraced(function* (socket: PeerSocket, { body, type }: Frame) {
+  const answerGreeting = Effect.fnUntraced(function* (socket: PeerSocket, { body, type }: Frame) {
     const greeting = Handshake.decode(body)
     if (Result.isFailure(greeting)) {
       if (greeting.failure.reason !== "unknownVersion") return
@@ -68,25 +69,25 @@ export const make = Effect.fnUntraced(function* (table: PeerTable, identity: Pee
     }
     const { node } = greeting.success
     if (!table.isReadyFor(node.memberId, socket)) return
-    // The node dials again, and finds a decision.
+    // The members are still being asked about this node. It gets the decision when it dials again.
     if (identity.trust.isAsking(greeting.success, socket.pin)) return
     yield* identity.look(greeting.success, socket.pin)
-    yield* inPlace(table, socket, node)
+    yield* checkAddress(table, socket, node)
     yield* identity.judge(greeting.success, socket.pin)
-    if (type === "requests") return requested(socket, node)
-    return type === "hello" ? heard(socket, greeting.success) : transferred(socket, node)
+    if (type === "requests") return serveRequests(socket, node)
+    return type === "hello" ? servePeer(socket, greeting.success) : receiveSnapshot(socket, node)
   })
-  const answered = (socket: PeerSocket, frame: Frame) => {
+  const dispatch = (socket: PeerSocket, frame: Frame) => {
     switch (frame.type) {
       case "hello":
       case "requests":
       case "transfer":
-        return greeted(socket, frame)
+        return answerGreeting(socket, frame)
       case "introduction":
       case "proven":
-        return Effect.sync(() => introduced(socket, frame))
+        return Effect.sync(() => answerIntroduction(socket, frame))
       case "challenge":
-        return challenged(socket, frame.body)
+        return answerChallenge(socket, frame.body)
       default:
         return Effect.succeed(undefined)
     }
@@ -94,41 +95,41 @@ export const make = Effect.fnUntraced(function* (table: PeerTable, identity: Pee
   return (socket: PeerSocket) =>
     Effect.gen(function* () {
       const frame = yield* socket.first
-      return frame === undefined ? undefined : yield* answered(socket, frame)
+      return frame === undefined ? undefined : yield* dispatch(socket, frame)
     }).pipe(
       Effect.timeoutOrElse({
         duration: peerConnectTimeoutMillis,
         orElse: () => Effect.succeed(undefined)
       }),
-      Effect.flatMap((served) => served ?? Effect.void),
+      Effect.flatMap((serve) => serve ?? Effect.void),
       Effect.catchTag("PeerRefused", (refusal) => {
         identity.refused(refusal)
         socket.endWith("refusal", Handshake.encodeRefusal(refusal))
-        return taken(socket, peerConnectTimeoutMillis)
+        return awaitClose(socket, peerConnectTimeoutMillis)
       }),
-      // The sender is told, or has gone.
+      // The sender has received the outcome, or has disconnected.
       Effect.catchTag("SnapshotTransferFailure", () => Effect.void)
     )
 })
 
-const makeIntroduced = Effect.gen(function* () {
+const makeAnswerIntroduction = Effect.gen(function* () {
   const { peerConnectTimeoutMillis } = yield* NodeConfig
   const door = yield* makeDoor
-  const own = Option.getOrUndefined(yield* Effect.serviceOption(NodeIdentity))
+  const nodeIdentity = Option.getOrUndefined(yield* Effect.serviceOption(NodeIdentity))
   return (socket: PeerSocket, frame: Frame) => {
-    const answer = Introduced.answerTo(frame, socket, door, own)
+    const answer = Introduced.answerTo(frame, socket, door, nodeIdentity)
     if (answer === undefined) return undefined
     socket.endWith(answer.type, answer.body)
-    return taken(socket, peerConnectTimeoutMillis)
+    return awaitClose(socket, peerConnectTimeoutMillis)
   }
 })
 
-/** Founders, and who was invited, prove that; the others are let in by an operator, on this machine. */
+/** Founders and invited nodes present a proof. Other nodes must be local, and an operator adds them. */
 const makeDoor: Effect.Effect<Introduced.Door, never, Introductions> = Effect.gen(function* () {
   const { answer } = yield* Introductions
-  const own = Option.getOrUndefined(yield* Effect.serviceOption(NodeIdentity))
+  const nodeIdentity = Option.getOrUndefined(yield* Effect.serviceOption(NodeIdentity))
   const invitations = Option.getOrUndefined(yield* Effect.serviceOption(Invitations))
-  if (own === undefined || invitations === undefined) return { answer }
+  if (nodeIdentity === undefined || invitations === undefined) return { answer }
   const { claims, foundingKey, letIn } = invitations
   return {
     answer,
@@ -137,17 +138,17 @@ const makeDoor: Effect.Effect<Introduced.Door, never, Introductions> = Effect.ge
         return { answer: answer(introduction), key: foundingKey }
       }
       const isInvited = claims(by, introduction)
-      const answered = answer(introduction, isInvited)
-      const key = own.privateKey
-      if (!isInvited || answered._tag !== "Waiting") return { answer: answered, key }
+      const reply = answer(introduction, isInvited)
+      const key = nodeIdentity.privateKey
+      if (!isInvited || reply._tag !== "Waiting") return { answer: reply, key }
       const why = letIn(by, introduction)?.slice(0, AdmissionAnswer.whyBytesMax / 4)
-      return { answer: { ...answered, why }, key }
+      return { answer: { ...reply, why }, key }
     }
   }
 })
 
-/** Where members have pins they alone learn whether this node has the keys that they have. */
-const makeChallenged = Effect.fnUntraced(function* (table: PeerTable) {
+/** If members have pins, only members may find out whether this node holds the cluster's keys. */
+const makeAnswerChallenge = Effect.fnUntraced(function* (table: PeerTable) {
   const { peerConnectTimeoutMillis } = yield* NodeConfig
   const capability = yield* Effect.serviceOption(Capability)
   return Effect.fnUntraced(function* (socket: PeerSocket, body: Buffer) {
@@ -156,28 +157,28 @@ const makeChallenged = Effect.fnUntraced(function* (table: PeerTable) {
     if (!isKnown || Option.isNone(capability) || Result.isFailure(challenge)) return undefined
     const answer = yield* capability.value.answer(challenge.success)
     socket.endWith("capability", CapabilityAnswer.encode(answer))
-    return taken(socket, peerConnectTimeoutMillis)
+    return awaitClose(socket, peerConnectTimeoutMillis)
   })
 })
 
-/** Requests are for members that have shown their keys only. */
-const makeRequested = Effect.fnUntraced(function* (table: PeerTable, identity: PeerIdentity) {
+/** Only members that have proven their keys may send requests. */
+const makeServeRequests = Effect.fnUntraced(function* (table: PeerTable, identity: PeerIdentity) {
   const requests = yield* Effect.serviceOption(PeerRequests)
   return Effect.fnUntraced(function* (socket: PeerSocket, node: Handshake.Node) {
     const { memberId: from } = node
     const greeting = yield* identity.greetingTo(from)
-    // Whom only others know may be heard, and gives no orders.
+    // A newcomer, which has no row here yet, may send Raft messages but not requests.
     const isPinned = table.rowOf(from)?.pin !== undefined
     if (Option.isNone(requests) || !isPinned) return
-    const over = table.requests(from, socket)
+    const unregister = table.requests(from, socket)
     socket.trust()
     socket.send("welcome", identity.welcomeOf(greeting, node, socket))
-    yield* Effect.ensuring(requests.value.accept(socket.release()), Effect.sync(over))
+    yield* Effect.ensuring(requests.value.accept(socket.release()), Effect.sync(unregister))
   })
 })
 
-/** Fails if it is not where its row says. */
-const inPlace = (
+/** Fails if the member greets from a different address than its row records. */
+const checkAddress = (
   table: PeerTable,
   socket: PeerSocket,
   node: Handshake.Node
@@ -189,12 +190,12 @@ const inPlace = (
       : Effect.void
   })
 
-/** Who was answered closes the connection, or is hung up on. */
-const taken = ({ closed }: PeerSocket, millisMax: number): Effect.Effect<void> =>
+/** Waits until the peer has read its answer and closed the connection, for at most `millisMax`. */
+const awaitClose = ({ closed }: PeerSocket, millisMax: number): Effect.Effect<void> =>
   Effect.asVoid(Effect.timeoutOption(closed, millisMax))
 
-/** A peer that sends what cannot be read is hung up on; it dials again. */
-function received(
+/** Closes the connection if the frame cannot be read. The peer then dials again. */
+function receiveFrame(
   table: PeerTable,
   socket: PeerSocket,
   { from, to }: { readonly from: Handshake.Node; readonly to: MemberId },
@@ -204,7 +205,7 @@ function received(
   const messages = type === "messages" ? PeerMessages.decode(ends, body) : undefined
   if (messages === undefined || Result.isFailure(messages)) return socket.destroy()
   if (messages.success.length === 0) return table.beats(from)
-  // A snapshot comes with its bytes, on a connection of its own, or not at all.
+  // `InstallSnapshot` is valid only on a transfer connection, where the snapshot's bytes follow it.
   if (messages.success.some(({ _tag }) => _tag === "InstallSnapshot")) return socket.destroy()
   for (const message of messages.success) table.receiver?.message(message)
 }

@@ -1,7 +1,7 @@
 /**
- * Connections that this node opens to others: dialled, and greeted if the other one is a member.
+ * Opens outbound peer connections, and performs the handshake if the other node is a member.
  *
- * What must never happen here: a connection taken for a member's that another node answered.
+ * A connection that another node answered is never treated as the member's.
  * Proof: `test/layers/peer/TransportSocket.test.ts`.
  */
 import { connect } from "node:net"
@@ -19,22 +19,22 @@ import type { Peer } from "../../services/peer/Transport.ts"
 import { PeerSocket } from "./Socket.ts"
 import * as Tls from "./Tls.ts"
 
-/** How this node greets, and whom it believes. */
+/** What the dialling side needs for a handshake: its own greeting and keys, and a check of the peer. */
 export interface Manners {
-  /** What this node says of itself to the peer, once it knows where it serves clients. */
+  /** Returns this node's greeting. Waits until the node's client endpoint is known. */
   readonly greetingTo: (peer: Peer["id"]) => Effect.Effect<Handshake.Greeting>
-  /** What this node shows to the peer; `undefined` if the two talk in clear. */
+  /** Returns the keys to present to the peer, or `undefined` for a plaintext connection. */
   readonly keysFor: (peer: Peer) => Tls.Keys | undefined
   /**
-   * The peer refused these keys: it may have applied less than this node, or more, and know its other key.
-   * `undefined` if there is none.
+   * Returns this node's other keys, if it has any, after the peer refused these. The peer may be behind or
+   * ahead of this node in the log, and so know it by its other key.
    */
   readonly otherKeysFor: (peer: Peer, refused: Tls.Keys) => Tls.Keys | undefined
-  /** What speaks for this node where it is not known yet. */
+  /** Returns this node's vouchers, for peers that do not know it yet. */
   readonly vouchers: () => ReadonlyArray<Signature>
   /**
-   * Why who has answered is not to be talked to; what is welcome is kept durably first. `shown`: the pin of
-   * the key that it has proven.
+   * Checks the peer's welcome, and stores its opening durably before it succeeds. `shown` is the pin of the
+   * key that the peer has proven.
    */
   readonly welcomed: (greeting: Handshake.Greeting, shown?: Pin) => Effect.Effect<void, PeerRefused>
 }
@@ -48,31 +48,31 @@ export const failure = (
 ): PeerConnectionFailure =>
   new PeerConnectionFailure({ address: Endpoint.format(address), operation, cause })
 
-/** A connection, closed with the scope; behind a handshake if there are keys for one. */
+/** Opens a connection that closes with the scope. Uses TLS if `keys` are passed. */
 export const dialled = (
   address: Endpoint.Endpoint,
   keys?: Tls.Keys
 ): Effect.Effect<PeerSocket, PeerConnectionFailure, Scope.Scope> => {
-  const dialling = Effect.sync(() => {
+  const dial = Effect.sync(() => {
     const { host, port } = address
-    const secret = keys === undefined ? undefined : tls.connect({ ...keys, host, port })
-    const socket = secret ?? connect({ host, port })
-    const opened = Deferred.makeUnsafe<PeerSocket, PeerConnectionFailure>()
-    // Heard in the turn in which it is dialled: an error that nobody hears ends the process.
+    const tlsSocket = keys === undefined ? undefined : tls.connect({ ...keys, host, port })
+    const socket = tlsSocket ?? connect({ host, port })
+    const connection = Deferred.makeUnsafe<PeerSocket, PeerConnectionFailure>()
+    // Attach the listener in the same tick as the dial: an unhandled socket error ends the process.
     socket.once("error", (cause) => {
-      Deferred.doneUnsafe(opened, Effect.fail(failure(address, "connect", cause)))
+      Deferred.doneUnsafe(connection, Effect.fail(failure(address, "connect", cause)))
     })
-    socket.once(secret === undefined ? "connect" : "secureConnect", () => {
-      const pin = secret && Tls.pinOf(secret)
-      Deferred.doneUnsafe(opened, Effect.succeed(new PeerSocket(socket, pin)))
+    socket.once(tlsSocket === undefined ? "connect" : "secureConnect", () => {
+      const pin = tlsSocket && Tls.pinOf(tlsSocket)
+      Deferred.doneUnsafe(connection, Effect.succeed(new PeerSocket(socket, pin)))
     })
-    return { socket, opened }
+    return { socket, opened: connection }
   })
-  const kept = Effect.acquireRelease(dialling, ({ socket }) => Effect.sync(() => socket.destroy()))
-  return Effect.flatMap(kept, ({ opened }) => Deferred.await(opened))
+  const acquire = Effect.acquireRelease(dial, ({ socket }) => Effect.sync(() => socket.destroy()))
+  return Effect.flatMap(acquire, ({ opened: connection }) => Deferred.await(connection))
 }
 
-/** The other node's answer to the first frame that it is sent. */
+/** Sends the first frame and returns the other node's answer. */
 export const asked = Effect.fnUntraced(function* (
   address: Endpoint.Endpoint,
   socket: PeerSocket,
@@ -86,7 +86,7 @@ export const asked = Effect.fnUntraced(function* (
   return answer ?? (yield* failure(address, "greet", "it has hung up"))
 })
 
-/** Fails unless everything until the answer is done in time. */
+/** Fails with `PeerConnectionFailure` if the effect takes longer than `millis`. */
 export const inTime =
   (address: Endpoint.Endpoint, millis: number) =>
   <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<A, E | PeerConnectionFailure, R> =>
@@ -96,47 +96,48 @@ export const inTime =
     })
 
 /**
- * A connection with this very peer, for messages (`hello`), a snapshot (`transfer`) or `requests`.
+ * Connects to the peer and verifies its identity. The connection is for messages (`hello`), a snapshot
+ * (`transfer`) or `requests`.
  *
- * A node with two keys shows the other one if the first is refused, and then the first again: the peer may
- * have learned of it in between.
+ * If this node has two keys and the first is refused, it tries the second, and then the first again. The peer
+ * may have learned about the first key in the meantime.
  */
 export const greeted = (
   type: "hello" | "requests" | "transfer",
   peer: Peer,
   manners: Manners
-): ReturnType<ReturnType<typeof greetedBy>> => {
-  const greet = greetedBy(type, peer, manners)
+): ReturnType<ReturnType<typeof makeGreet>> => {
+  const greet = makeGreet(type, peer, manners)
   const greetWith = (keys: Tls.Keys | undefined, changesLeft: number): ReturnType<typeof greet> =>
     Effect.catchTag(greet(keys), "PeerRefused", (refusal) => {
-      const isOfKey = refusal.reason === "otherKey" || refusal.reason === "notVouched"
-      const mayChange = isOfKey && changesLeft > 0 && keys !== undefined
+      const isKeyRefusal = refusal.reason === "otherKey" || refusal.reason === "notVouched"
+      const mayChange = isKeyRefusal && changesLeft > 0 && keys !== undefined
       const other = mayChange ? manners.otherKeysFor(peer, keys) : undefined
       return other === undefined ? Effect.fail(refusal) : greetWith(other, changesLeft - 1)
     })
   return Effect.suspend(() => greetWith(manners.keysFor(peer), 2))
 }
 
-const greetedBy = (
+const makeGreet = (
   type: "hello" | "requests" | "transfer",
   peer: Peer,
   { greetingTo, vouchers, welcomed }: Manners
 ) =>
   Effect.fnUntraced(function* (keys: Tls.Keys | undefined) {
-    const own = yield* greetingTo(peer.id)
+    const hello = yield* greetingTo(peer.id)
     const socket = yield* dialled(peer.address, keys)
-    // Another node learns nothing, not even who asks.
+    // A node with the wrong key learns nothing, not even this node's greeting.
     if (!Handshake.isKeyOf(peer, socket.pin)) {
       return yield* new PeerRefused({ reason: "otherKey", peer: peer.nodeName, memberId: peer.id })
     }
-    const body = Handshake.encode(socket.isCurrent ? { ...own, vouchers: vouchers() } : own)
+    const body = Handshake.encode(socket.isCurrent ? { ...hello, vouchers: vouchers() } : hello)
     const answer = yield* asked(peer.address, socket, { type, body })
     const greeting = yield* welcomeOf(peer, answer)
     yield* welcomed(greeting, socket.pin)
     return { socket, node: greeting.node }
   })
 
-/** The other node's answer: who it is, or why it will not talk to this one. */
+/** Decodes the peer's answer: returns its greeting, or fails with its refusal. */
 const welcomeOf = Effect.fnUntraced(function* (
   { address, id: memberId, nodeName: peer }: Peer,
   { body, type }: Frame

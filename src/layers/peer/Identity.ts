@@ -1,8 +1,8 @@
 /**
- * Who this node is to its peers, and how it judges who they say they are (SPEC §3, §9).
+ * Presents this node to its peers, and checks the identity that they claim (SPEC §3, §9).
  *
- * What must never happen here: a peer let in before its opening is kept durably, or beside another
- * opening of the same directory. Proof: `test/layers/peer/Identity.test.ts`.
+ * A peer is never accepted before its opening is durable, or alongside another opening of the same directory.
+ * Proof: `test/layers/peer/Identity.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Endpoint from "../../domain/Endpoint.ts"
@@ -22,20 +22,20 @@ import * as PeerTrust from "./Trust.ts"
 
 export interface PeerIdentity extends Manners {
   readonly memberId: MemberId
-  /** Why who has dialled is not to be talked to; what is welcome is kept durably first. */
+  /** Checks the greeting of a node that has dialled, and stores its opening durably before it succeeds. */
   readonly judge: (greeting: Handshake.Greeting, shown?: Pin) => Effect.Effect<void, PeerRefused>
-  /** The same without keeping anything: for who is not to be heard yet. */
+  /** Checks a greeting like `judge`, but stores nothing. Used while the peer may still be refused. */
   readonly look: (greeting: Handshake.Greeting, shown?: Pin) => Effect.Effect<void, PeerRefused>
-  /** What is answered to a member whose greeting was judged. */
+  /** Encodes the welcome for a member whose greeting was accepted. */
   readonly welcomeOf: (
     greeting: Handshake.Greeting,
     node: Handshake.Node,
     socket: PeerSocket
   ) => Buffer
   readonly trust: PeerTrust.PeerTrust
-  /** What others are told; not the port 0 that this node was given. */
+  /** Sets the address that greetings announce. Pass the bound port, never port 0. */
   readonly reachedAt: (bound: Endpoint.Endpoint) => void
-  /** Reports a refusal, by either side, if it is news. */
+  /** Reports a refusal by either side, unless it has been reported already or may be transient. */
   readonly refused: (refusal: PeerRefused) => void
 }
 
@@ -61,15 +61,15 @@ export const make = Effect.fnUntraced(function* ({ clientEndpoint, table }: Opti
     newcomerRefusal: trust.newcomerRefusal,
     seenOf: openings.seenOf
   }
-  const judged = (greeting: Handshake.Greeting, shown?: Pin) =>
+  const check = (greeting: Handshake.Greeting, shown?: Pin) =>
     Effect.suspend(() => {
       const refusal = Handshake.refusalOf(greeting, local, shown)
       return refusal === undefined ? Effect.void : Effect.fail(refusal)
     })
   const judge = Effect.fnUntraced(function* (greeting: Handshake.Greeting, shown?: Pin) {
-    yield* judged(greeting, shown)
+    yield* check(greeting, shown)
     const { bootCount, incarnation, memberId, nodeName: peer, openingId } = greeting.node
-    // A log that cannot be written stops the node; the peer is not let in.
+    // A failed log write stops the node, and the peer is refused.
     yield* Effect.mapError(
       openings.remember({ incarnation, memberId, seen: { bootCount, openingId } }),
       ({ _tag }) => {
@@ -77,13 +77,13 @@ export const make = Effect.fnUntraced(function* ({ clientEndpoint, table }: Opti
         return new PeerRefused({ reason, peer, memberId })
       }
     )
-    // Two openings of one boot count may come at once; only one of them has been kept.
-    yield* judged(greeting, shown)
+    // Two openings with the same boot count may arrive together. Only one of them has been stored.
+    yield* check(greeting, shown)
   })
-  const isPassing = yield* makeIsPassing
+  const isTransient = yield* makeIsTransient
   const identity: PeerIdentity = {
     memberId,
-    look: judged,
+    look: check,
     trust,
     vouchers: trust.held,
     welcomeOf: (greeting, node, socket) =>
@@ -93,13 +93,13 @@ export const make = Effect.fnUntraced(function* ({ clientEndpoint, table }: Opti
     welcomed: (greeting, shown) =>
       Effect.andThen(judge(greeting, shown), trust.keep(greeting, shown)),
     keysFor: ({ id, pin }) => {
-      // One that dials by TLS has applied what gave it a pin, which this node may have yet to do.
+      // A peer that dials with TLS has applied the entry that gave it a pin. This node may still be behind.
       if (keys === undefined || (pin === undefined && !table().isSecret(id))) return undefined
       return Tls.diallingFor(keys.current(), pin)
     },
     otherKeysFor: ({ pin }, { secureContext }) => {
       const other = [keys?.other(), keys?.current()].find(
-        (each) => each !== undefined && each.secureContext !== secureContext
+        (candidate) => candidate !== undefined && candidate.secureContext !== secureContext
       )
       return other && Tls.diallingFor(other, pin)
     },
@@ -113,7 +113,7 @@ export const make = Effect.fnUntraced(function* ({ clientEndpoint, table }: Opti
         return { clusterId, groupId, node, to }
       }),
     refused: (refusal) => {
-      if (isPassing(refusal) || !table().isNews(refusal)) return
+      if (isTransient(refusal) || !table().isNews(refusal)) return
       const { memberId: peer, message: detail, peer: name, reason } = refusal
       report({ _tag: "PeerRefused", peer, name, reason, detail })
       if (reason === "notAMember" && peer === memberId) report({ _tag: "Removed" })
@@ -123,30 +123,32 @@ export const make = Effect.fnUntraced(function* ({ clientEndpoint, table }: Opti
 })
 
 /**
- * Members that replace their keys refuse each other for a moment, since one of them learns of it first. An
- * operator who heard of that would take out a good node. So it is told only if it goes on.
+ * Detects refusals that may be transient. During a key change, members briefly refuse each other because one
+ * applies the change first. Reporting that could make an operator remove a healthy node, so `otherKey` is
+ * reported only if it persists.
  */
-const makeIsPassing = Effect.gen(function* () {
+const makeIsTransient = Effect.gen(function* () {
   const { peerBackoffMillis } = yield* NodeConfig
   const nowMillis = yield* MonotonicClock.now
-  const passingMillis = 2 * peerBackoffMillis.max
+  const transientMillis = 2 * peerBackoffMillis.max
   const refusals = new Map<number, Refusals>()
   return ({ memberId, reason }: PeerRefused): boolean => {
     if (reason !== "otherKey") return false
     const lastMillis = nowMillis()
-    const before = refusals.get(memberId)
-    const goesOn = before !== undefined && lastMillis - before.lastMillis < 2 * passingMillis
-    const fromMillis = goesOn ? before.fromMillis : lastMillis
+    const series = refusals.get(memberId)
+    const isSameSeries =
+      series !== undefined && lastMillis - series.lastMillis < 2 * transientMillis
+    const fromMillis = isSameSeries ? series.fromMillis : lastMillis
     refusals.delete(memberId)
     refusals.set(memberId, { fromMillis, lastMillis })
     if (refusals.size > refusalsMax) refusals.delete(refusals.keys().next().value!)
-    return lastMillis - fromMillis < passingMillis
+    return lastMillis - fromMillis < transientMillis
   }
 })
-/** Strangers may greet under any number. */
+/** Strangers can claim any member id, so the number of tracked ids is bounded. */
 const refusalsMax = 64
 
-/** Of one member, without a pause. */
+/** An unbroken series of refusals of one member. */
 interface Refusals {
   readonly fromMillis: number
   readonly lastMillis: number

@@ -1,9 +1,9 @@
 /**
- * What a node is answered that introduces itself: in clear on one machine, else with a proof that it was
- * given a secret (SPEC §15).
+ * Answers a node that introduces itself. A node on the same machine may use plaintext; any other node must
+ * prove that it holds a secret (SPEC §15).
  *
- * Who proves nothing is hung up on. What must never happen: a word to a stranger on the network; an answer
- * that somebody in between could give. Proof: `test/layers/admission/AdmissionProven.test.ts`.
+ * A remote node without a valid proof is disconnected and gets no answer. A man in the middle cannot forge an
+ * answer. Proof: `test/layers/admission/AdmissionProven.test.ts`.
  */
 import * as Result from "effect/Result"
 import * as AdmissionAnswer from "../../domain/peer/AdmissionAnswer.ts"
@@ -14,31 +14,31 @@ import * as Proven from "../../domain/peer/Proven.ts"
 import type { NodeIdentity } from "../../services/storage/NodeIdentity.ts"
 import type { PeerSocket } from "./Socket.ts"
 
-/** How a node answers; what it leaves out it does not answer at all. */
+/** The handlers for introductions. An introduction without a handler gets no answer. */
 export interface Door {
-  /** Of one that comes in clear. */
+  /** Answers a plaintext introduction. */
   readonly answer?: (introduction: Introduction.Introduction) => AdmissionAnswer.AdmissionAnswer
-  /** Of one that has signed by this public key. `key`: what the answer is signed by. */
+  /** Answers an introduction signed by the public key `by`. The returned `key` signs the answer. */
   readonly answerProven?: (
     introduction: Introduction.Introduction,
     by: Buffer
   ) => { readonly answer: AdmissionAnswer.AdmissionAnswer; readonly key: JoinKey } | undefined
 }
 
-interface Answered {
+interface AnswerFrame {
   readonly type: FrameType
   readonly body: Buffer
 }
 
-/** `undefined` if it is not to be answered. */
+/** Returns the answer frame, or `undefined` if the node gets no answer. */
 export function answerTo(
   { body, type }: Frame,
   socket: PeerSocket,
   door: Door,
-  own: NodeIdentity["Service"] | undefined
-): Answered | undefined {
-  if (type === "proven") return own && provenAnswer(body, socket, door, own)
-  // Behind a key nobody introduces himself without a proof.
+  identity: NodeIdentity["Service"] | undefined
+): AnswerFrame | undefined {
+  if (type === "proven") return identity && provenAnswer(body, socket, door, identity)
+  // Over TLS, an introduction must come with a proof.
   if (type !== "introduction" || socket.pin !== undefined || door.answer === undefined) {
     return undefined
   }
@@ -46,7 +46,7 @@ export function answerTo(
   return answer && { type: "admission", body: AdmissionAnswer.encode(answer) }
 }
 
-/** `undefined` if it cannot be read: then it is no node that asks. */
+/** Returns `undefined` if the body is unreadable, since the sender is then not a Sealog node. */
 function plainAnswer(
   body: Buffer,
   answer: NonNullable<Door["answer"]>
@@ -61,16 +61,16 @@ function provenAnswer(
   body: Buffer,
   { binding, ownPin, pin }: PeerSocket,
   { answerProven }: Door,
-  own: NodeIdentity["Service"]
-): Answered | undefined {
+  identity: NodeIdentity["Service"]
+): AnswerFrame | undefined {
   const proven = Result.getOrUndefined(Proven.decode(body))
   if (proven === undefined || binding === undefined || pin === undefined) return undefined
   if (!Proven.isGood(proven, { direction: "introduction", binding, pin })) return undefined
   const introduction = Result.getOrUndefined(Introduction.decode(proven.said))
   if (introduction === undefined) return undefined
-  const answered = answerProven?.({ ...introduction, pin }, proven.signature.by)
-  if (answered === undefined) return undefined
-  const place = { direction: "answer", binding, pin: ownPin ?? own.pin } as const
-  const answer = Proven.by(answered.key, place, AdmissionAnswer.encode(answered.answer))
+  const reply = answerProven?.({ ...introduction, pin }, proven.signature.by)
+  if (reply === undefined) return undefined
+  const place = { direction: "answer", binding, pin: ownPin ?? identity.pin } as const
+  const answer = Proven.by(reply.key, place, AdmissionAnswer.encode(reply.answer))
   return { type: "proven", body: Proven.encode(answer) }
 }

@@ -1,9 +1,10 @@
 /**
- * The peer port: bounded connections, each served by a fibre of its own; strangers keep no member out.
+ * The peer port. It serves a bounded number of connections, each in its own fibre. Strangers cannot use up
+ * the connections and lock members out.
  *
- * Who begins with a handshake is heard behind it, anybody else in clear, on this machine only: what that is
- * worth is judged where it greets. What must never happen here: a connection that outlives its fibre, or
- * the port its scope. Proof: `test/layers/peer/TransportSocket.test.ts`.
+ * A connection that begins with a TLS handshake is served over TLS. Plaintext is served only on a loopback
+ * address. The `accept` callback decides whether to trust the peer. A connection never outlives its fibre,
+ * and the port never outlives its scope. Proof: `test/layers/peer/TransportSocket.test.ts`.
  */
 import { createServer, type Server, type Socket } from "node:net"
 import * as Effect from "effect/Effect"
@@ -26,18 +27,18 @@ export const listen = Effect.fnUntraced(function* (
   const { peerConnectionsMax, peerConnectTimeoutMillis } = yield* NodeConfig
   const keys = yield* Tls.ownKeys
   const context = yield* Effect.context<never>()
-  const places = new Places(peerConnectionsMax)
+  const slots = new ConnectionSlots(peerConnectionsMax)
   const isLocal = Endpoint.isLoopback(endpoint)
   const server = createServer((socket: Socket) => {
-    if (!places.make()) return socket.destroy()
-    const served = Tls.accepted(socket, keys, isLocal).pipe(
+    if (!slots.makeRoom()) return socket.destroy()
+    const serve = Tls.accepted(socket, keys, isLocal).pipe(
       Effect.timeoutOption(peerConnectTimeoutMillis),
       Effect.flatMap(
         Option.match({
           onNone: () => Effect.void,
           onSome: ({ pin, socket }) => {
             const peer = new PeerSocket(socket, pin)
-            peer.onTrusted = () => places.keep(fibre)
+            peer.onTrusted = () => slots.markIdentified(fibre)
             return accept(peer)
           }
         })
@@ -45,12 +46,12 @@ export const listen = Effect.fnUntraced(function* (
       Effect.ignore,
       Effect.ensuring(Effect.sync(() => socket.destroy()))
     )
-    const fibre: Fiber.Fiber<unknown> = Effect.runForkWith(context)(served)
-    places.take(fibre)
+    const fibre: Fiber.Fiber<unknown> = Effect.runForkWith(context)(serve)
+    slots.add(fibre)
   })
-  yield* Effect.acquireRelease(NameLookup.awaited(bound(server, endpoint)), () =>
+  yield* Effect.acquireRelease(NameLookup.awaited(bind(server, endpoint)), () =>
     Effect.andThen(
-      Effect.suspend(() => Fiber.interruptAll(places.taken)),
+      Effect.suspend(() => Fiber.interruptAll(slots.fibres)),
       Effect.callback<void>((resume) => {
         server.close(() => resume(Effect.void))
       })
@@ -58,26 +59,26 @@ export const listen = Effect.fnUntraced(function* (
   )
   const address = server.address()
   invariant(typeof address === "object" && address !== null, "a TCP server has a port")
-  // As it was asked for: what others dial may be mapped to another port.
+  // Keep the requested host and port. The address that peers dial may be mapped to this one.
   return { host: endpoint.host, port: endpoint.port === 0 ? address.port : endpoint.port }
 })
 
-/** So many connections at a time; a stranger's goes to the next who comes. Mutable: one per port. */
-class Places {
-  /** Until they have ended. */
-  readonly taken = new Set<Fiber.Fiber<unknown>>()
+/** Limits the connections. At the limit, a new one evicts the oldest stranger. Mutable: one per port. */
+class ConnectionSlots {
+  /** The fibres of all connections, including evicted ones that have not ended yet. */
+  readonly fibres = new Set<Fiber.Fiber<unknown>>()
   private readonly countMax: number
-  private readonly known = new Set<Fiber.Fiber<unknown>>()
-  /** Who has not shown yet who it is, in the order of coming. */
+  private readonly members = new Set<Fiber.Fiber<unknown>>()
+  /** Connections whose peer is not identified yet, oldest first. */
   private readonly strangers = new Set<Fiber.Fiber<unknown>>()
 
   constructor(countMax: number) {
     this.countMax = countMax
   }
 
-  /** False if members have all of them. */
-  make(): boolean {
-    if (this.known.size + this.strangers.size < this.countMax) return true
+  /** Makes room for one more connection. Returns false if members hold every slot. */
+  makeRoom(): boolean {
+    if (this.members.size + this.strangers.size < this.countMax) return true
     const [oldest] = this.strangers
     if (oldest === undefined) return false
     this.strangers.delete(oldest)
@@ -85,20 +86,20 @@ class Places {
     return true
   }
 
-  take(fibre: Fiber.Fiber<unknown>): void {
-    this.taken.add(fibre)
+  add(fibre: Fiber.Fiber<unknown>): void {
+    this.fibres.add(fibre)
     this.strangers.add(fibre)
     fibre.addObserver(() => {
-      for (const set of [this.taken, this.known, this.strangers]) set.delete(fibre)
+      for (const set of [this.fibres, this.members, this.strangers]) set.delete(fibre)
     })
   }
 
-  keep(fibre: Fiber.Fiber<unknown>): void {
-    if (this.strangers.delete(fibre)) this.known.add(fibre)
+  markIdentified(fibre: Fiber.Fiber<unknown>): void {
+    if (this.strangers.delete(fibre)) this.members.add(fibre)
   }
 }
 
-const bound = (server: Server, endpoint: Endpoint.Endpoint): Effect.Effect<void, ListenFailure> =>
+const bind = (server: Server, endpoint: Endpoint.Endpoint): Effect.Effect<void, ListenFailure> =>
   Effect.callback((resume) => {
     server.once("error", ({ message: cause }) =>
       resume(Effect.fail(new ListenFailure({ listen: Endpoint.format(endpoint), cause })))

@@ -1,4 +1,4 @@
-/** The memory twin of the challenge over sockets, on a {@link MemoryNetwork}; this node answers there too. */
+/** The memory twin of `MemberChallengeSocket`. It asks and answers on a {@link MemoryNetwork}. */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { Opening } from "../../services/admission/Opening.ts"
@@ -15,7 +15,7 @@ const make = Effect.fnUntraced(function* ({ network }: { readonly network: Memor
   })
 })
 
-/** Requires the opening, which says which node this is. */
+/** Requires `Opening` for the node's name. */
 export const layer = (options: {
   readonly network: MemoryNetwork
 }): Layer.Layer<MemberChallenge, never, Capability | Opening> =>

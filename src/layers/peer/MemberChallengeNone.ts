@@ -1,4 +1,4 @@
-/** Of a node without peers: nobody else can be asked. */
+/** `MemberChallenge` for a node without peers: every challenge fails with `noAddress`. */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { MemberChallenge } from "../../services/peer/MemberChallenge.ts"

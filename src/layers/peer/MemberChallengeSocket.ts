@@ -1,9 +1,9 @@
 /**
- * Asks another node what it can do at its peer address, on a connection of its own (SPEC §14).
+ * Asks another node what it can do, on a separate connection to its peer address (SPEC §14).
  *
- * What must never happen here: an answer to another question taken for the one to this. Answers that do
- * not repeat its request id are passed over. Proof: `test/contracts/MemberChallenge.ts`, and for peers
- * that misbehave `test/layers/peer/MemberChallengeSocket.test.ts`.
+ * An answer that does not repeat the challenge's request id is ignored, so the answer to a different
+ * challenge is never returned. Proof: `test/contracts/MemberChallenge.ts`, and for misbehaving peers
+ * `test/layers/peer/MemberChallengeSocket.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -18,7 +18,7 @@ import { MemberChallenge } from "../../services/peer/MemberChallenge.ts"
 import * as Dial from "./Dial.ts"
 import * as Tls from "./Tls.ts"
 
-const asked = (
+const sendChallenge = (
   { address, pin }: { readonly address: Endpoint.Endpoint; readonly pin?: Pin | undefined },
   challenge: Challenge.Challenge,
   keys: Tls.Keys | undefined
@@ -30,7 +30,7 @@ const asked = (
     )
     if (!Handshake.isKeyOf({ pin }, socket.pin)) return yield* Effect.fail("otherKey" as const)
     socket.trust(CapabilityAnswer.bytesMax + 1)
-    const answered = Effect.callback<CapabilityAnswer.CapabilityAnswer, UnreachableDetail>(
+    const awaitAnswer = Effect.callback<CapabilityAnswer.CapabilityAnswer, UnreachableDetail>(
       (resume) => {
         socket.onFrame = ({ body, type }) => {
           const answer = type === "capability" ? CapabilityAnswer.decode(body) : undefined
@@ -43,8 +43,8 @@ const asked = (
         socket.send("challenge", Challenge.encode(challenge))
       }
     )
-    const hungUp = Effect.andThen(socket.closed, Effect.fail("silent" as const))
-    return yield* Effect.raceFirst(answered, hungUp)
+    const failOnClose = Effect.andThen(socket.closed, Effect.fail("silent" as const))
+    return yield* Effect.raceFirst(awaitAnswer, failOnClose)
   }).pipe(Effect.scoped)
 
 export const layer: Layer.Layer<MemberChallenge> = Layer.effect(
@@ -52,11 +52,11 @@ export const layer: Layer.Layer<MemberChallenge> = Layer.effect(
   Effect.map(Tls.ownKeys, (keys) => ({
     ask: ({ address, pin }, challenge) => {
       if (address === undefined) return Effect.fail("noAddress")
-      // Whoever does not know the key of this node says nothing, and may know its other one.
+      // A peer that does not know this node's key stays silent. It may know this node's other key.
       return Effect.catchIf(
-        asked({ address, pin }, challenge, keys),
+        sendChallenge({ address, pin }, challenge, keys),
         (detail) => detail === "silent" && keys?.other() !== undefined,
-        () => asked({ address, pin }, challenge, keys?.other())
+        () => sendChallenge({ address, pin }, challenge, keys?.other())
       )
     }
   }))

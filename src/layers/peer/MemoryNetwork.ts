@@ -1,9 +1,9 @@
 /**
- * The network of nodes in one process: what the memory transports send over.
+ * The in-process network over which the memory transports send.
  *
- * It outlives them, so that a node can be opened again. A test says what becomes of each message: lost,
- * late, or delivered more than once; and of each piece of a snapshot: late, or the connection breaks.
- * Deterministic: time is Effect's clock, and no chance of its own.
+ * The network outlives the transports, so a node can be reopened. A test decides whether each message is
+ * lost, delayed or duplicated, and whether each snapshot piece is delayed or breaks the connection. The
+ * network is deterministic: it uses Effect's clock and has no randomness of its own.
  * Proof: `test/contracts/Transport.ts`, `test/contracts/MemberChallenge.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -20,7 +20,7 @@ import type { InstallSnapshot, Message } from "../../domain/raft/Message.ts"
 import type { Capability } from "../../services/encryption/Capability.ts"
 import type { Receiver } from "../../services/peer/Transport.ts"
 
-/** How a node greets others, and the key that it shows. */
+/** The identity with which a node greets others, and the pin of its key. */
 export interface Caller {
   readonly clusterId: ClusterId
   readonly groupId: GroupId
@@ -28,56 +28,56 @@ export interface Caller {
   readonly pin: Pin | undefined
 }
 
-/** What speaks for a caller that the receiver does not know as a peer. */
+/** The evidence for a caller that the receiver does not know as a peer. */
 export interface Proof {
   readonly signers: ReadonlySet<Pin>
   /** Do members that the receiver knows confirm the caller? */
-  readonly isMember: (known: ReadonlyArray<MemberId>) => boolean
+  readonly isMember: (members: ReadonlyArray<MemberId>) => boolean
 }
 
 /** A node on the network. */
 export interface Station {
   readonly caller: Caller
   readonly receiver: Receiver
-  /** Does it accept messages of the caller? `seenOf`: the openings that it remembers. */
+  /** Whether the node accepts the caller's messages. `seenOf` looks up the openings that it remembers. */
   readonly hears: (caller: Caller, proof: Proof, seenOf: Handshake.Local["seenOf"]) => boolean
-  /** What it answers when it is asked about a newcomer. */
+  /** Returns the node's answer to an inquiry about a newcomer. */
   readonly standingOf: (id: MemberId, shown: Pin) => Standing.Standing
-  /** Does it sign for the sender, because it knows its key? */
+  /** Whether the node knows the sender's key, and so signs a voucher for it. */
   readonly vouchesFor: (from: MemberId, shown: Pin | undefined) => boolean
-  /** Takes a snapshot in; ends when it is installed, or is not. */
+  /** Receives a snapshot. Ends when the installation has succeeded or failed. */
   readonly takeIn: (
     message: InstallSnapshot,
     bytes: Stream.Stream<Uint8Array, SnapshotTransferFailure>
   ) => Effect.Effect<void, SnapshotTransferFailure>
 }
 
-/** Who asks whom. */
+/** The two ends of a challenge. */
 export interface Exchange {
   readonly from: NodeName
   readonly to: NodeName
 }
 
 export class MemoryNetwork {
-  /** After how many milliseconds a message arrives, once for each number; none: it is lost. */
+  /** Returns one delay in milliseconds for each copy of the message to deliver. An empty list loses it. */
   fate: (message: Message) => ReadonlyArray<number> = () => [0]
-  /** How a question gets to a node, and its answer back: at once. */
+  /** Carries a challenge to a node and its answer back. By default there is no delay. */
   exchange = <A>(_: Exchange, answer: Effect.Effect<A>): Effect.Effect<A> => answer
-  /** How a piece of a snapshot gets there: at once. If that fails, the connection is broken. */
+  /** Carries one snapshot piece, by default without delay. A failure breaks the connection. */
   piece = (_: InstallSnapshot): Effect.Effect<void, "broken"> => Effect.void
-  /** Can the first ask the second? Always, if both are there. */
+  /** Whether the first member can ask the second about a newcomer. By default it can. */
   reaches = (_from: MemberId, _to: MemberId): boolean => true
   /** Does the operator of a node accept a newcomer that no member confirms? */
   accepts = (_newcomer: MemberId): boolean => true
   private readonly stations = new Map<MemberId, Station>()
   /** The newest opening of each node that has ever joined. */
   private readonly callers = new Map<MemberId, Caller>()
-  /** By member: the newest opening that it has seen of each directory, as it keeps it itself. */
+  /** For each member, the newest opening it has seen of each directory. Stands in for its local record. */
   private readonly openings = new Map<MemberId, Map<Incarnation, Handshake.SeenOpening>>()
-  /** Who has signed for their keys, as they keep it themselves. */
+  /** For each member, the pins of the signers of its vouchers. Stands in for its `PEER-KEYS` file. */
   private readonly signers = new Map<MemberId, Set<Pin>>()
-  /** By name, as a node has it also before it is a member. */
-  private readonly answering = new Map<NodeName, Capability["Service"]>()
+  /** Keyed by name, because a node answers challenges before it has a member id. */
+  private readonly capabilities = new Map<NodeName, Capability["Service"]>()
 
   join(station: Station): void {
     const { memberId } = station.caller.node
@@ -90,17 +90,17 @@ export class MemoryNetwork {
     if (this.stations.get(memberId) === station) this.stations.delete(memberId)
   }
 
-  /** The node that the sender reaches where the receiver is to be. */
+  /** Returns the node that the sender reaches at the receiver's address. */
   stationAt({ to }: Pick<Message, "from" | "to">): Station | undefined {
     return this.stations.get(to)
   }
 
-  /** How this member has greeted others last. */
+  /** Returns the identity with which this member last joined the network. */
   callerOf(id: MemberId): Caller | undefined {
     return this.callers.get(id)
   }
 
-  /** The receiver, if it and the sender accept each other. `caller`: a node that says to be the sender. */
+  /** Returns the receiver if both sides accept each other. `caller` is the node claiming to be the sender. */
   stationOf(
     { from, to }: Pick<Message, "from" | "to">,
     caller: Caller | undefined = this.callerOf(from)
@@ -110,11 +110,11 @@ export class MemoryNetwork {
     const { node } = station.caller
     if (Handshake.isRolledBack(node, this.seenOf(from, node.incarnation))) return undefined
     const { pin } = caller
-    const isMember = (known: ReadonlyArray<MemberId>) =>
-      pin !== undefined && this.isConfirmed({ from, to }, pin, known)
+    const isMember = (members: ReadonlyArray<MemberId>) =>
+      pin !== undefined && this.isConfirmed({ from, to }, pin, members)
     const proof = { signers: this.signersOf(from, pin), isMember }
-    const hears = station.hears(caller, proof, (incarnation) => this.seenOf(to, incarnation))
-    return hears ? station : undefined
+    const isAccepted = station.hears(caller, proof, (incarnation) => this.seenOf(to, incarnation))
+    return isAccepted ? station : undefined
   }
 
   /** The newest opening of this directory that the member remembers. */
@@ -123,67 +123,67 @@ export class MemoryNetwork {
   }
 
   private remember(member: MemberId, { bootCount, incarnation, openingId }: Handshake.Node): void {
-    const seen = this.openings.get(member) ?? new Map<Incarnation, Handshake.SeenOpening>()
-    this.openings.set(member, seen.set(incarnation, { bootCount, openingId }))
+    const openings = this.openings.get(member) ?? new Map<Incarnation, Handshake.SeenOpening>()
+    this.openings.set(member, openings.set(incarnation, { bootCount, openingId }))
   }
 
-  /** As members answer the receiver that asks them about the sender; without an answer its operator does. */
+  /** Asks the members that the receiver knows about the sender. Without an answer, `accepts` decides. */
   isConfirmed(
     { from, to }: Pick<Message, "from" | "to">,
     shown: Pin,
-    known: ReadonlyArray<MemberId>
+    members: ReadonlyArray<MemberId>
   ): boolean {
-    const answers = known
+    const answers = members
       .filter((member) => this.reaches(to, member))
       .map((member) => this.stations.get(member)?.standingOf(from, shown))
-    const agreed = Standing.agreed(answers)
-    return agreed === undefined ? this.accepts(from) : agreed === "member"
+    const standing = Standing.agreed(answers)
+    return standing === undefined ? this.accepts(from) : standing === "member"
   }
 
-  /** What is signed for a key is of no use to who has another one. */
+  /** Returns the signers of the member's vouchers. A caller with a different key cannot use them. */
   signersOf(from: MemberId, shown: Pin | undefined): ReadonlySet<Pin> {
-    const isIts = shown !== undefined && shown === this.callerOf(from)?.pin
-    return (isIts ? this.signers.get(from) : undefined) ?? new Set()
+    const isOwnKey = shown !== undefined && shown === this.callerOf(from)?.pin
+    return (isOwnKey ? this.signers.get(from) : undefined) ?? new Set()
   }
 
-  private vouched(station: Station, from: MemberId, shown: Pin | undefined): void {
+  private recordVoucher(station: Station, from: MemberId, shown: Pin | undefined): void {
     const signer = station.caller.pin
     if (signer === undefined || !station.vouchesFor(from, shown)) return
     this.signers.set(from, (this.signers.get(from) ?? new Set()).add(signer))
   }
 
-  /** False if the receiver is not there, or one of the two refuses the other. */
+  /** Returns false if the receiver is absent, or if either side refuses the other. */
   deliver(message: Message, caller: Caller | undefined = this.callerOf(message.from)): boolean {
     const station = this.stationOf(message, caller)
     if (station === undefined || caller === undefined) return false
     this.remember(message.to, caller.node)
     this.remember(message.from, station.caller.node)
-    this.vouched(station, message.from, caller.pin)
+    this.recordVoucher(station, message.from, caller.pin)
     station.receiver.message(message)
     return true
   }
 
-  /** The node of this name is asked from here on, until the scope closes. */
+  /** Routes challenges for this name to `capability` until the scope closes. */
   answers(
     name: NodeName,
     capability: Capability["Service"]
   ): Effect.Effect<void, never, Scope.Scope> {
     return Effect.acquireRelease(
-      Effect.sync(() => void this.answering.set(name, capability)),
+      Effect.sync(() => void this.capabilities.set(name, capability)),
       () =>
         Effect.sync(() => {
-          if (this.answering.get(name) === capability) this.answering.delete(name)
+          if (this.capabilities.get(name) === capability) this.capabilities.delete(name)
         })
     )
   }
 
-  /** What the node answers; fails if there is none. */
+  /** Returns the node's answer. Fails with `noConnection` if no node has that name. */
   challenge(
     exchange: Exchange,
     challenge: Challenge
   ): Effect.Effect<CapabilityAnswer, UnreachableDetail> {
     return Effect.suspend((): Effect.Effect<CapabilityAnswer, UnreachableDetail> => {
-      const capability = this.answering.get(exchange.to)
+      const capability = this.capabilities.get(exchange.to)
       if (capability === undefined) return Effect.fail("noConnection")
       return this.exchange(exchange, capability.answer(challenge))
     })

@@ -1,5 +1,5 @@
 /**
- * Asks the members that this node knows about each newcomer, one inquiry at a time for each.
+ * Asks the members that this node knows about each newcomer. At most one inquiry runs per newcomer.
  *
  * Proof: `test/layers/peer/Newcomers.test.ts`.
  */
@@ -15,13 +15,13 @@ import { type Ask, type Decision, type Newcomer, Newcomers } from "../../service
 import { PeerKeys } from "../../services/storage/PeerKeys.ts"
 import * as MonotonicClock from "../MonotonicClock.ts"
 
-/** The oldest is dropped, and decided again if that node comes back. */
+/** Beyond this limit the oldest case is dropped. It is decided again if that node reconnects. */
 const casesMax = 64
 
-/** A node that is refused dials again every two seconds at most. */
+/** How long a newcomer counts as waiting after its last greeting. It redials at least every two seconds. */
 const presentMillis = 30_000
 
-/** A confirmation is of its moment: a node that connects again later may have been removed since. */
+/** How long a confirmation is valid. A node that reconnects later may have been removed in the meantime. */
 const confirmedMillis = 60_000
 
 interface Case {
@@ -39,15 +39,15 @@ const make = Effect.gen(function* () {
   const nowMillis = yield* MonotonicClock.now
   const cases = new Map<string, Case>()
   let ask: Ask | undefined
-  /** Time to connect, and for the member to catch up before it answers; then as much again. */
+  /** Twice the time that it takes to connect, and for the member to catch up before it answers. */
   const answerMillisMax = 2 * (peerConnectTimeoutMillis + capabilityTimeoutMillis)
 
-  const inquire = (found: Case, members: ReadonlyArray<MemberId>, by: Ask) =>
+  const inquire = (entry: Case, members: ReadonlyArray<MemberId>, askMember: Ask) =>
     Effect.gen(function* () {
-      const { newcomer } = found
+      const { newcomer } = entry
       const answers = yield* Effect.forEach(
         members,
-        (member) => Effect.timeoutOption(by(member, newcomer), answerMillisMax),
+        (member) => Effect.timeoutOption(askMember(member, newcomer), answerMillisMax),
         { concurrency: "unbounded" }
       )
       const decision = Standing.agreed(answers.map(Option.getOrUndefined)) ?? "unanswered"
@@ -57,16 +57,16 @@ const make = Effect.gen(function* () {
         cases.set(keyOf(newcomer), { ...newest, decision, decidedAtMillis, isUnderWay: false })
       }
     })
-  const keep = (found: Case) => {
-    cases.set(keyOf(found.newcomer), found)
+  const keep = (entry: Case) => {
+    cases.set(keyOf(entry.newcomer), entry)
     const [oldest] = cases.keys()
     if (cases.size > casesMax && oldest !== undefined) cases.delete(oldest)
   }
-  const current = (known: Case | undefined): Decision => {
-    if (known === undefined) return "asking"
-    const { decidedAtMillis, decision } = known
-    const isOld = decision === "member" && nowMillis() - decidedAtMillis >= confirmedMillis
-    return isOld ? "asking" : decision
+  const decisionOf = (previous: Case | undefined): Decision => {
+    if (previous === undefined) return "asking"
+    const { decidedAtMillis, decision } = previous
+    const isExpired = decision === "member" && nowMillis() - decidedAtMillis >= confirmedMillis
+    return isExpired ? "asking" : decision
   }
   const unanswered = () =>
     [...cases.values()].flatMap(({ decision, greetedAtMillis, newcomer }) =>
@@ -75,18 +75,18 @@ const make = Effect.gen(function* () {
   return Newcomers.of({
     unanswered,
     decide: (newcomer, members) => {
-      const known = cases.get(keyOf(newcomer))
-      const decision = current(known)
+      const previous = cases.get(keyOf(newcomer))
+      const decision = decisionOf(previous)
       const isOpen = decision === "asking" || decision === "unanswered"
-      const begins = isOpen && ask !== undefined && known?.isUnderWay !== true
-      const isUnderWay = begins || known?.isUnderWay === true
-      const { decidedAtMillis = 0 } = known ?? {}
-      const found = {
+      const shouldInquire = isOpen && ask !== undefined && previous?.isUnderWay !== true
+      const isUnderWay = shouldInquire || previous?.isUnderWay === true
+      const { decidedAtMillis = 0 } = previous ?? {}
+      const entry = {
         ...{ newcomer, decision, decidedAtMillis, isUnderWay },
         greetedAtMillis: nowMillis()
       }
-      keep(found)
-      if (begins && ask !== undefined) fork(inquire(found, members, ask))
+      keep(entry)
+      if (shouldInquire && ask !== undefined) fork(inquire(entry, members, ask))
       return decision
     },
     forgetBelow: (nextMemberId) => {
@@ -104,13 +104,13 @@ const make = Effect.gen(function* () {
       cases.delete(keyOf(newcomer))
       return newcomer
     }),
-    askedBy: (by) => {
-      ask = by
+    askedBy: (askMember) => {
+      ask = askMember
     }
   })
 })
 
-/** What members have signed: not the name. */
+/** The key consists of the fields that a voucher covers, so it omits the name. */
 const keyOf = ({ id, incarnation, pin }: Newcomer): string => `${id} ${incarnation} ${pin}`
 
 export const layer: Layer.Layer<Newcomers, never, NodeConfig | PeerKeys> = Layer.effect(

@@ -1,8 +1,8 @@
 /**
- * The way out to one peer: dials it, greets it, and sends what waits for it (SPEC §9).
+ * The outbound connection to one peer: dials it, greets it, and sends its queued messages (SPEC §9).
  *
- * What must never happen here: a message sent to a node that is not the member it was dialled as, a
- * caller that waits for a peer, memory that grows with a peer that is gone.
+ * Messages go only to a node that has identified itself as the dialled member. A caller never waits for a
+ * peer, and a dead peer does not make memory grow.
  * Proof: `test/contracts/Transport.ts`, `test/layers/peer/TransportSocket.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -25,17 +25,17 @@ import type { PeerSocket } from "./Socket.ts"
 
 const noMessages = PeerMessages.encode([])
 
-/** What a sender works with. */
+/** The dependencies of a sender. */
 export interface Parts extends Dial.Manners {
   readonly settings: NodeSettings
   readonly unreachable: () => void
-  /** What has come from the peer in this opening of its, if that speaks in every beat. */
+  /** Returns the bytes received from the peer, or `undefined` if this opening of it sends no keep-alives. */
   readonly heard: (openingId: OpeningId) => number | undefined
-  /** Nothing comes any more: what it has dialled is as dead as what was dialled here. */
+  /** Called when the peer falls silent. Its inbound connection is then as dead as the outbound one. */
   readonly fellSilent: () => void
-  /** Told once for each new reason. */
+  /** Called for every refusal. The callee filters out repetitions. */
   readonly refused: (refusal: PeerRefused) => void
-  /** Told when a peer that was connected cannot be reached, and when it can be again. */
+  /** Called when a connected peer becomes unreachable, and when it becomes reachable again. */
   readonly isReached: (isReached: boolean) => void
 }
 
@@ -44,17 +44,17 @@ export class PeerSender {
   readonly peer: Peer
   private readonly parts: Parts
   private readonly queue: SendQueue
-  /** Greeted and welcome. */
+  /** Set while there is a connection whose handshake has succeeded. */
   private socket: PeerSocket | undefined = undefined
   /** Where the peer serves clients, according to its last greeting. */
   endpoint: string | undefined = undefined
   private refusal: PeerRefused | undefined = undefined
-  /** It has left that address: for longer than it takes to start again, nobody was there. */
+  /** The peer has left its address: nothing has answered there for longer than a restart takes. */
   hasLeft = false
   private awaySinceMillis: number | undefined = undefined
-  /** As was told; `undefined` before it was connected. */
+  /** The last known reachability; `undefined` before the first connection. */
   private wasReached: boolean | undefined = undefined
-  /** The peer has not taken what was sent last. */
+  /** The socket's write buffer is full. */
   private isBlocked = false
   private drainedCount = 0
   private bytesSentBefore = 0
@@ -66,7 +66,7 @@ export class PeerSender {
     this.queue = new SendQueue({ bytesMax, countMax, frameBytesMax: Limits.mebibyte })
   }
 
-  /** A message to a peer that is not connected is lost at once. */
+  /** Messages for a disconnected peer are dropped at once. */
   send(messages: ReadonlyArray<Message>): void {
     for (const message of messages) this.queue.add(message)
     if (this.socket === undefined) this.queue.clear()
@@ -84,30 +84,30 @@ export class PeerSender {
     }
   }
 
-  /** Dials again and again; never ends by itself. */
+  /** Keeps the peer connected, redialling until it is interrupted. */
   get run(): Effect.Effect<never> {
     const redial = new Redial(this.parts.settings.peerBackoffMillis)
     return Effect.forever(
       Effect.gen({ self: this }, function* () {
         const startedAt = yield* MonotonicClock.nowMillis
-        const ended = yield* Effect.result(Effect.scoped(this.session))
-        if (Result.isFailure(ended) && ended.failure._tag === "PeerConnectionFailure") {
-          this.notThere(yield* MonotonicClock.nowMillis)
+        const outcome = yield* Effect.result(Effect.scoped(this.session))
+        if (Result.isFailure(outcome) && outcome.failure._tag === "PeerConnectionFailure") {
+          this.onUnreachable(yield* MonotonicClock.nowMillis)
         } else this.awaySinceMillis = undefined
-        if (Result.isFailure(ended) && ended.failure._tag === "PeerRefused") {
-          this.refusal = ended.failure
-          this.parts.refused(ended.failure)
+        if (Result.isFailure(outcome) && outcome.failure._tag === "PeerRefused") {
+          this.refusal = outcome.failure
+          this.parts.refused(outcome.failure)
         }
         this.parts.unreachable()
         const lastedMillis = (yield* MonotonicClock.nowMillis) - startedAt
-        const isWelcomed = Result.isSuccess(ended)
+        const isWelcomed = Result.isSuccess(outcome)
         const pauseMillis = redial.pauseAfter({ isWelcomed, lastedMillis })
         yield* Effect.sleep(pauseMillis * (0.5 + (yield* Random.next) / 2))
       })
     )
   }
 
-  /** One connection, from dialling to its end. */
+  /** Runs one connection, from dialling until it closes. */
   private get session(): Effect.Effect<void, Dial.DialFailure, Scope.Scope> {
     const { peerConnectTimeoutMillis } = this.parts.settings
     return Effect.gen({ self: this }, function* () {
@@ -116,27 +116,27 @@ export class PeerSender {
       )
       this.endpoint = node.endpoint === "" ? undefined : node.endpoint
       yield* Effect.acquireRelease(
-        Effect.sync(() => this.connected(socket)),
-        () => Effect.sync(() => this.disconnected(socket))
+        Effect.sync(() => this.onConnected(socket)),
+        () => Effect.sync(() => this.onDisconnected(socket))
       )
       yield* Effect.forkScoped(this.beat(socket))
-      yield* Effect.raceFirst(socket.closed, this.silence(node.openingId))
+      yield* Effect.raceFirst(socket.closed, this.awaitSilence(node.openingId))
     })
   }
 
-  private notThere(atMillis: number): void {
+  private onUnreachable(atMillis: number): void {
     this.awaySinceMillis ??= atMillis
     this.hasLeft = atMillis - this.awaySinceMillis >= 2 * this.parts.settings.peerStallMillis
-    if (this.wasReached === true) this.reached(false)
+    if (this.wasReached === true) this.setReached(false)
   }
 
-  private reached(isReached: boolean): void {
+  private setReached(isReached: boolean): void {
     if (this.wasReached !== undefined) this.parts.isReached(isReached)
     this.wasReached = isReached
   }
 
-  private connected(socket: PeerSocket): void {
-    if (this.wasReached !== true) this.reached(true)
+  private onConnected(socket: PeerSocket): void {
+    if (this.wasReached !== true) this.setReached(true)
     this.socket = socket
     this.refusal = undefined
     this.hasLeft = false
@@ -147,34 +147,34 @@ export class PeerSender {
       this.drainedCount += 1
       this.flush()
     }
-    // The other direction has a connection of its own: nothing more comes on this one.
+    // The peer sends on its own connection, so any further frame here is a protocol error.
     socket.onFrame = () => socket.destroy()
   }
 
-  private disconnected(socket: PeerSocket): void {
+  private onDisconnected(socket: PeerSocket): void {
     this.bytesSentBefore += socket.bytesSent
     this.socket = undefined
     this.queue.clear()
   }
 
   /**
-   * Says at once, and in every beat, that this node is there; releases that do not do so find no message in
-   * it.
+   * Sends a keep-alive at once, and then in every beat. A keep-alive is a `messages` frame without messages,
+   * which releases without keep-alives ignore.
    */
   private beat(socket: PeerSocket): Effect.Effect<never> {
-    const say = Effect.sync(() => {
+    const sendKeepAlive = Effect.sync(() => {
       if (!this.isBlocked) this.isBlocked = !socket.send("messages", noMessages)
     })
     const pause = Effect.sleep(this.parts.settings.peerStallMillis / Silence.beats)
-    return Effect.forever(Effect.andThen(say, pause))
+    return Effect.forever(Effect.andThen(sendKeepAlive, pause))
   }
 
-  /** Returns when the peer says nothing any more, or, if it never promised to, takes nothing. */
-  private silence(openingId: OpeningId): Effect.Effect<void> {
-    const signs = () =>
+  /** Returns when the peer falls silent. If it sends no keep-alives, returns when it stops reading. */
+  private awaitSilence(openingId: OpeningId): Effect.Effect<void> {
+    const progress = () =>
       this.parts.heard(openingId) ?? (this.isBlocked ? this.drainedCount : undefined)
     return Effect.andThen(
-      Silence.of(signs, this.parts.settings.peerStallMillis),
+      Silence.of(progress, this.parts.settings.peerStallMillis),
       Effect.sync(this.parts.fellSilent)
     )
   }

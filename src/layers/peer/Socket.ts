@@ -1,8 +1,8 @@
 /**
- * Frames over one TCP connection between two members.
+ * Sends and receives frames on one TCP connection between two nodes.
  *
- * What must never happen here: a frame taken before the peer is known that is larger than a greeting,
- * bytes of a broken stream read on, an error of the socket that nobody handles.
+ * Until the peer is identified, no frame may be larger than a greeting, an introduction or a challenge. A
+ * malformed frame closes the connection. Every socket error is handled.
  * Proof: `test/layers/peer/TransportSocket.test.ts`.
  */
 import type { Socket } from "node:net"
@@ -23,58 +23,58 @@ const keepAliveMillis = 5_000
 
 /** Mutable: one per connection. */
 export class PeerSocket {
-  /** Called for each frame from the moment it is set; a frame that nobody waits for ends it all. */
+  /** Called for each frame. A frame that arrives while this is unset closes the connection. */
   onFrame: ((frame: Frame.Frame) => void) | undefined = undefined
-  /** Called when the peer has taken what was sent. */
+  /** Called when the socket's write buffer has drained. */
   onDrained: () => void = () => {}
-  /** Called once it is known who is there. */
+  /** Called once the peer is identified. */
   onTrusted: () => void = () => {}
   bytesReceived = 0
   bytesSent = 0
-  /** Of the key that the other end has proven; `undefined` if what goes here can be read on the way. */
+  /** The pin of the key that the other end has proven; `undefined` on a plaintext connection. */
   readonly pin: Pin | undefined
   private readonly socket: Socket
   private readonly reader = new Frame.FrameReader({
     bytesMax:
       Math.max(Handshake.bytesMax, Introduction.bytesMax + Signature.bytes, Challenge.bytesMax) + 1
   })
-  private readonly ended = Deferred.makeUnsafe<void>()
+  private readonly closeSignal = Deferred.makeUnsafe<void>()
 
   constructor(socket: Socket, pin?: Pin) {
     this.socket = socket
     this.pin = pin
     socket.setNoDelay(true)
     socket.setKeepAlive(true, keepAliveMillis)
-    socket.on("data", (bytes: Buffer) => this.received(bytes))
+    socket.on("data", (bytes: Buffer) => this.onData(bytes))
     socket.on("drain", () => this.onDrained())
-    // `close` follows.
+    // A `close` event follows every error.
     socket.on("error", () => {})
-    socket.on("close", () => Deferred.doneUnsafe(this.ended, Exit.void))
-    // It stands still if its first byte has been looked at.
+    socket.on("close", () => Deferred.doneUnsafe(this.closeSignal, Exit.void))
+    // The socket is paused if the listener has peeked at its first byte.
     socket.resume()
   }
 
-  /** Returns when the connection is closed, by whomever. */
+  /** Returns when either side has closed the connection. */
   get closed(): Effect.Effect<void> {
-    return Deferred.await(this.ended)
+    return Deferred.await(this.closeSignal)
   }
 
-  /** Does the other end know what this release says to members? */
+  /** Whether the other end supports the newest version of the peer protocol. */
   get isCurrent(): boolean {
     return Tls.isCurrent(this.socket)
   }
 
-  /** Of the key that this node has shown here. */
+  /** The pin of the key that this node presented on this connection. */
   get ownPin(): Pin | undefined {
     return Tls.ownPinOf(this.socket)
   }
 
-  /** What only the two ends of this connection know; `undefined` of one in clear. */
+  /** Keying material that only the two ends know; `undefined` on a plaintext connection. */
   get binding(): Buffer | undefined {
     return Tls.bindingOf(this.socket)
   }
 
-  /** The first frame, or `undefined` if the connection is closed before it comes. */
+  /** Returns the first frame, or `undefined` if the connection closes before one arrives. */
   get first(): Effect.Effect<Frame.Frame | undefined> {
     const frame = Effect.callback<Frame.Frame>((resume) => {
       this.onFrame = (frame) => {
@@ -85,13 +85,13 @@ export class PeerSocket {
     return Effect.raceFirst(frame, Effect.as(this.closed, undefined))
   }
 
-  /** The peer is known: frames may be as large as messages are, or smaller. */
+  /** Marks the peer as identified, and allows frames of up to `bytesMax` bytes. */
   trust(bytesMax: number = Limits.frameBytesMax): void {
     this.reader.allow(bytesMax)
     this.onTrusted()
   }
 
-  /** What the peer sends stays with it; frames that have arrived already may still come. */
+  /** Stops reading from the peer. Frames that have already arrived may still be delivered. */
   pause(): void {
     this.socket.pause()
   }
@@ -100,21 +100,21 @@ export class PeerSocket {
     this.socket.resume()
   }
 
-  /** Until {@link onDrained} is called, which a closed one never does. */
+  /** True until {@link onDrained} is called. A closed socket stays full. */
   get isFull(): boolean {
     const { destroyed, writableNeedDrain } = this.socket
     return destroyed || writableNeedDrain
   }
 
-  /** False if it {@link isFull} now. */
+  /** Sends a frame. Returns false if the socket {@link isFull} afterwards. */
   send(type: Frame.FrameType, body: Buffer): boolean {
     const header = Frame.header(type, body.length)
     this.bytesSent += header.length + body.length
     this.socket.cork()
     this.socket.write(header)
-    const isTaken = this.socket.write(body)
+    const hasRoom = this.socket.write(body)
     this.socket.uncork()
-    return isTaken
+    return hasRoom
   }
 
   /** Sends one last frame and closes. */
@@ -122,7 +122,7 @@ export class PeerSocket {
     this.socket.end(Buffer.concat([Frame.header(type, body.length), body]))
   }
 
-  /** Its bytes are another protocol's from here on. */
+  /** Stops reading frames, and hands over the paused socket for use by another protocol. */
   release(): Socket {
     this.socket.removeAllListeners("data")
     return this.socket.pause()
@@ -132,7 +132,7 @@ export class PeerSocket {
     this.socket.destroy()
   }
 
-  private received(bytes: Buffer): void {
+  private onData(bytes: Buffer): void {
     this.bytesReceived += bytes.length
     const frames = this.reader.push(bytes)
     if (Result.isFailure(frames)) return this.destroy()

@@ -1,11 +1,11 @@
 /**
- * The peers of one transport as they are now: who may be heard, the connections each way, and who takes
- * what arrives.
+ * The current peers of one transport, their connections in both directions, and the receiver of their
+ * messages.
  *
- * Beside the peers it is told of it has *newcomers*: members that were added after this node's
- * configuration was made. They are heard and answered while they keep their connection; this is how a
- * node that was away long, or has no configuration yet, catches up. What must never happen here: a
- * removed member that is heard again, a newcomer that outlives its connection.
+ * Besides the configured peers, the table holds *newcomers*: members that were added after this node's
+ * configuration. This node exchanges messages with a newcomer while the newcomer keeps its connection. That
+ * is how a node catches up if it was away for long or has no configuration yet. A removed member is never
+ * accepted again, and a newcomer is dropped when its connection closes.
  * Proof: `test/contracts/Transport.ts`, `test/layers/peer/TransportSocket.test.ts`.
  */
 import * as Endpoint from "../../domain/Endpoint.ts"
@@ -23,25 +23,25 @@ export interface RunningSender {
 }
 
 interface Entry extends RunningSender {
-  /** Of a newcomer: how it has greeted, to be judged by it again. */
+  /** The greeting of a newcomer, kept so that it can be checked again; `undefined` for a configured peer. */
   readonly newcomer: Handshake.Greeting | undefined
 }
 
-/** One that is heard, and not known by a row. */
+/** An accepted peer that has no row on this node. */
 export interface Newcomer {
   readonly greeting: Handshake.Greeting
   readonly pin: Pin | undefined
 }
 
-/** More are not heard: a leader, and the candidates of an election. */
+/** Further newcomers are refused. The limit leaves room for a leader and the candidates of an election. */
 const newcomersMax = 8
 
-/** Peers of which refusals are remembered, beside those with rows. */
-const toldMax = 64
-/** For requests that a member has made behind a key that is replaced. Whoever has stolen it has as long. */
+/** Refusals of unconfirmed newcomers are tracked by id only while fewer peers than this are tracked. */
+const reportedPeersMax = 64
+/** How long request connections stay open after a key change. A stolen old key works for as long. */
 const answersMillisMax = 2_000
 
-/** However the loopback address is spelled. */
+/** Formats an address so that `localhost` and its numeric form compare equal. */
 const textOf = (address: Endpoint.Endpoint): string => Endpoint.format(Endpoint.toBind(address))
 
 const isSame = (a: Peer, b: Peer): boolean =>
@@ -57,16 +57,16 @@ export class PeerTable {
   private readonly entries = new Map<MemberId, Entry>()
   private readonly inbound = new Map<MemberId, PeerSocket>()
   private readonly receivedBefore = new Map<MemberId, number>()
-  /** Openings of peers that say in every beat that they are there. */
-  private readonly beating = new Map<MemberId, OpeningId>()
-  /** Strangers are one, under `undefined`: they choose their ids. */
-  private readonly told = new Map<MemberId | undefined, Set<PeerRefused["reason"]>>()
-  /** Connections on which they hand requests to this node. */
-  private readonly requesting = new Map<MemberId, Set<PeerSocket>>()
-  /** Where members with a key are that are not where their rows say. */
-  private readonly moving = new Map<MemberId, Endpoint.Endpoint>()
+  /** The openings of peers that send keep-alives. */
+  private readonly keepAliveOpenings = new Map<MemberId, OpeningId>()
+  /** Refusals already reported, by peer. Strangers choose their ids, so they share the key `undefined`. */
+  private readonly reportedRefusals = new Map<MemberId | undefined, Set<PeerRefused["reason"]>>()
+  /** The connections on which each peer sends requests to this node. */
+  private readonly requestSockets = new Map<MemberId, Set<PeerSocket>>()
+  /** The new addresses of pinned members that greeted from a different address than their rows record. */
+  private readonly newAddresses = new Map<MemberId, Endpoint.Endpoint>()
   private nextMemberId: number | undefined = undefined
-  /** Do members have pins, as far as this node knows? */
+  /** Whether members have pins, as far as this node knows. */
   isPinned = false
 
   constructor(start: (peer: Peer) => RunningSender) {
@@ -74,9 +74,9 @@ export class PeerTable {
   }
 
   /**
-   * Can who greets as this member be judged yet? Not before this node knows its members, nor one in clear
-   * that has yet to apply what gave it a pin. Both dial again, the second behind its key; a stranger learns
-   * nothing.
+   * Whether a greeting from this member can be checked yet. It cannot before this node knows its members, or
+   * if the member uses plaintext because it has not applied the entry that gave it a pin. In both cases the
+   * connection closes without an answer: the member dials again, and a stranger learns nothing.
    */
   isReadyFor(id: MemberId, { pin }: PeerSocket): boolean {
     const isLagging = pin === undefined && this.peerOf(id)?.pin !== undefined
@@ -84,18 +84,18 @@ export class PeerTable {
   }
 
   /**
-   * Does a member greet from elsewhere than its row says? It may be a copy of one that runs, so nobody
-   * hears it before its row has changed, which is for the leader to propose.
+   * Whether a member greets from a different address than its row records. It may be a copy of a running
+   * node, so it is refused until the leader has changed its row.
    */
   isElsewhere({ address, incarnation, memberId }: Handshake.Node, { pin }: PeerSocket): boolean {
-    const known = this.peerOf(memberId)
+    const peer = this.peerOf(memberId)
     const reachedAt = Endpoint.parse(address)
-    const isIt = known?.pin !== undefined && known.pin === pin && known.incarnation === incarnation
-    if (!isIt || reachedAt === undefined) return false
-    const isThere = textOf(reachedAt) === textOf(known.address)
-    if (isThere) this.moving.delete(memberId)
-    else this.moving.set(memberId, reachedAt)
-    return !isThere
+    const isMember = peer?.pin !== undefined && peer.pin === pin && peer.incarnation === incarnation
+    if (!isMember || reachedAt === undefined) return false
+    const isSameAddress = textOf(reachedAt) === textOf(peer.address)
+    if (isSameAddress) this.newAddresses.delete(memberId)
+    else this.newAddresses.set(memberId, reachedAt)
+    return !isSameAddress
   }
 
   peerOf(id: MemberId): Peer | undefined {
@@ -106,7 +106,7 @@ export class PeerTable {
     return this.entries.get(id)?.sender
   }
 
-  /** Does it send here behind a key of its own? */
+  /** Whether the peer's inbound connection uses TLS with a proven key. */
   isSecret(id: MemberId): boolean {
     return this.inbound.get(id)?.pin !== undefined
   }
@@ -115,24 +115,26 @@ export class PeerTable {
     return this.isAfterKnown(id) && this.newcomers().length < newcomersMax
   }
 
-  /** Was this id not given yet when this node's configuration was made? */
+  /** Whether the id was still unassigned in this node's configuration. */
   isAfterKnown(id: MemberId): boolean {
     return this.nextMemberId !== undefined && id >= this.nextMemberId
   }
 
-  /** As this node has applied it; of a newcomer there is none. */
+  /** Returns the peer as configured on this node, or `undefined` for a newcomer. */
   rowOf(id: MemberId): Peer | undefined {
     const entry = this.entries.get(id)
     return entry?.newcomer === undefined ? entry?.sender.peer : undefined
   }
 
-  /** Of those that this node knows by their rows. */
+  /** Returns the pins of the configured peers, without newcomers. */
   pins(): ReadonlyArray<Pin> {
-    const known = [...this.entries.values()].filter(({ newcomer }) => newcomer === undefined)
-    return known.flatMap(({ sender }) => sender.peer.pin ?? [])
+    const configuredEntries = [...this.entries.values()].filter(
+      ({ newcomer }) => newcomer === undefined
+    )
+    return configuredEntries.flatMap(({ sender }) => sender.peer.pin ?? [])
   }
 
-  /** Members that can be asked: this node knows their keys. */
+  /** Returns the members whose keys this node knows, and which it can therefore ask. */
   pinnedMembers(): ReadonlyArray<MemberId> {
     return [...this.entries].flatMap(([id, { sender }]) => (sender.peer.pin ? [id] : []))
   }
@@ -143,30 +145,30 @@ export class PeerTable {
     )
   }
 
-  setPeers(wanted: ReadonlyArray<Peer>, { isPinned = false, nextMemberId }: Known): void {
-    const byId = new Map(wanted.map((peer) => [peer.id, peer]))
+  setPeers(peers: ReadonlyArray<Peer>, { isPinned = false, nextMemberId }: Known): void {
+    const byId = new Map(peers.map((peer) => [peer.id, peer]))
     this.nextMemberId = nextMemberId
     this.isPinned = isPinned
     for (const [id, entry] of this.entries) {
       const peer = byId.get(id)
       const isStillNewer = peer === undefined && entry.newcomer !== undefined && id >= nextMemberId
       if (isStillNewer) continue
-      const before = entry.sender.peer
-      if (peer === undefined || !isSame({ ...peer, pin: before.pin }, before)) this.remove(id)
-      else if (peer.pin !== before.pin) this.changeKey(peer, entry.sender.endpoint)
+      const previous = entry.sender.peer
+      if (peer === undefined || !isSame({ ...peer, pin: previous.pin }, previous)) this.remove(id)
+      else if (peer.pin !== previous.pin) this.changeKey(peer, entry.sender.endpoint)
       else if (entry.newcomer !== undefined) {
         this.entries.set(id, { ...entry, newcomer: undefined })
-        // It greets again, and is given what speaks for it elsewhere.
+        // The peer then greets again, and receives a voucher from this node.
         if (isPinned) this.hangUp(id)
       }
     }
-    for (const peer of wanted) {
+    for (const peer of peers) {
       if (this.entries.has(peer.id)) continue
       this.entries.set(peer.id, { ...this.start(peer), newcomer: undefined })
     }
   }
 
-  /** Dials the peer again. It keeps its client endpoint, or a new access file would leave it out. */
+  /** Dials the peer again. Keeps its client endpoint, which a new access file would otherwise omit. */
   private changeKey(peer: Peer, endpoint: string | undefined): void {
     this.remove(peer.id, true)
     const running = this.start(peer)
@@ -174,12 +176,12 @@ export class PeerTable {
     this.entries.set(peer.id, { ...running, newcomer: undefined })
   }
 
-  /** The newest connection of a peer counts: an older one is a leftover. */
+  /** Registers an inbound connection, and closes any older connection from the same peer. */
   admit(greeting: Handshake.Greeting, socket: PeerSocket): void {
     const { address, incarnation, memberId, nodeName } = greeting.node
     this.inbound.get(memberId)?.destroy()
     this.inbound.set(memberId, socket)
-    this.told.delete(memberId)
+    this.reportedRefusals.delete(memberId)
     const reachedAt = Endpoint.parse(address)
     if (reachedAt === undefined) return
     const peer = { id: memberId, nodeName, incarnation, address: reachedAt, pin: socket.pin }
@@ -190,26 +192,26 @@ export class PeerTable {
     this.entries.set(memberId, { ...this.start(peer), newcomer: greeting })
   }
 
-  /** The peer has said that it is there, which releases do that say it in every beat. */
+  /** Records a keep-alive. An opening that has sent one will send one in every beat. */
   beats({ memberId, openingId }: Handshake.Node): void {
-    if (this.entries.has(memberId)) this.beating.set(memberId, openingId)
+    if (this.entries.has(memberId)) this.keepAliveOpenings.set(memberId, openingId)
   }
 
-  /** Bytes that have come from the peer; `undefined` if this opening of it may be silent. */
+  /** Returns the bytes received from the peer, or `undefined` if this opening of it sends no keep-alives. */
   heard(peer: MemberId, openingId: OpeningId): number | undefined {
-    const isBeating = this.beating.get(peer) === openingId
+    const isBeating = this.keepAliveOpenings.get(peer) === openingId
     return isBeating ? this.receivedOf(peer, this.inbound.get(peer)) : undefined
   }
 
-  /** Closes what the peer has dialled; it dials again. */
+  /** Closes the peer's inbound connection. The peer then dials again. */
   hangUp(peer: MemberId): void {
     this.inbound.get(peer)?.destroy()
   }
 
-  /** It has requests; answers what is to be called when they are over. */
+  /** Registers a request connection of the peer. Returns the function that unregisters it. */
   requests(peer: MemberId, socket: PeerSocket): () => void {
-    const sockets = this.requesting.get(peer) ?? new Set()
-    this.requesting.set(peer, sockets.add(socket))
+    const sockets = this.requestSockets.get(peer) ?? new Set()
+    this.requestSockets.set(peer, sockets.add(socket))
     return () => void sockets.delete(socket)
   }
 
@@ -223,20 +225,20 @@ export class PeerTable {
 
   /** Is this the first refusal of the peer for this reason? */
   isNews({ memberId, reason }: PeerRefused): boolean {
-    // A member has signed for this id, so it counts for itself.
-    const isNamed = reason === "notConfirmed" && this.told.size < toldMax
+    // A member has signed for an unconfirmed newcomer's id, so that id is tracked separately.
+    const isVouched = reason === "notConfirmed" && this.reportedRefusals.size < reportedPeersMax
     const isKnown = this.entries.has(memberId as MemberId)
-    const peer = isKnown || isNamed ? (memberId as MemberId) : undefined
-    const told = this.told.get(peer) ?? new Set()
-    const isNews = !told.has(reason)
-    this.told.set(peer, told.add(reason))
+    const peer = isKnown || isVouched ? (memberId as MemberId) : undefined
+    const reasons = this.reportedRefusals.get(peer) ?? new Set()
+    const isNews = !reasons.has(reason)
+    this.reportedRefusals.set(peer, reasons.add(reason))
     return isNews
   }
 
   connections(): ReadonlyArray<Connection> {
     return [...this.entries].map(([peer, { sender }]) => ({
       ...sender.connection(),
-      movedTo: sender.hasLeft ? this.moving.get(peer) : undefined,
+      movedTo: sender.hasLeft ? this.newAddresses.get(peer) : undefined,
       bytesReceived: this.receivedOf(peer, this.inbound.get(peer))
     }))
   }
@@ -246,21 +248,21 @@ export class PeerTable {
   }
 
   /**
-   * Of a peer that is no longer one, or that is another one now. If it only has a new key, what it has asked
-   * for may still be answered: a write that is cut off may or may not have happened.
+   * Drops a peer that was removed or has changed, and closes its connections. If only its key has changed,
+   * its pending requests get time to finish, because the outcome of an interrupted write is unknown.
    */
   remove(peer: MemberId, hasNewKey = false): void {
     this.entries.get(peer)?.stop()
     this.entries.delete(peer)
     this.inbound.get(peer)?.destroy()
-    for (const socket of this.requesting.get(peer) ?? []) {
+    for (const socket of this.requestSockets.get(peer) ?? []) {
       if (hasNewKey) setTimeout(() => socket.destroy(), answersMillisMax).unref()
       else socket.destroy()
     }
-    this.requesting.delete(peer)
-    this.told.delete(peer)
+    this.requestSockets.delete(peer)
+    this.reportedRefusals.delete(peer)
     this.receivedBefore.delete(peer)
-    this.beating.delete(peer)
-    this.moving.delete(peer)
+    this.keepAliveOpenings.delete(peer)
+    this.newAddresses.delete(peer)
   }
 }

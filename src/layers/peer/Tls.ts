@@ -1,5 +1,5 @@
 /**
- * What members say behind their handshakes, each shown by the key that its row has the pin of (SPEC §9).
+ * TLS between members. Each member presents the key whose pin is stored in its row (SPEC §9).
  *
  * Proof: `test/layers/peer/Tls.test.ts`.
  */
@@ -15,41 +15,41 @@ import * as NodeTls from "../socket/NodeTls.ts"
 
 export type { Keys } from "../socket/NodeTls.ts"
 
-/** The newest first: that is what two ends agree on which both know it. */
+/** The ALPN protocols, newest first, so that two ends agree on the newest that both support. */
 const protocols = ["sealog-peer/2", "sealog-peer/1"]
 
 export const keysOf = ({ privateKey }: Pick<KeyPair, "privateKey">): NodeTls.Keys =>
   NodeTls.keysOf(privateKey, protocols)
 
-/** How this node shows itself; the fields are those of its keys whenever they are read. */
+/** This node's TLS keys. The inherited fields always reflect the current key, also after a key change. */
 export interface OwnKeys extends NodeTls.Keys {
   readonly current: () => NodeTls.Keys
-  /** By its other key, if it has one. */
+  /** Returns the TLS keys for this node's other key, if it has one. */
   readonly other: () => NodeTls.Keys | undefined
 }
 
-/** Of this node; `undefined` in a program that gives its nodes none. */
+/** This node's keys; `undefined` in a program that provides no `NodeIdentity`. */
 export const ownKeys: Effect.Effect<OwnKeys | undefined> = Effect.map(
   Effect.serviceOption(NodeIdentity),
   (identity) => Option.getOrUndefined(Option.map(identity, ownKeysOf))
 )
 
 function ownKeysOf(identity: NodeIdentity["Service"]): OwnKeys {
-  /** One for each key that the node has had since it was started. */
-  const made = new Map<Pin, NodeTls.Keys>()
-  const madeOf = (pair: KeyPair): NodeTls.Keys => {
-    const known = made.get(pair.pin) ?? keysOf(pair)
-    made.set(pair.pin, known)
-    return known
+  /** Holds one entry for each key that the node has had since it started. */
+  const cache = new Map<Pin, NodeTls.Keys>()
+  const cachedKeysOf = (pair: KeyPair): NodeTls.Keys => {
+    const keys = cache.get(pair.pin) ?? keysOf(pair)
+    cache.set(pair.pin, keys)
+    return keys
   }
-  const current = () => madeOf(identity)
-  const other = () => identity.other && madeOf(identity.other)
+  const current = () => cachedKeysOf(identity)
+  const other = () => identity.other && cachedKeysOf(identity.other)
   return {
     ...current(),
     get secureContext() {
       return current().secureContext
     },
-    // A member asks for the key that it knows this node by.
+    // A member uses SNI to ask for the key by which it knows this node.
     SNICallback: (hostName, answer) => {
       const isOther =
         identity.other !== undefined && hostName === NodeKey.hostNameOf(identity.other.pin)
@@ -60,23 +60,23 @@ function ownKeysOf(identity: NodeIdentity["Service"]): OwnKeys {
   }
 }
 
-/** For a node that is to show the key of this pin, if one is known: it may have two. */
+/** Asks the dialled node for the key with the `expected` pin, since that node may have two keys. */
 export const diallingFor = (keys: NodeTls.Keys, expected: Pin | undefined): NodeTls.Keys =>
   expected === undefined ? keys : { ...keys, servername: NodeKey.hostNameOf(expected) }
 
 export const pinOf = (socket: tls.TLSSocket): Pin | undefined => NodeTls.pinOf(socket, protocols)
 
-/** Of the key that this end has shown. */
+/** Returns the pin of the key that this end presented. */
 export const ownPinOf = (socket: Socket): Pin | undefined => {
-  const shown = socket instanceof tls.TLSSocket ? socket.getX509Certificate() : undefined
-  return shown && NodeKey.pinOfCertificate(shown)
+  const certificate = socket instanceof tls.TLSSocket ? socket.getX509Certificate() : undefined
+  return certificate && NodeKey.pinOfCertificate(certificate)
 }
 
-/** Does the other end know the newest version of what is said here? */
+/** Whether both ends agreed on the newest version of the peer protocol. */
 export const isCurrent = (socket: Socket): boolean =>
   socket instanceof tls.TLSSocket && socket.alpnProtocol === protocols[0]
 
-/** A node without a key hears what is in clear. */
+/** Performs the server side of the TLS handshake, if there is one. A node without keys uses plaintext. */
 export const accepted = (
   socket: Socket,
   keys: NodeTls.Keys | undefined,
@@ -86,7 +86,7 @@ export const accepted = (
     ? Effect.succeed({ socket, pin: undefined })
     : NodeTls.accepted(socket, { isLocal, keys: Effect.succeed(keys), protocols })
 
-/** What only the two ends of this connection know; `undefined` of one in clear. */
+/** Returns keying material that only the two ends know, or `undefined` on a plaintext connection. */
 export const bindingOf = (socket: Socket): Buffer | undefined =>
   socket instanceof tls.TLSSocket
     ? socket.exportKeyingMaterial(Proven.bindingBytes, "EXPORTER-sealog-join", Buffer.alloc(0))

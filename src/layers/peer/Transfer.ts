@@ -1,10 +1,10 @@
 /**
- * Snapshots on their way: each on a connection of its own, so that nothing else waits for it (SPEC §16).
+ * Snapshot transfers. Each has its own connection, so it delays no other traffic (SPEC §16).
  *
- * Both sides hold some pieces at a time: the sender waits until the socket has taken what it wrote, the
- * receiver reads no more from the socket until its state has taken what came. What must never happen
- * here: memory that grows with the snapshot, a transfer without an end, one told as delivered that the
- * receiver has not installed. Proof: `test/contracts/SnapshotTransfer.ts`.
+ * Both sides buffer only a few pieces, so memory use does not grow with the snapshot. The sender waits for
+ * the socket to drain, and the receiver stops reading until it has consumed the buffered pieces. Every
+ * transfer ends, and it succeeds only if the receiver has installed the snapshot.
+ * Proof: `test/contracts/SnapshotTransfer.ts`.
  */
 import * as Cause from "effect/Cause"
 import * as Deferred from "effect/Deferred"
@@ -22,34 +22,34 @@ import type { Receiver } from "../../services/peer/Transport.ts"
 import * as Silence from "../socket/Silence.ts"
 import type { PeerSocket } from "./Socket.ts"
 
-/** Pieces that have come and are not taken yet; from here on the socket is not read. */
+/** The receiver pauses the socket once it has buffered this many bytes. */
 const waitingBytesMax = Limits.mebibyte
 
-const failed = (peer: MemberId, reason: TransferFailedReason) =>
+const failure = (peer: MemberId, reason: TransferFailedReason) =>
   new SnapshotTransferFailure({ peer, reason })
 
-/** Bounds how many snapshots this node sends, or takes in, at a time: one per peer, and some in all. */
+/** Limits concurrent transfers in one direction: one per peer, and `countMax` in total. */
 export class TransferSlots {
   private readonly countMax: number
-  private readonly taken = new Set<MemberId>()
+  private readonly peers = new Set<MemberId>()
 
   constructor(countMax: number) {
     this.countMax = countMax
   }
 
-  /** A slot until the scope closes. */
+  /** Holds a slot until the scope closes. Fails with `busy` if none is free. */
   take(peer: MemberId): Effect.Effect<void, SnapshotTransferFailure, Scope.Scope> {
-    const taking = Effect.suspend(() => {
-      const isFree = this.taken.size < this.countMax && !this.taken.has(peer)
-      if (!isFree) return Effect.fail(failed(peer, "busy"))
-      this.taken.add(peer)
+    const acquire = Effect.suspend(() => {
+      const isFree = this.peers.size < this.countMax && !this.peers.has(peer)
+      if (!isFree) return Effect.fail(failure(peer, "busy"))
+      this.peers.add(peer)
       return Effect.void
     })
-    return Effect.acquireRelease(taking, () => Effect.sync(() => this.taken.delete(peer)))
+    return Effect.acquireRelease(acquire, () => Effect.sync(() => this.peers.delete(peer)))
   }
 }
 
-/** Sends over a connection that has been greeted as a `transfer`; returns once it is installed. */
+/** Sends a snapshot over a connection greeted as a `transfer`. Returns once the peer has installed it. */
 export const send = Effect.fnUntraced(function* <E>(
   socket: PeerSocket,
   message: InstallSnapshot,
@@ -63,45 +63,45 @@ export const send = Effect.fnUntraced(function* <E>(
     const isInstalled = type === "outcome" && body.length === 1 && body[0] === 1
     Deferred.doneUnsafe(
       outcome,
-      isInstalled ? Exit.void : Exit.fail(failed(peer, "receiverFailed"))
+      isInstalled ? Exit.void : Exit.fail(failure(peer, "receiverFailed"))
     )
   }
-  const broken = Effect.andThen(socket.closed, Deferred.fail(outcome, failed(peer, "broken")))
-  const stalled = Effect.andThen(
+  const failOnClose = Effect.andThen(socket.closed, Deferred.fail(outcome, failure(peer, "broken")))
+  const failOnStall = Effect.andThen(
     Silence.of(() => socket.bytesSent + socket.bytesReceived, stallMillis),
-    Deferred.fail(outcome, failed(peer, "stalled"))
+    Deferred.fail(outcome, failure(peer, "stalled"))
   )
-  yield* Effect.forkScoped(Effect.race(broken, stalled))
+  yield* Effect.forkScoped(Effect.race(failOnClose, failOnStall))
   socket.send("messages", PeerMessages.encode([message]))
-  const sending = Stream.runForEach(bytes, (piece) => sendPiece(socket, piece)).pipe(
+  const sendAll = Stream.runForEach(bytes, (piece) => sendPiece(socket, piece)).pipe(
     Effect.andThen(Effect.sync(() => socket.send("end", Buffer.alloc(0)))),
     Effect.andThen(Deferred.await(outcome))
   )
-  yield* Effect.raceFirst(Deferred.await(outcome), sending)
+  yield* Effect.raceFirst(Deferred.await(outcome), sendAll)
 })
 
-/** Returns when the socket wants more. */
+/** Sends the piece in chunks, and returns when the socket can take more. */
 const sendPiece = (socket: PeerSocket, piece: Uint8Array): Effect.Effect<void> => {
   const { buffer, byteLength, byteOffset } = piece
   return Effect.gen(function* () {
     for (let from = 0; from < byteLength; from += Limits.snapshotFrameBytesMax) {
       const size = Math.min(Limits.snapshotFrameBytesMax, byteLength - from)
-      const isTaken = socket.send("chunk", Buffer.from(buffer, byteOffset + from, size))
-      if (!isTaken) yield* drained(socket)
+      const hasRoom = socket.send("chunk", Buffer.from(buffer, byteOffset + from, size))
+      if (!hasRoom) yield* awaitDrain(socket)
     }
   })
 }
 
-/** Also if it was taken since it was sent: the socket may speak between any two operations. */
-const drained = (socket: PeerSocket): Effect.Effect<void> =>
+/** Waits for the socket to drain. It may have drained already: socket events fire between any two effects. */
+const awaitDrain = (socket: PeerSocket): Effect.Effect<void> =>
   Effect.callback((resume) => {
     socket.onDrained = () => resume(Effect.void)
     if (!socket.isFull) socket.onDrained()
   })
 
 /**
- * Takes in what comes on a connection that was welcomed as a `transfer`, and tells the sender what has
- * become of it. `begun` is called once its message has come.
+ * Receives a snapshot on a connection that was welcomed as a `transfer`, passes it to `snapshot`, and sends
+ * the outcome back.
  */
 export const receive = Effect.fnUntraced(function* (
   socket: PeerSocket,
@@ -125,15 +125,15 @@ export const receive = Effect.fnUntraced(function* (
       )
     )
   )
-  const installed = yield* Effect.exit(
+  const exit = yield* Effect.exit(
     snapshot(message, Stream.fromPull(Effect.succeed(inbox.pull(stallMillis))))
   )
-  if (Exit.isFailure(installed) && Cause.hasInterrupts(installed.cause)) return
-  socket.endWith("outcome", Buffer.from([Exit.isSuccess(installed) ? 1 : 0]))
+  if (Exit.isFailure(exit) && Cause.hasInterrupts(exit.cause)) return
+  socket.endWith("outcome", Buffer.from([Exit.isSuccess(exit) ? 1 : 0]))
   yield* Effect.timeoutOption(socket.closed, stallMillis)
 })
 
-/** What has come of one snapshot. Mutable: one per connection. */
+/** Buffers the received frames of one snapshot. Mutable: one per connection. */
 class Inbox {
   private readonly socket: PeerSocket
   private readonly peer: MemberId
@@ -142,7 +142,7 @@ class Inbox {
   private waitingBytes = 0
   private hasEnded = false
   private isBroken = false
-  /** Who waits for something to happen. */
+  /** Wakes the fibre that is waiting in `until`. */
   private wake: () => void = () => {}
 
   constructor(socket: PeerSocket, peer: MemberId) {
@@ -156,19 +156,19 @@ class Inbox {
     this.wake()
   }
 
-  /** What is sent before the pieces. */
+  /** Waits for the `InstallSnapshot` message that precedes the pieces. */
   message(ends: PeerMessages.Ends, stallMillis: number) {
     return Effect.gen({ self: this }, function* () {
       yield* this.until(() => this.first !== undefined, stallMillis)
       const { body, type } = this.first!
       const messages = type === "messages" ? PeerMessages.decode(ends, body) : undefined
       const [message, ...others] = messages?._tag === "Success" ? messages.success : []
-      const isOne = message?._tag === "InstallSnapshot" && others.length === 0
-      return isOne ? message : yield* failed(this.peer, "broken")
+      const isValid = message?._tag === "InstallSnapshot" && others.length === 0
+      return isValid ? message : yield* failure(this.peer, "broken")
     })
   }
 
-  /** All pieces that have come, at least one; then the end. */
+  /** Waits for at least one piece and returns all buffered pieces. Signals the end after the last piece. */
   pull(stallMillis: number) {
     return Effect.gen({ self: this }, function* () {
       yield* this.until(() => this.pieces.length > 0 || this.hasEnded, stallMillis)
@@ -195,22 +195,22 @@ class Inbox {
     if (this.waitingBytes >= waitingBytesMax) this.socket.pause()
   }
 
-  /** Waits until it holds, or fails: the connection is gone, or nothing has come for too long. */
+  /** Waits until `holds` returns true. Fails if the connection closes or stays silent for too long. */
   private until(holds: () => boolean, stallMillis: number) {
-    const woken = Effect.callback<void>((resume) => {
+    const awaitWake = Effect.callback<void>((resume) => {
       this.wake = () => {
         if (holds() || this.isBroken) resume(Effect.void)
       }
-      // What came before this waits too.
+      // A frame may have arrived before the callback was installed.
       this.wake()
     })
     return Effect.gen({ self: this }, function* () {
       if (holds()) return
-      // The sender says nothing while it reads its state.
+      // The sender is silent while it reads its state, so allow twice the usual time.
       const silence = Silence.of(() => this.socket.bytesReceived, 2 * stallMillis)
-      const stalled = Effect.andThen(silence, Effect.fail(failed(this.peer, "stalled")))
-      yield* Effect.raceFirst(woken, stalled)
-      if (!holds()) return yield* failed(this.peer, "broken")
+      const failOnStall = Effect.andThen(silence, Effect.fail(failure(this.peer, "stalled")))
+      yield* Effect.raceFirst(awaitWake, failOnStall)
+      if (!holds()) return yield* failure(this.peer, "broken")
     })
   }
 }

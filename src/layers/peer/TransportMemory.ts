@@ -24,13 +24,13 @@ const make = Effect.fnUntraced(function* ({ network }: { readonly network: Memor
   const opening = yield* Opening
   const { snapshotTransfersMax } = yield* NodeConfig
   const pin = Option.getOrUndefined(yield* Effect.serviceOption(NodeIdentity))?.pin
-  const underWay = yield* FiberSet.make<void, unknown>()
-  const fork = yield* FiberSet.runtime(underWay)<never>()
+  const fibres = yield* FiberSet.make<void, unknown>()
+  const fork = yield* FiberSet.runtime(fibres)<never>()
   const slots = new TransferSlots(snapshotTransfersMax)
   const caller = callerOf(opening, pin)
-  const known = new KnownPeers(caller)
+  const knownPeers = new KnownPeers(caller)
   let station: Station | undefined
-  let dropped = 0
+  let droppedCount = 0
   yield* Effect.addFinalizer(() =>
     Effect.sync(() => station !== undefined && network.leave(station))
   )
@@ -39,61 +39,62 @@ const make = Effect.fnUntraced(function* ({ network }: { readonly network: Memor
     if (!network.deliver(message)) station?.receiver.unreachable(message.to)
   }
   const send = (message: Message) => {
-    const delays = known.has(message.to) ? network.fate(message) : []
-    if (delays.length === 0) dropped += 1
+    const delays = knownPeers.has(message.to) ? network.fate(message) : []
+    if (delays.length === 0) droppedCount += 1
     for (const millis of delays) {
-      const arrives = millis === 0 ? Effect.yieldNow : Effect.sleep(millis)
-      fork(Effect.map(arrives, () => deliver(message)))
+      const delay = millis === 0 ? Effect.yieldNow : Effect.sleep(millis)
+      fork(Effect.map(delay, () => deliver(message)))
     }
   }
   const sendSnapshot = <E>(message: InstallSnapshot, bytes: Stream.Stream<Uint8Array, E>) =>
     Effect.gen(function* () {
       const { to: peer } = message
-      if (!known.has(peer)) return yield* new SnapshotTransferFailure({ peer, reason: "notAPeer" })
+      if (!knownPeers.has(peer))
+        return yield* new SnapshotTransferFailure({ peer, reason: "notAPeer" })
       yield* slots.take(peer)
-      const there = network.stationOf(message)
-      if (there === undefined) {
+      const destination = network.stationOf(message)
+      if (destination === undefined) {
         return yield* new SnapshotTransferFailure({ peer, reason: "unreachable" })
       }
       const piece = Effect.mapError(
         Effect.suspend(() => network.piece(message)),
         (reason) => new SnapshotTransferFailure({ peer, reason })
       )
-      const leaving = Stream.tap(bytes, () => piece)
-      yield* carried(message, leaving, there)
+      const outgoing = Stream.tap(bytes, () => piece)
+      yield* carrySnapshot(message, outgoing, destination)
     }).pipe(Effect.scoped)
 
   return Transport.of({
     send: (messages) => messages.forEach(send),
     attach: (receiver) => {
       invariant(station === undefined, "one receiver takes what arrives")
-      const takeIn = takesIn(receiver, (installing) => fork(installing))
+      const takeIn = makeTakeIn(receiver, (install) => fork(install))
       station = {
         caller,
         receiver,
         takeIn,
-        hears: (...heard) => known.hears(...heard),
-        standingOf: (...asked) => known.standingOf(...asked),
-        vouchesFor: (...heard) => known.vouchesFor(...heard)
+        hears: (...args) => knownPeers.hears(...args),
+        standingOf: (...args) => knownPeers.standingOf(...args),
+        vouchesFor: (...args) => knownPeers.vouchesFor(...args)
       }
       network.join(station)
     },
-    setPeers: (wanted, beside) => known.set(wanted, beside),
+    setPeers: (peers, configuration) => knownPeers.set(peers, configuration),
     sendSnapshot,
     connections: () =>
-      known.ids().map((peer) => ({
+      knownPeers.ids().map((peer) => ({
         peer,
         isConnected: true,
         endpoint: undefined,
         refusal: undefined,
         bytesSent: 0,
         bytesReceived: 0,
-        messagesDropped: dropped
+        messagesDropped: droppedCount
       }))
   })
 })
 
-/** It has no addresses: members reach each other by their ids. */
+/** The addresses are empty, because members on a memory network reach each other by id. */
 const callerOf = (
   { bootCount, clusterId, groupId, incarnation, memberId, nodeName, openingId }: Opening["Service"],
   pin: Pin | undefined
@@ -102,21 +103,21 @@ const callerOf = (
   return { clusterId, groupId, node, pin }
 }
 
-/** Whom this node hears. Mutable: one per transport. */
+/** The peers whose messages this node accepts. Mutable: one per transport. */
 class KnownPeers {
   private readonly own: Caller
   private peers: ReadonlyMap<MemberId, Peer> = new Map()
   private nextMemberId = Number.POSITIVE_INFINITY
   private isPinned = false
-  /** Heard since the peers were set; they speak for others, as peers do. */
+  /** The newcomers accepted since the peers were last set. Like peers, they can vouch for other nodes. */
   private readonly newcomers = new Set<Pin>()
 
   constructor(own: Caller) {
     this.own = own
   }
 
-  set(wanted: ReadonlyArray<Peer>, { isPinned = false, nextMemberId }: Known): void {
-    this.peers = new Map(wanted.map((peer) => [peer.id, peer]))
+  set(peers: ReadonlyArray<Peer>, { isPinned = false, nextMemberId }: Known): void {
+    this.peers = new Map(peers.map((peer) => [peer.id, peer]))
     this.nextMemberId = nextMemberId
     this.isPinned = isPinned
     this.newcomers.clear()
@@ -147,8 +148,11 @@ class KnownPeers {
 
   private newcomerRefusal(shown: Pin | undefined, { isMember, signers }: Proof) {
     if (!this.isPinned) return undefined
-    const known = [...this.newcomers, ...[...this.peers.values()].flatMap(({ pin }) => pin ?? [])]
-    if (shown === undefined || !known.some((pin) => signers.has(pin))) return "notVouched"
+    const signerPins = [
+      ...this.newcomers,
+      ...[...this.peers.values()].flatMap(({ pin }) => pin ?? [])
+    ]
+    if (shown === undefined || !signerPins.some((pin) => signers.has(pin))) return "notVouched"
     const isConfirmed = this.newcomers.has(shown) || isMember([...this.peers.keys()])
     return isConfirmed ? undefined : "notConfirmed"
   }
@@ -165,40 +169,40 @@ class KnownPeers {
   }
 }
 
-/** What fails on one side is a broken connection to the other. */
-const carried = Effect.fnUntraced(function* <E>(
+/** Streams a snapshot to the receiver. A failure on one side is a broken connection to the other side. */
+const carrySnapshot = Effect.fnUntraced(function* <E>(
   message: InstallSnapshot,
   bytes: Stream.Stream<Uint8Array, E>,
-  there: Station
+  destination: Station
 ) {
   const broken = new SnapshotTransferFailure({ peer: message.from, reason: "broken" })
-  const failed = Deferred.makeUnsafe<never, E>()
-  const gone = Deferred.makeUnsafe<never, SnapshotTransferFailure>()
-  const sent = Stream.catchCause(bytes, (cause) =>
-    Stream.fromEffect(Effect.andThen(Deferred.failCause(failed, cause), Effect.fail(broken)))
+  const sourceFailure = Deferred.makeUnsafe<never, E>()
+  const disconnect = Deferred.makeUnsafe<never, SnapshotTransferFailure>()
+  const source = Stream.catchCause(bytes, (cause) =>
+    Stream.fromEffect(Effect.andThen(Deferred.failCause(sourceFailure, cause), Effect.fail(broken)))
   )
-  // Each piece for itself: a race of the whole stream (`Stream.interruptWhen`) may have no end.
-  const arriving = Stream.transformPull(sent, (pull) =>
-    Effect.succeed(Effect.raceFirst(pull, Deferred.await(gone)))
+  // Race each pull separately: a race against the whole stream (`Stream.interruptWhen`) may never end.
+  const incoming = Stream.transformPull(source, (pull) =>
+    Effect.succeed(Effect.raceFirst(pull, Deferred.await(disconnect)))
   )
-  const whyHere = (
+  const preferSourceFailure = (
     failure: SnapshotTransferFailure
   ): Effect.Effect<never, E | SnapshotTransferFailure> =>
-    Deferred.isDoneUnsafe(failed) ? Deferred.await(failed) : Effect.fail(failure)
-  yield* there
-    .takeIn(message, arriving)
+    Deferred.isDoneUnsafe(sourceFailure) ? Deferred.await(sourceFailure) : Effect.fail(failure)
+  yield* destination
+    .takeIn(message, incoming)
     .pipe(
-      Effect.catch(whyHere),
-      Effect.raceFirst(Deferred.await(failed)),
-      Effect.ensuring(Deferred.fail(gone, broken))
+      Effect.catch(preferSourceFailure),
+      Effect.raceFirst(Deferred.await(sourceFailure)),
+      Effect.ensuring(Deferred.fail(disconnect, broken))
     )
 })
 
-/** Installs in the receiver's own time: it is its transport that ends it, not the sender. */
-const takesIn =
+/** Installs in a fibre of the receiver's transport, so that the sender cannot interrupt the installation. */
+const makeTakeIn =
   (
     { snapshot }: Receiver,
-    fork: (installing: Effect.Effect<void, unknown>) => Fiber.Fiber<void, unknown>
+    fork: (install: Effect.Effect<void, unknown>) => Fiber.Fiber<void, unknown>
   ): Station["takeIn"] =>
   (message, bytes) =>
     Effect.gen(function* () {
@@ -206,13 +210,13 @@ const takesIn =
       if (snapshot === undefined) {
         return yield* new SnapshotTransferFailure({ peer, reason: "unreachable" })
       }
-      const installed = yield* Fiber.await(fork(snapshot(message, bytes)))
-      if (Exit.isSuccess(installed)) return
-      const reason = Exit.hasInterrupts(installed) ? "broken" : "receiverFailed"
+      const exit = yield* Fiber.await(fork(snapshot(message, bytes)))
+      if (Exit.isSuccess(exit)) return
+      const reason = Exit.hasInterrupts(exit) ? "broken" : "receiverFailed"
       return yield* new SnapshotTransferFailure({ peer, reason })
     })
 
-/** Requires the opening, which says which member this is. */
+/** Requires `Opening` for the node's identity. */
 export const layer = (options: {
   readonly network: MemoryNetwork
 }): Layer.Layer<Transport, never, NodeConfig | Opening> => Layer.effect(Transport, make(options))

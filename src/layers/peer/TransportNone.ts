@@ -1,11 +1,11 @@
-/** The transport of a node that talks to nobody. */
+/** Transports for a node that has no peer connections. */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { invariant } from "../../domain/Invariant.ts"
 import { Transport } from "../../services/peer/Transport.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 
-/** Of a group with one voter. */
+/** For a group with a single voter. */
 export const layer: Layer.Layer<Transport> = Layer.succeed(Transport, {
   send: (messages) => invariant(messages.length === 0, "a lone voter sends no messages"),
   attach: () => {},
@@ -14,7 +14,7 @@ export const layer: Layer.Layer<Transport> = Layer.succeed(Transport, {
   connections: () => []
 })
 
-const toNobody: Transport["Service"] = {
+const disconnected: Transport["Service"] = {
   send: () => {},
   attach: () => {},
   setPeers: () => {},
@@ -22,14 +22,14 @@ const toNobody: Transport["Service"] = {
   connections: () => []
 }
 
-/** Of a node that was removed from its cluster, which it says at each start. */
+/** For a node that was removed from its cluster. Reports `Removed` at every start. */
 export const removed: Layer.Layer<Transport, never, Telemetry> = Layer.effect(
   Transport,
   Effect.map(Telemetry, ({ report }) => {
     report({ _tag: "Removed" })
-    return toNobody
+    return disconnected
   })
 )
 
-/** Of a member whose peers are gone: it hears and reaches none of them. */
-export const cutOff: Layer.Layer<Transport> = Layer.succeed(Transport, toNobody)
+/** For a member whose peers are lost. It sends and receives nothing. */
+export const cutOff: Layer.Layer<Transport> = Layer.succeed(Transport, disconnected)

@@ -1,9 +1,9 @@
 /**
  * The transport over TCP: every member listens, and dials each of the others (SPEC §9, §16).
  *
- * One connection for each direction, so that neither waits for the other, and one for each snapshot.
- * What must never happen: a node heard that is not the member it says it is, a peer let in before its
- * opening is kept durably, a slow or dead peer, or a snapshot, that another one notices.
+ * Each direction has its own connection, so neither waits for the other, and so does each snapshot. A node is
+ * accepted only as the member it really is, and only once its opening is durable. A slow peer, a dead peer or
+ * a snapshot never delays the other peers.
  * Proof: `test/layers/peer/TransportSocket.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -33,11 +33,11 @@ import { PeerTable, type RunningSender } from "./Table.ts"
 import * as Transfer from "./Transfer.ts"
 
 export interface Options {
-  /** Where this node listens; port 0 takes any. */
+  /** The address to listen on. Port 0 picks a free port. */
   readonly listen: Endpoint.Endpoint
-  /** What they are told, if that is another address. */
+  /** The address announced to peers, if it differs from `listen`. */
   readonly reachedAt?: Endpoint.Endpoint | undefined
-  /** `HOST:PORT` at which this node serves clients, if it does; no peer is greeted before it is known. */
+  /** `HOST:PORT` at which this node serves clients, if it does. Greetings wait until it is known. */
   readonly clientEndpoint: Effect.Effect<string | undefined>
 }
 
@@ -54,11 +54,11 @@ const make = Effect.fnUntraced(function* (options: Options) {
   const address = yield* Listener.listen(options.listen, accept)
   identity.reachedAt(options.reachedAt ?? address)
   const sendSnapshot = yield* makeSendSnapshot(table, identity)
-  yield* reachesForRequests(table, identity)
+  yield* registerRequestDialler(table, identity)
 
   const send = (messages: ReadonlyArray<Message>) => {
     const byPeer = Map.groupBy(messages, ({ to }) => to)
-    for (const [to, ofPeer] of byPeer) table.senderOf(to)?.send(ofPeer)
+    for (const [to, batch] of byPeer) table.senderOf(to)?.send(batch)
   }
   const attach = (receiver: Receiver) => {
     invariant(table.receiver === undefined, "one receiver takes what arrives")
@@ -67,11 +67,11 @@ const make = Effect.fnUntraced(function* (options: Options) {
   const transport = Transport.of({
     send,
     attach,
-    setPeers: (peers, known) => {
+    setPeers: (peers, configuration) => {
       const incarnations = peers.flatMap(({ incarnation }) => incarnation ?? [])
-      openings.know({ incarnations: new Set(incarnations), ...known })
-      table.setPeers(peers.flatMap(identity.trust.pinned), known)
-      identity.trust.judgeAgain(known.nextMemberId)
+      openings.know({ incarnations: new Set(incarnations), ...configuration })
+      table.setPeers(peers.flatMap(identity.trust.pinned), configuration)
+      identity.trust.judgeAgain(configuration.nextMemberId)
     },
     sendSnapshot,
     connections: () => table.connections()
@@ -79,7 +79,7 @@ const make = Effect.fnUntraced(function* (options: Options) {
   return { address, transport }
 })
 
-/** A fibre that dials one peer for as long as it is one. */
+/** Returns a function that starts a fibre which keeps dialling one peer until it is stopped. */
 const makeStartSender = Effect.fnUntraced(function* (
   identity: PeerIdentity.PeerIdentity,
   table: () => PeerTable
@@ -107,9 +107,9 @@ const makeStartSender = Effect.fnUntraced(function* (
     const connection = () =>
       table()
         .connections()
-        .find((known) => known.peer === peer.id)
-    const watched = Effect.andThen(PeerMetrics.register(peer, connection, labels), sender.run)
-    const fibre = Effect.runForkWith(context)(Effect.scoped(watched))
+        .find((candidate) => candidate.peer === peer.id)
+    const run = Effect.andThen(PeerMetrics.register(peer, connection, labels), sender.run)
+    const fibre = Effect.runForkWith(context)(Effect.scoped(run))
     running.add(fibre)
     const stop = () => {
       running.delete(fibre)
@@ -119,14 +119,14 @@ const makeStartSender = Effect.fnUntraced(function* (
   }
 })
 
-/** Snapshots go beside the messages; what is wrong with one is Raft's to make good. */
+/** Sends each snapshot on its own connection. Raft retries a transfer that fails. */
 const makeSendSnapshot = Effect.fnUntraced(function* (
   table: PeerTable,
   identity: PeerIdentity.PeerIdentity
 ) {
   const { peerConnectTimeoutMillis, peerStallMillis, snapshotTransfersMax } = yield* NodeConfig
   const slots = new Transfer.TransferSlots(snapshotTransfersMax)
-  const connected = (peer: Peer) =>
+  const connect = (peer: Peer) =>
     Dial.greeted("transfer", peer, identity).pipe(
       Dial.inTime(peer.address, peerConnectTimeoutMillis),
       Effect.catch((failure) => {
@@ -141,13 +141,13 @@ const makeSendSnapshot = Effect.fnUntraced(function* (
         return yield* new SnapshotTransferFailure({ peer: message.to, reason: "notAPeer" })
       }
       yield* slots.take(peer.id)
-      const { socket } = yield* connected(peer)
+      const { socket } = yield* connect(peer)
       yield* Transfer.send(socket, message, bytes, { stallMillis: peerStallMillis })
     }).pipe(Effect.scoped)
 })
 
-/** Requests to a member with a pin have a way of their own. */
-const reachesForRequests = Effect.fnUntraced(function* (
+/** Lets `PeerRequests` open a separate connection to a member that has a pin. */
+const registerRequestDialler = Effect.fnUntraced(function* (
   table: PeerTable,
   identity: PeerIdentity.PeerIdentity
 ) {
@@ -156,18 +156,18 @@ const reachesForRequests = Effect.fnUntraced(function* (
   requests?.dialledBy((id) => {
     const peer = table.peerOf(id)
     if (peer?.pin === undefined) return undefined
-    const greeted = Dial.greeted("requests", peer, identity).pipe(
+    const greet = Dial.greeted("requests", peer, identity).pipe(
       Dial.inTime(peer.address, peerConnectTimeoutMillis)
     )
     return {
       at: peer.address,
-      connect: Effect.map(greeted, ({ socket }) => socket.release()),
+      connect: Effect.map(greet, ({ socket }) => socket.release()),
       keys: { own: identity.keysFor(peer)?.secureContext, expected: peer.pin }
     }
   })
 })
 
-/** Where this transport listens; for who has asked for any port. */
+/** Builds the transport and also returns its bound address, for callers that listen on port 0. */
 export const open = make
 
 export const layer = (

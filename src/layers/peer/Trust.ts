@@ -1,9 +1,10 @@
 /**
- * Judges peers that have no row in the log of this node yet (SPEC §9).
+ * Decides whether to trust peers that have no row in this node's log yet (SPEC §9).
  *
- * What must never happen: a newcomer accepted without a signature of a member that this node knows now, or
- * although a member says that it was removed; a signature for a node that only others know. Proof:
- * `test/layers/peer/Trust.test.ts`, `test/security/RemovedMember.test.ts`.
+ * A newcomer needs a pin that this node has stored, or a voucher from a member that this node currently
+ * knows. A voucher does not help if a member reports that the newcomer was removed. This node signs only for
+ * members that have a row in its own log. Proof: `test/layers/peer/Trust.test.ts`,
+ * `test/security/RemovedMember.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -23,20 +24,20 @@ type Vouchers = ReadonlyArray<Signature.Signature>
 
 export interface PeerTrust {
   /**
-   * The peer with the pin that this node received at its admission, if the row has none yet. A node that
-   * received pins, but none for this peer, does not talk to it: the peer was removed before the admission.
+   * Returns the peer, with the pin received at this node's admission if its row has none yet. Returns nothing
+   * if this node received pins but none for this peer: the peer was removed before the admission.
    */
   readonly pinned: (peer: Peer) => ReadonlyArray<Peer>
   readonly newcomerRefusal: Handshake.Local["newcomerRefusal"]
-  /** Are members still being asked, for the first time, whether this node is one of them? */
+  /** Whether the sender is a newcomer about which the members are still being asked. */
   readonly isAsking: (greeting: Handshake.Greeting, shown: Pin | undefined) => boolean
-  /** The rows have changed: a newcomer is disconnected if the members that signed for it are gone. */
+  /** Called when the rows change. Disconnects each newcomer whose signers are no longer members. */
   readonly judgeAgain: (nextMemberId: MemberId) => void
-  /** Signatures for this node, shown to members that may not know it. */
+  /** Returns the vouchers for this node, which it presents to members that may not know it. */
   readonly held: () => Vouchers
-  /** The signature of this node for a member that it knows by its row. */
+  /** Returns this node's voucher for the member, if the member has a row with the proven pin. */
   readonly given: (node: Handshake.Node, shown: Pin | undefined) => Vouchers
-  /** Keeps the signature of the other end for this node. A failure to keep it does no harm now. */
+  /** Stores the peer's voucher for this node. A failed write is ignored: the voucher is not needed now. */
   readonly keep: (greeting: Handshake.Greeting, shown: Pin | undefined) => Effect.Effect<void>
 }
 
@@ -55,51 +56,52 @@ export const make = Effect.fnUntraced(function* (
   const identity = Option.getOrUndefined(yield* Effect.serviceOption(NodeIdentity))
   const keys = Option.getOrUndefined(yield* Effect.serviceOption(PeerKeys))
   const newcomers = Option.getOrUndefined(yield* Effect.serviceOption(Newcomers))
-  const told = () => keys?.told() ?? new Map<Peer["id"], Pin>()
-  const isStrict = () => table().isPinned || told().size > 0
+  const storedPins = () => keys?.told() ?? new Map<Peer["id"], Pin>()
+  const isStrict = () => table().isPinned || storedPins().size > 0
 
-  /** Has one of these members signed for the node, or did this node receive its pin? */
+  /** Whether one of `signers` has vouched for the node, or this node has stored its pin. */
   const isSignedFor = (
-    known: ReadonlySet<Pin>,
+    signers: ReadonlySet<Pin>,
     { node: { incarnation, memberId }, vouchers = [] }: Handshake.Greeting,
     shown: Pin | undefined
   ): boolean => {
     if (shown === undefined) return false
-    if (told().get(memberId) === shown) return true
+    if (storedPins().get(memberId) === shown) return true
     const subject = { clusterId, memberId, incarnation, pin: shown }
     return vouchers.some(
-      (voucher) => known.has(Signature.pinOf(voucher)) && Voucher.isFor(voucher, subject)
+      (voucher) => signers.has(Signature.pinOf(voucher)) && Voucher.isFor(voucher, subject)
     )
   }
   /**
-   * Pins of members with rows, then of the newcomers that they signed for, and so on; and the newcomers for
-   * which no signature counts any more.
+   * Collects the trusted pins: those of members with rows, then those of the newcomers they vouch for, and so
+   * on. Also returns the newcomers that no trusted signer vouches for any more.
    */
-  const judged = () => {
+  const resolveTrust = () => {
     const isNewer = ([id]: readonly [Peer["id"], Pin]) => table().isAfterKnown(id)
-    const ofNewer = [...told()].filter(isNewer).map(([, pin]) => pin)
-    const known = new Set([...table().pins(), ...ofNewer])
-    let rest = table().newcomers()
+    const newerPins = [...storedPins()].filter(isNewer).map(([, pin]) => pin)
+    const signers = new Set([...table().pins(), ...newerPins])
+    let untrusted = table().newcomers()
     for (;;) {
-      const next = rest.filter(({ greeting, pin }) => isSignedFor(known, greeting, pin))
-      if (next.length === 0) return { known, rest }
-      for (const { pin } of next) if (pin !== undefined) known.add(pin)
-      rest = rest.filter((newcomer) => !next.includes(newcomer))
+      const next = untrusted.filter(({ greeting, pin }) => isSignedFor(signers, greeting, pin))
+      if (next.length === 0) return { signers, untrusted }
+      for (const { pin } of next) if (pin !== undefined) signers.add(pin)
+      untrusted = untrusted.filter((newcomer) => !next.includes(newcomer))
     }
   }
-  /** A signature says that the node was a member once; the members say whether it still is one. */
+  /** A voucher shows that the node was once a member. The other members confirm whether it still is. */
   const decide = (greeting: Handshake.Greeting, shown: Pin | undefined): Decision | "unvouched" => {
     if (!isStrict()) return "member"
-    if (shown === undefined || !isSignedFor(judged().known, greeting, shown)) return "unvouched"
+    if (shown === undefined || !isSignedFor(resolveTrust().signers, greeting, shown))
+      return "unvouched"
     const { incarnation, memberId: id, nodeName } = greeting.node
-    if (told().get(id) === shown) return "member"
+    if (storedPins().get(id) === shown) return "member"
     const members = table().pinnedMembers()
     return newcomers?.decide({ id, nodeName, incarnation, pin: shown }, members) ?? "unanswered"
   }
   return {
     pinned: (peer) => {
-      const pin = peer.pin ?? told().get(peer.id)
-      if (pin === undefined) return told().size > 0 ? [] : [peer]
+      const pin = peer.pin ?? storedPins().get(peer.id)
+      if (pin === undefined) return storedPins().size > 0 ? [] : [peer]
       return [{ ...peer, pin }]
     },
     newcomerRefusal: (greeting, shown) => refusals[decide(greeting, shown)],
@@ -111,7 +113,7 @@ export const make = Effect.fnUntraced(function* (
     judgeAgain: (nextMemberId) => {
       newcomers?.forgetBelow(nextMemberId)
       if (!isStrict()) return
-      for (const { greeting } of judged().rest) table().remove(greeting.node.memberId)
+      for (const { greeting } of resolveTrust().untrusted) table().remove(greeting.node.memberId)
     },
     held: () => keys?.vouchers() ?? [],
     given: ({ incarnation, memberId }, shown) => {

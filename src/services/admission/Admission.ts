@@ -1,9 +1,9 @@
 /**
- * How a new data directory comes to belong to a cluster (SPEC §3, §15): it founds one, alone or with
- * others, or one admits it.
+ * How a new data directory becomes part of a cluster (SPEC §3, §15). It founds a cluster, alone or with other
+ * nodes, or an existing cluster admits it.
  *
- * Asked by the opening, once in the life of a directory. What must never happen: two clusters out of one
- * bootstrap list; a node admitted under the number of another one.
+ * The opening calls this service once in the life of a directory. One bootstrap list never produces two
+ * clusters, and a node is never admitted under another node's member id.
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
@@ -15,21 +15,21 @@ import type { AdmissionRefused } from "../../domain/peer/Errors.ts"
 import type { PinTable } from "../../domain/peer/PinTable.ts"
 
 export interface Admitted extends AdmittedAs {
-  /** The first voters, in order, if it is this node that founds the cluster. */
+  /** The first voters, in order. Set only if this node founds the cluster. */
   readonly founding: ReadonlyArray<Member> | undefined
-  /** The newest level that all founders read; absent of a node that founds alone. */
+  /** The newest level that all founders can read. Absent if this node founds the cluster alone. */
   readonly level?: number | undefined
-  /** By which the members are known until the log of this node says it; none where nobody has any. */
+  /** The members' pins, used until this node's log provides them. Absent in a cluster without pins. */
   readonly pins?: PinTable | undefined
 }
 
-/** Waiting longer does not help. */
+/** These failures are final: retrying does not help. */
 export type AdmissionFailure = AdmissionRefused | ListenFailure
 
 export class Admission extends Context.Service<
   Admission,
   {
-    /** May wait for other nodes as long as it takes. */
+    /** May wait indefinitely for other nodes. */
     readonly admit: (node: WriterIdentity) => Effect.Effect<Admitted, AdmissionFailure>
   }
 >()("sealog/Admission") {}

@@ -1,8 +1,10 @@
 /**
- * Does a cluster that this node founds begin sealed (SPEC §2)? Then no write of it is ever in plaintext.
+ * Whether a cluster founded by this node begins sealed (SPEC §2). Such a cluster never stores a plaintext
+ * write.
  *
- * `sealog serve` with a KEK sets it. A program with a node in it sets `beginSealed`, because programs of
- * earlier releases rely on phase 0. Without a KEK it has no effect. Proof: `test/e2e/SealedFounding.test.ts`.
+ * `sealog serve` sets it when it has a KEK. A program that embeds a node opts in with `beginSealed`, because
+ * programs written for earlier releases rely on phase 0. Without a KEK it has no effect.
+ * Proof: `test/e2e/SealedFounding.test.ts`.
  */
 import * as Context from "effect/Context"
 

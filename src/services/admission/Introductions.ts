@@ -1,9 +1,8 @@
 /**
- * Whom this cluster takes in: what a member answers a node that introduces itself, and who has
- * (SPEC §3, §15).
+ * Answers nodes that introduce themselves to this member, and remembers the recent ones (SPEC §3, §15).
  *
- * What must never happen: `Admitted` for a node that is no member, or for another data directory under
- * a member's name; memory that grows with strangers. Proof: `test/layers/admission/Introductions.test.ts`.
+ * `Admitted` is never sent to a non-member, or to another data directory under a member's name. Memory use
+ * is bounded however many strangers call. Proof: `test/layers/admission/Introductions.test.ts`.
  */
 import * as Context from "effect/Context"
 import type { MemberId, NodeName } from "../../domain/Ids.ts"
@@ -11,9 +10,9 @@ import type { AdmissionAnswer } from "../../domain/peer/AdmissionAnswer.ts"
 import type { Introduction } from "../../domain/peer/Introduction.ts"
 import type { KnownMember } from "../../domain/peer/IntroductionBook.ts"
 
-/** What the answers are made of. */
+/** The cluster state from which answers are derived. */
 export interface ClusterView {
-  /** As applied. */
+  /** The members in the applied state. */
   readonly members: () => Iterable<KnownMember>
   readonly leader: () => MemberId | undefined
 }
@@ -21,15 +20,15 @@ export interface ClusterView {
 export class Introductions extends Context.Service<
   Introductions,
   {
-    /** `isLetIn` false: it comes over the network uninvited, and is answered only if it is a member. */
+    /** `isLetIn` is false for a remote node without an invitation. It is refused unless it is a member. */
     readonly answer: (introduction: Introduction, isLetIn?: boolean) => AdmissionAnswer
-    /** Of a node of this name that introduced itself to this member not long ago. */
+    /** Returns the newest introduction under this name, if it is recent. */
     readonly newest: (nodeName: NodeName) => Introduction | undefined
-    /** A member of this name was removed: whoever comes next under it introduces itself anew. */
+    /** Called when the member is removed. The next node with this name must introduce itself again. */
     readonly forget: (nodeName: NodeName) => void
-    /** Nodes that introduced themselves to this member not long ago and are no members. */
+    /** Returns the non-members that recently introduced themselves and are waiting for `member add`. */
     readonly waiting: () => ReadonlyArray<Introduction>
-    /** Called once; until then everybody waits. */
+    /** Called once. Until then, every node is answered `Waiting`. */
     readonly attach: (cluster: ClusterView) => void
   }
 >()("sealog/Introductions") {}

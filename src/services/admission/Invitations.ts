@@ -1,7 +1,7 @@
 /**
- * How nodes come in that nobody has to add (SPEC §15): this member invites them, and knows them by that.
+ * Issues and checks invitations, with which a node joins without `member add` (SPEC §15).
  *
- * What must never happen: an invitation that counts twice, or after a restart.
+ * An invitation admits at most one node, and is void once this member restarts.
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
@@ -11,7 +11,7 @@ import type { Introduction } from "../../domain/peer/Introduction.ts"
 import type { JoinKey } from "../../domain/peer/JoinSecret.ts"
 
 export interface Invited {
-  /** What the node is started with: `--join` and this. */
+  /** The value to pass to `--join` on the new node. */
   readonly join: string
   readonly validMillis: number
 }
@@ -19,24 +19,24 @@ export interface Invited {
 export interface Guest {
   readonly introduction: Introduction
   readonly invitedBy: Caller
-  /** It is a member: the invitation is used up. */
+  /** Reports that the node is a member now. This uses up the invitation. */
   readonly isIn: () => void
-  /** It is told why. */
+  /** Reports why the node was not added. The node receives the reason with its next answer. */
   readonly isNotIn: (why: string) => void
 }
 
 export class Invitations extends Context.Service<
   Invitations,
   {
-    /** One more, for one node. */
+    /** Issues an invitation for one node. */
     readonly invite: Effect.Effect<Invited, InvitationRefused>
-    /** Has who signs by this public key been invited? The invitation is for that node alone from then on. */
+    /** Whether this public key belongs to an invitation. The first claim binds it to that node. */
     readonly claims: (by: Buffer, introduction: Introduction) => boolean
-    /** It waits, and comes again while it does. Answers what was wrong when it was tried last. */
+    /** Queues the node to be added; called on each of its retries. Returns why the last attempt failed. */
     readonly letIn: (by: Buffer, introduction: Introduction) => string | undefined
-    /** The next one who is to be let in, whose invitation is open still. */
+    /** Waits for the next queued node whose invitation is still unused. */
     readonly next: Effect.Effect<Guest>
-    /** Of the secret by which this cluster was founded, if this node was started with it. */
+    /** The key of the cluster's founding secret, if this node was started with that secret. */
     readonly foundingKey: JoinKey | undefined
   }
 >()("sealog/Invitations") {}

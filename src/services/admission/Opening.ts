@@ -1,7 +1,7 @@
 /**
- * This acquisition of the data directory: who the node is, and which opening this is (SPEC §1, §3).
+ * The identity of this node, and of this opening of its data directory (SPEC §1, §3).
  *
- * Built after the boot count was made durable and before anything else is.
+ * This service is built once the boot count is durable, and before the rest of the node.
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
@@ -27,18 +27,18 @@ export class Opening extends Context.Service<
     readonly clusterId: ClusterId
     readonly groupId: GroupId
     readonly openingId: OpeningId
-    /** Openings of this directory, this one included. */
+    /** How often this directory has been opened, including this time. */
     readonly bootCount: number
     /**
-     * The epoch of this opening for a raft DEK: incremented once per opening and durable before it
-     * is returned (SPEC §6). The same number each time it is asked for the same key.
+     * Returns this opening's epoch for a raft DEK. The epoch is incremented once per opening, and is durable
+     * before it is returned (SPEC §6). Repeated calls for the same key return the same number.
      */
     readonly epochFor: (
       keyId: KeyId
     ) => Effect.Effect<LocalEpoch, LocalEpochExhausted | LogWriteFailure>
-    /** What `epochFor` has returned for this key in this opening. */
+    /** Returns the epoch that `epochFor` has already returned for this key in this opening, if any. */
     readonly currentEpoch: (keyId: KeyId) => LocalEpoch | undefined
-    /** The newest epoch that any opening has had for this key, 0 if none, and this one if it took it. */
+    /** Returns the key's newest epoch in any opening, or 0. `takenBy` is set if this opening took it. */
     readonly newestEpoch: (keyId: KeyId) => {
       readonly epoch: number
       readonly takenBy: OpeningId | undefined

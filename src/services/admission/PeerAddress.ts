@@ -1,8 +1,8 @@
 /**
- * Where this node is reached by its peers, and where it listens for them, which may be another address: of
- * all interfaces, or behind one that is mapped. `undefined` if it has none and can have none.
+ * The address at which peers reach this node, and the address on which it listens for them. The two differ if
+ * the node listens on all interfaces or behind a port mapping. Both are `undefined` for a node without peers.
  *
- * Known once the state is loaded: a member's address is in the state.
+ * A member's address is part of the replicated state, so it is known only once the state is loaded.
  */
 import * as Context from "effect/Context"
 import type { Endpoint } from "../../domain/Endpoint.ts"
@@ -12,7 +12,7 @@ export class PeerAddress extends Context.Service<
   {
     readonly address: Endpoint | undefined
     readonly listen: Endpoint | undefined
-    /** The state knows that this node is no member any more, so nobody will dial it. */
+    /** The state shows that this node was removed, so no peer will dial it. */
     readonly isRemoved?: boolean
   }
 >()("sealog/PeerAddress") {}

@@ -1,9 +1,8 @@
 /**
- * The newest opening that this node has seen of each incarnation of a peer, durably (SPEC §3).
+ * Durably stores the newest opening that this node has seen of each peer incarnation (SPEC §3).
  *
- * It is how a disk that was rolled back is found out: it comes with a smaller boot count, or with the
- * same one and another opening. Nodes that are no members, as far as this one knows, are bounded. What
- * must never happen: a peer let in before its opening is kept.
+ * This detects a rolled-back disk: it presents a lower boot count, or the same count with a different opening
+ * id. Only a bounded number of non-members is stored. A peer is never accepted before its opening is durable.
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
@@ -17,9 +16,9 @@ export class PeerOpenings extends Context.Service<
   PeerOpenings,
   {
     readonly seenOf: (incarnation: Incarnation) => SeenOpening | undefined
-    /** Whose openings are never forgotten. What others have left is forgotten by the next write. */
+    /** Sets the members, whose openings are never forgotten. The next write drops former members. */
     readonly know: (members: KnownMembers) => void
-    /** Returns when it is durable. Never replaces a newer one. */
+    /** Returns once the opening is durable. Never replaces a newer opening. */
     readonly remember: (heard: Heard) => Effect.Effect<void, LogWriteFailure | PeerOpeningsFull>
   }
 >()("sealog/PeerOpenings") {}

@@ -1,9 +1,8 @@
 /**
- * The way to another node with a question of what it can do (SPEC §14): a member, or one that waits to
- * become one.
+ * Asks another node what it can do (SPEC §14). The node is a member, or is waiting to become one.
  *
- * What must never happen: an answer to another question taken for the one to this. How long to wait is
- * for the caller to say. Proof: `test/contracts/MemberChallenge.ts`.
+ * The answer to a different challenge is never returned. The caller sets the time-out.
+ * Proof: `test/contracts/MemberChallenge.ts`.
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
@@ -15,7 +14,7 @@ import type { Candidate } from "../encryption/CapabilityGate.ts"
 export class MemberChallenge extends Context.Service<
   MemberChallenge,
   {
-    /** Fails with why there is no answer. What is answered is not judged here, nor who answers. */
+    /** Fails with the reason if no answer arrives. The caller checks the answer and the identity in it. */
     readonly ask: (
       node: Candidate,
       challenge: Challenge

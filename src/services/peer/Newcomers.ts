@@ -1,7 +1,7 @@
 /**
- * Members that joined while this node was away, and what the members that it knows say about them (SPEC §9).
+ * Decides about members that joined while this node was away, by asking the members it knows (SPEC §9).
  *
- * What must never happen: a removed member that is followed because other members once signed for its key.
+ * This node never follows a removed member just because other members once signed for its key.
  * Proof: `test/layers/peer/Newcomers.test.ts`, `test/security/RemovedMember.test.ts`.
  */
 import * as Context from "effect/Context"
@@ -10,16 +10,16 @@ import type { Incarnation, MemberId, NodeName, Pin } from "../../domain/Ids.ts"
 import type { NewcomerUnknown } from "../../domain/members/Errors.ts"
 import type { Standing } from "../../domain/members/Standing.ts"
 
-/** A node that greets as a member, whose row this node does not have, and whose key a known member signed. */
+/** A node that claims to be a member and has a voucher from a known member, but has no row on this node. */
 export interface Newcomer {
   readonly id: MemberId
-  /** As it calls itself: no member has signed the name. */
+  /** The name that the node claims. Vouchers do not cover it. */
   readonly nodeName: NodeName
   readonly incarnation: Incarnation
   readonly pin: Pin
 }
 
-/** `asking`: no inquiry has ended yet. `unanswered`: the last one ended without an answer. */
+/** `asking`: no inquiry has finished yet. `unanswered`: the last inquiry got no answer. */
 export type Decision = Exclude<Standing, "unknown"> | "asking" | "unanswered"
 
 /** Asks one member about a newcomer; `undefined` if the member does not answer. */
@@ -28,15 +28,15 @@ export type Ask = (member: MemberId, newcomer: Newcomer) => Effect.Effect<Standi
 export class Newcomers extends Context.Service<
   Newcomers,
   {
-    /** Synchronous: starts an inquiry among these members unless one runs or has decided. */
+    /** Returns the current decision at once. Starts an inquiry unless one is running or has decided. */
     readonly decide: (newcomer: Newcomer, members: ReadonlyArray<MemberId>) => Decision
-    /** Nodes that have greeted lately, and wait for a member that answers or for an operator. */
+    /** Returns the nodes that connected recently and are waiting for a member's answer or an operator. */
     readonly unanswered: () => ReadonlyArray<Newcomer>
-    /** The rows of this node decide about ids below this one. */
+    /** Forgets newcomers below this id. This node's own rows now decide about them. */
     readonly forgetBelow: (nextMemberId: MemberId) => void
-    /** Trusts the key of an unanswered newcomer, durably. `id`: needed if several have this name. */
+    /** Durably trusts the key of an unanswered newcomer. `id` is required if several have this name. */
     readonly accept: (nodeName: NodeName, id?: MemberId) => Effect.Effect<Newcomer, NewcomerUnknown>
-    /** Called once, by the part that has connections to members; no inquiry starts before. */
+    /** Called once, by the component that connects to members. No inquiry starts before that. */
     readonly askedBy: (ask: Ask) => void
   }
 >()("sealog/Newcomers") {}

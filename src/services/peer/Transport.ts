@@ -1,9 +1,9 @@
 /**
- * How Raft messages and snapshots leave this node and reach it (SPEC §9, §15, §16).
+ * Carries Raft messages and snapshots between this node and its peers (SPEC §9, §15, §16).
  *
- * Messages may be lost, repeated or overtaken, never changed, and never come from anybody but the
- * member they name. Sending never waits for a peer: what does not fit a peer's bounded queue is
- * dropped, which Raft makes good. A snapshot has a connection of its own, beside the messages.
+ * Messages may be lost, duplicated or reordered. They are never altered, and always come from the member that
+ * they name. Sending never waits for a peer: a message that does not fit the peer's bounded queue is dropped,
+ * and Raft recovers from the loss. Each snapshot has its own connection.
  * Proof: `test/contracts/Transport.ts`, `test/contracts/SnapshotTransfer.ts`.
  */
 import * as Context from "effect/Context"
@@ -14,26 +14,26 @@ import type { Incarnation, MemberId, NodeName, Pin } from "../../domain/Ids.ts"
 import type { PeerRefused, SnapshotTransferFailure } from "../../domain/peer/Errors.ts"
 import type { InstallSnapshot, Message } from "../../domain/raft/Message.ts"
 
-/** Another member, and where it is reached. */
+/** Another member and its peer address. */
 export interface Peer {
   readonly id: MemberId
   readonly nodeName: NodeName
-  /** `undefined` until it is known; then another one is refused. */
+  /** `undefined` until it is known. From then on, any other incarnation is refused. */
   readonly incarnation: Incarnation | undefined
   readonly address: Endpoint
-  /** Of the key that it must show; `undefined` where members have none. */
+  /** The pin of the key that the peer must prove; `undefined` in a cluster without pins. */
   readonly pin?: Pin | undefined
 }
 
-/** Who takes what arrives. Synchronous; called in no particular fibre. */
+/** Receives what arrives from peers. Its callbacks are synchronous and may be called from any fibre. */
 export interface Receiver {
   readonly message: (message: Message) => void
-  /** What was sent to this member last is probably lost. */
+  /** Reports that the latest messages to this member were probably lost. */
   readonly unreachable: (peer: MemberId) => void
   /**
-   * A snapshot arrives: its bytes, in pieces of any size. What is not taken yet stays with the sender.
-   * The sender is told that it is delivered when this succeeds, and that it is not when it fails or the
-   * bytes do. Interrupted when the transport closes. Without it no snapshot is taken in.
+   * Receives a snapshot as a stream of pieces of any size, with backpressure on the sender. The sender sees
+   * success only if this effect succeeds, and failure if the effect or the stream fails. The effect is
+   * interrupted when the transport closes. Without this callback, no snapshot is accepted.
    */
   readonly snapshot?: (
     message: InstallSnapshot,
@@ -41,25 +41,25 @@ export interface Receiver {
   ) => Effect.Effect<void, unknown>
 }
 
-/** What is known beside the peers. */
+/** What the configuration says apart from the list of peers. */
 export interface Known {
-  /** Ids from here on were not given when this node's configuration was made. */
+  /** The lowest id that was still unassigned in this node's configuration. */
   readonly nextMemberId: MemberId
-  /** Have members pins? Then who says to be newer must show that a member has signed for it. */
+  /** Whether members have pins. If so, a node that claims to be a newer member must present a voucher. */
   readonly isPinned?: boolean
 }
 
-/** What is known of the way to a peer. */
+/** The state of the connection to a peer. */
 export interface Connection {
   readonly peer: MemberId
   readonly isConnected: boolean
-  /** `HOST:PORT` at which it serves clients, as it said when it was last connected. */
+  /** `HOST:PORT` at which the peer serves clients, according to its last greeting. */
   readonly endpoint: string | undefined
-  /** Why the last attempt to reach it came to nothing, if one of the two refuses the other. */
+  /** Why the last attempt to connect failed, if either side refused the other. */
   readonly refusal: PeerRefused | undefined
-  /** Where the member itself says that it is now, while nobody answers as it where it was. */
+  /** The new address that the member reports. Set only while nothing answers at its old address. */
   readonly movedTo?: Endpoint | undefined
-  /** Since this transport was opened. */
+  /** The counters start at zero when the transport opens. */
   readonly bytesSent: number
   readonly bytesReceived: number
   readonly messagesDropped: number
@@ -68,19 +68,19 @@ export interface Connection {
 export class Transport extends Context.Service<
   Transport,
   {
-    /** Hands over a batch in order; what goes to one peer stays in order. Synchronous. */
+    /** Queues a batch synchronously. Messages for the same peer keep their order. */
     readonly send: (messages: ReadonlyArray<Message>) => void
     /** Called once, before anything can arrive. */
     readonly attach: (receiver: Receiver) => void
     /**
-     * Replaces whom this node talks to; connections with others are closed. A member of the same
-     * cluster whose id is `nextMemberId` or above is newer than what this node knows: it is heard, and
-     * answered, for as long as it keeps its connection.
+     * Replaces the set of peers, and closes the connections to all other nodes. The exception is a newcomer:
+     * a member of this cluster whose id is `nextMemberId` or higher. This node exchanges messages with a
+     * newcomer for as long as the newcomer keeps its connection open.
      */
     readonly setPeers: (peers: ReadonlyArray<Peer>, known: Known) => void
     /**
-     * Sends `InstallSnapshot` and the snapshot itself to the peer it names; takes pieces no faster than
-     * they get through. Succeeds when the peer has installed it. Interruption ends the transfer.
+     * Sends `InstallSnapshot` and the snapshot to the peer that the message names. Pulls pieces no faster
+     * than they can be sent. Succeeds once the peer has installed the snapshot. Interruption aborts it.
      */
     readonly sendSnapshot: <E>(
       message: InstallSnapshot,
