@@ -1,22 +1,22 @@
 /**
- * The requests of the KV state machine: the content of a client's request (SPEC §7).
+ * The requests of the KV state machine, and their encoding (SPEC §7).
  *
- * What a request may hold is bounded twice, by the same numbers: {@link refusalOf} tells a caller
- * before anything is sent or proposed, and {@link decode} refuses at apply, where a refusal halts the
- * node. So whoever takes a request from outside asks the first. Proof: `Command.test.ts`.
+ * The same limits are checked twice. {@link refusalOf} checks a request before it is sent or proposed.
+ * {@link decode} checks it again when it is applied, where a violation halts the node. So any code that
+ * accepts a request from outside must call {@link refusalOf}. Proof: `Command.test.ts`.
  *
  * Shapes: `tag(1)`, then by tag
  * - 1 put `keyLength(2) ‖ key ‖ value` · 2 delete `key` · 3 get `key`
  * - 6 put with a lease: `leaseId(16) ‖ keyLength(2) ‖ key ‖ value`
- * - 4 range: `0x00 ‖ fromLength(2) ‖ from ‖ untilLength(2) ‖ until`, an empty `until` being the end of
- *   all keys, or `0x01 ‖ prefixLength(2) ‖ prefix`; then `limit(4) ‖ continuation`, empty if there is none
- * - 5 txn: compares, then-operations, else-operations, each `count(1)` and as many; a compare is
- *   `keyLength(2) ‖ key`, then 1 `exists(1)`, 2 `operator(1) ‖ revision(8)` or 3 `operator(1) ‖ length(4)
- *   ‖ value`; an operation is `tag(1: 1 put, 2 delete, 3 get) ‖ keyLength(2) ‖ key`, and of a put
- *   `length(4) ‖ value`; 4 is a put with `leaseId(16)` before the key. Operators: 1 equal, 2 not equal, 3
- *   less, 4 greater
+ * - 4 range: `0x00 ‖ fromLength(2) ‖ from ‖ untilLength(2) ‖ until`, where an empty `until` means no upper
+ *   bound, or `0x01 ‖ prefixLength(2) ‖ prefix`; then `limit(4) ‖ continuation`, empty if there is none
+ * - 5 txn: compares, then-operations and else-operations, each as `count(1)` and that many items
+ *   - a compare: `keyLength(2) ‖ key`, then 1 `exists(1)`, 2 `operator(1) ‖ revision(8)` or 3 `operator(1) ‖
+ *     length(4) ‖ value`. Operators: 1 equal, 2 not equal, 3 less, 4 greater
+ *   - an operation: `tag(1: 1 put, 2 delete, 3 get) ‖ keyLength(2) ‖ key`, and for a put `length(4) ‖ value`.
+ *     Tag 4 is a put with `leaseId(16)` before the key
  *
- * A tag this release does not know is refused as `unknownTag`.
+ * A tag that this release does not know is refused as `unknownTag`.
  */
 import { ByteReader, type Decoded } from "../bytes/ByteReader.ts"
 import { ByteWriter } from "../bytes/ByteWriter.ts"
@@ -33,11 +33,11 @@ export interface Put {
   readonly key: Uint8Array
   /** At most 1 MiB. */
   readonly value: Uint8Array
-  /** With which the key goes. */
+  /** The key is deleted when this lease ends. */
   readonly lease?: LeaseId | undefined
 }
 
-/** Removes a key; no error if it is not there. */
+/** Removes a key. A missing key is not an error. */
 export interface Delete {
   readonly _tag: "Delete"
   readonly key: Uint8Array
@@ -53,19 +53,19 @@ export interface Get {
 export interface Range {
   readonly _tag: "Range"
   readonly span: Span.Span
-  /** Entries, 1..10,000. */
+  /** The maximum number of entries to return, 1..10,000. */
   readonly limit: number
-  /** The last key of the answer before, to go on after it. */
+  /** The last key of the previous page. The range continues after it. */
   readonly continuation: Uint8Array | undefined
 }
 
-/** One request; one revision if it changes anything. */
+/** One request. If it changes anything, it takes exactly one revision. */
 export type Command = Put | Delete | Get | Range | Txn.Txn
 
 const tags = { Put: 1, Delete: 2, Get: 3, Range: 4, Txn: 5, LeasedPut: 6 } as const
 const none = new Uint8Array(0)
 
-/** Within the limits: whoever takes a request from outside has asked {@link refusalOf}. */
+/** The command must be within the limits: check a request from outside with {@link refusalOf} first. */
 export function encode(command: Command): Buffer {
   const lease = command._tag === "Put" ? command.lease : undefined
   const writer = ByteWriter.allocate(bytesOf(command))
@@ -121,7 +121,7 @@ export function decode(content: Uint8Array): Decoded<Command> {
   }
 }
 
-/** Does it change nothing, whatever the store holds? Then it need not be proposed. */
+/** Whether the command can never change the store. Such a command need not be proposed. */
 export function isReadOnly(command: Command): boolean {
   switch (command._tag) {
     case "Put":
@@ -135,7 +135,7 @@ export function isReadOnly(command: Command): boolean {
   }
 }
 
-/** A lease that the command names: releases before `Level.watchable` cannot read such a command. */
+/** Returns a lease that the command names. Releases before `Level.watchable` cannot read such a command. */
 export function leaseOf(command: Command): LeaseId | undefined {
   if (command._tag === "Put") return command.lease
   if (command._tag !== "Txn") return undefined
@@ -145,7 +145,7 @@ export function leaseOf(command: Command): LeaseId | undefined {
   return undefined
 }
 
-/** What is beyond the limits, if anything. Bounds are those of {@link decode}. */
+/** Returns the first limit that the command violates, if any. {@link decode} enforces the same limits. */
 export function refusalOf(command: Command): Errors.Refusal | undefined {
   switch (command._tag) {
     case "Put":
@@ -160,7 +160,7 @@ export function refusalOf(command: Command): Errors.Refusal | undefined {
   }
 }
 
-/** The largest key and value fit in a request: `Limits` asserts it. */
+/** The request size needs no check: `Limits` asserts that the largest key and value fit in a request. */
 export const putRefusalOf = ({ key, value }: Omit<Put, "_tag">): Errors.PutRefusal | undefined =>
   Txn.keyRefusalOf(key) ?? Txn.valueRefusalOf(value)
 
@@ -185,7 +185,7 @@ export function txnRefusalOf(txn: Txn.Txn): Errors.TxnRefusal | undefined {
   return bytes > bytesMax ? new Errors.RequestTooLarge({ bytes, bytesMax }) : undefined
 }
 
-/** Bytes of the encoded request. */
+/** Returns the size of the encoded request. */
 function bytesOf(command: Command): number {
   switch (command._tag) {
     case "Put":
@@ -200,7 +200,7 @@ function bytesOf(command: Command): number {
   }
 }
 
-/** All that is left, `min..max` bytes of it. */
+/** Reads all remaining bytes, of which there must be `min..max`. */
 function readRest(reader: ByteReader, min: number, max: number): Buffer {
   if (reader.remaining < min) reader.refuse("truncated")
   if (reader.remaining > max) reader.refuse("outOfRange")

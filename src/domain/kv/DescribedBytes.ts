@@ -1,14 +1,13 @@
 /**
- * Keys and values as people write them in JSON: text, or any bytes in base64 beside it (SPEC §7).
+ * Keys and values in hand-written JSON: text in one field, or arbitrary bytes in a base64 field (SPEC §7).
  *
- * What must never happen here: text that UTF-8 cannot hold stored as something else, or a refusal that
- * repeats what was given, which may be a secret. Proof: `TxnDescription.test.ts`,
- * `KeyValueLines.test.ts`.
+ * Text that UTF-8 cannot encode is rejected, never altered. An error never repeats the input, which may be a
+ * secret. Proof: `TxnDescription.test.ts`, `KeyValueLines.test.ts`.
  */
 import * as Schema from "effect/Schema"
 import * as SchemaIssue from "effect/SchemaIssue"
 
-/** JSON can spell half a character, which no encoding of text can. */
+/** Rejects lone surrogates, which JSON can express but UTF-8 cannot. */
 export const Text = Schema.String.check(
   Schema.makeFilter(
     (text: string) => text.isWellFormed() || "Expected whole characters; give other bytes in base64"
@@ -17,18 +16,18 @@ export const Text = Schema.String.check(
 
 export const Base64 = Schema.Uint8ArrayFromBase64
 
-/** Each may be left out. */
+/** Each field is optional. The enclosing schema decides which combinations are valid. */
 export const keyFields = { key: Schema.optionalKey(Text), keyBase64: Schema.optionalKey(Base64) }
 export const valueFields = {
   value: Schema.optionalKey(Text),
   valueBase64: Schema.optionalKey(Base64)
 }
 
-/** Of the form that was given. */
+/** Returns `bytes` if they are present, and otherwise the UTF-8 encoding of `text`. */
 export const bytesOf = (text: string | undefined, bytes: Uint8Array | undefined): Uint8Array =>
   bytes ?? new TextEncoder().encode(text)
 
-/** The bytes as text if they are UTF-8, else `undefined`. */
+/** Returns the bytes as text, or `undefined` if they are not valid UTF-8. */
 export const textOf = (bytes: Uint8Array): string | undefined => {
   try {
     return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes)
@@ -39,7 +38,7 @@ export const textOf = (bytes: Uint8Array): string | undefined => {
 
 const issuesOf = SchemaIssue.makeFormatterStandardSchemaV1()
 
-/** Where the first thing is that is wrong, and what was expected there. */
+/** Returns the path of the first problem, and what was expected there. */
 export function problemOf(issue: SchemaIssue.Issue): {
   readonly path: string
   readonly reason: string | undefined

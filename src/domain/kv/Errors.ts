@@ -1,14 +1,14 @@
-/** Why the KV store refuses a request, or cannot answer it. */
+/** The errors of the KV store. */
 import * as Schema from "effect/Schema"
 
-/** A key has at least one byte. */
+/** A key must have at least one byte. */
 export class KeyEmpty extends Schema.TaggedError<KeyEmpty>()("KeyEmpty", {}) {
   override get message() {
     return "a key has at least one byte"
   }
 }
 
-/** Longer than `Limits.keyBytesMax`. */
+/** The key is longer than `Limits.keyBytesMax`. */
 export class KeyTooLarge extends Schema.TaggedError<KeyTooLarge>()("KeyTooLarge", {
   bytes: Schema.Int,
   bytesMax: Schema.Int
@@ -18,7 +18,7 @@ export class KeyTooLarge extends Schema.TaggedError<KeyTooLarge>()("KeyTooLarge"
   }
 }
 
-/** Longer than `Limits.valueBytesMax`. */
+/** The value is longer than `Limits.valueBytesMax`. */
 export class ValueTooLarge extends Schema.TaggedError<ValueTooLarge>()("ValueTooLarge", {
   bytes: Schema.Int,
   bytesMax: Schema.Int
@@ -28,7 +28,7 @@ export class ValueTooLarge extends Schema.TaggedError<ValueTooLarge>()("ValueToo
   }
 }
 
-/** Longer than `Limits.requestBytesMax`, encoded. */
+/** The encoded request is longer than `Limits.requestBytesMax`. */
 export class RequestTooLarge extends Schema.TaggedError<RequestTooLarge>()("RequestTooLarge", {
   bytes: Schema.Int,
   bytesMax: Schema.Int
@@ -38,7 +38,7 @@ export class RequestTooLarge extends Schema.TaggedError<RequestTooLarge>()("Requ
   }
 }
 
-/** Compares, then-operations and else-operations are counted apart. */
+/** The limit applies separately to compares, then-operations and else-operations. */
 export class TooManyOperations extends Schema.TaggedError<TooManyOperations>()(
   "TooManyOperations",
   { count: Schema.Int, countMax: Schema.Int }
@@ -48,14 +48,14 @@ export class TooManyOperations extends Schema.TaggedError<TooManyOperations>()(
   }
 }
 
-/** Two operations of one branch are on one key, so that their order would matter. */
+/** Two operations in one branch use the same key, so their order would matter. */
 export class KeyRepeated extends Schema.TaggedError<KeyRepeated>()("KeyRepeated", {}) {
   override get message() {
     return "a branch of a transaction names a key twice; one operation per key and branch"
   }
 }
 
-/** Not within 0..`Limits.revisionMax`. */
+/** The revision is not within 0..`Limits.revisionMax`. */
 export class RevisionOutOfRange extends Schema.TaggedError<RevisionOutOfRange>()(
   "RevisionOutOfRange",
   { revision: Schema.Number, revisionMax: Schema.Int }
@@ -65,7 +65,7 @@ export class RevisionOutOfRange extends Schema.TaggedError<RevisionOutOfRange>()
   }
 }
 
-/** Not within 1..`Limits.rangeEntriesMax`. */
+/** The limit is not within 1..`Limits.rangeEntriesMax`. */
 export class RangeLimitOutOfRange extends Schema.TaggedError<RangeLimitOutOfRange>()(
   "RangeLimitOutOfRange",
   { limit: Schema.Number, limitMax: Schema.Int }
@@ -76,8 +76,8 @@ export class RangeLimitOutOfRange extends Schema.TaggedError<RangeLimitOutOfRang
 }
 
 /**
- * The values that a transaction gets and compares pass `Limits.answerBytesMax`; nothing was changed.
- * Ranges stop before that instead.
+ * The values that a transaction gets and compares exceed `Limits.answerBytesMax`. Nothing was changed.
+ * A range never fails this way: it returns a shorter page instead.
  */
 export class TxnReadTooLarge extends Schema.TaggedError<TxnReadTooLarge>()("TxnReadTooLarge", {
   bytesMax: Schema.Int
@@ -87,7 +87,7 @@ export class TxnReadTooLarge extends Schema.TaggedError<TxnReadTooLarge>()("TxnR
   }
 }
 
-/** Why a request on one key is refused, before anything is sent or proposed. */
+/** The errors with which a request is rejected before it is sent or proposed. */
 export type KeyRefusal = KeyEmpty | KeyTooLarge
 export type PutRefusal = KeyRefusal | ValueTooLarge
 export type RangeRefusal = KeyRefusal | RangeLimitOutOfRange
@@ -99,7 +99,7 @@ export type TxnRefusal =
   | RequestTooLarge
 export type Refusal = PutRefusal | RangeRefusal | TxnRefusal
 
-const whatIsWrong = {
+const exportProblems = {
   empty: "is not there, nothing was given; give a file that `kv export` wrote",
   notAnExport:
     "is not the first line of an export; give a file that `kv export` wrote, or say --format jsonl for lines of your own",
@@ -116,19 +116,19 @@ const whatIsWrong = {
   afterEnd: "comes behind the end of the export; give one export at a time",
   endMissing: "is the last one, and not the end of an export; the file was cut off, export again"
 } as const
-const exportReasons = Object.keys(whatIsWrong) as ReadonlyArray<keyof typeof whatIsWrong>
+const exportReasons = Object.keys(exportProblems) as ReadonlyArray<keyof typeof exportProblems>
 
-/** These bytes are not a whole export of the key-value store. Lines are counted from 1. */
+/** The input is not a complete export of the key-value store. Line numbers start at 1. */
 export class ExportInvalid extends Schema.TaggedError<ExportInvalid>()("ExportInvalid", {
   line: Schema.Int,
   reason: Schema.Literals(exportReasons)
 }) {
   override get message() {
-    return `line ${this.line} ${whatIsWrong[this.reason]}`
+    return `line ${this.line} ${exportProblems[this.reason]}`
   }
 }
 
-/** A line of one's own data is not a key with its value. Lines are counted from 1. */
+/** A line of user-supplied JSON lines is not a valid key and value. Line numbers start at 1. */
 export class KeyValueLineInvalid extends Schema.TaggedError<KeyValueLineInvalid>()(
   "KeyValueLineInvalid",
   { line: Schema.Int, path: Schema.String, reason: Schema.String }
@@ -149,8 +149,8 @@ export class TxnDescriptionInvalid extends Schema.TaggedError<TxnDescriptionInva
 }
 
 /**
- * A stored value is not what its key, revision and header say (SPEC §5). Names no key: it may be a
- * secret. `notSealed` is a plaintext value of a time when all were sealed.
+ * A stored value does not match its key, revision or header (SPEC §5). The error omits the key, which may be
+ * a secret. `notSealed` means that the value is plaintext although its revision requires it to be sealed.
  */
 export class ValueCorrupted extends Schema.TaggedError<ValueCorrupted>()("ValueCorrupted", {
   groupId: Schema.Int,

@@ -1,14 +1,15 @@
 /**
- * An export of the key-value store as text: the way of data from one cluster to another, in plaintext
- * (SPEC §2).
+ * The plaintext export of the key-value store, which moves data from one cluster to another (SPEC §2).
  *
- * What must never happen here: an export that lost its end, or a line, taken for a whole one; a key
- * read twice. Memory is bounded by a line, whatever is fed. Proof: `ExportFormat.test.ts`.
+ * An export that has lost its end or any line is never accepted as complete, and no key is read twice. Memory
+ * use is bounded by one line, whatever the input. Proof: `ExportFormat.test.ts`.
  *
- * Shape, JSON lines: the header `{"format":"sealog-kv-export","version":1}`; an entry `{"key":…,
- * "value":…}` in base64 for each key, keys ascending by unsigned bytes; the end `{"end":true,"count":…,
- * "checksum":…,"firstRevision":…,"lastRevision":…}`. The checksum is the CRC-32 of all lines of entries
- * with a line feed each, 8 hex digits. The revisions are the lowest and the highest of all pages read.
+ * Shape, in JSON lines:
+ * - the header `{"format":"sealog-kv-export","version":1}`
+ * - one entry `{"key":…,"value":…}` per key, in base64, with keys ascending as unsigned bytes
+ * - the end `{"end":true,"count":…,"checksum":…,"firstRevision":…,"lastRevision":…}`. The checksum is the
+ *   CRC-32 of all entry lines, each with its line feed, as 8 hex digits. The revisions are the lowest and the
+ *   highest of all pages read.
  */
 import { crc32 } from "node:zlib"
 import * as Option from "effect/Option"
@@ -27,18 +28,18 @@ export interface ExportedEntry {
   readonly value: Uint8Array
 }
 
-/** What the end of an export says. */
+/** The contents of an export's last line. */
 export interface ExportSummary {
   readonly count: number
-  /** If they are equal, the export is of one moment. */
+  /** If both revisions are equal, the export is a consistent view of the store. */
   readonly firstRevision: Revision
   readonly lastRevision: Revision
 }
 
 const formatName = "sealog-kv-export"
-const versionKnown = 1
+const formatVersion = 1
 
-/** Bytes of a line: the largest key and value in base64, and their names. */
+/** Room for the largest key and value in base64, and their field names. */
 export const lineBytesMax = 2 * Limits.mebibyte
 
 /** Mutable: one per export. Each method returns whole lines. */
@@ -47,10 +48,10 @@ export class ExportWriter {
   private checksum = 0
 
   header(): string {
-    return line({ format: formatName, version: versionKnown })
+    return line({ format: formatName, version: formatVersion })
   }
 
-  /** In the order of their keys. */
+  /** The entries must be in key order. */
   entries(entries: ReadonlyArray<KeyedValue>): string {
     const text = entries.map(lineOf).join("")
     this.count += entries.length
@@ -64,12 +65,12 @@ export class ExportWriter {
 }
 
 /**
- * Mutable: reads one export, in pieces of any size, however it was saved again, and is not used after it
- * has failed. Lines of white space are passed over.
+ * Mutable: reads one export in pieces of any size, and must not be used after a failure. It accepts a file
+ * that was saved again with another encoding or other line ends, and skips blank lines.
  */
 export class ExportReader {
   private readonly lines = new SavedTextReader({ lineBytesMax })
-  /** Of the last line that was read. */
+  /** The number of the last line that was read. */
   private lineNumber = 0
   private hasHeader = false
   private summary: ExportSummary | undefined = undefined
@@ -77,30 +78,30 @@ export class ExportReader {
   private checksum = 0
   private lastKey: Uint8Array = new Uint8Array(0)
 
-  /** The entries whose lines end in this piece. */
+  /** Returns the entries whose lines end in this piece. */
   push(piece: Uint8Array): Result.Result<ReadonlyArray<ExportedEntry>, Refusal> {
     this.lines.feed(piece)
     return this.readLines()
   }
 
-  /** All has been fed. */
+  /** Call this after the last piece. Fails unless the export is complete. */
   end(): Result.Result<ExportSummary, Refusal> {
     this.lines.end()
     const rest = this.readLines()
-    if (this.lineNumber === 0) return this.refused("empty")
+    if (this.lineNumber === 0) return this.refuse("empty")
     if (Result.isFailure(rest)) {
-      // What is not read of the last line is missing, not wrong.
+      // A malformed last line without a line end means that the file was truncated.
       const isCutOff = rest.failure._tag === "ExportInvalid" && rest.failure.reason === "malformed"
-      return isCutOff ? this.refused("endMissing") : Result.fail(rest.failure)
+      return isCutOff ? this.refuse("endMissing") : Result.fail(rest.failure)
     }
-    return this.summary === undefined ? this.refused("endMissing") : Result.succeed(this.summary)
+    return this.summary === undefined ? this.refuse("endMissing") : Result.succeed(this.summary)
   }
 
   private readLines(): Result.Result<ReadonlyArray<ExportedEntry>, Refusal> {
     const entries: Array<ExportedEntry> = []
     for (;;) {
       const next = this.lines.next()
-      if (Result.isFailure(next)) return this.unreadable(next.failure)
+      if (Result.isFailure(next)) return this.refuseUnreadable(next.failure)
       if (next.success === undefined) return Result.succeed(entries)
       const { number, text } = next.success
       if (text.trim() === "") continue
@@ -111,26 +112,26 @@ export class ExportReader {
     }
   }
 
-  /** `undefined` for the header and the end. */
+  /** Returns `undefined` for the header and the end line. */
   private readLine(text: string): Result.Result<ExportedEntry | undefined, ExportInvalid> {
-    if (this.summary !== undefined) return this.refused("afterEnd")
-    const found = decodeLine(text)
+    if (this.summary !== undefined) return this.refuse("afterEnd")
+    const json = decodeLine(text)
     if (!this.hasHeader) {
-      const header = Option.flatMap(found, decodeHeader)
-      if (Option.isNone(header)) return this.refused("notAnExport")
-      if (header.value.version !== versionKnown) return this.refused("versionUnknown")
+      const header = Option.flatMap(json, decodeHeader)
+      if (Option.isNone(header)) return this.refuse("notAnExport")
+      if (header.value.version !== formatVersion) return this.refuse("versionUnknown")
       this.hasHeader = true
       return Result.succeed(undefined)
     }
-    const entry = Option.flatMap(Option.flatMap(found, decodeEntry), inBytes)
+    const entry = Option.flatMap(Option.flatMap(json, decodeEntry), decodeBase64)
     if (Option.isSome(entry)) return this.readEntry(entry.value)
-    const end = Option.flatMap(found, decodeEnd)
-    return Option.isSome(end) ? this.readEnd(end.value) : this.refused("malformed")
+    const end = Option.flatMap(json, decodeEnd)
+    return Option.isSome(end) ? this.readEnd(end.value) : this.refuse("malformed")
   }
 
   private readEntry(entry: ExportedEntry): Result.Result<ExportedEntry, ExportInvalid> {
-    if (Command.putRefusalOf(entry) !== undefined) return this.refused("beyondLimits")
-    if (Buffer.compare(entry.key, this.lastKey) <= 0) return this.refused("notAscending")
+    if (Command.putRefusalOf(entry) !== undefined) return this.refuse("beyondLimits")
+    if (Buffer.compare(entry.key, this.lastKey) <= 0) return this.refuse("notAscending")
     this.lastKey = entry.key
     this.count += 1
     this.checksum = crc32(lineOf(entry), this.checksum)
@@ -143,26 +144,26 @@ export class ExportReader {
     firstRevision,
     lastRevision
   }: typeof End.Type): Result.Result<undefined, ExportInvalid> {
-    if (count !== this.count) return this.refused("countDiffers")
-    if (checksum !== hex(this.checksum)) return this.refused("checksumDiffers")
+    if (count !== this.count) return this.refuse("countDiffers")
+    if (checksum !== hex(this.checksum)) return this.refuse("checksumDiffers")
     this.summary = { count, firstRevision, lastRevision }
     return Result.succeed(undefined)
   }
 
-  /** An export has ASCII only: bytes that are no text are damage, or something else. */
-  private unreadable(failure: TextUnreadable): Result.Result<never, Refusal> {
+  /** An export is pure ASCII, so invalid UTF-8 means a damaged export or a different kind of file. */
+  private refuseUnreadable(failure: TextUnreadable): Result.Result<never, Refusal> {
     this.lineNumber = failure.line
     switch (failure.reason) {
       case "lineTooLong":
-        return this.refused("lineTooLong")
+        return this.refuse("lineTooLong")
       case "notUtf8":
-        return this.refused(this.hasHeader ? "malformed" : "notAnExport")
+        return this.refuse(this.hasHeader ? "malformed" : "notAnExport")
       default:
         return Result.fail(failure)
     }
   }
 
-  private refused(reason: ExportInvalid["reason"]): Result.Result<never, ExportInvalid> {
+  private refuse(reason: ExportInvalid["reason"]): Result.Result<never, ExportInvalid> {
     return Result.fail(new ExportInvalid({ line: Math.max(1, this.lineNumber), reason }))
   }
 }
@@ -181,26 +182,26 @@ const End = Schema.Struct({
 
 const exactly = { onExcessProperty: "error" } as const
 const decodeLine = Schema.decodeUnknownOption(Schema.fromJsonString(Schema.Unknown))
-/** A later version may say more in its header, and is refused by its number. */
+/** Allows extra fields, so that the header of a later version is refused for its version number. */
 const decodeHeader = Schema.decodeUnknownOption(Header)
-/** Does an export begin with this? */
+/** Whether this parsed line is the header of an export. */
 export const isHeader: (line: unknown) => boolean = Schema.is(Header)
 const decodeEntry = Schema.decodeUnknownOption(Entry, exactly)
 const decodeEnd = Schema.decodeUnknownOption(End, exactly)
 
 const line = (content: unknown): string => `${JSON.stringify(content)}\n`
-/** The one spelling that the checksum is over, however a line was written again. */
+/** Returns the canonical line. The checksum covers this form, even if the file was reformatted. */
 const lineOf = ({ key, value }: ExportedEntry) => line({ key: base64(key), value: base64(value) })
 const hex = (checksum: number): string => checksum.toString(16).padStart(8, "0")
 
 const base64 = (bytes: Uint8Array): string =>
   Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString("base64")
 
-/** Only the one spelling that {@link base64} writes: `Buffer.from` alone skips what it cannot read. */
+/** Accepts only the form that {@link base64} writes, because `Buffer.from` skips invalid characters. */
 function bytesOf(text: string): Option.Option<Buffer> {
   const bytes = Buffer.from(text, "base64")
   return bytes.toString("base64") === text ? Option.some(bytes) : Option.none()
 }
 
-const inBytes = ({ key, value }: typeof Entry.Type): Option.Option<ExportedEntry> =>
+const decodeBase64 = ({ key, value }: typeof Entry.Type): Option.Option<ExportedEntry> =>
   Option.all({ key: bytesOf(key), value: bytesOf(value) })

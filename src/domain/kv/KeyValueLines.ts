@@ -1,10 +1,10 @@
 /**
- * Keys and values of one's own as JSON lines: one object a line, in any order (SPEC §2).
+ * Reads user-supplied keys and values as JSON lines: one object per line, in any order (SPEC §2).
  *
- * Shape: `{"key":text,"value":text}`; `keyBase64` and `valueBase64` take bytes. Both forms of one thing
- * may stand there if they are the same, as `kv range --json` prints them, with their revisions, which
- * say nothing here. Anything else is refused with its line, and without what was given: a name that is
- * not known would be a value lost. Memory is bounded by a line. Proof: `KeyValueLines.test.ts`.
+ * Shape: `{"key":text,"value":text}`; `keyBase64` and `valueBase64` hold arbitrary bytes. A line may have
+ * both forms if they agree, and may have revisions, which are ignored. So the output of `kv range --json` is
+ * valid input. Any other field is rejected, since ignoring it could lose a value. An error names the line but
+ * not its content. Memory use is bounded by one line. Proof: `KeyValueLines.test.ts`.
  */
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
@@ -16,13 +16,13 @@ import * as DescribedBytes from "./DescribedBytes.ts"
 import { KeyValueLineInvalid } from "./Errors.ts"
 import * as ExportFormat from "./ExportFormat.ts"
 
-/** The largest value, each of its bytes as `\u0000`, and once more in base64. */
+/** Room for the largest value with every byte escaped as `\u0000`, plus its base64 form. */
 export const lineBytesMax = 8 * Limits.mebibyte
 
 const isSame = (text: string | undefined, bytes: Uint8Array | undefined): boolean =>
   text === undefined || bytes === undefined || Buffer.from(text).equals(bytes)
 
-const Described = Schema.Struct({
+const LineSchema = Schema.Struct({
   ...DescribedBytes.keyFields,
   ...DescribedBytes.valueFields,
   revision: Schema.optionalKey(Schema.Unknown),
@@ -31,28 +31,28 @@ const Described = Schema.Struct({
   Schema.makeFilter(({ key, keyBase64, value, valueBase64 }) => {
     if (key === undefined && keyBase64 === undefined) return "Expected key or keyBase64"
     if (value === undefined && valueBase64 === undefined) return "Expected value or valueBase64"
-    const isOne = isSame(key, keyBase64) && isSame(value, valueBase64)
-    return isOne || "Expected the same bytes as text and in base64; give one of the two"
+    const formsAgree = isSame(key, keyBase64) && isSame(value, valueBase64)
+    return formsAgree || "Expected the same bytes as text and in base64; give one of the two"
   })
 )
 
 const decodeJson = Schema.decodeUnknownResult(Schema.fromJsonString(Schema.Unknown))
-const decode = Schema.decodeUnknownResult(Described, { onExcessProperty: "error" })
+const decode = Schema.decodeUnknownResult(LineSchema, { onExcessProperty: "error" })
 
 type Refusal = KeyValueLineInvalid | TextUnreadable
 type Entries = Result.Result<ReadonlyArray<ExportFormat.ExportedEntry>, Refusal>
 
-/** Mutable: reads one text, in pieces of any size, and is not used after it has failed. */
+/** Mutable: reads one input in pieces of any size, and must not be used after a failure. */
 export class KeyValueReader {
   private readonly lines = new SavedTextReader({ lineBytesMax })
 
-  /** The entries whose lines end in this piece. */
+  /** Returns the entries whose lines end in this piece. */
   push(piece: Uint8Array): Entries {
     this.lines.feed(piece)
     return this.readLines()
   }
 
-  /** All has been fed: the entry of the last line, if that had no end. */
+  /** Call this after the last piece. Returns the entry of a last line that has no line end. */
   end(): Entries {
     this.lines.end()
     return this.readLines()
@@ -76,26 +76,26 @@ function entryOf({
   number,
   text
 }: Line): Result.Result<ExportFormat.ExportedEntry, KeyValueLineInvalid> {
-  const refused = (path: string, reason: string) =>
+  const refuse = (path: string, reason: string) =>
     Result.fail(new KeyValueLineInvalid({ line: number, path, reason }))
   const content = decodeJson(text)
   if (text.trimStart().startsWith("[")) {
-    return refused("its beginning", "a list, and not a line for each item (`jq -c '.[]'`)")
+    return refuse("its beginning", "a list, and not a line for each item (`jq -c '.[]'`)")
   }
-  if (Result.isFailure(content)) return refused("its beginning", "not JSON")
+  if (Result.isFailure(content)) return refuse("its beginning", "not JSON")
   if (ExportFormat.isHeader(content.success)) {
-    return refused("its top level", "an export begins here, which is imported as one")
+    return refuse("its top level", "an export begins here, which is imported as one")
   }
-  const described = decode(content.success)
-  if (Result.isFailure(described)) {
-    const { path, reason } = DescribedBytes.problemOf(described.failure.issue)
-    return refused(path, reason ?? "not a key with its value")
+  const fields = decode(content.success)
+  if (Result.isFailure(fields)) {
+    const { path, reason } = DescribedBytes.problemOf(fields.failure.issue)
+    return refuse(path, reason ?? "not a key with its value")
   }
-  const { key, keyBase64, value, valueBase64 } = described.success
+  const { key, keyBase64, value, valueBase64 } = fields.success
   const entry = {
     key: DescribedBytes.bytesOf(key, keyBase64),
     value: DescribedBytes.bytesOf(value, valueBase64)
   }
   const refusal = Command.putRefusalOf(entry)
-  return refusal === undefined ? Result.succeed(entry) : refused("its size", refusal.message)
+  return refusal === undefined ? Result.succeed(entry) : refuse("its size", refusal.message)
 }

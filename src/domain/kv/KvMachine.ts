@@ -1,9 +1,9 @@
 /**
- * The key-value state machine: what a KV request means (SPEC §7).
+ * The key-value state machine, which executes KV requests (SPEC §7).
  *
- * Deterministic, synchronous, and ignorant of encryption: it sees plain values through a
- * {@link ValueStore}. What must never happen: a transaction whose compares or gets see its own writes,
- * or that is done in part. Proof: `KvMachine.test.ts`, against a map.
+ * It is deterministic, synchronous and unaware of encryption: a {@link ValueStore} gives it plaintext values.
+ * A transaction is atomic, and its compares and gets never see its own writes.
+ * Proof: `KvMachine.test.ts`, against a map.
  */
 import * as Outcome from "effect/Result"
 import type { LeaseId } from "../Ids.ts"
@@ -16,14 +16,14 @@ import { encode } from "./Result.ts"
 import * as Span from "./Span.ts"
 import type { Compare, Operation, Operator, Txn } from "./Txn.ts"
 
-/** Applies one request. Throws `Malformed`: another release wrote it, the node must stop. */
+/** Applies one request. Throws `Malformed` if this release cannot read it; the node must then stop. */
 export function apply(request: Uint8Array, store: ValueStore): Uint8Array {
   const command = Outcome.getOrThrow(Command.decode(request))
   switch (command._tag) {
     case "Put": {
       const { key, lease, value } = command
-      const refused = leaseRefusalOf([command], store)
-      return encode(refused ?? { _tag: "Written", revision: store.put(key, value, lease) })
+      const refusal = leaseRefusalOf([command], store)
+      return encode(refusal ?? { _tag: "Written", revision: store.put(key, value, lease) })
     }
     case "Delete": {
       const deleted = store.remove(command.key)
@@ -41,7 +41,7 @@ export function apply(request: Uint8Array, store: ValueStore): Uint8Array {
   }
 }
 
-/** Answers a request that only reads: another is a bug of the caller. Throws `Malformed`. */
+/** Answers a read-only request. Passing any other request is a bug. Throws `Malformed`. */
 export function read(query: Uint8Array, store: ValueReader): Uint8Array {
   const command = Outcome.getOrThrow(Command.decode(query))
   switch (command._tag) {
@@ -63,18 +63,18 @@ function answer(command: Command.Get | Command.Range, store: ValueReader): KvRes
 }
 
 function get(key: Uint8Array, store: Pick<ValueReader, "get">): KvResult.KeyResult {
-  const found = store.get(key)
-  return found === undefined ? { _tag: "NotFound" } : { _tag: "Found", found }
+  const stored = store.get(key)
+  return stored === undefined ? { _tag: "NotFound" } : { _tag: "Found", found: stored }
 }
 
-interface Changing {
-  /** Asked before anything is changed. */
+interface Mutations {
+  /** Checks the branch before anything is changed. */
   readonly refusalOf: (branch: ReadonlyArray<Operation>) => KvResult.LeaseRefused | undefined
-  /** Has it changed anything? */
+  /** Applies the operation, and returns whether it changed the store. */
   readonly change: (operation: Operation) => boolean
 }
 
-/** Of operations that put keys under leases; most have none. */
+/** Checks that each lease named by a put exists and has room for its keys. Most puts have no lease. */
 function leaseRefusalOf(
   operations: ReadonlyArray<Operation>,
   store: ValueStore
@@ -86,8 +86,9 @@ function leaseRefusalOf(
     if (others === undefined) keys.set(operation.lease, [operation.key])
     else others.push(operation.key)
   }
-  for (const [leaseId, put] of keys) {
-    const problem = store.leaseProblem === undefined ? "unknown" : store.leaseProblem(leaseId, put)
+  for (const [leaseId, leaseKeys] of keys) {
+    const problem =
+      store.leaseProblem === undefined ? "unknown" : store.leaseProblem(leaseId, leaseKeys)
     if (problem !== undefined) {
       return { _tag: problem === "full" ? "LeaseFull" : "LeaseUnknown", leaseId }
     }
@@ -96,32 +97,32 @@ function leaseRefusalOf(
 }
 
 /**
- * Everything is read before anything is changed, so that nothing depends on the order within a
- * branch, and a transaction that is refused for what it reads has changed nothing.
+ * Performs all reads before any write. So the order within a branch does not matter, and a transaction that
+ * reads too much is refused without having changed anything.
  */
 function transact(
   txn: Txn,
   store: ValueReader,
-  { change, refusalOf }: Changing
+  { change, refusalOf }: Mutations
 ): KvResult.KvResult {
   const reads = new TxnReads(store)
   const succeeded = txn.compares.every((compare) => !reads.isTooLarge && holds(compare, reads))
   const branch = succeeded ? txn.onSuccess : txn.onFailure
-  const read = readAll(branch, reads)
+  const getResults = readAll(branch, reads)
   if (reads.isTooLarge) return { _tag: "TxnReadTooLarge" }
-  const refused = refusalOf(branch)
-  if (refused !== undefined) return refused
-  const changed = branch.map(change)
+  const refusal = refusalOf(branch)
+  if (refusal !== undefined) return refusal
+  const hasChanged = branch.map(change)
   const { revision } = store
   const results = branch.map(({ _tag }, at): KvResult.KeyResult => {
     if (_tag === "Put") return { _tag: "Written", revision }
-    if (_tag === "Delete") return { _tag: "Deleted", revision, deleted: changed[at] === true }
-    return read[at] ?? { _tag: "NotFound" }
+    if (_tag === "Delete") return { _tag: "Deleted", revision, deleted: hasChanged[at] === true }
+    return getResults[at] ?? { _tag: "NotFound" }
   })
   return { _tag: "TxnDone", succeeded, revision, results }
 }
 
-/** Counts the values that a transaction opens: its answer, and the time it takes, are bounded. */
+/** Counts the bytes that a transaction reads, to bound the size of its answer and its running time. */
 class TxnReads implements Pick<ValueReader, "get" | "revisionsOf"> {
   private readonly store: ValueReader
   private bytes = 0
@@ -135,9 +136,9 @@ class TxnReads implements Pick<ValueReader, "get" | "revisionsOf"> {
   }
 
   get(key: Uint8Array): StoredValue | undefined {
-    const found = this.store.get(key)
-    if (found !== undefined) this.bytes += key.length + found.value.length
-    return found
+    const stored = this.store.get(key)
+    if (stored !== undefined) this.bytes += key.length + stored.value.length
+    return stored
   }
 
   revisionsOf(key: Uint8Array): KeyRevisions | undefined {
@@ -145,14 +146,14 @@ class TxnReads implements Pick<ValueReader, "get" | "revisionsOf"> {
   }
 }
 
-/** What the gets of a branch find, at their places; stops where it is too much. */
+/** Returns the result of each get at its position in the branch. Stops reading once the limit is passed. */
 const readAll = (
   branch: ReadonlyArray<Operation>,
   reads: TxnReads
 ): ReadonlyArray<KvResult.KeyResult | undefined> =>
   branch.map(({ _tag, key }) => (_tag === "Get" && !reads.isTooLarge ? get(key, reads) : undefined))
 
-/** Has it changed anything? */
+/** Applies the operation, and returns whether it changed the store. */
 function change(operation: Operation, store: ValueStore): boolean {
   switch (operation._tag) {
     case "Put":
@@ -165,7 +166,7 @@ function change(operation: Operation, store: ValueStore): boolean {
   }
 }
 
-/** A key that is not there has revision 0, and no value: that differs from every one. */
+/** A missing key has revision 0. It has no value, so `notEqual` is the only value compare that holds. */
 function holds(compare: Compare, reads: TxnReads): boolean {
   const { _tag, key } = compare
   switch (_tag) {
@@ -176,14 +177,14 @@ function holds(compare: Compare, reads: TxnReads): boolean {
       return isOrdered(revision - compare.revision, compare.operator)
     }
     case "Value": {
-      const found = reads.get(key)
-      if (found === undefined) return compare.operator === "notEqual"
-      return isOrdered(Buffer.compare(found.value, compare.value), compare.operator)
+      const stored = reads.get(key)
+      if (stored === undefined) return compare.operator === "notEqual"
+      return isOrdered(Buffer.compare(stored.value, compare.value), compare.operator)
     }
   }
 }
 
-/** `sign` is that of what is stored minus what is named. */
+/** `sign` is the sign of the stored operand minus the compare's operand. */
 function isOrdered(sign: number, operator: Operator): boolean {
   switch (operator) {
     case "equal":

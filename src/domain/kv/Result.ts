@@ -1,5 +1,5 @@
 /**
- * The results of KV requests as bytes: what a session records and replays (SPEC §7).
+ * Encodes the results of KV requests. A session records and replays these bytes (SPEC §7).
  *
  * Proof: `Result.test.ts`.
  *
@@ -9,7 +9,7 @@
  * - 5 entries of a range: `revision(8) ‖ isComplete(1) ‖ count(4)`, then `keyLength(2) ‖ key ‖
  *   revision(8) ‖ createRevision(8) ‖ length(4) ‖ value` each
  * - 6 txn: `succeeded(1) ‖ revision(8) ‖ count(1)`, then `length(4) ‖ result` each, of tags 1 to 4
- * - 7 a transaction that reads too much · 8 no such lease, 9 a lease without room: `leaseId(16)`
+ * - 7 a transaction that reads too much · 8 an unknown lease, 9 a full lease: `leaseId(16)`
  */
 import { ByteReader, type Decoded } from "../bytes/ByteReader.ts"
 import { ByteWriter } from "../bytes/ByteWriter.ts"
@@ -17,7 +17,7 @@ import type { LeaseId, Revision } from "../Ids.ts"
 import * as Limits from "../Limits.ts"
 import type { KeyedValue, StoredValue } from "../machine/ValueStore.ts"
 
-/** What an operation on one key answers, alone or in a transaction. */
+/** The result of an operation on one key, alone or in a transaction. */
 export type KeyResult =
   | { readonly _tag: "Written"; readonly revision: Revision }
   /** The revision is that of the store, unchanged if nothing was deleted. */
@@ -28,30 +28,30 @@ export type KeyResult =
 /** One page of a range. */
 export interface Entries {
   readonly _tag: "Entries"
-  /** Of the store when it was read: pages of one revision are of one moment. */
+  /** The store's revision at the time of the read. Pages with the same revision are mutually consistent. */
   readonly revision: Revision
-  /** False if there is more: go on with the last key as continuation. There is a last key then. */
+  /** False if more entries follow. The page is then not empty, and its last key is the continuation. */
   readonly isComplete: boolean
   readonly entries: ReadonlyArray<KeyedValue>
 }
 
-/** Did all compares hold; and the results of the branch that was done, in its order. */
+/** Whether all compares held, and the results of the executed branch, in order. */
 export interface TxnDone {
   readonly _tag: "TxnDone"
   readonly succeeded: boolean
-  /** Of the store after it. */
+  /** The store's revision after the transaction. */
   readonly revision: Revision
   readonly results: ReadonlyArray<KeyResult>
 }
 
-/** What a request answers. */
+/** The result of any request. */
 export type KvResult =
   | KeyResult
   | Entries
   | TxnDone
-  /** A transaction that gets and compares more than it may. It has changed nothing. */
+  /** The transaction's gets and compares read too much. Nothing was changed. */
   | { readonly _tag: "TxnReadTooLarge" }
-  /** A put, or a transaction, with a lease that cannot take its keys. It has changed nothing. */
+  /** A put or a transaction named a lease that is unknown or full. Nothing was changed. */
   | LeaseRefused
 
 export interface LeaseRefused {
@@ -70,10 +70,10 @@ const tags = {
   LeaseUnknown: 8,
   LeaseFull: 9
 } as const
-/** Bytes of an entry of a range beside its key and value. */
+/** The encoded size of a range entry, not counting its key and value. */
 const entryOverheadBytes = 22
 
-/** One allocation. */
+/** Encodes the result with a single allocation. */
 export function encode(result: KvResult): Buffer {
   const writer = ByteWriter.allocate(bytesOf(result))
   write(writer, result)
@@ -121,7 +121,7 @@ function bytesOf(result: KvResult): number {
         14
       )
     case "TxnDone":
-      return result.results.reduce((bytes, each) => bytes + 4 + bytesOf(each), 11)
+      return result.results.reduce((bytes, keyResult) => bytes + 4 + bytesOf(keyResult), 11)
   }
 }
 
@@ -154,17 +154,17 @@ function write(writer: ByteWriter, result: KvResult): void {
         .u8(result.succeeded ? 1 : 0)
         .u64(result.revision)
         .u8(result.results.length)
-      for (const each of result.results) write(writer.u32(bytesOf(each)), each)
+      for (const keyResult of result.results) write(writer.u32(bytesOf(keyResult)), keyResult)
   }
 }
 
-/** A result of exactly `size` bytes. */
+/** Reads a result that must be exactly `size` bytes long. */
 function readKeyResult(reader: ByteReader, size: number): KeyResult {
-  const expected = [0, 9, 10, 17, 1][reader.peekU8()]
+  const expectedSize = [0, 9, 10, 17, 1][reader.peekU8()]
   const tag = reader.u8()
-  if (expected === undefined || expected === 0) reader.refuse("unknownTag")
-  else if (size < expected) reader.refuse("truncated")
-  else if (size > expected && tag !== tags.Found) reader.refuse("trailingBytes")
+  if (expectedSize === undefined || expectedSize === 0) reader.refuse("unknownTag")
+  else if (size < expectedSize) reader.refuse("truncated")
+  else if (size > expectedSize && tag !== tags.Found) reader.refuse("trailingBytes")
   switch (tag) {
     case tags.Written:
       return { _tag: "Written", revision: readRevision(reader) }
@@ -189,7 +189,7 @@ function readEntries(reader: ByteReader): Entries {
   const isComplete = reader.within("u8", 0, 1) === 1
   const count = reader.count("u32", entryOverheadBytes + 1)
   const entries: Array<KeyedValue> = []
-  for (let read = 0; read < count && !reader.isRefused; read++) {
+  for (let at = 0; at < count && !reader.isRefused; at++) {
     const key = reader.block("u16", 1, Limits.keyBytesMax)
     const revisions = readRevisions(reader)
     entries.push({ key, ...revisions, value: reader.block("u32", 0, Limits.valueBytesMax) })
@@ -203,7 +203,7 @@ function readTxnDone(reader: ByteReader): TxnDone {
   const revision = readRevision(reader)
   const count = reader.count("u8", 5)
   const results: Array<KeyResult> = []
-  for (let read = 0; read < count && !reader.isRefused; read++) {
+  for (let at = 0; at < count && !reader.isRefused; at++) {
     results.push(readKeyResult(reader, reader.within("u32", 1, reader.remaining)))
   }
   return { _tag: "TxnDone", succeeded, revision, results }

@@ -1,18 +1,18 @@
 /**
- * Which keys a range is about, and where its next page begins (SPEC §7). Its shape stands in
- * `Command.ts`.
+ * The keys that a range covers, and where its next page begins (SPEC §7). `Command.ts` documents the
+ * encoding.
  *
- * A page ends with a key and the next one begins behind that key, so a continuation stays right
- * whatever is written or deleted in between. What must never happen: a key of the span on no page or
- * on two, a key of `until` or beyond. Proof: `KvMachine.test.ts`, against a map.
+ * Each page begins after the last key of the previous page, so a continuation stays valid across writes and
+ * deletes. Every key of the span appears on exactly one page, and no key at or beyond `until` appears.
+ * Proof: `KvMachine.test.ts`, against a map.
  */
 import type { ByteReader } from "../bytes/ByteReader.ts"
 import type { ByteWriter } from "../bytes/ByteWriter.ts"
 import * as Limits from "../Limits.ts"
 
-/** Ascending by unsigned bytes. Each bound has 0..1024 bytes. */
+/** Keys are ordered as unsigned bytes. Each bound has 0..1024 bytes. */
 export type Span =
-  /** Half-open; `undefined`, and no bytes, are the end of all keys. */
+  /** A half-open interval. An `until` that is `undefined` or empty means no upper bound. */
   | {
       readonly _tag: "Between"
       readonly from: Uint8Array
@@ -20,13 +20,13 @@ export type Span =
     }
   | { readonly _tag: "Prefix"; readonly prefix: Uint8Array }
 
-/** One key alone. */
+/** Returns the span that contains only this key. */
 export const only = (key: Uint8Array): Span => ({ _tag: "Between", from: key, until: behind(key) })
 
 /** All keys. */
 export const all: Span = { _tag: "Prefix", prefix: new Uint8Array(0) }
 
-/** The half-open interval that is left of a span behind the last key of the page before. */
+/** Returns the half-open interval that remains of the span after the last key of the previous page. */
 export function boundsOf(
   span: Span,
   continuation: Uint8Array | undefined
@@ -38,10 +38,10 @@ export function boundsOf(
   return { from: Buffer.compare(next, first) > 0 ? next : first, until }
 }
 
-/** The first of all keys behind this one. */
+/** Returns the smallest key that is greater than this key. */
 export const behind = (key: Uint8Array): Uint8Array => Buffer.concat([key, Buffer.of(0)])
 
-/** The first key behind all that begin so: the prefix with its last byte below 0xff raised by one. */
+/** Returns the smallest key after all keys with this prefix: increments the last byte that is below 0xff. */
 function endOfPrefix(prefix: Uint8Array): Uint8Array | undefined {
   let length = prefix.length
   while (length > 0 && prefix[length - 1] === 0xff) length -= 1
@@ -54,11 +54,11 @@ function endOfPrefix(prefix: Uint8Array): Uint8Array | undefined {
 const tags = { Between: 0, Prefix: 1 } as const
 const none = new Uint8Array(0)
 
-/** Bytes that {@link write} writes. */
+/** Returns the number of bytes that {@link write} writes. */
 export const bytesOf = (span: Span): number =>
   span._tag === "Prefix" ? 3 + span.prefix.length : 5 + span.from.length + (span.until?.length ?? 0)
 
-/** The bounds that have bytes, which are held to the limits of a key. */
+/** Returns the non-empty bounds, to which the key size limit applies. */
 export const boundsGiven = (span: Span): ReadonlyArray<Uint8Array> =>
   (span._tag === "Prefix" ? [span.prefix] : [span.from, span.until ?? none]).filter(
     ({ length }) => length > 0

@@ -1,10 +1,10 @@
 /**
- * A transaction of the KV state machine: compares, and what to do if all hold or if one does not
- * (SPEC §7). Its shape stands in `Command.ts`.
+ * A transaction of the KV state machine: a list of compares, one branch to run if all of them hold, and
+ * another to run otherwise (SPEC §7). `Command.ts` documents the encoding.
  *
- * A key occurs at most once in a branch, so the order of its operations cannot matter; branches are
- * counted apart. What must never happen here: a bound that {@link refusalOf} and {@link read} do not
- * share. Proof: `Command.test.ts`.
+ * A key occurs at most once in each branch, so the order of operations cannot matter. Limits apply to each
+ * branch separately. {@link refusalOf} and {@link read} must enforce the same limits.
+ * Proof: `Command.test.ts`.
  */
 import { asBuffer, type ByteReader } from "../bytes/ByteReader.ts"
 import type { ByteWriter } from "../bytes/ByteWriter.ts"
@@ -12,20 +12,20 @@ import type { LeaseId, Revision } from "../Ids.ts"
 import * as Limits from "../Limits.ts"
 import * as Errors from "./Errors.ts"
 
-/** How a compare relates what is stored to what it names. */
+/** The stored operand is on the left of the operator, and the compare's operand on the right. */
 export type Operator = "equal" | "notEqual" | "less" | "greater"
 
-/** A condition on one key. A key that is not there has revision 0 and equals no value. */
+/** A condition on one key. A missing key has revision 0 and equals no value. */
 export type Compare =
   | { readonly _tag: "Exists"; readonly key: Uint8Array; readonly exists: boolean }
-  /** With the revision of the last request that wrote the key. */
+  /** Compares the revision of the last request that wrote the key. */
   | {
       readonly _tag: "Revision"
       readonly key: Uint8Array
       readonly operator: Operator
       readonly revision: Revision
     }
-  /** As unsigned bytes, a prefix before what it begins. */
+  /** Compares values lexicographically, as unsigned bytes. */
   | {
       readonly _tag: "Value"
       readonly key: Uint8Array
@@ -33,13 +33,13 @@ export type Compare =
       readonly value: Uint8Array
     }
 
-/** What a branch may do; ranges are requests of their own. */
+/** An operation in a branch. A range cannot be part of a transaction. */
 export type Operation =
   | {
       readonly _tag: "Put"
       readonly key: Uint8Array
       readonly value: Uint8Array
-      /** With which the key goes. */
+      /** The key is deleted when this lease ends. */
       readonly lease?: LeaseId | undefined
     }
   | { readonly _tag: "Delete"; readonly key: Uint8Array }
@@ -48,7 +48,7 @@ export type Operation =
 /** Compares, then one of two branches, as one request with one revision. */
 export interface Txn {
   readonly _tag: "Txn"
-  /** All must hold; none holds trivially. At most 128, like each branch. */
+  /** All must hold; an empty list holds. This list and each branch have at most 128 items. */
   readonly compares: ReadonlyArray<Compare>
   readonly onSuccess: ReadonlyArray<Operation>
   readonly onFailure: ReadonlyArray<Operation>
@@ -66,15 +66,15 @@ const operators = ["equal", "notEqual", "less", "greater"] as const
 const compareTags = { Exists: 1, Revision: 2, Value: 3 } as const
 const operationTags = { Put: 1, Delete: 2, Get: 3, LeasedPut: 4 } as const
 
-/** A compare on existence, and a delete or get, of one byte of key. */
+/** The smallest encodings: an `Exists` compare, and a delete or get, each with a one-byte key. */
 const compareBytesMin = 5
 const operationBytesMin = 4
 
-/** Do both branches only read? */
+/** Whether both branches only read. */
 export const isReadOnly = ({ onFailure, onSuccess }: Txn): boolean =>
   [...onSuccess, ...onFailure].every(({ _tag }) => _tag === "Get")
 
-/** Bytes of the values that it may answer. */
+/** Returns an upper bound on the bytes of the values that the transaction can return. */
 export const answerBytesMax = ({ onFailure, onSuccess }: Txn): number => {
   const gets = (branch: ReadonlyArray<Operation>) =>
     branch.filter(({ _tag }) => _tag === "Get").length
@@ -82,7 +82,7 @@ export const answerBytesMax = ({ onFailure, onSuccess }: Txn): number => {
   return Math.min(values * Limits.valueBytesMax, Limits.answerBytesMax)
 }
 
-/** Bytes that {@link write} writes. */
+/** Returns the number of bytes that {@link write} writes. */
 export function bytesOf({ compares, onFailure, onSuccess }: Txn): number {
   let bytes = 3
   for (const compare of compares) bytes += compareBytesOf(compare)
@@ -91,7 +91,7 @@ export function bytesOf({ compares, onFailure, onSuccess }: Txn): number {
   return bytes
 }
 
-/** Writes the transaction, the tag of the request excluded. */
+/** Writes the transaction without the request's tag. */
 export function write(writer: ByteWriter, { compares, onFailure, onSuccess }: Txn): void {
   writer.u8(compares.length)
   for (const compare of compares) writeCompare(writer, compare)
@@ -113,7 +113,7 @@ export function read(reader: ByteReader): Txn {
   return { _tag: "Txn", compares, onSuccess, onFailure }
 }
 
-/** What is beyond the limits, if anything. */
+/** Returns the first limit that the transaction violates, if any. */
 export function refusalOf({ compares, onFailure, onSuccess }: Txn): PartRefusal | undefined {
   const countMax = Limits.transactionOperationsMax
   for (const { length: count } of [compares, onSuccess, onFailure]) {
@@ -133,21 +133,21 @@ function partRefusalOf(part: Compare | Operation): PartRefusal | undefined {
   return part._tag === "Revision" ? revisionRefusalOf(part.revision) : undefined
 }
 
-/** A type does not keep an embedder from naming another number. */
+/** Checked at run time, because an embedding program can pass any number despite the type. */
 function revisionRefusalOf(revision: number): Errors.RevisionOutOfRange | undefined {
   const { revisionMax } = Limits
   const isRevision = Number.isInteger(revision) && revision >= 0 && revision <= revisionMax
   return isRevision ? undefined : new Errors.RevisionOutOfRange({ revision, revisionMax })
 }
 
-/** What is wrong with a key, if anything. */
+/** Returns an error if the key is empty or too long. */
 export function keyRefusalOf(key: Uint8Array): Errors.KeyEmpty | Errors.KeyTooLarge | undefined {
   if (key.length === 0) return new Errors.KeyEmpty({})
   const bytesMax = Limits.keyBytesMax
   return key.length > bytesMax ? new Errors.KeyTooLarge({ bytes: key.length, bytesMax }) : undefined
 }
 
-/** What is wrong with a value, if anything. */
+/** Returns an error if the value is too long. */
 export const valueRefusalOf = (value: Uint8Array): Errors.ValueTooLarge | undefined =>
   value.length > Limits.valueBytesMax
     ? new Errors.ValueTooLarge({ bytes: value.length, bytesMax: Limits.valueBytesMax })
@@ -203,7 +203,7 @@ const operationBytesOf = (operation: Operation): number =>
   operation.key.length +
   (operation._tag === "Put" ? 4 + operation.value.length + leaseBytesOf(operation) : 0)
 
-/** What a put takes for its lease. */
+/** Returns the bytes that the lease adds to an encoded put. */
 export const leaseBytesOf = ({ lease }: { readonly lease?: LeaseId | undefined }): number =>
   lease === undefined ? 0 : 16
 
@@ -218,7 +218,7 @@ function writeOperation(writer: ByteWriter, operation: Operation): void {
 function readBranch(reader: ByteReader): ReadonlyArray<Operation> {
   const operations: Array<Operation> = []
   const count = readCount(reader, operationBytesMin)
-  for (let read = 0; read < count && !reader.isRefused; read++) {
+  for (let at = 0; at < count && !reader.isRefused; at++) {
     operations.push(readOperation(reader))
   }
   if (hasRepeatedKey(operations)) reader.refuse("repeated")

@@ -1,14 +1,15 @@
 /**
- * A transaction as people and scripts write it: one JSON object, which `kv txn` reads (SPEC §7).
+ * The JSON form of a transaction, which people and scripts write and `kv txn` reads (SPEC §7).
  *
- * Nothing is guessed: an unknown name, two of what there is one of, or a missing part is refused with
- * its path, and without the keys and values that were given. Proof: `TxnDescription.test.ts`.
+ * Parsing is strict: unknown, conflicting and missing fields are rejected. An error names the path, but never
+ * the keys and values in the input. Proof: `TxnDescription.test.ts`.
  *
- * Shape: `{"compare":[…],"then":[…],"else":[…]}`, each list may be left out. A compare is a key and one
- * of `"exists":true|false`, `"revision":{OPERATOR:number}`, `"value":{OPERATOR:text}` and
- * `"valueBase64":{OPERATOR:base64}`; OPERATOR is `equal`, `notEqual`, `less` or `greater`. An operation
- * is one of `{"put":{key, value}}`, `{"delete":{key}}` and `{"get":{key}}`. A key is `"key":text` or
- * `"keyBase64":base64`, a value `"value":text` or `"valueBase64":base64`.
+ * Shape: `{"compare":[…],"then":[…],"else":[…]}`; each list is optional.
+ * - A compare is a key and one of `"exists":true|false`, `"revision":{OPERATOR:number}`,
+ *   `"value":{OPERATOR:text}` and `"valueBase64":{OPERATOR:base64}`.
+ * - OPERATOR is `equal`, `notEqual`, `less` or `greater`.
+ * - An operation is one of `{"put":{key, value}}`, `{"delete":{key}}` and `{"get":{key}}`.
+ * - A key is `"key":text` or `"keyBase64":base64`. A value is `"value":text` or `"valueBase64":base64`.
  */
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
@@ -18,11 +19,11 @@ import * as DescribedBytes from "./DescribedBytes.ts"
 import { TxnDescriptionInvalid } from "./Errors.ts"
 import type { Compare, Operation, Operator, Txn } from "./Txn.ts"
 
-/** One of these properties, and one only. */
+/** Requires exactly one of these properties. */
 const oneOf = <Name extends string>(...names: ReadonlyArray<Name>) =>
   Schema.makeFilter(
-    (given: { readonly [name in Name]?: unknown }) =>
-      names.filter((name) => given[name] !== undefined).length === 1 ||
+    (fields: { readonly [name in Name]?: unknown }) =>
+      names.filter((name) => fields[name] !== undefined).length === 1 ||
       `Expected exactly one of ${names.join(", ")}`
   )
 
@@ -59,7 +60,7 @@ const DescribedOperation = Schema.Struct({
 
 export const Description = Schema.Struct({
   compare: Schema.optionalKey(Schema.Array(DescribedCompare)),
-  // biome-ignore lint/suspicious/noThenProperty: the word of the format; nothing awaits this object
+  // biome-ignore lint/suspicious/noThenProperty: the format names this field; nothing awaits this object
   then: Schema.optionalKey(Schema.Array(DescribedOperation)),
   else: Schema.optionalKey(Schema.Array(DescribedOperation))
 })
@@ -67,16 +68,16 @@ export const Description = Schema.Struct({
 const decodeJson = Schema.decodeUnknownResult(Schema.fromJsonString(Schema.Unknown))
 const decode = Schema.decodeUnknownResult(Description, { onExcessProperty: "error" })
 
-/** Its limits are checked where every transaction's are. */
+/** Checks only the shape. The limits are checked later, as for any other transaction. */
 export function parse(json: string): Result.Result<Txn, TxnDescriptionInvalid> {
   const content = decodeJson(json)
   if (Result.isFailure(content)) {
     const reason = json.trim() === "" ? "nothing was given" : "not JSON"
     return Result.fail(new TxnDescriptionInvalid({ path: "its beginning", reason }))
   }
-  const described = decode(content.success)
-  if (Result.isFailure(described)) return Result.fail(invalid(described.failure.issue))
-  return Result.succeed(txnOf(described.success))
+  const description = decode(content.success)
+  if (Result.isFailure(description)) return Result.fail(errorOf(description.failure.issue))
+  return Result.succeed(txnOf(description.success))
 }
 
 export const txnOf = ({
@@ -95,7 +96,7 @@ type Outcome<Found> =
   | { readonly _tag: "Deleted"; readonly deleted: boolean }
   | { readonly _tag: "Found"; readonly found: Found }
 
-/** What an operation came to, under its name; `describe`: a stored value. */
+/** Returns the JSON form of an operation's result, keyed by the operation. `describe` formats a value. */
 export const resultOf = <Found, Described extends object>(
   result: Outcome<Found>,
   describe: (found: Found) => Described
@@ -112,14 +113,14 @@ export const resultOf = <Found, Described extends object>(
   }
 }
 
-function invalid(issue: SchemaIssue.Issue): TxnDescriptionInvalid {
+function errorOf(issue: SchemaIssue.Issue): TxnDescriptionInvalid {
   const { path, reason = "not a transaction" } = DescribedBytes.problemOf(issue)
   return new TxnDescriptionInvalid({ path, reason })
 }
 
-function compareOf(described: typeof DescribedCompare.Type): Compare {
-  const key = bytesOf(described.key, described.keyBase64)
-  const { exists, revision, value, valueBase64 } = described
+function compareOf(description: typeof DescribedCompare.Type): Compare {
+  const key = bytesOf(description.key, description.keyBase64)
+  const { exists, revision, value, valueBase64 } = description
   if (exists !== undefined) return { _tag: "Exists", key, exists }
   if (revision !== undefined) {
     const [operator, operand] = relationOf(revision)
@@ -130,16 +131,16 @@ function compareOf(described: typeof DescribedCompare.Type): Compare {
   return { _tag: "Value", key, operator, value: bytes }
 }
 
-/** There is exactly one. */
+/** The schema guarantees that the relation has exactly one operator. */
 const relationOf = <A>(relation: { readonly [operator in Operator]?: A }) =>
   Object.entries(relation)[0] as [Operator, A]
 
-function operationOf(described: typeof DescribedOperation.Type): Operation {
-  const { delete: deletion, get, put } = described
+function operationOf(description: typeof DescribedOperation.Type): Operation {
+  const { delete: deletion, get, put } = description
   const { key, keyBase64 } = put ?? deletion ?? get ?? {}
-  const on = bytesOf(key, keyBase64)
+  const keyBytes = bytesOf(key, keyBase64)
   if (put !== undefined) {
-    return { _tag: "Put", key: on, value: bytesOf(put.value, put.valueBase64) }
+    return { _tag: "Put", key: keyBytes, value: bytesOf(put.value, put.valueBase64) }
   }
-  return { _tag: deletion === undefined ? "Get" : "Delete", key: on }
+  return { _tag: deletion === undefined ? "Get" : "Delete", key: keyBytes }
 }

@@ -1,34 +1,34 @@
 /**
- * The value header: what stands before every value in the state store (SPEC §8).
+ * The header that precedes every value in the state store (SPEC §8).
  *
- * It alone says whether the bytes behind it are sealed; they are never looked at to find out.
+ * Only the header says whether the value is sealed. The value's bytes are never inspected to find out.
  * Proof: `Value.test.ts`.
  *
- * Shape: `flags(1) ‖ revision(8) ‖ createRevision(8)`, `leaseId(16)` if there is one, `bytes`. Flags: 1
- * sealed, 4 has a lease; any other is refused as `unknownFlag`.
+ * Shape: `flags(1) ‖ revision(8) ‖ createRevision(8)`, then `leaseId(16)` if the key has a lease, then
+ * `bytes`. Flags: 1 sealed, 4 has a lease. Any other flag is refused as `unknownFlag`.
  */
 import { ByteReader, type Decoded } from "../bytes/ByteReader.ts"
 import { ByteWriter } from "../bytes/ByteWriter.ts"
 import type { LeaseId, Revision } from "../Ids.ts"
 import * as Limits from "../Limits.ts"
 
-/** A stored value, taken apart. */
+/** A decoded stored value. */
 export interface Value {
   readonly isSealed: boolean
-  /** Of the last request that wrote it. */
+  /** The revision of the last request that wrote the key. */
   readonly revision: Revision
-  /** Of the request that created the key; at most `revision`. */
+  /** The revision of the request that created the key; at most `revision`. */
   readonly createRevision: Revision
-  /** With which the key goes. */
+  /** The key is deleted when this lease ends. */
   readonly lease?: LeaseId | undefined
   /** The value itself, or its storage envelope. */
   readonly bytes: Uint8Array
 }
 
-/** Bytes before the value or its envelope, without a lease. */
+/** The size of a header without a lease. */
 export const headerBytes = 17
 const leaseBytes = 16
-/** With a lease: what has to be read of a value that may have one. */
+/** The size of a header with a lease. Reading this many bytes is enough to decode any header. */
 export const headerBytesMax: number = headerBytes + leaseBytes
 
 export const headerBytesOf = ({ lease }: Pick<Value, "lease">): number =>
@@ -42,8 +42,8 @@ export const encode = (value: Value): Buffer =>
     .done()
 
 /**
- * A value whose `bytesCount` bytes the caller writes from {@link headerBytesOf} on (for sealing in
- * place: one allocation for the whole value). Until then they are undefined memory.
+ * Allocates a stored value and writes its header, so that the caller can seal in place without a second
+ * allocation. The `bytesCount` bytes from {@link headerBytesOf} on are uninitialised; the caller fills them.
  */
 export function allocate(header: Omit<Value, "bytes">, bytesCount: number): Buffer {
   const size = headerBytesOf(header)
@@ -56,11 +56,11 @@ export function allocate(header: Omit<Value, "bytes">, bytesCount: number): Buff
 export function decode(stored: Uint8Array): Decoded<Value> {
   const reader = new ByteReader("stored value", stored)
   if ((reader.peekU8() & ~(flags.sealed | flags.leased)) !== 0) reader.refuse("unknownFlag")
-  const found = reader.u8()
+  const flagBits = reader.u8()
   const revision = reader.within("u64", 1, Limits.revisionMax) as Revision
   const createRevision = reader.within("u64", 1, revision) as Revision
-  const isSealed = (found & flags.sealed) !== 0
-  if ((found & flags.leased) === 0) {
+  const isSealed = (flagBits & flags.sealed) !== 0
+  if ((flagBits & flags.leased) === 0) {
     return reader.end({ isSealed, revision, createRevision, bytes: reader.rest() })
   }
   const lease = reader.hex128() as LeaseId

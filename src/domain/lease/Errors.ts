@@ -1,9 +1,9 @@
-/** Why a lease is not granted, or a key not put under it. */
+/** The errors of leases and locks. */
 import * as Schema from "effect/Schema"
 import { LeaseId } from "../Ids.ts"
 import * as Limits from "../Limits.ts"
 
-/** It has ended, or never was. Nothing was changed. */
+/** The lease has ended, or never existed. Nothing was changed. */
 export class LeaseUnknown extends Schema.TaggedError<LeaseUnknown>()("LeaseUnknown", {
   leaseId: LeaseId
 }) {
@@ -12,7 +12,7 @@ export class LeaseUnknown extends Schema.TaggedError<LeaseUnknown>()("LeaseUnkno
   }
 }
 
-/** Nothing was changed. */
+/** The lease would exceed its key limit. Nothing was changed. */
 export class LeaseFull extends Schema.TaggedError<LeaseFull>()("LeaseFull", {
   leaseId: LeaseId,
   keysMax: Schema.Int
@@ -22,7 +22,7 @@ export class LeaseFull extends Schema.TaggedError<LeaseFull>()("LeaseFull", {
   }
 }
 
-/** As the state machine has said it. */
+/** Converts the state machine's refusal into an error. */
 export const refusalOf = ({
   _tag,
   leaseId
@@ -36,7 +36,7 @@ export const refusalOf = ({
 
 export class TooManyLeases extends Schema.TaggedError<TooManyLeases>()("TooManyLeases", {
   leasesMax: Schema.Int,
-  /** Is it the limit of this client? */
+  /** True if the per-client limit was reached, and not the cluster's limit. */
   isOwn: Schema.optionalKey(Schema.Boolean)
 }) {
   override get message() {
@@ -47,7 +47,7 @@ export class TooManyLeases extends Schema.TaggedError<TooManyLeases>()("TooManyL
   }
 }
 
-/** Not within the limits. */
+/** The TTL is not within the limits. */
 export class LeaseTimeOutOfRange extends Schema.TaggedError<LeaseTimeOutOfRange>()(
   "LeaseTimeOutOfRange",
   { ttlMillis: Schema.Number, millisMin: Schema.Int, millisMax: Schema.Int }
@@ -57,14 +57,14 @@ export class LeaseTimeOutOfRange extends Schema.TaggedError<LeaseTimeOutOfRange>
   }
 }
 
-/** Somebody else may have it by now. */
+/** The lock is lost, and another process may hold it by now. */
 export class LockLost extends Schema.TaggedError<LockLost>()("LockLost", { name: Schema.String }) {
   override get message() {
     return `${this.name} is lost: its lease has ended or the cluster was out of reach for too long, and another process may hold it; stop the work under this lock and take the lock again`
   }
 }
 
-/** Whoever has asked stands in line, for as long as his lease is kept alive. */
+/** Another client holds the lock. The caller stays in line for as long as it keeps its lease alive. */
 export class LockHeld extends Schema.TaggedError<LockHeld>()("LockHeld", { name: Schema.String }) {
   override get message() {
     return `somebody else has ${this.name}; ask again with the same lease, which keeps it and your place in the line`

@@ -4,9 +4,10 @@
  *
  * Proof: `Payload.test.ts`.
  *
- * Shape, of a payload: `0x0b ‖ 0x01 ‖ leaseId(16) ‖ ttlMillis(8)` grants one; `0x0b ‖ 0x02 ‖ count(4)`, then
- * `leaseId(16)` each, ends them; from level 11 on `0x0b ‖ 0x03 ‖ count(4)`, then `leaseId(16) ‖
- * remainingMillis(8)` each, records their times.
+ * Shapes of the payload:
+ * - grant: `0x0b ‖ 0x01 ‖ leaseId(16) ‖ ttlMillis(8)`
+ * - end: `0x0b ‖ 0x02 ‖ count(4)`, then `leaseId(16)` each
+ * - record times, from level 11 on: `0x0b ‖ 0x03 ‖ count(4)`, then `leaseId(16) ‖ remainingMillis(8)` each
  */
 import * as Result from "effect/Result"
 import { ByteReader } from "../bytes/ByteReader.ts"
@@ -18,12 +19,12 @@ import * as Limits from "../Limits.ts"
 
 export interface GrantLease {
   readonly _tag: "GrantLease"
-  /** Drawn by whoever asks: granted once, however often it is proposed. */
+  /** The requester generates the id, so the lease is granted once however often it is proposed. */
   readonly leaseId: LeaseId
   readonly ttlMillis: number
 }
 
-/** Those that are gone already are no error. */
+/** Leases that have already ended are ignored. */
 export interface EndLeases {
   readonly _tag: "EndLeases"
   readonly leaseIds: ReadonlyArray<LeaseId>
@@ -31,11 +32,11 @@ export interface EndLeases {
 
 export interface LeaseTime {
   readonly leaseId: LeaseId
-  /** 0: its full time, from whenever somebody comes to lead. */
+  /** 0 means that a new leader gives the lease its full TTL. */
   readonly remainingMillis: number
 }
 
-/** What a new leader gives these leases. Those that are gone already are no error. */
+/** Records how much time a new leader gives these leases. Leases that have already ended are ignored. */
 export interface RecordLeaseTimes {
   readonly _tag: "RecordLeaseTimes"
   readonly leases: ReadonlyArray<LeaseTime>

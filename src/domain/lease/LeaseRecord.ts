@@ -5,8 +5,8 @@
  *
  * Shapes, before the checksum:
  * - key `0x00`: `version 0x01 ‖ count(4)`
- * - key `0x01 ‖ leaseId(16)`: `version 0x01 ‖ ttlMillis(8) ‖ keyCount(4)`; from level 11 on, of a lease whose
- * time   is recorded, `version 0x02 ‖ ttlMillis(8) ‖ keyCount(4) ‖ remainingMillis(8)`
+ * - key `0x01 ‖ leaseId(16)`: `version 0x01 ‖ ttlMillis(8) ‖ keyCount(4)`. From level 11 on, a lease with a
+ *   recorded time is `version 0x02 ‖ ttlMillis(8) ‖ keyCount(4) ‖ remainingMillis(8)`
  * - key `0x02 ‖ leaseId(16) ‖ key`: `0x01`, without a checksum
  */
 import type * as Result from "effect/Result"
@@ -18,10 +18,10 @@ import type { GroupId, LeaseId } from "../Ids.ts"
 import type { Row } from "../state/StateTransaction.ts"
 
 export interface Lease {
-  /** How long it lives after it was kept alive. */
+  /** How long the lease lives after each renewal. */
   readonly ttlMillis: number
   readonly keyCount: number
-  /** What a new leader gives it; without it the full time. */
+  /** The time that a new leader gives the lease. If absent, the lease gets its full TTL. */
   readonly remainingMillis?: number | undefined
 }
 
@@ -33,7 +33,7 @@ const prefixes = { count: 0x00, lease: 0x01, key: 0x02 } as const
 const idBytes = 16
 
 export const countKey: Uint8Array = Buffer.from([prefixes.count])
-/** Where the leases begin in the table, and where their keys do. */
+/** The lower bounds, in the table, of the lease rows and of the attachment rows. */
 export const leasesFrom: Uint8Array = Buffer.from([prefixes.lease])
 export const keysFrom: Uint8Array = Buffer.from([prefixes.key])
 
@@ -43,7 +43,7 @@ export const leaseKey = (leaseId: LeaseId): Buffer =>
     .hex128(leaseId)
     .done()
 
-/** Without a key: what stands before all keys of the lease. */
+/** Without `key`, returns the lower bound of all attachments of the lease. */
 export const attachmentKey = (leaseId: LeaseId, key: Uint8Array = new Uint8Array(0)): Buffer =>
   ByteWriter.allocate(1 + idBytes + key.length)
     .u8(prefixes.key)
@@ -53,7 +53,7 @@ export const attachmentKey = (leaseId: LeaseId, key: Uint8Array = new Uint8Array
 
 export const attached: Uint8Array = Buffer.of(0x01)
 
-/** The key of the store that an attachment names: a view. */
+/** Returns the store key that an attachment row names, as a view of the row's key. */
 export const keyIn = ({ key }: Pick<Row, "key">): Uint8Array => key.subarray(1 + idBytes)
 
 export const leaseIdIn = ({ key }: Pick<Row, "key">): LeaseId =>

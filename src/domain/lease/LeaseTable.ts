@@ -1,8 +1,8 @@
 /**
- * Leases: the part of the replicated state by which keys go with whoever has put them (SPEC §23).
+ * Leases: the replicated state that ties the lifetime of keys to the client that put them (SPEC §23).
  *
- * No time is here: how long a lease lives is the leader's to measure ({@link LeaseTimes}). What must never
- * happen: a key that stays when its lease has gone, or goes although it has another lease, or none, by then.
+ * This module reads no clock; the leader measures lifetimes ({@link LeaseTimes}). When a lease ends, exactly
+ * its current keys are deleted. A key that has since moved to another lease, or to none, stays.
  * Proof: `LeaseTable.test.ts`, against a map.
  */
 import * as Result from "effect/Result"
@@ -20,10 +20,10 @@ export interface KnownLease extends LeaseRecord.Lease {
   readonly leaseId: LeaseId
 }
 
-/** What became of granting one. */
+/** The outcome of granting a lease. */
 export type GrantOutcome =
   | { readonly _tag: "Granted" }
-  /** It was there: who asks for it repeats himself. */
+  /** The lease already exists, so the request is a retry. */
   | { readonly _tag: "AlreadyGranted" }
   | { readonly _tag: "Refused"; readonly refusal: TooManyLeases }
 
@@ -42,27 +42,27 @@ export function grant(
   return { _tag: "Granted" }
 }
 
-/** The leases that belong to this client. Throws `RecordCorrupted`. */
+/** Returns the leases that belong to this client. Throws `RecordCorrupted`. */
 export function ownedBy(
   reader: StateReader,
   groupId: GroupId,
   pin: Pin
 ): ReadonlyArray<KnownLease> {
   const owner = Owner.of(pin)
-  const owned: Array<KnownLease> = []
+  const leases: Array<KnownLease> = []
   let after = Owner.before(owner) as LeaseId
   for (;;) {
     const page = list(reader, groupId, { after, limit: 256 })
     for (const lease of page) {
-      if (Owner.ownerIn(lease.leaseId) !== owner) return owned
-      owned.push(lease)
+      if (Owner.ownerIn(lease.leaseId) !== owner) return leases
+      leases.push(lease)
       after = lease.leaseId
     }
-    if (page.length === 0) return owned
+    if (page.length === 0) return leases
   }
 }
 
-/** Gives the leases of this client so much time at most. Throws `RecordCorrupted`. */
+/** Caps the TTL of this client's leases at `ttlMillis`. Throws `RecordCorrupted`. */
 export function shorten(
   transaction: StateTransaction,
   groupId: GroupId,
@@ -85,7 +85,7 @@ export function recordTimes(
   }
 }
 
-/** Forgets the lease, and returns the keys that go with it; `undefined` if there is none. */
+/** Removes the lease and returns its keys for the caller to delete, or `undefined` if it does not exist. */
 export function end(
   transaction: StateTransaction,
   groupId: GroupId,
@@ -99,7 +99,7 @@ export function end(
   return attachments.map((key) => LeaseRecord.keyIn({ key }))
 }
 
-/** The key is put under this lease, which there is. */
+/** Attaches the key to the lease, which must exist. */
 export function attach(
   transaction: StateTransaction,
   groupId: GroupId,
@@ -114,7 +114,7 @@ export function attach(
 export const has = (reader: StateReader, { key, leaseId }: Attachment): boolean =>
   reader.get("leases", LeaseRecord.attachmentKey(leaseId, key)) !== undefined
 
-/** The key is gone, or has another lease. One that has ended knows it no more. */
+/** Detaches a key that was deleted or has left the lease. Does nothing if the lease has ended. */
 export function detach(
   transaction: StateTransaction,
   groupId: GroupId,
@@ -143,7 +143,7 @@ export function find(
   return { leaseId, ...orThrow(LeaseRecord.decodeLease(groupId, { key, value })) }
 }
 
-/** The leases in order of their ids, behind `after`. Throws `RecordCorrupted`. */
+/** Lists leases in id order, starting after `after`. Throws `RecordCorrupted`. */
 export function list(
   reader: StateReader,
   groupId: GroupId,
@@ -156,7 +156,7 @@ export function list(
   }))
 }
 
-/** As the table has them. */
+/** Returns the table keys of the lease's attachment rows. */
 function attachmentsOf(reader: StateReader, leaseId: LeaseId): ReadonlyArray<Uint8Array> {
   const keys: Array<Uint8Array> = []
   let from: Uint8Array = LeaseRecord.attachmentKey(leaseId)
@@ -172,7 +172,7 @@ function attachmentsOf(reader: StateReader, leaseId: LeaseId): ReadonlyArray<Uin
   }
 }
 
-/** A time that is no shorter than the full one has one spelling: none. */
+/** Omits a remaining time that is 0 or at least the TTL, so that a full TTL has only one encoding. */
 const put = (
   transaction: StateTransaction,
   groupId: GroupId,

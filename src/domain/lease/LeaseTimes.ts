@@ -1,82 +1,82 @@
 /**
- * How long each lease has left, as its leader measures it (SPEC §23).
+ * The remaining time of each lease, as the leader measures it (SPEC §23).
  *
- * Only time in which this node was awake counts: after a pause those who keep leases alive have not been
- * heard yet. A new leader gives each its full time again, or what the last leader has recorded. What must
- * never happen: a lease that ends before the time is over that its holder was told. Proof:
- * `LeaseTimes.test.ts`.
+ * Only time during which this node was running counts, because holders cannot renew while it is paused. A new
+ * leader gives each lease its full TTL again, or the time that the previous leader recorded. A lease never
+ * ends before the time that was promised to its holder. Proof: `LeaseTimes.test.ts`.
  */
 import * as Owner from "../grants/Owner.ts"
 import type { LeaseId } from "../Ids.ts"
 import type { LeaseTime } from "./LeaseCommand.ts"
 import type { KnownLease } from "./LeaseTable.ts"
 
-interface Running {
+interface Timer {
   readonly ttlMillis: number
   readonly untilMillis: number
-  /** Since when its holder is silent, as far as this node knows. */
+  /** When the holder last renewed the lease, or when this node first saw the lease. */
   readonly silentFromMillis: number
-  /** When it is time to record what it has left. */
+  /** When the remaining time is next due to be recorded. */
   readonly recordAtMillis: number
-  /** May the next leader give it less than its full time? */
+  /** Whether the next leader may give the lease less than its full TTL. */
   readonly isRecorded: boolean
 }
 
 /**
- * After so much silence a time is recorded. A holder that is well is heard in half of its time, so for its
- * lease nothing is written. A new leader does not know who is well, and the next one may come soon.
+ * The remaining time is recorded after this much silence. A healthy holder renews within half its TTL, so
+ * nothing is written for its lease. A new leader records sooner: it does not know which holders are healthy,
+ * and the leader may soon change again.
  */
 const silenceMillis = {
   known: (ttlMillis: number) => Math.min(ttlMillis / 2, gapMillisMax),
   unknown: (ttlMillis: number) => Math.min(ttlMillis / 4, 2_000)
 }
-/** Between two records of one lease: each lets the silence double, up to this. */
+/** The longest gap between two records of one lease. The gap doubles with each record, up to this limit. */
 const gapMillisMax = 300_000
 const restsPerLease = 16
 
-/** Mutable: one per node; bounded by the leases that there may be. */
+/** Mutable: one per node. Its size is bounded by the lease limit. */
 export class LeaseTimes {
   private readonly stepMillisMax: number
-  private readonly running = new Map<LeaseId, Running>()
-  /** Leases of each owner, by the first digits of their ids. */
+  private readonly timers = new Map<LeaseId, Timer>()
+  /** The number of leases of each owner, keyed by the owner's prefix of the lease ids. */
   private readonly counts = new Map<string, number>()
   private awakeMillis = 0
-  /** What remains of a planned rest, which is not a pause. */
+  /** The remainder of a planned rest. Unlike a pause, a rest counts as elapsed time. */
   private restMillis = 0
-  private lookedAt: number | undefined = undefined
+  private lastLookMillis: number | undefined = undefined
 
-  /** `stepMillisMax`: what may pass between two looks; what is more was a pause. */
+  /** `stepMillisMax` is the longest normal gap between two calls of `look`. Any excess is a pause. */
   constructor({ stepMillisMax }: { readonly stepMillisMax: number }) {
     this.stepMillisMax = stepMillisMax
   }
 
-  /** This node leads no more: others keep leases alive, or end them. */
+  /** Called when this node stops leading. The next leader renews and expires the leases. */
   forget(): void {
-    this.running.clear()
+    this.timers.clear()
     this.counts.clear()
   }
 
-  /** Called often; time that passes without it does not count. Returns the time that it has. */
+  /** Advances the lease clock, leaving out pauses, and returns its time. Must be called often. */
   look(nowMillis: number): number {
-    const passed = Math.max(0, nowMillis - (this.lookedAt ?? nowMillis))
-    this.lookedAt = nowMillis
-    this.awakeMillis += Math.min(passed, this.restMillis + this.stepMillisMax)
-    this.restMillis = Math.max(0, this.restMillis - passed)
+    const elapsedMillis = Math.max(0, nowMillis - (this.lastLookMillis ?? nowMillis))
+    this.lastLookMillis = nowMillis
+    this.awakeMillis += Math.min(elapsedMillis, this.restMillis + this.stepMillisMax)
+    this.restMillis = Math.max(0, this.restMillis - elapsedMillis)
     return this.awakeMillis
   }
 
   /**
-   * Returns how long the next look can wait if no entry is applied; infinite without leases. A pause during
-   * the rest goes unnoticed, so a rest takes only a small part of what a lease has left.
+   * Returns how long the next `look` can wait if no entry is applied; infinite if there are no leases. A
+   * pause during a rest goes unnoticed, so a rest takes only a small part of any lease's remaining time.
    */
   beginRest(): number {
     const now = this.awakeMillis
     let millis = Number.POSITIVE_INFINITY
-    for (const { recordAtMillis, untilMillis } of this.running.values()) {
+    for (const { recordAtMillis, untilMillis } of this.timers.values()) {
       millis = Math.min(millis, gapMillisMax, Math.floor((untilMillis - now) / restsPerLease))
       if (recordAtMillis > now) millis = Math.min(millis, recordAtMillis - now)
     }
-    if (this.running.size === 0) return millis
+    if (this.timers.size === 0) return millis
     this.restMillis = millis < this.stepMillisMax ? 0 : millis
     return this.restMillis
   }
@@ -87,21 +87,22 @@ export class LeaseTimes {
   }
 
   /**
-   * All leases that there are, read from that moment on. Those that are new have their full time. One whose
-   * time became shorter, because its client was removed, has the shorter time.
+   * Reconciles with all existing leases, which the caller began to read at `readFromMillis`. A lease not seen
+   * before starts with its recorded time or its full TTL. If a TTL was shortened because the lease's client
+   * was removed, the shorter TTL applies.
    */
   know(leases: ReadonlyArray<KnownLease>, readFromMillis: number): void {
     const ids = new Set(leases.map(({ leaseId }) => leaseId))
-    const gone = [...this.running].filter(
+    const endedLeases = [...this.timers].filter(
       ([leaseId, { silentFromMillis }]) => !ids.has(leaseId) && silentFromMillis < readFromMillis
     )
-    this.drop(gone.map(([leaseId]) => leaseId))
+    this.drop(endedLeases.map(([leaseId]) => leaseId))
     for (const { leaseId, remainingMillis, ttlMillis } of leases) {
-      const known = this.running.get(leaseId)
+      const timer = this.timers.get(leaseId)
       const now = this.awakeMillis
-      if (known === undefined) {
+      if (timer === undefined) {
         this.count(leaseId, 1)
-        this.running.set(leaseId, {
+        this.timers.set(leaseId, {
           ...{
             ttlMillis,
             untilMillis: now + (remainingMillis ?? ttlMillis),
@@ -110,36 +111,36 @@ export class LeaseTimes {
           recordAtMillis: now + silenceMillis.unknown(ttlMillis),
           isRecorded: remainingMillis !== undefined
         })
-      } else if (known.ttlMillis > ttlMillis) {
-        const untilMillis = Math.min(known.untilMillis, now + ttlMillis)
-        this.running.set(leaseId, { ...known, ttlMillis, untilMillis })
+      } else if (timer.ttlMillis > ttlMillis) {
+        const untilMillis = Math.min(timer.untilMillis, now + ttlMillis)
+        this.timers.set(leaseId, { ...timer, ttlMillis, untilMillis })
       }
     }
   }
 
-  /** It is being granted: it counts already, and nobody knows yet whether it is there. */
+  /** Tracks a lease whose grant is in flight. It already counts towards its owner's limit. */
   expect({ leaseId, ttlMillis }: Omit<KnownLease, "keyCount">, fromMillis: number): void {
     this.count(leaseId, 1)
-    this.running.set(leaseId, {
+    this.timers.set(leaseId, {
       ...{ ttlMillis, untilMillis: fromMillis + ttlMillis, silentFromMillis: fromMillis },
       ...{ recordAtMillis: Number.POSITIVE_INFINITY, isRecorded: false }
     })
   }
 
   /**
-   * It has its full time from that moment on, which {@link look} has returned. False if the next leader may
-   * give it less: then nothing has changed, and its holder must not be told yet.
+   * Renews the lease for its full TTL from `fromMillis`, a time that {@link look} returned. Returns false and
+   * changes nothing if the next leader may give it less. The renewal must then not be confirmed yet.
    */
   keep(
     { leaseId, remainingMillis, ttlMillis }: Omit<KnownLease, "keyCount">,
     fromMillis: number
   ): boolean {
-    const known = this.running.get(leaseId)
-    if (known?.isRecorded ?? remainingMillis !== undefined) return false
+    const timer = this.timers.get(leaseId)
+    if (timer?.isRecorded ?? remainingMillis !== undefined) return false
     const untilMillis = fromMillis + ttlMillis
-    if (untilMillis < (known?.untilMillis ?? 0)) return true
-    if (known === undefined) this.count(leaseId, 1)
-    this.running.set(leaseId, {
+    if (untilMillis < (timer?.untilMillis ?? 0)) return true
+    if (timer === undefined) this.count(leaseId, 1)
+    this.timers.set(leaseId, {
       ...{ ttlMillis, untilMillis, silentFromMillis: fromMillis },
       recordAtMillis: fromMillis + silenceMillis.known(ttlMillis),
       isRecorded: false
@@ -147,67 +148,67 @@ export class LeaseTimes {
     return true
   }
 
-  /** The leases of which it is time to record what they have left, as recorded from now on; `max` at most. */
+  /** Returns up to `max` leases whose remaining time is due to be recorded, and marks them as recorded. */
   record(max: number): ReadonlyArray<LeaseTime> {
-    const due: Array<LeaseTime> = []
-    for (const [leaseId, running] of this.running) {
-      const { recordAtMillis, silentFromMillis, untilMillis } = running
+    const times: Array<LeaseTime> = []
+    for (const [leaseId, timer] of this.timers) {
+      const { recordAtMillis, silentFromMillis, untilMillis } = timer
       const now = this.awakeMillis
       if (recordAtMillis > now || untilMillis <= now) continue
-      if (due.length === max) break
-      due.push({ leaseId, remainingMillis: Math.ceil(untilMillis - now) })
+      if (times.length === max) break
+      times.push({ leaseId, remainingMillis: Math.ceil(untilMillis - now) })
       const gapMillis = Math.min(now - silentFromMillis, gapMillisMax)
-      this.running.set(leaseId, { ...running, recordAtMillis: now + gapMillis, isRecorded: true })
+      this.timers.set(leaseId, { ...timer, recordAtMillis: now + gapMillis, isRecorded: true })
     }
-    return due
+    return times
   }
 
-  /** The next leader gives them their full time. */
+  /** Notes that the log now gives these leases their full TTL under the next leader. */
   recordedFull(leaseIds: ReadonlyArray<LeaseId>): void {
     for (const leaseId of leaseIds) {
-      const running = this.running.get(leaseId)
-      if (running !== undefined) this.running.set(leaseId, { ...running, isRecorded: false })
+      const timer = this.timers.get(leaseId)
+      if (timer !== undefined) this.timers.set(leaseId, { ...timer, isRecorded: false })
     }
   }
 
-  /** These leases have ended. */
+  /** Forgets leases that have ended. */
   drop(leaseIds: ReadonlyArray<LeaseId>): void {
-    for (const leaseId of leaseIds) if (this.running.delete(leaseId)) this.count(leaseId, -1)
+    for (const leaseId of leaseIds) if (this.timers.delete(leaseId)) this.count(leaseId, -1)
   }
 
   has(leaseId: LeaseId): boolean {
-    return this.running.has(leaseId)
+    return this.timers.has(leaseId)
   }
 
-  /** How many leases have the same owner as this one. */
+  /** Returns the number of leases that have the same owner as this lease. */
   countLike(leaseId: LeaseId): number {
     return this.counts.get(Owner.ownerIn(leaseId)) ?? 0
   }
 
-  private count(leaseId: LeaseId, more: 1 | -1): void {
+  private count(leaseId: LeaseId, delta: 1 | -1): void {
     const owner = Owner.ownerIn(leaseId)
-    const count = (this.counts.get(owner) ?? 0) + more
+    const count = (this.counts.get(owner) ?? 0) + delta
     if (count === 0) this.counts.delete(owner)
     else this.counts.set(owner, count)
   }
 
-  /** Those whose time is over. */
+  /** Returns the expired leases. */
   over(): ReadonlyArray<LeaseId> {
-    const over: Array<LeaseId> = []
-    for (const [leaseId, { untilMillis }] of this.running) {
-      if (untilMillis <= this.awakeMillis) over.push(leaseId)
+    const expiredIds: Array<LeaseId> = []
+    for (const [leaseId, { untilMillis }] of this.timers) {
+      if (untilMillis <= this.awakeMillis) expiredIds.push(leaseId)
     }
-    return over
+    return expiredIds
   }
 
   isOver(leaseId: LeaseId): boolean {
-    const running = this.running.get(leaseId)
-    return running !== undefined && running.untilMillis <= this.awakeMillis
+    const timer = this.timers.get(leaseId)
+    return timer !== undefined && timer.untilMillis <= this.awakeMillis
   }
 
-  /** `undefined` if it does not know it yet: then it has all. */
+  /** Returns `undefined` for a lease that is not tracked yet, and so has not used any of its time. */
   remainingMillis(leaseId: LeaseId): number | undefined {
-    const running = this.running.get(leaseId)
-    return running && Math.max(0, running.untilMillis - this.awakeMillis)
+    const timer = this.timers.get(leaseId)
+    return timer && Math.max(0, timer.untilMillis - this.awakeMillis)
   }
 }

@@ -1,4 +1,4 @@
-/** Why a write of a session is not applied: answers of the state machine, but for the last. */
+/** The errors of session writes. All but `SequenceOutOfRange` come from the state machine. */
 import * as Schema from "effect/Schema"
 
 /** The session has expired, or was never opened. */
@@ -10,7 +10,7 @@ export class SessionUnknown extends Schema.TaggedError<SessionUnknown>()("Sessio
   }
 }
 
-/** So old a write of the session that nobody remembers whether it was applied. */
+/** The write is so old that the session no longer records whether it was applied. */
 export class SequenceForgotten extends Schema.TaggedError<SequenceForgotten>()(
   "SequenceForgotten",
   { sessionId: Schema.String, sequence: Schema.Int, floor: Schema.Int }
@@ -20,7 +20,7 @@ export class SequenceForgotten extends Schema.TaggedError<SequenceForgotten>()(
   }
 }
 
-/** As many sessions are open as may be. */
+/** The maximum number of sessions is open. */
 export class TooManySessions extends Schema.TaggedError<TooManySessions>()("TooManySessions", {
   sessionsMax: Schema.Int
 }) {
@@ -29,7 +29,7 @@ export class TooManySessions extends Schema.TaggedError<TooManySessions>()("TooM
   }
 }
 
-/** Not within 1..2^53 − 1: nothing was proposed. */
+/** The sequence is not within 1..2^53 − 1. Nothing was proposed. */
 export class SequenceOutOfRange extends Schema.TaggedError<SequenceOutOfRange>()(
   "SequenceOutOfRange",
   { sequence: Schema.Number }

@@ -1,10 +1,10 @@
 /**
- * Which sessions nobody has used for so long that they may end (SPEC §7).
+ * Finds the sessions that have been idle long enough to expire (SPEC §7).
  *
- * Time is the leader's own: it notes when it first saw a session at its last entry. A new leader
- * starts to count anew, so a session may live longer than its time, never shorter. What must never
- * happen: a session expired that was used since; the entry that ends it names the entry it was seen
- * at, and a used one stays. Proof: `IdleSessions.test.ts`.
+ * The leader measures idle time on its own clock, from when it first saw a session at its current last index.
+ * A new leader starts counting again, so a session may expire late but never early. A session that is used in
+ * the meantime survives, because the expiry entry names the index at which it was seen idle.
+ * Proof: `IdleSessions.test.ts`.
  */
 import type { LogIndex } from "../Ids.ts"
 import type { IdleSession } from "../log/Payload.ts"
@@ -15,30 +15,30 @@ interface Sighting {
   readonly sinceMillis: number
 }
 
-/** Mutable: one per node; bounded by the number of sessions there may be. */
+/** Mutable: one per node. Its size is bounded by the session limit. */
 export class IdleSessions {
   private readonly idleMillis: number
-  private seen = new Map<SessionId, Sighting>()
+  private sightings = new Map<SessionId, Sighting>()
 
   constructor({ idleMillis }: { readonly idleMillis: number }) {
     this.idleMillis = idleMillis
   }
 
-  /** All sessions there are, as of `nowMillis`; answers those that may end. */
+  /** Takes all sessions that exist at `nowMillis`, and returns those that may expire. */
   look(sessions: ReadonlyArray<IdleSession>, nowMillis: number): ReadonlyArray<IdleSession> {
-    const before = this.seen
-    this.seen = new Map()
+    const previousSightings = this.sightings
+    this.sightings = new Map()
     return sessions.filter(({ lastIndex, sessionId }) => {
-      const known = before.get(sessionId)
-      const isUnused = known?.lastIndex === lastIndex
-      const sinceMillis = isUnused ? known.sinceMillis : nowMillis
-      this.seen.set(sessionId, { lastIndex, sinceMillis })
+      const sighting = previousSightings.get(sessionId)
+      const isUnused = sighting?.lastIndex === lastIndex
+      const sinceMillis = isUnused ? sighting.sinceMillis : nowMillis
+      this.sightings.set(sessionId, { lastIndex, sinceMillis })
       return nowMillis - sinceMillis >= this.idleMillis
     })
   }
 
-  /** This node leads no more: what it saw says nothing about what happens now. */
+  /** Called when this node stops leading, which makes its observations stale. */
   forget(): void {
-    this.seen.clear()
+    this.sightings.clear()
   }
 }

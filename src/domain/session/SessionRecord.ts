@@ -1,6 +1,6 @@
 /**
- * The records of the table `sessions` (SPEC §7, §8): how many sessions there are, each session, and the
- * recorded results of its last writes: one each, or the small ones gathered.
+ * The records of the table `sessions` (SPEC §7, §8): the session count, each session, and the results of its
+ * latest writes. A result has its own record, or is *gathered* with the session's other small results.
  *
  * Each record is checksummed together with its key. Proof: `SessionRecord.test.ts`.
  *
@@ -9,8 +9,8 @@
  * - key `0x01 ‖ sessionId(16)`: `version 0x01 ‖ lastIndex(8) ‖ floor(8) ‖ resultCount(4) ‖ resultBytes(4)`
  * - key `0x02 ‖ sessionId(16) ‖ sequence(8)`: `version 0x01 ‖ flags(1) ‖ index(8) ‖ position(4) ‖ bytes`;
  *   flags 0 plaintext, 1 sealed
- * - key `0x03 ‖ sessionId(16)`: as that of a result, at the place of the newest of them; the bytes are,
- *   sealed together, `sequence(8) ‖ length(1) ‖ result` each, sequences ascending
+ * - key `0x03 ‖ sessionId(16)`: like a result record, with the place of the session's latest write. The
+ *   bytes, sealed as a whole, are `sequence(8) ‖ length(1) ‖ result` for each result, sequences ascending
  */
 import type * as Result from "effect/Result"
 import { asBuffer, ByteReader, type Decoded as DecodedBytes } from "../bytes/ByteReader.ts"
@@ -22,25 +22,25 @@ import { invariant } from "../Invariant.ts"
 import type { SessionId, SessionSequence } from "../log/Request.ts"
 import type { Row } from "../state/StateTransaction.ts"
 
-/** What is remembered of a session beside its results. */
+/** The state of a session, apart from its results. */
 export interface Session {
-  /** Of the last entry that opened it or wrote with it: says how long it has been idle. */
+  /** The index of the last entry that opened or used the session. It is used to detect idle sessions. */
   readonly lastIndex: LogIndex
-  /** Of a write up to this sequence nobody remembers whether it was applied. */
+  /** For sequences up to and including this one, it is no longer known whether the write was applied. */
   readonly floor: number
-  /** Results recorded, all above the floor, and their bytes. */
+  /** The number of recorded results, all of which are above the floor. `resultBytes` is their size. */
   readonly resultCount: number
   readonly resultBytes: number
 }
 
-/** Where in the log a write was applied: unique to it, because committed entries stay. */
+/** Where in the log a write was applied. The place is unique, because committed entries never change. */
 export interface Place {
   readonly index: LogIndex
   /** The 0-based number of the request in its entry. */
   readonly position: number
 }
 
-/** The recorded answer of one write. */
+/** The recorded result of one write. */
 export interface StoredResult extends Place {
   readonly isSealed: boolean
   /** The result, or its envelope. */
@@ -65,18 +65,18 @@ export const resultKey = ({ sequence, sessionId }: SessionSequence): Buffer =>
 export const gatheredKey = (sessionId: SessionId): Buffer =>
   ByteWriter.allocate(17).u8(prefixes.gathered).hex128(sessionId).done()
 
-/** Is it the key of a recorded result, or of gathered ones? */
+/** Whether the key belongs to a result record or to a record of gathered results. */
 export const isResult = (key: Uint8Array): boolean => key[0]! >= prefixes.result
-/** Where the results begin, in the table. */
+/** The lower bound of all result keys in the table. */
 export const resultsFrom: Uint8Array = Buffer.from([prefixes.result])
 
-/** Of which write a result is, by its key; gathered ones have the sequence 0, which no write has. */
+/** Returns the write that a result's key names. Gathered results get sequence 0, which no write has. */
 export function writeOf(key: Uint8Array): SessionSequence {
   const sessionId = asBuffer(key).toString("hex", 1, 17) as SessionId
   return { sessionId, sequence: sequenceOf(key) }
 }
 
-/** The sequence in the key of a result. */
+/** Returns the sequence in a result's key. */
 export function sequenceOf(key: Uint8Array): number {
   if (key[0] === prefixes.gathered) return 0
   invariant(key.length === 25 && isResult(key), "this is the key of a result")
@@ -100,7 +100,7 @@ export function encodeSession(groupId: GroupId, key: Uint8Array, session: Sessio
   return Record.encode(identityOf(groupId, key), body.u32(resultCount).u32(resultBytes).done())
 }
 
-/** What `encodeSession` answers. */
+/** The size of the record that `encodeSession` returns. */
 export const sessionRecordBytes = sessionBytes + Record.checksumBytes
 
 export const decodeSession = (groupId: GroupId, { key, value }: Row): Decoded<Session> =>
@@ -123,7 +123,7 @@ export function encodeResult(groupId: GroupId, key: Uint8Array, result: StoredRe
   return Record.encode(identityOf(groupId, key), header.bytes(bytes).done())
 }
 
-/** What `encodeResult` answers beside the bytes. */
+/** The size that `encodeResult` adds to the result's bytes. */
 export const resultOverheadBytes = resultHeaderBytes + Record.checksumBytes
 
 /** The bytes are a view of the value. */
@@ -137,13 +137,13 @@ export const decodeResult = (groupId: GroupId, { key, value }: Row): Decoded<Sto
     return reader.end({ isSealed, index, position, bytes: reader.rest() })
   })
 
-/** A result that lies among others; as text, because a small buffer keeps the memory that it was cut from. */
+/** A gathered result. It is held as a string, because a small buffer would pin its larger parent buffer. */
 export interface GatheredResult {
   readonly sequence: number
   readonly latin1: string
 }
 
-/** What a result costs among others. */
+/** Returns the encoded size of a gathered result of this length. */
 export const gatheredBytes = (length: number): number => 9 + length
 
 export function encodeGathered(results: ReadonlyArray<GatheredResult>): Buffer {

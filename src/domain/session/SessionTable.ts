@@ -1,9 +1,9 @@
 /**
- * Client sessions: the part of the replicated state by which a repeated write is answered and not
- * applied again (SPEC §7; Raft thesis §6.3). Their writes are those of {@link SessionWrites}.
+ * Client sessions: the replicated state with which a repeated write is answered instead of applied again
+ * (SPEC §7; Raft thesis §6.3). {@link SessionWrites} handles the writes themselves.
  *
- * What must never happen: a session expired that was used since it was looked at; a decision that is not the
- * same on every replica. Proof: `SessionTable.test.ts`.
+ * A session that was used after the leader saw it idle is never expired. Every replica makes the same
+ * decisions. Proof: `SessionTable.test.ts`.
  */
 import * as Envelope from "../encryption/Envelope.ts"
 import type { GroupId, LogIndex } from "../Ids.ts"
@@ -17,10 +17,10 @@ import { TooManySessions } from "./Errors.ts"
 import * as SessionRecord from "./SessionRecord.ts"
 import * as StoredResults from "./StoredResults.ts"
 
-/** What became of opening one. */
+/** The outcome of opening a session. */
 export type OpenOutcome =
   | { readonly _tag: "Opened" }
-  /** It was there: who opens it repeats itself. */
+  /** The session already exists, so the request is a retry. */
   | { readonly _tag: "AlreadyOpen" }
   | { readonly _tag: "Refused"; readonly refusal: TooManySessions }
 
@@ -37,22 +37,22 @@ export function open(
     const { sessionsMax } = Limits
     return { _tag: "Refused", refusal: new TooManySessions({ sessionsMax }) }
   }
-  const fresh = { lastIndex: index, floor: 0, resultCount: 0, resultBytes: 0 }
-  transaction.put("sessions", key, SessionRecord.encodeSession(groupId, key, fresh))
+  const session = { lastIndex: index, floor: 0, resultCount: 0, resultBytes: 0 }
+  transaction.put("sessions", key, SessionRecord.encodeSession(groupId, key, session))
   putCount(transaction, groupId, count + 1)
   return { _tag: "Opened" }
 }
 
 /**
- * Ends these sessions and forgets their results, except those that were used since; returns how many
- * were ended. Throws `RecordCorrupted`.
+ * Ends these sessions and deletes their results, except for sessions that have been used since they were seen
+ * idle. Returns the number of ended sessions. Throws `RecordCorrupted`.
  */
 export function expire(
   transaction: StateTransaction,
   groupId: GroupId,
   sessions: ReadonlyArray<IdleSession>
 ): number {
-  let expired = 0
+  let expiredCount = 0
   for (const { lastIndex, sessionId } of sessions) {
     const session = StoredResults.sessionOf(transaction, groupId, sessionId)
     if (session?.lastIndex !== lastIndex) continue
@@ -61,16 +61,16 @@ export function expire(
     }
     transaction.remove("sessions", SessionRecord.gatheredKey(sessionId))
     transaction.remove("sessions", SessionRecord.sessionKey(sessionId))
-    expired += 1
+    expiredCount += 1
   }
-  if (expired > 0) putCount(transaction, groupId, countOf(transaction, groupId) - expired)
-  return expired
+  if (expiredCount > 0) putCount(transaction, groupId, countOf(transaction, groupId) - expiredCount)
+  return expiredCount
 }
 
 /**
- * Seals results anew that are in clear or under an old storage DEK; they are answered as before. A session
- * may have a little more than it is to have then, until its next write. Returns how many it has sealed.
- * Throws `RecordCorrupted`.
+ * Rewrites results that are in plaintext or under an old storage DEK; their content does not change. A
+ * session may then slightly exceed its byte limit until its next write. Returns the number of rewritten
+ * records. Throws `RecordCorrupted`.
  */
 export function reseal(
   transaction: StateTransaction,
@@ -98,13 +98,13 @@ export function reseal(
     invariant(session !== undefined, "a recorded result has its session")
     const resultBytes = session.resultBytes + bytes.length - row.value.length
     const key = SessionRecord.sessionKey(write.sessionId)
-    const grown = SessionRecord.encodeSession(groupId, key, { ...session, resultBytes })
-    if (resultBytes !== session.resultBytes) transaction.put("sessions", key, grown)
+    const record = SessionRecord.encodeSession(groupId, key, { ...session, resultBytes })
+    if (resultBytes !== session.resultBytes) transaction.put("sessions", key, record)
   }
   return count
 }
 
-/** The session as {@link expire} is told of it, if there is one. Throws `RecordCorrupted`. */
+/** Returns the session, if it exists, in the form that {@link expire} takes. Throws `RecordCorrupted`. */
 export function seen(
   reader: StateReader,
   groupId: GroupId,
@@ -114,7 +114,7 @@ export function seen(
   return session === undefined ? undefined : { sessionId, lastIndex: session.lastIndex }
 }
 
-/** The sessions in order of their ids, behind `after`; for the leader, who expires idle ones. */
+/** Lists sessions in id order, starting after `after`. The leader uses this to find idle sessions. */
 export function list(
   reader: StateReader,
   groupId: GroupId,

@@ -1,13 +1,14 @@
 /**
- * The writes of client sessions, each applied once: its result is recorded in the commit that applies it, and
- * found again when the same sequence is proposed a second time, by whatever leader (SPEC §7).
+ * Applies each write of a client session once (SPEC §7). Its result is recorded in the commit that applies
+ * it, and is returned again if any leader proposes the same sequence a second time.
  *
- * What the state says of a session is read at its first write and then remembered, so that a write costs a
- * row of its own only if its result is large. The last results of a session are kept; what is older is
- * forgotten, and a write of that age is refused, because nobody can tell whether it was applied. What must
- * never happen: a sequence applied twice; a result forgotten whose sequence is not below the floor; a
- * decision, or a record, that is not the same on every replica: so nothing depends on what is remembered, or
- * on how many entries one commit has. Proof: `SessionTable.test.ts`, against a map.
+ * A session is read from the state at its first write and then cached. A write gets a row of its own only if
+ * its result is large. Only a session's latest results are kept. An older write is refused, because it is no
+ * longer known whether it was applied.
+ *
+ * A sequence is never applied twice, and a result is dropped only once the floor covers its sequence. All
+ * replicas must make the same decisions and write the same records. So nothing may depend on the cache, or on
+ * the number of entries in a commit. Proof: `SessionTable.test.ts`, against a map.
  */
 import * as Result from "effect/Result"
 import { asBuffer } from "../bytes/ByteReader.ts"
@@ -20,7 +21,7 @@ import { SequenceForgotten, SessionUnknown } from "./Errors.ts"
 import * as SessionRecord from "./SessionRecord.ts"
 import * as StoredResults from "./StoredResults.ts"
 
-/** What is known of a write. */
+/** The outcome of looking up a write. */
 export type Known =
   | { readonly _tag: "New" }
   | { readonly _tag: "Repeated"; readonly result: Uint8Array }
@@ -31,51 +32,51 @@ export interface Write extends SessionSequence {
   readonly result: Uint8Array
 }
 
-/** A result that is still answered. */
-interface Kept {
+/** A result that the session still holds. */
+interface CachedResult {
   readonly sequence: number
-  /** What it counts in `Session.resultBytes`. */
+  /** The result's share of `Session.resultBytes`. */
   readonly size: number
-  /** `undefined`: it has a record of its own. */
+  /** The bytes of a gathered result; `undefined` if the result has its own record. */
   readonly latin1: string | undefined
 }
 
-interface Remembered {
+interface CachedSession {
   readonly sessionId: SessionId
   session: SessionRecord.Session
-  /** Ascending by their sequences. */
-  readonly results: Array<Kept>
-  /** Of the newest write that is not saved yet. */
+  /** Sorted by ascending sequence. */
+  readonly results: Array<CachedResult>
+  /** The place of the newest write that is not saved yet. */
   place: SessionRecord.Place | undefined
-  /** There are gathered results in the state. */
+  /** Whether the state has a record of gathered results for this session. */
   hasGathered: boolean
 }
 
-/** Larger results have a record each, which is not written again with every write behind it. */
+/** A larger result gets its own record, so that later writes do not rewrite it. */
 const gatheredLengthMax = 64
-/** Sessions that are remembered; of others the state is asked again. */
-const rememberedMax = 512
+/** The number of cached sessions. Other sessions are read from the state again. */
+const cachedSessionsMax = 512
 
-/** Mutable: of one applier. */
+/** Mutable: one per applier. */
 export class SessionWrites {
-  private readonly remembered = new Map<SessionId, Remembered>()
-  private readonly unsaved = new Set<Remembered>()
+  private readonly cache = new Map<SessionId, CachedSession>()
+  private readonly unsaved = new Set<CachedSession>()
 
   /** Throws `RecordCorrupted` and `ValueCorrupted`. */
   find(reader: StateReader, context: StoredResults.Context, write: SessionSequence): Known {
     const { sequence, sessionId } = write
-    const known = this.of(reader, context, sessionId)
-    if (known === undefined) {
+    const cached = this.load(reader, context, sessionId)
+    if (cached === undefined) {
       return { _tag: "Refused", refusal: new SessionUnknown({ sessionId }) }
     }
-    const { floor } = known.session
+    const { floor } = cached.session
     if (sequence <= floor) {
       return { _tag: "Refused", refusal: new SequenceForgotten({ sessionId, sequence, floor }) }
     }
-    const kept = known.results[placeOf(known.results, sequence)]
-    if (kept?.sequence !== sequence) return { _tag: "New" }
-    if (kept.latin1 !== undefined) {
-      return { _tag: "Repeated", result: Buffer.from(kept.latin1, "latin1") }
+    const entry = cached.results[positionOf(cached.results, sequence)]
+    if (entry?.sequence !== sequence) return { _tag: "New" }
+    if (entry.latin1 !== undefined) {
+      return { _tag: "Repeated", result: Buffer.from(entry.latin1, "latin1") }
     }
     const key = SessionRecord.resultKey(write)
     const value = reader.get("sessions", key)
@@ -85,41 +86,41 @@ export class SessionWrites {
     return { _tag: "Repeated", result: resultOf(stored, context, write) }
   }
 
-  /** Records the result of a write that {@link find} has called new, in the same transaction. */
+  /** Records the result of a write for which {@link find} returned `New`, in the same transaction. */
   record(
     transaction: StateTransaction,
     context: StoredResults.Context & { readonly gathers: boolean },
     { place, result, sequence, sessionId }: Write
   ): void {
-    const known = this.remembered.get(sessionId)
-    invariant(known !== undefined, "a write is looked for before it is recorded")
-    let kept: Kept
+    const cached = this.cache.get(sessionId)
+    invariant(cached !== undefined, "a write is looked for before it is recorded")
+    let entry: CachedResult
     if (context.gathers && result.length <= gatheredLengthMax) {
       const latin1 = asBuffer(result).toString("latin1")
-      kept = { sequence, size: SessionRecord.gatheredBytes(result.length), latin1 }
+      entry = { sequence, size: SessionRecord.gatheredBytes(result.length), latin1 }
     } else {
       const key = SessionRecord.resultKey({ sessionId, sequence })
       const record = StoredResults.encode(context, key, { ...place, result })
       transaction.put("sessions", key, record)
-      kept = { sequence, size: record.length, latin1: undefined }
+      entry = { sequence, size: record.length, latin1: undefined }
     }
-    known.results.splice(placeOf(known.results, sequence), 0, kept)
-    const { floor, resultBytes, resultCount } = known.session
-    known.session = {
+    cached.results.splice(positionOf(cached.results, sequence), 0, entry)
+    const { floor, resultBytes, resultCount } = cached.session
+    cached.session = {
       lastIndex: place.index,
       floor,
       resultCount: resultCount + 1,
-      resultBytes: resultBytes + kept.size
+      resultBytes: resultBytes + entry.size
     }
-    known.place = place
-    this.unsaved.add(known)
-    forgetOldest(transaction, known)
+    cached.place = place
+    this.unsaved.add(cached)
+    forgetOldest(transaction, cached)
   }
 
-  /** Writes what the writes of an entry have changed of their sessions: before the next entry. */
+  /** Saves the sessions that an entry's writes have changed. Must be called before the next entry. */
   save(transaction: StateTransaction, context: StoredResults.Context): void {
-    for (const known of this.unsaved) {
-      const { place, results, session, sessionId } = known
+    for (const cached of this.unsaved) {
+      const { place, results, session, sessionId } = cached
       invariant(place !== undefined, "a session that is not saved has been written with")
       const { groupId } = context
       const sessionKey = SessionRecord.sessionKey(sessionId)
@@ -129,53 +130,51 @@ export class SessionWrites {
       const gathered = results.filter(isGathered)
       const key = SessionRecord.gatheredKey(sessionId)
       if (gathered.length > 0) putGathered(transaction, context, { key, gathered, place })
-      else if (known.hasGathered) transaction.remove("sessions", key)
-      known.hasGathered = gathered.length > 0
-      known.place = undefined
+      else if (cached.hasGathered) transaction.remove("sessions", key)
+      cached.hasGathered = gathered.length > 0
+      cached.place = undefined
     }
     this.unsaved.clear()
-    for (const sessionId of this.remembered.keys()) {
-      if (this.remembered.size <= rememberedMax) break
-      this.remembered.delete(sessionId)
+    for (const sessionId of this.cache.keys()) {
+      if (this.cache.size <= cachedSessionsMax) break
+      this.cache.delete(sessionId)
     }
   }
 
-  /**
-   * The state is another one than was remembered: an attempt was given up, or something else has changed it.
-   */
+  /** Clears the cache. Call it when a commit is abandoned, or when other code has changed the sessions. */
   forget(): void {
-    this.remembered.clear()
+    this.cache.clear()
     this.unsaved.clear()
   }
 
-  private of(
+  private load(
     reader: StateReader,
     context: StoredResults.Context,
     sessionId: SessionId
-  ): Remembered | undefined {
-    const known = this.remembered.get(sessionId)
-    if (known !== undefined) return known
+  ): CachedSession | undefined {
+    const cached = this.cache.get(sessionId)
+    if (cached !== undefined) return cached
     const session = StoredResults.sessionOf(reader, context.groupId, sessionId)
     if (session === undefined) return undefined
     const gathered = gatheredOf(reader, context, sessionId)
-    const own = StoredResults.rowsOf(reader, { sessionId, floor: session.floor })
-    const results: Array<Kept> = gathered.map(({ latin1, sequence }) => ({
+    const rows = StoredResults.rowsOf(reader, { sessionId, floor: session.floor })
+    const results: Array<CachedResult> = gathered.map(({ latin1, sequence }) => ({
       ...{ sequence, latin1 },
       size: SessionRecord.gatheredBytes(latin1.length)
     }))
-    for (const { key, value } of own) {
+    for (const { key, value } of rows) {
       const sequence = SessionRecord.sequenceOf(key)
       results.push({ sequence, size: value.length, latin1: undefined })
     }
     results.sort((one, other) => one.sequence - other.sequence)
     const hasGathered = gathered.length > 0
-    const loaded = { sessionId, session, results, place: undefined, hasGathered }
-    this.remembered.set(sessionId, loaded)
-    return loaded
+    const entry = { sessionId, session, results, place: undefined, hasGathered }
+    this.cache.set(sessionId, entry)
+    return entry
   }
 }
 
-/** Who writes often replaces them with each entry. */
+/** Encodes the record late, because a busy session replaces it with every entry of a commit. */
 function putGathered(
   transaction: StateTransaction,
   context: StoredResults.Context,
@@ -185,16 +184,16 @@ function putGathered(
     place
   }: {
     readonly key: Uint8Array
-    readonly gathered: ReadonlyArray<SessionRecord.GatheredResult & Kept>
+    readonly gathered: ReadonlyArray<SessionRecord.GatheredResult & CachedResult>
     readonly place: SessionRecord.Place
   }
 ): void {
   const bytes = gathered.reduce((sum, { size }) => sum + size, 0)
   const length = StoredResults.encodedBytes(context.sidecar, place.index, bytes)
-  const kept = StoredResults.kept(context)
+  const capturedContext = StoredResults.kept(context)
   transaction.putLate("sessions", key, length, () => {
     const result = SessionRecord.encodeGathered(gathered)
-    return StoredResults.encode(kept, key, { ...place, result })
+    return StoredResults.encode(capturedContext, key, { ...place, result })
   })
 }
 
@@ -209,16 +208,16 @@ function gatheredOf(
   const { groupId } = context
   const stored = StoredResults.orThrow(SessionRecord.decodeResult(groupId, { key, value }))
   const bytes = StoredResults.resultOf(stored, context, { sessionId, sequence: 0 })
-  const found = SessionRecord.decodeGathered(bytes)
-  if (Result.isSuccess(found)) return found.success
+  const results = SessionRecord.decodeGathered(bytes)
+  if (Result.isSuccess(results)) return results.success
   throw new ValueCorrupted({ groupId, revision: 0, reason: "badHeader" })
 }
 
-/** The newest result always stays. */
-function forgetOldest(transaction: StateTransaction, known: Remembered): void {
+/** Drops the oldest results until the session is within its limits. The newest result always stays. */
+function forgetOldest(transaction: StateTransaction, cached: CachedSession): void {
   const { sessionResultBytesMax, sessionResultsMax } = Limits
-  const { results, sessionId } = known
-  let { floor, resultBytes, resultCount } = known.session
+  const { results, sessionId } = cached
+  let { floor, resultBytes, resultCount } = cached.session
   invariant(results.length === resultCount, "a session counts the results it has")
   while (
     resultCount > 1 &&
@@ -232,15 +231,15 @@ function forgetOldest(transaction: StateTransaction, known: Remembered): void {
     resultCount -= 1
     resultBytes -= size
   }
-  known.session = { ...known.session, floor, resultBytes, resultCount }
+  cached.session = { ...cached.session, floor, resultBytes, resultCount }
 }
 
-/** Where a sequence stands, or would; most writes are the newest. */
-function placeOf(results: ReadonlyArray<Kept>, sequence: number): number {
+/** Returns the position of the sequence, or where it belongs. Searches backwards: most writes are new. */
+function positionOf(results: ReadonlyArray<CachedResult>, sequence: number): number {
   let at = results.length
   while (at > 0 && results[at - 1]!.sequence >= sequence) at -= 1
   return at
 }
 
-const isGathered = (kept: Kept): kept is Kept & SessionRecord.GatheredResult =>
-  kept.latin1 !== undefined
+const isGathered = (entry: CachedResult): entry is CachedResult & SessionRecord.GatheredResult =>
+  entry.latin1 !== undefined

@@ -1,6 +1,6 @@
 /**
- * Recorded results as they lie in the state: sealed from the entry on that enabled the storage envelope, or
- * read again from there (SPEC §5, §7).
+ * Encodes recorded results for the state, and reads them back (SPEC §5, §7). Results of entries after the one
+ * that enabled the storage envelope are sealed.
  *
  * Proof: `SessionTable.test.ts`.
  */
@@ -17,7 +17,7 @@ import type { Row, StateReader } from "../state/StateTransaction.ts"
 import * as ResultEnvelope from "./ResultEnvelope.ts"
 import * as SessionRecord from "./SessionRecord.ts"
 
-/** What sealing and opening results takes, as of the entry being applied. */
+/** What is needed to seal and open results, as of the entry being applied. */
 export interface Context {
   readonly groupId: GroupId
   readonly keys: Envelope.KeyLookup
@@ -26,29 +26,31 @@ export interface Context {
 
 type Binding = Omit<ResultEnvelope.Binding, "groupId">
 
-/** The record of a result at its place, sealed if that is due. */
+/** Encodes the record of a result, and seals the result if its place in the log requires that. */
 export function encode(
   context: Context,
   key: Uint8Array,
   { result, ...place }: SessionRecord.Place & { readonly result: Uint8Array }
 ): Buffer {
-  const stored = isDue(context.sidecar, place.index)
+  const stored = mustSeal(context.sidecar, place.index)
     ? sealed(context, { ...place, ...SessionRecord.writeOf(key) }, result)
     : { isSealed: false, bytes: result }
   return SessionRecord.encodeResult(context.groupId, key, { ...place, ...stored })
 }
 
-/** The length of what {@link encode} answers. */
+/** Returns the length of the record that {@link encode} produces. */
 export const encodedBytes = (sidecar: Sidecar.SidecarState, index: LogIndex, bytes: number) =>
-  SessionRecord.resultOverheadBytes + (isDue(sidecar, index) ? Envelope.overheadBytes : 0) + bytes
+  SessionRecord.resultOverheadBytes +
+  (mustSeal(sidecar, index) ? Envelope.overheadBytes : 0) +
+  bytes
 
-/** The same context when the keystore may have forgotten its key. */
+/** Captures the active key, so that the context still works after the keystore has dropped that key. */
 export function kept({ groupId, keys, sidecar }: Context): Context {
   const key = keys(sidecar.active.storage)
   return { groupId, sidecar, keys: () => key }
 }
 
-/** Under the active storage DEK. */
+/** Seals the result under the active storage DEK. */
 export function sealed(
   { groupId, keys, sidecar }: Context,
   binding: Binding,
@@ -66,23 +68,23 @@ export function resultOf(
   { sequence, sessionId }: SessionSequence
 ): Uint8Array {
   const { bytes, index, isSealed, position } = stored
-  const corrupted = (reason: ValueCorrupted["reason"]) =>
+  const corruption = (reason: ValueCorrupted["reason"]) =>
     new ValueCorrupted({ groupId, revision: 0, reason })
   if (!isSealed) {
-    if (isDue(sidecar, index)) throw corrupted("notSealed")
+    if (mustSeal(sidecar, index)) throw corruption("notSealed")
     return Buffer.from(bytes)
   }
   const binding = { groupId, index, position, sequence, sessionId }
-  const opened = ResultEnvelope.open(keys, binding, bytes)
-  if (Result.isFailure(opened)) throw corrupted(opened.failure.reason)
-  return opened.success
+  const plaintext = ResultEnvelope.open(keys, binding, bytes)
+  if (Result.isFailure(plaintext)) throw corruption(plaintext.failure.reason)
+  return plaintext.success
 }
 
-/** Results are sealed from the entry on that enabled the storage envelope. */
-const isDue = (sidecar: Sidecar.SidecarState, index: LogIndex): boolean =>
+/** Whether the entry at `index` comes after the entry that enabled the storage envelope. */
+const mustSeal = (sidecar: Sidecar.SidecarState, index: LogIndex): boolean =>
   Sidecar.phase(sidecar) >= 1 && index > sidecar.storageEnvelopeIndex
 
-/** Those of a session that have a record each, in order of their sequences. All are above the floor. */
+/** Returns the session's result rows in sequence order, without the gathered results. */
 export function rowsOf(
   reader: StateReader,
   { floor, sessionId }: { readonly sessionId: SessionId; readonly floor: number }

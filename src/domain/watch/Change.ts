@@ -1,20 +1,20 @@
-/** What watchers of the store are told (SPEC §22). */
+/** The changes that watchers of the store receive (SPEC §22). */
 import type { Revision } from "../Ids.ts"
 
-/** What has become of one key. */
+/** A change to one key. */
 export type Change =
   | {
       readonly _tag: "Put"
       readonly key: Uint8Array
       readonly value: Uint8Array
-      /** That of the request which has created the key: equal to that of the change if it is new. */
+      /** The revision that created the key. For a new key, it equals the revision of this change. */
       readonly createRevision: Revision
     }
   | { readonly _tag: "Delete"; readonly key: Uint8Array }
 
-/** All that one request has changed of what is watched: a put, a transaction, the end of a lease. */
+/** All changes that one request made to the watched keys: a put, a transaction, or the end of a lease. */
 export interface ChangeSet {
   readonly revision: Revision
-  /** Keys ascending, each once. */
+  /** Sorted by key. Each key occurs once. */
   readonly changes: ReadonlyArray<Change>
 }

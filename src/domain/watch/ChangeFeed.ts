@@ -1,8 +1,8 @@
 /**
- * The newest changes in memory, for those who watch as they are made; and who waits for the next (SPEC §22).
+ * Holds the newest changes in memory for watchers that are up to date, and wakes waiting watchers (SPEC §22).
  *
- * What must never happen: a change told that is not committed; somebody who waits although there is one for
- * him. Proof: `ChangeFeed.test.ts`.
+ * Only committed changes are published. A watcher never keeps waiting after a change to its keys.
+ * Proof: `ChangeFeed.test.ts`.
  */
 import type { Revision } from "../Ids.ts"
 import type * as Span from "../kv/Span.ts"
@@ -12,156 +12,157 @@ import * as HistoryRecord from "./HistoryRecord.ts"
 import { Interests } from "./Interests.ts"
 import type { NotedRow } from "./NotedChanges.ts"
 
-/** What one request has changed. */
+/** The changes of one request. */
 export interface FedChanges {
   readonly revision: Revision
   readonly rows: ReadonlyArray<NotedRow>
-  /** Opened by the first who wants all of it, for all others. */
+  /** The decoded changes. The first watcher that needs all rows caches them here for the others. */
   opened?: ChangeSet
 }
 
-/** Of the memory that it takes; older changes are read from the state. */
+/** The feed's memory limit. Older changes are read from the state. */
 export const bytesMax = 8 * Limits.mebibyte
 
-/** Mutable: one for each applier, which fills it. */
+/** Mutable: one per applier, which fills it. */
 export class ChangeFeed {
-  /** Every change from this revision on is held. */
+  /** The feed holds every change from this revision on. */
   since: Revision
-  private held: Array<FedChanges> = []
+  private changes: Array<FedChanges> = []
   private bytes = 0
-  /** Since everybody was woken last. */
+  /** The history bytes added since all watchers were last woken. */
   private unmarkedBytes = 0
-  /** Of the commit under way. */
-  private noted: Array<FedChanges> = []
+  /** The changes of the commit in progress. */
+  private stagedChanges: Array<FedChanges> = []
   private readonly interests = new Interests()
-  /** Taken out of them, to be called once all are found: they may come back at once. */
-  private readonly found: Array<(place: number) => void> = []
+  /** Watchers to wake. They are called only after the search, because they may register again at once. */
+  private readonly pendingWakes: Array<(place: number) => void> = []
 
   constructor(since: Revision) {
     this.since = since
   }
 
-  /** To be told if the commit succeeds. */
+  /** Stages changes, to be published if the commit succeeds. */
   note(changes: FedChanges): void {
-    this.noted.push(changes)
+    this.stagedChanges.push(changes)
   }
 
-  /** The commit has failed. */
+  /** Discards the staged changes after a failed commit. */
   drop(): void {
-    this.noted = []
+    this.stagedChanges = []
   }
 
   /**
-   * It has succeeded, and everybody can read it: wakes who waits for what has changed. After a quarter of
-   * what is kept, also who has heard nothing: where he is would be forgotten some day.
+   * Publishes the staged changes once the commit is readable, and wakes the watchers of the changed keys.
+   * After each quarter of the history's size, it also wakes all other watchers. Otherwise their positions
+   * would eventually fall out of the history.
    */
   tell(historyBytesMax: number): void {
-    if (this.noted.length === 0) return
-    const { noted } = this
-    this.noted = []
-    for (const changes of noted) {
-      const held = copied(changes)
-      this.held.push(held)
-      this.bytes += heldBytesOf(held)
+    if (this.stagedChanges.length === 0) return
+    const { stagedChanges } = this
+    this.stagedChanges = []
+    for (const changes of stagedChanges) {
+      const copy = copyOf(changes)
+      this.changes.push(copy)
+      this.bytes += memoryBytesOf(copy)
       this.unmarkedBytes += bytesOf(changes)
     }
-    this.forget()
-    for (const { revision, rows } of noted) {
+    this.evict()
+    for (const { revision, rows } of stagedChanges) {
       for (const { key } of rows) this.interests.changed(key, revision)
     }
     if (this.unmarkedBytes >= historyBytesMax / 4) {
       this.unmarkedBytes = 0
-      this.interests.wakeAll((noted.at(-1)!.revision + 1) as Revision)
+      this.interests.wakeAll((stagedChanges.at(-1)!.revision + 1) as Revision)
     }
-    this.wakeFound()
+    this.wakePending()
   }
 
-  /** Other changes than these were made: whoever waits looks at the state. */
+  /** Empties the feed after the state changed by other means. Waiting watchers then read the state. */
   restart(since: Revision): void {
     this.since = since
-    this.held = []
+    this.changes = []
     this.bytes = 0
     this.wakeAll()
   }
 
-  /** Whoever waits looks anew: for changes, or whether there is still anybody who tells them. */
+  /** Wakes all watchers, so that they check for changes and for whether this node still serves them. */
   wakeAll(): void {
     this.interests.wakeAll(undefined)
-    this.wakeFound()
+    this.wakePending()
   }
 
-  /** In order, from a revision on that is held. */
+  /** Yields the changes in order, starting at a revision that the feed holds. */
   *from(revision: Revision): Generator<FedChanges> {
-    for (let at = this.placeOf(revision); at < this.held.length; at++) yield this.held[at]!
+    for (let at = this.placeOf(revision); at < this.changes.length; at++) yield this.changes[at]!
   }
 
   /**
-   * Calls `wake` once, when one of these keys changes, as {@link Interests} do. Returns how to withdraw, also
-   * while others of the same commit are called.
-   * `place`: how many were found before it, by the same commit.
+   * Calls `wake` once, when a key in the span changes; see {@link Interests}. `place` is the number of
+   * watchers that the same commit woke earlier. Returns a function that cancels the wait, which also works
+   * while the other watchers of that commit are being woken.
    */
   wait(span: Span.Span, wake: (revision: Revision | undefined, place: number) => void): () => void {
     let isWaiting = true
-    const leave = this.interests.add(span, (revision) => {
-      leave()
-      this.found.push((place) => {
+    const unregister = this.interests.add(span, (revision) => {
+      unregister()
+      this.pendingWakes.push((place) => {
         if (isWaiting) wake(revision, place)
       })
     })
     return () => {
       isWaiting = false
-      leave()
+      unregister()
     }
   }
 
-  private wakeFound(): void {
-    for (const [place, wake] of this.found.splice(0).entries()) wake(place)
+  private wakePending(): void {
+    for (const [place, wake] of this.pendingWakes.splice(0).entries()) wake(place)
   }
 
-  /** The oldest half, so that it costs little for each change. */
-  private forget(): void {
+  /** Evicts the older half at once when the feed is full, which keeps the cost per change low. */
+  private evict(): void {
     if (this.bytes <= bytesMax) return
     let count = 0
-    while (this.bytes > bytesMax / 2 && count < this.held.length) {
-      const { revision } = this.held[count]!
-      this.bytes -= heldBytesOf(this.held[count]!)
+    while (this.bytes > bytesMax / 2 && count < this.changes.length) {
+      const { revision } = this.changes[count]!
+      this.bytes -= memoryBytesOf(this.changes[count]!)
       this.since = (revision + 1) as Revision
       count += 1
     }
-    this.held = this.held.slice(count)
+    this.changes = this.changes.slice(count)
   }
 
-  /** Of the first that is not older. */
+  /** Returns the position of the first change at or after this revision. */
   private placeOf(revision: Revision): number {
-    let [from, until] = [0, this.held.length]
+    let [from, until] = [0, this.changes.length]
     while (from < until) {
       const middle = (from + until) >> 1
-      if (this.held[middle]!.revision < revision) from = middle + 1
+      if (this.changes[middle]!.revision < revision) from = middle + 1
       else until = middle
     }
     return from
   }
 }
 
-/** What the history counts. */
+/** Returns the size of the changes as the history counts it. */
 const bytesOf = ({ rows }: FedChanges): number =>
   rows.reduce((bytes, { key, stored }) => bytes + HistoryRecord.costOf(key, stored), 0)
 
-/** Of the objects of a row, with those of the opened change, about. */
+/** The approximate size of the objects for one row, including those of its decoded change. */
 const rowOverheadBytes = 1_024
 
-/** What the changes take in memory at most: a value twice, once as it is stored and once opened. */
-const heldBytesOf = ({ rows }: FedChanges): number =>
+/** Returns an upper bound on the memory used. Each value counts twice: stored and decoded. */
+const memoryBytesOf = ({ rows }: FedChanges): number =>
   rows.reduce(
     (bytes, { key, stored }) => bytes + rowOverheadBytes + key.length + 2 * stored.length,
     0
   )
 
 /**
- * The same changes in a buffer of their own. Keys and values are views of larger buffers, of a whole request
- * or of Node's pool, and would keep all of it in memory.
+ * Copies the changes into a buffer of their own. Keys and values are views of larger buffers, such as a whole
+ * request or Node's pool, and would keep those buffers in memory.
  */
-function copied({ revision, rows }: FedChanges): FedChanges {
+function copyOf({ revision, rows }: FedChanges): FedChanges {
   const size = rows.reduce((bytes, { key, stored }) => bytes + key.length + stored.length, 0)
   const memory = Buffer.allocUnsafeSlow(size)
   let end = 0

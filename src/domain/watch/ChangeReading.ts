@@ -1,9 +1,9 @@
 /**
- * The next changes for one who watches, a page at a time: from memory where they are new, else from the state
- * (SPEC §22).
+ * Reads a watcher's next changes, one page at a time. Recent changes come from memory, and older changes from
+ * the state (SPEC §22).
  *
- * What must never happen: a part of what a request has changed; a change left out, or told twice, where one
- * page ends and the next begins. Proof: `ChangeReading.test.ts`, against a list.
+ * A page never splits the changes of one request. No change is skipped or repeated at a page boundary.
+ * Proof: `ChangeReading.test.ts`, against a list.
  */
 import type { Revision } from "../Ids.ts"
 import * as Span from "../kv/Span.ts"
@@ -19,7 +19,7 @@ import type { NotedRow } from "./NotedChanges.ts"
 export interface Source {
   readonly feed: ChangeFeed
   readonly reader: StateReader
-  /** What is applied. */
+  /** The newest applied revision. */
   readonly newest: Revision
   /** Throws `ValueCorrupted`. */
   readonly open: (stored: Uint8Array, key: Uint8Array) => StoredValue
@@ -27,18 +27,18 @@ export interface Source {
 
 export interface ChangeQuery {
   readonly span: Span.Span
-  /** Not older than what is kept. */
+  /** Must not be older than the history. */
   readonly from: Revision
 }
 
 export interface ChangePage {
-  /** In order; each with what of it lies in the span. */
+  /** In revision order. Each set contains only the changes within the span. */
   readonly sets: ReadonlyArray<ChangeSet>
-  /** Everything before this revision was looked at. */
+  /** All revisions before this one have been examined. */
   readonly next: Revision
 }
 
-/** What is looked at in one turn; a request that has changed more is a page of its own. */
+/** A page ends after the request that reaches either limit, so a large request is never split. */
 const pageRowsMax = 512
 const pageBytesMax = 512 * Limits.kibibyte
 
@@ -54,19 +54,20 @@ export function read(source: Source, { from, span }: ChangeQuery): ChangePage {
   for (const changes of from >= feed.since ? feed.from(from) : storedFrom(reader, from)) {
     const { revision, rows } = changes
     if (rowCount >= pageRowsMax || bytes >= pageBytesMax) return { sets, next: revision }
-    const watched = rows.filter(isWatched)
+    const watchedRows = rows.filter(isWatched)
     for (const { key, stored } of rows) bytes += key.length + stored.length
     rowCount += rows.length
-    if (watched.length === rows.length) {
-      changes.opened ??= opened(source, changes)
+    if (watchedRows.length === rows.length) {
+      changes.opened ??= openChanges(source, changes)
       sets.push(changes.opened)
-    } else if (watched.length > 0) sets.push(opened(source, { revision, rows: watched }))
+    } else if (watchedRows.length > 0)
+      sets.push(openChanges(source, { revision, rows: watchedRows }))
   }
-  // Who asks may be further than this node is.
+  // The watcher may be ahead of this node.
   return { sets, next: Math.max(from, newest + 1) as Revision }
 }
 
-const opened = ({ open }: Source, { revision, rows }: FedChanges): ChangeSet => ({
+const openChanges = ({ open }: Source, { revision, rows }: FedChanges): ChangeSet => ({
   revision,
   changes: rows.map(({ key, stored }): Change => {
     if (HistoryRecord.isRemoval(stored)) return { _tag: "Delete", key }
@@ -75,7 +76,7 @@ const opened = ({ open }: Source, { revision, rows }: FedChanges): ChangeSet => 
   })
 })
 
-/** What each request has changed, read as it is taken. */
+/** Lazily yields the changes of each request from the stored history. */
 function* storedFrom(reader: StateReader, from: Revision): Generator<FedChanges> {
   let rows: Array<NotedRow> = []
   let revision: Revision | undefined

@@ -1,10 +1,10 @@
-/** Why nobody can be told of changes. */
+/** The errors of watches and of the history. */
 import * as Schema from "effect/Schema"
 import { Revision } from "../Ids.ts"
 
 /**
- * Changes from there on are forgotten, by every member alike. `oldest` is the first revision that can still
- * be asked for.
+ * The history no longer reaches back to `from`, on any member. `oldest` is the first revision that can still
+ * be watched.
  */
 export class Compacted extends Schema.TaggedError<Compacted>()("Compacted", {
   from: Revision,
@@ -15,7 +15,7 @@ export class Compacted extends Schema.TaggedError<Compacted>()("Compacted", {
   }
 }
 
-/** Not within the limits. */
+/** The requested size of the history is not within the limits. */
 export class HistoryBytesOutOfRange extends Schema.TaggedError<HistoryBytesOutOfRange>()(
   "HistoryBytesOutOfRange",
   { bytes: Schema.Number, bytesMin: Schema.Int, bytesMax: Schema.Int }
@@ -25,7 +25,7 @@ export class HistoryBytesOutOfRange extends Schema.TaggedError<HistoryBytesOutOf
   }
 }
 
-/** Members of earlier releases may not know what this is. */
+/** The request needs a newer level, because members of earlier releases could not read it. */
 export class UpgradeUnfinished extends Schema.TaggedError<UpgradeUnfinished>()(
   "UpgradeUnfinished",
   {}

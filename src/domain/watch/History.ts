@@ -1,8 +1,8 @@
 /**
- * The changes of the store that watchers may still ask for: kept by every replica alike, within so many bytes
+ * The past changes that watchers can still request. Every replica keeps the same changes, up to a byte limit
  * (SPEC §22).
  *
- * What must never happen: a change after `since` that is not there; a revision of which a part is forgotten.
+ * Every change from revision `since` on is present. A revision is always dropped as a whole.
  * Proof: `History.test.ts`, against a list.
  */
 import type { LogIndex, Revision } from "../Ids.ts"
@@ -15,26 +15,26 @@ import type { NotedRow } from "./NotedChanges.ts"
 
 type History = HistoryRecord.History
 
-/** Is anything kept? */
+/** Whether the history is enabled. */
 export const isKept = (history: History | undefined): history is History =>
   history !== undefined && history.bytesMax > 0
 
-/** Somebody asks for it: it begins behind what was changed last, or goes on, or ends. */
+/** Applies `KeepHistory`: starts the history at the next revision, continues it, or turns it off. */
 export function kept(
-  before: History | undefined,
+  previous: History | undefined,
   { bytesMax }: Pick<KeepHistory, "bytesMax">,
   at: { readonly index: LogIndex; readonly revision: Revision }
 ): History {
   const next = (at.revision + 1) as Revision
-  const since = isKept(before) && bytesMax > 0 ? before.since : next
-  const hasRows = before !== undefined && before.bytes > 0
+  const since = isKept(previous) && bytesMax > 0 ? previous.since : next
+  const hasRows = previous !== undefined && previous.bytes > 0
   return {
-    ...{ oldest: hasRows ? before.oldest : since, since },
-    ...{ bytes: before?.bytes ?? 0, bytesMax, askedIndex: at.index }
+    ...{ oldest: hasRows ? previous.oldest : since, since },
+    ...{ bytes: previous?.bytes ?? 0, bytesMax, askedIndex: at.index }
   }
 }
 
-/** Adds what a request has changed. */
+/** Appends the changes of one request. */
 export function grown(
   transaction: StateTransaction,
   history: History,
@@ -48,31 +48,31 @@ export function grown(
   return { ...history, bytes }
 }
 
-/** Of one read, in the turn in which an entry is applied. */
+/** The limits of one read, which may happen synchronously while an entry is applied. */
 const page = { limit: 256, bytesMax: 256 * Limits.kibibyte }
-/** What is forgotten beyond the need, so that not every entry has to. */
+/** Trimming goes this far below the limit, so that not every entry has to trim. */
 const slackBytesMax = 256 * Limits.kibibyte
 
-/** Rows that one entry forgets, about: the rest is for the next ones. */
+/** One entry trims about this many rows at most. Later entries trim the rest. */
 const rowsMax = 2_048
 
-/** Forgets the oldest revisions if there is too much, or they are of no use; never the newest. */
+/** Drops the oldest revisions that exceed the limit or precede `since`. An enabled history keeps `newest`. */
 export function trimmed(
   transaction: StateTransaction,
   history: History,
   newest: Revision
 ): History {
   const { bytesMax, since } = history
-  const isEnough = (bytes: number, oldest: Revision) => bytes <= bytesMax && oldest >= since
-  if (history.bytes === 0 || isEnough(history.bytes, history.oldest)) return history
-  const enough = bytesMax - Math.min(slackBytesMax, bytesMax / 4)
+  const isWithinLimits = (bytes: number, oldest: Revision) => bytes <= bytesMax && oldest >= since
+  if (history.bytes === 0 || isWithinLimits(history.bytes, history.oldest)) return history
+  const targetBytes = bytesMax - Math.min(slackBytesMax, bytesMax / 4)
   let { bytes, oldest } = history
   let rowCount = 0
   for (const { key, value } of rowsFrom(transaction, oldest)) {
     const revision = HistoryRecord.revisionOf({ key })
     if (revision >= oldest) {
       const isLast = bytesMax > 0 && revision >= newest
-      const isDone = bytes <= enough && revision >= since
+      const isDone = bytes <= targetBytes && revision >= since
       if (isLast || isDone || rowCount >= rowsMax) break
       oldest = (revision + 1) as Revision
     }
@@ -83,14 +83,14 @@ export function trimmed(
   return { ...history, bytes, oldest, since: oldest > since ? oldest : since }
 }
 
-/** The rows from a revision on, read page by page as they are taken. */
+/** Lazily yields the rows from a revision on, reading one page at a time. */
 export function* rowsFrom(reader: StateReader, revision: Revision): Generator<Row> {
   let from: Uint8Array = HistoryRecord.from(revision)
   for (;;) {
     const rows = reader.range("history", { from, ...page })
     yield* rows
     const last = rows.at(-1)
-    // One that is short may have been full of bytes: only an empty one is the end.
+    // A short page may have hit the byte limit, so only an empty page marks the end.
     if (last === undefined) return
     from = behind(last.key)
   }

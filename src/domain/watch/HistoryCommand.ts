@@ -1,9 +1,9 @@
 /**
- * The command that has changes kept for those who watch (SPEC §22).
+ * The command that enables, resizes or disables the history for watchers (SPEC §22).
  *
  * Proof: `Payload.test.ts`.
  *
- * Shape, of a payload: `0x0a ‖ 0x01 ‖ bytesMax(8)`.
+ * Shape of the payload: `0x0a ‖ 0x01 ‖ bytesMax(8)`.
  */
 import * as Result from "effect/Result"
 import { ByteReader } from "../bytes/ByteReader.ts"
@@ -14,7 +14,7 @@ import * as Limits from "../Limits.ts"
 
 export interface KeepHistory {
   readonly _tag: "KeepHistory"
-  /** How much is kept; 0: nothing any more. */
+  /** The size limit of the history. 0 disables it. */
   readonly bytesMax: number
 }
 
@@ -27,9 +27,9 @@ export const encode = ({ bytesMax }: Omit<KeepHistory, "_tag">): Buffer =>
 export function decode(body: Uint8Array): Result.Result<KeepHistory, Malformed | UnknownOpcode> {
   const reader = new ByteReader("history command", body)
   reader.choice(opcode, opcode, "unknownTag")
-  const found = reader.u8()
-  if (body.length > 1 && found !== subTag) {
-    return Result.fail(new UnknownOpcode({ opcode, subTag: found }))
+  const actualSubTag = reader.u8()
+  if (body.length > 1 && actualSubTag !== subTag) {
+    return Result.fail(new UnknownOpcode({ opcode, subTag: actualSubTag }))
   }
   const bytesMax = reader.within("u64", 0, Limits.historyBytesMax)
   return reader.end({ _tag: "KeepHistory", bytesMax })

@@ -1,12 +1,12 @@
 /**
- * The changes that watchers may still ask for, as the state has them: the rows of the table `history`, and
- * the record that says how far they go back (SPEC §8, §22).
+ * The stored form of the history: the rows of the table `history`, and the record that says how far back they
+ * reach (SPEC §8, §22).
  *
- * A value lies there with the bytes that it has in the store, so it is sealed once, and whoever has the key
- * and the revision can open it. Proof: `History.test.ts`.
+ * A row holds the same bytes as the value in the store. So a value is sealed only once, and is opened with
+ * its key and revision as usual. Proof: `History.test.ts`.
  *
  * Shapes:
- * - a row: `revision(8) ‖ key` → what the store has, or `0xff` if the key was removed
+ * - a row: `revision(8) ‖ key` → the stored value, or `0xff` if the key was removed
  * - the record, in the table `sidecar`: `version 0x01 ‖ oldest(8) ‖ since(8) ‖ bytes(8) ‖ bytesMax(8) ‖
  *   askedIndex(8)`
  */
@@ -22,22 +22,22 @@ import * as Limits from "../Limits.ts"
 import type { Row } from "../state/StateTransaction.ts"
 
 export interface History {
-  /** There is no row of an earlier revision. */
+  /** No row has an earlier revision. */
   readonly oldest: Revision
-  /** Every change from this revision on is there; what is older was kept before a pause, and goes. */
+  /** Every change from this revision on is present. Older rows predate a gap, and will be trimmed. */
   readonly since: Revision
-  /** What the rows cost, see {@link costOf}. */
+  /** The total cost of the rows; see {@link costOf}. */
   readonly bytes: number
-  /** Beyond it the oldest go. 0: nothing is kept any more. */
+  /** Above this limit, the oldest revisions are dropped. 0 means that the history is disabled. */
   readonly bytesMax: number
-  /** Of the entry by which somebody has asked for it last. */
+  /** The index of the last `KeepHistory` entry. */
   readonly askedIndex: LogIndex
 }
 
 const version = 0x01
 const revisionBytes = 8
 
-/** Beside the other records of that table. */
+/** The record's key in the table `sidecar`. */
 export const key: Uint8Array = Buffer.from([3])
 
 const identityOf = (groupId: GroupId): Record.Identity => ({ label: "sidecar/history", groupId })
@@ -62,7 +62,7 @@ export const decode = (
     return reader.end({ oldest, since, bytes, bytesMax, askedIndex: reader.u64() as LogIndex })
   })
 
-/** What stands where a key was removed. */
+/** The row value that marks a removed key. */
 export const removal: Uint8Array = Buffer.of(0xff)
 export const isRemoval = (value: Uint8Array): boolean => value.length === 1 && value[0] === 0xff
 
@@ -72,22 +72,22 @@ export const rowKeyOf = (revision: Revision, key: Uint8Array): Buffer =>
     .bytes(key)
     .done()
 
-/** Before all rows of this revision. */
+/** Returns the lower bound of the rows of this revision. */
 export const from = (revision: Revision): Buffer =>
   ByteWriter.allocate(revisionBytes).u64(revision).done()
 
 export const revisionOf = ({ key }: Pick<Row, "key">): Revision =>
   (asBuffer(key).readUInt32BE(0) * 2 ** 32 + asBuffer(key).readUInt32BE(4)) as Revision
 
-/** A view. */
+/** Returns the store key, as a view of the row's key. */
 export const keyOf = ({ key }: Pick<Row, "key">): Uint8Array => key.subarray(revisionBytes)
 
-/** What a row costs beside key and value, about. */
+/** The approximate cost of a row, apart from its key and value. */
 const overheadBytes = 48
 
 /**
- * What a row counts for, sealed or not: every replica forgets the same, also where a value is damaged and
- * could not be sealed anew.
+ * Returns how much a row counts towards the limit. Sealing does not change the cost. So all replicas trim the
+ * same rows, even if a damaged value could not be rewritten on one of them.
  */
 export function costOf(key: Uint8Array, stored: Uint8Array): number {
   const cost = overheadBytes + key.length

@@ -1,28 +1,28 @@
 /**
- * Who waits for a change of which keys: found by the key that has changed, not by asking everybody (SPEC
- * §22).
+ * An index of waiting watchers. It finds the watchers of a changed key without scanning all of them
+ * (SPEC §22).
  *
- * Proof: `ChangeFeed.test.ts`, against asking everybody.
+ * Proof: `ChangeFeed.test.ts`, against a full scan.
  */
 import type { Revision } from "../Ids.ts"
 import * as Span from "../kv/Span.ts"
 import { keyText } from "../state/Changes.ts"
 import * as IntervalTree from "./IntervalTree.ts"
 
-/** Called with the revision of the change; without a revision the watcher reads from where it was. */
+/** Called with the revision of the change. Without a revision, the watcher reads from its last position. */
 export type Wake = (revision: Revision | undefined) => void
 
 interface Range extends IntervalTree.Interval {
   readonly waiting: Set<Wake>
 }
 
-/** Mutable. Keys are texts of one character a byte, whose order is that of the bytes. */
+/** Mutable. Keys are held as strings with one character per byte, which sort like the bytes. */
 export class Interests {
   private readonly keys = new Map<string, Set<Wake>>()
   /** Prefixes and all other spans of more than one key. */
   private ranges: IntervalTree.IntervalTree<Range> = undefined
 
-  /** Returns how to withdraw. */
+  /** Registers a watcher, and returns the function that unregisters it. */
   add(span: Span.Span, wake: Wake): () => void {
     const bounds = Span.boundsOf(span, undefined)
     const from = keyText(bounds.from)
@@ -30,7 +30,7 @@ export class Interests {
     return until === `${from}\0` ? this.addKey(from, wake) : this.addRange({ from, until }, wake)
   }
 
-  /** Calls everybody who waits for this key. */
+  /** Wakes every watcher whose span contains this key. */
   changed(key: Uint8Array, revision: Revision): void {
     if (this.keys.size === 0 && this.ranges === undefined) return
     const text = keyText(key)
@@ -39,7 +39,7 @@ export class Interests {
     for (const { waiting } of ranges) call(waiting, revision)
   }
 
-  /** Calls everybody. */
+  /** Wakes every watcher. */
   wakeAll(revision: Revision | undefined): void {
     const ranges = [...IntervalTree.all(this.ranges)]
     for (const waiting of [...this.keys.values()]) call(waiting, revision)
@@ -70,7 +70,7 @@ export class Interests {
   }
 }
 
-/** A call may add and withdraw others: those that are withdrawn by then are not called. */
+/** A callback may register or unregister other watchers. An unregistered watcher is not called. */
 function call(waiting: ReadonlySet<Wake> | undefined, revision: Revision | undefined): void {
   if (waiting === undefined) return
   for (const wake of [...waiting]) if (waiting.has(wake)) wake(revision)

@@ -1,12 +1,12 @@
 /**
- * Intervals of keys, ordered by their start: finds those that contain a key without looking at the others.
+ * Key intervals ordered by their start. Finds the intervals that contain a key without visiting the others.
  *
- * An AVL tree, so that no choice of keys makes it deep. Each node also has the largest end below it. Trees
- * are immutable: a search goes on undisturbed while its caller adds and removes intervals.
+ * It is an AVL tree, so no choice of keys can make it deep. Each node also stores the largest end in its
+ * subtree. Trees are immutable, so a caller can add and remove intervals during a search.
  * Proof: `IntervalTree.test.ts`, against a list.
  */
 
-/** Half-open; without `until` it has no end. It is empty if `until` is not above `from`. */
+/** A half-open interval, unbounded if `until` is `undefined`. It is empty if `until` is not above `from`. */
 export interface Interval {
   readonly from: string
   readonly until: string | undefined
@@ -19,11 +19,11 @@ interface Node<A extends Interval> {
   readonly interval: A
   readonly right: IntervalTree<A>
   readonly height: number
-  /** The largest `until` of this node and all below it. */
+  /** The largest `until` in this subtree. */
   readonly untilMax: string | undefined
 }
 
-/** The interval with exactly these bounds. */
+/** Returns the interval with exactly these bounds. */
 export function find<A extends Interval>(tree: IntervalTree<A>, bounds: Interval): A | undefined {
   let node = tree
   while (node !== undefined) {
@@ -34,15 +34,15 @@ export function find<A extends Interval>(tree: IntervalTree<A>, bounds: Interval
   return undefined
 }
 
-/** Replaces an interval with the same bounds. */
+/** Adds the interval, replacing any interval with the same bounds. */
 export function add<A extends Interval>(tree: IntervalTree<A>, interval: A): IntervalTree<A> {
   if (tree === undefined) return nodeOf<A>(undefined, interval, undefined)
   const { left, right } = tree
   const order = compare(interval, tree.interval)
   if (order === 0) return nodeOf(left, interval, right)
   return order < 0
-    ? balanced(add(left, interval), tree.interval, right)
-    : balanced(left, tree.interval, add(right, interval))
+    ? rebalance(add(left, interval), tree.interval, right)
+    : rebalance(left, tree.interval, add(right, interval))
 }
 
 export function remove<A extends Interval>(
@@ -52,29 +52,26 @@ export function remove<A extends Interval>(
   if (tree === undefined) return undefined
   const { interval, left, right } = tree
   const order = compare(bounds, interval)
-  if (order < 0) return balanced(remove(left, bounds), interval, right)
-  if (order > 0) return balanced(left, interval, remove(right, bounds))
+  if (order < 0) return rebalance(remove(left, bounds), interval, right)
+  if (order > 0) return rebalance(left, interval, remove(right, bounds))
   if (left === undefined || right === undefined) return left ?? right
   const next = first(right)
-  return balanced(left, next, remove(right, next))
+  return rebalance(left, next, remove(right, next))
 }
 
-/**
- * Those that contain the key, in order. Looks at O(log n) nodes, and as many again for each interval that it
- * finds.
- */
+/** Returns the intervals that contain the key, in order. Visits O(log n) nodes, plus O(log n) per match. */
 export function containing<A extends Interval>(tree: IntervalTree<A>, key: string): Array<A> {
-  const found: Array<A> = []
-  collect(tree, key, found)
-  return found
+  const matches: Array<A> = []
+  collect(tree, key, matches)
+  return matches
 }
 
-function collect<A extends Interval>(tree: IntervalTree<A>, key: string, found: Array<A>): void {
+function collect<A extends Interval>(tree: IntervalTree<A>, key: string, matches: Array<A>): void {
   if (tree === undefined || !isBelow(key, tree.untilMax)) return
-  collect(tree.left, key, found)
+  collect(tree.left, key, matches)
   if (key < tree.interval.from) return
-  if (isBelow(key, tree.interval.until)) found.push(tree.interval)
-  collect(tree.right, key, found)
+  if (isBelow(key, tree.interval.until)) matches.push(tree.interval)
+  collect(tree.right, key, matches)
 }
 
 export function* all<A extends Interval>(tree: IntervalTree<A>): Generator<A> {
@@ -87,7 +84,7 @@ export function* all<A extends Interval>(tree: IntervalTree<A>): Generator<A> {
 const isBelow = (key: string, until: string | undefined): boolean =>
   until === undefined || key < until
 
-/** By `from`, then by `until`; no end is the largest. */
+/** Orders by `from`, then by `until`. An unbounded interval sorts last. */
 function compare(one: Interval, other: Interval): number {
   if (one.from !== other.from) return one.from < other.from ? -1 : 1
   if (one.until === other.until) return 0
@@ -102,9 +99,9 @@ function nodeOf<A extends Interval>(
   right: IntervalTree<A>
 ): Node<A> {
   let untilMax = interval.until
-  for (const below of [left, right]) {
-    if (below !== undefined && untilMax !== undefined && isBelow(untilMax, below.untilMax)) {
-      untilMax = below.untilMax
+  for (const child of [left, right]) {
+    if (child !== undefined && untilMax !== undefined && isBelow(untilMax, child.untilMax)) {
+      untilMax = child.untilMax
     }
   }
   const height = 1 + Math.max(heightOf(left), heightOf(right))
@@ -112,7 +109,7 @@ function nodeOf<A extends Interval>(
 }
 
 /** The heights of `left` and `right` differ by 2 at most; those in the result differ by 1 at most. */
-function balanced<A extends Interval>(
+function rebalance<A extends Interval>(
   left: IntervalTree<A>,
   interval: A,
   right: IntervalTree<A>

@@ -1,6 +1,6 @@
 /**
- * What one request changes, on its way into the history: of each key the last that becomes of it, since all
- * of a request has one revision (SPEC §22).
+ * Collects the changes of one request for the history. Only the last change to each key is kept, because the
+ * whole request has one revision (SPEC §22).
  *
  * Proof: `History.test.ts`.
  */
@@ -9,11 +9,11 @@ import * as HistoryRecord from "./HistoryRecord.ts"
 
 export interface NotedRow {
   readonly key: Uint8Array
-  /** As the store has it, or that it has none. */
+  /** The value as stored, or `HistoryRecord.removal`. */
   readonly stored: Uint8Array
 }
 
-/** Mutable: of one request. */
+/** Mutable: one per request. */
 export class NotedChanges {
   private readonly byText = new Map<string, NotedRow>()
 
@@ -29,7 +29,7 @@ export class NotedChanges {
     this.put(key, HistoryRecord.removal)
   }
 
-  /** In the order of their keys. */
+  /** Returns the rows in key order. */
   rows(): ReadonlyArray<NotedRow> {
     if (this.byText.size < 2) return [...this.byText.values()]
     const texts = [...this.byText.keys()].toSorted((a, b) => (a < b ? -1 : 1))
