@@ -10,7 +10,8 @@ import * as SchemaIssue from "effect/SchemaIssue"
 /** Rejects lone surrogates, which JSON can express but UTF-8 cannot. */
 export const Text = Schema.String.check(
   Schema.makeFilter(
-    (text: string) => text.isWellFormed() || "Expected whole characters; give other bytes in base64"
+    (text: string) =>
+      text.isWellFormed() || "Expected well-formed Unicode text; use base64 for other bytes"
   )
 )
 

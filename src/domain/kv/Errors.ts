@@ -4,7 +4,7 @@ import * as Schema from "effect/Schema"
 /** A key must have at least one byte. */
 export class KeyEmpty extends Schema.TaggedError<KeyEmpty>()("KeyEmpty", {}) {
   override get message() {
-    return "a key has at least one byte"
+    return "the key is empty; a key needs at least one byte"
   }
 }
 
@@ -51,7 +51,7 @@ export class TooManyOperations extends Schema.TaggedError<TooManyOperations>()(
 /** Two operations in one branch use the same key, so their order would matter. */
 export class KeyRepeated extends Schema.TaggedError<KeyRepeated>()("KeyRepeated", {}) {
   override get message() {
-    return "a branch of a transaction names a key twice; one operation per key and branch"
+    return "a branch of a transaction names a key twice; use each key at most once per branch"
   }
 }
 
@@ -61,7 +61,7 @@ export class RevisionOutOfRange extends Schema.TaggedError<RevisionOutOfRange>()
   { revision: Schema.Number, revisionMax: Schema.Int }
 ) {
   override get message() {
-    return `a compare names a revision of 0..${this.revisionMax}, not ${this.revision}; name one that an answer has told`
+    return `the revision in a compare must be 0..${this.revisionMax}, not ${this.revision}; use a revision that the store has returned`
   }
 }
 
@@ -71,7 +71,7 @@ export class RangeLimitOutOfRange extends Schema.TaggedError<RangeLimitOutOfRang
   { limit: Schema.Number, limitMax: Schema.Int }
 ) {
   override get message() {
-    return `a range answers 1..${this.limitMax} entries, not ${this.limit}; name a limit within that, and go on with the continuation`
+    return `the limit of a range must be 1..${this.limitMax} entries, not ${this.limit}; use the continuation to read further pages`
   }
 }
 
@@ -100,21 +100,22 @@ export type TxnRefusal =
 export type Refusal = PutRefusal | RangeRefusal | TxnRefusal
 
 const exportProblems = {
-  empty: "is not there, nothing was given; give a file that `kv export` wrote",
+  empty: "is missing: the input is empty; pass a file that `kv export` wrote",
   notAnExport:
-    "is not the first line of an export; give a file that `kv export` wrote, or say --format jsonl for lines of your own",
+    "is not the first line of an export; pass a file that `kv export` wrote, or use --format jsonl for your own data",
   versionUnknown:
     "names a version that this release cannot read; import it with the release that wrote it",
-  lineTooLong: "is longer than any line of an export; give a file that `kv export` wrote",
+  lineTooLong: "is longer than any line of an export; pass a file that `kv export` wrote",
   malformed: "is not an entry; the file is damaged, export again",
   beyondLimits: "holds a key or a value beyond the limits; the file was changed, export again",
   notAscending:
-    "has a key that does not come behind the one before; the file was changed, export again",
-  countDiffers: "counts other than the lines before it; the file is damaged, export again",
+    "has a key that does not sort after the previous key; the file was changed, export again",
+  countDiffers:
+    "has a count that does not match the lines before it; the file is damaged, export again",
   checksumDiffers:
-    "has another checksum than the lines before it; the file is damaged, export again",
-  afterEnd: "comes behind the end of the export; give one export at a time",
-  endMissing: "is the last one, and not the end of an export; the file was cut off, export again"
+    "has a checksum that does not match the lines before it; the file is damaged, export again",
+  afterEnd: "comes after the end of the export; import one export at a time",
+  endMissing: "is the last line, but not the end of an export; the file was cut off, export again"
 } as const
 const exportReasons = Object.keys(exportProblems) as ReadonlyArray<keyof typeof exportProblems>
 

@@ -80,16 +80,22 @@ function entryOf({
     Result.fail(new KeyValueLineInvalid({ line: number, path, reason }))
   const content = decodeJson(text)
   if (text.trimStart().startsWith("[")) {
-    return refuse("its beginning", "a list, and not a line for each item (`jq -c '.[]'`)")
+    return refuse(
+      "its beginning",
+      "expected one object per line, not a list (convert it with `jq -c '.[]'`)"
+    )
   }
   if (Result.isFailure(content)) return refuse("its beginning", "not JSON")
   if (ExportFormat.isHeader(content.success)) {
-    return refuse("its top level", "an export begins here, which is imported as one")
+    return refuse(
+      "its top level",
+      "this is the header of an export, so import the file as an export"
+    )
   }
   const fields = decode(content.success)
   if (Result.isFailure(fields)) {
     const { path, reason } = DescribedBytes.problemOf(fields.failure.issue)
-    return refuse(path, reason ?? "not a key with its value")
+    return refuse(path, reason ?? "not a key and a value")
   }
   const { key, keyBase64, value, valueBase64 } = fields.success
   const entry = {

@@ -8,7 +8,7 @@ export class LeaseUnknown extends Schema.TaggedError<LeaseUnknown>()("LeaseUnkno
   leaseId: LeaseId
 }) {
   override get message() {
-    return `there is no lease ${this.leaseId} (any more), nothing was changed; grant another one`
+    return `there is no lease ${this.leaseId}: it has ended or never existed, and nothing was changed; grant a new lease`
   }
 }
 
@@ -18,7 +18,7 @@ export class LeaseFull extends Schema.TaggedError<LeaseFull>()("LeaseFull", {
   keysMax: Schema.Int
 }) {
   override get message() {
-    return `lease ${this.leaseId} has no room for more keys, at most ${this.keysMax} are allowed; grant another one for them`
+    return `lease ${this.leaseId} has no room for more keys, at most ${this.keysMax} are allowed; put them under another lease`
   }
 }
 
@@ -53,7 +53,7 @@ export class LeaseTimeOutOfRange extends Schema.TaggedError<LeaseTimeOutOfRange>
   { ttlMillis: Schema.Number, millisMin: Schema.Int, millisMax: Schema.Int }
 ) {
   override get message() {
-    return `a lease lives ${this.millisMin / 1_000} to ${this.millisMax / 1_000} seconds without being kept alive, ${Number.isNaN(this.ttlMillis) ? "and this ttl is not a duration" : `not ${this.ttlMillis / 1_000}`}`
+    return `the ttl of a lease must be ${this.millisMin / 1_000} to ${this.millisMax / 1_000} seconds, ${Number.isNaN(this.ttlMillis) ? "and this ttl is not a duration" : `not ${this.ttlMillis / 1_000}`}`
   }
 }
 
@@ -67,6 +67,6 @@ export class LockLost extends Schema.TaggedError<LockLost>()("LockLost", { name:
 /** Another client holds the lock. The caller stays in line for as long as it keeps its lease alive. */
 export class LockHeld extends Schema.TaggedError<LockHeld>()("LockHeld", { name: Schema.String }) {
   override get message() {
-    return `somebody else has ${this.name}; ask again with the same lease, which keeps it and your place in the line`
+    return `${this.name} is held by another client; ask again with the same lease, which renews the lease and keeps your place in line`
   }
 }

@@ -106,7 +106,7 @@ export function attach(
   { key, leaseId }: Attachment
 ): void {
   const lease = find(transaction, groupId, leaseId)
-  invariant(lease !== undefined, "a key is put under a lease that there is")
+  invariant(lease !== undefined, "a key is attached to an existing lease")
   transaction.put("leases", LeaseRecord.attachmentKey(leaseId, key), LeaseRecord.attached)
   put(transaction, groupId, { ...lease, keyCount: lease.keyCount + 1 })
 }
@@ -190,7 +190,7 @@ function countOf(reader: StateReader, groupId: GroupId): number {
 }
 
 function putCount(transaction: StateTransaction, groupId: GroupId, count: number): void {
-  invariant(count >= 0 && count <= Limits.leasesMax, "leases are counted as they are")
+  invariant(count >= 0 && count <= Limits.leasesMax, "the lease count is within its limits")
   transaction.put("leases", LeaseRecord.countKey, LeaseRecord.encodeCount(groupId, count))
 }
 

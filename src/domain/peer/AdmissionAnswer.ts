@@ -20,15 +20,16 @@ import * as PinTable from "./PinTable.ts"
  * a reason is sent, so the order must not change.
  */
 export const refusals = {
-  protocolUnknown: "it speaks another version of the protocol; run releases that know each other",
+  protocolUnknown: "it uses a different protocol version; run compatible releases on all nodes",
   otherBootstrapList:
-    "its --bootstrap list is another one; give every node the same list, in the same order",
+    "its --bootstrap list is different; give every node the same list, in the same order",
   nameTaken:
-    "a node of that name, with another data directory, is a member; if that directory is lost, `member remove` the name first, then start this node with --join and `member add` it",
-  directoryCopied: "its data directory is a copy of another node's; give it an empty one",
+    "a member with this name but a different data directory already exists; if that directory is lost, `member remove` the name first, then start this node with --join and `member add` it",
+  directoryCopied:
+    "its data directory is a copy of another node's; start it with an empty data directory",
   foundedWithout: "the cluster was founded without it; start it with --join, and `member add` it",
   invitationUnknown:
-    "its invitation has been used, is older than an hour, or was made before that node started last; make another one: sealog member invite"
+    "its invitation has been used, is older than an hour, or was issued before the inviting node last started; create a new one: sealog member invite"
 } as const
 
 /** Logged before a joining node gives up: a restarted member may not have applied its admission yet. */

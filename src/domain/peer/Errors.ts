@@ -4,25 +4,27 @@ import * as Replacement from "../Replacement.ts"
 
 /** A refusal is sent as the position of its reason in this object, so the order must not change. */
 const sentences = {
-  protocolUnknown: "it speaks another version of the protocol; run releases that know each other",
+  protocolUnknown: "it uses a different protocol version; run compatible releases on all nodes",
   otherCluster: "it belongs to another cluster; check the address, or the data directory",
   otherGroup: "it belongs to another group",
-  notThatMember: "it is not the member it was taken for; check the addresses of the members",
-  notAMember: `it is no member, or none any more; stop it, or to have it back: ${Replacement.steps}`,
+  notThatMember:
+    "it is not the member that was expected at this address; check the addresses of the members",
+  notAMember: `it is not a member, or was removed; stop it, or to add it again: ${Replacement.steps}`,
   otherName:
-    "its member id belongs to a node of another name, whose data directory was copied; stop it, and give it an empty one if it is to join",
-  otherIncarnation: `its data directory is not that of the member; ${Replacement.stepsOfMember}`,
-  notReady: "the other node cannot keep its opening durably; look at that node's disk",
-  diskRolledBack: `its disk is an older copy of itself, which must not vote; ${Replacement.stepsOfMember}`,
+    "its member id belongs to a node with a different name, so its data directory is a copy; stop it, and use an empty data directory if it should join",
+  otherIncarnation: `its data directory is not the one that the member joined with; ${Replacement.stepsOfMember}`,
+  notReady:
+    "the refusing node cannot store the boot count of its peer; check the refusing node's disk",
+  diskRolledBack: `its disk was rolled back to an older copy, so it must not vote; ${Replacement.stepsOfMember}`,
   tooManyStrangers:
-    "the other node has heard as many nodes as it can that are no members as far as it knows; it is tried again, and taken in once that node has learnt of this member",
-  otherKey: `its key is not that of the member: another node is at that address, or its file NODE-KEY was lost; put it back, or ${Replacement.stepsOfMember}`,
+    "the refusing node has reached its limit of unknown nodes; retrying until it learns about this member",
+  otherKey: `its key is not the member's key: either another node is at that address, or its NODE-KEY file was lost; restore the file, or ${Replacement.stepsOfMember}`,
   otherAddress:
-    "it is at another address than the members know; that is written down once nobody answers as this member at the old one",
+    "its address differs from the one that the members know; the new address is recorded once this member stops answering at the old address",
   notVouched:
-    "it says to be a member that came later than this node knows, and nobody whom this node knows has signed for its key; it is tried again, and heard once this node has learnt of it",
+    "it claims to be a newer member, but no member known to the refusing node has signed for its key; retrying until the refusing node learns about it",
   notConfirmed:
-    "it joined while the other node was away, and none of the members known there answers whether it is still a member; start one of those members, or, if this one was never removed, accept it on the node that refuses it: sealog member accept NAME --endpoint DATA-DIRECTORY/SOCKET"
+    "it joined while the refusing node was away, and no member known to that node has confirmed that it is still a member; start one of those members, or, if it was never removed, accept it on the refusing node: sealog member accept NAME --endpoint DATA-DIRECTORY/SOCKET"
 } as const
 
 export type PeerRefusedReason = keyof typeof sentences
@@ -43,17 +45,17 @@ export class PeerOpeningsFull extends Schema.TaggedError<PeerOpeningsFull>()("Pe
   strangersMax: Schema.Int
 }) {
   override get message() {
-    return `the openings of ${this.strangersMax} nodes are kept that are no members; wait until this node has learnt who the members are`
+    return `this node already tracks ${this.strangersMax} nodes that are not known members, which is the limit; wait until it has learned the current members`
   }
 }
 
 const transferSentences = {
-  notAPeer: "it is no peer of this node",
-  busy: "as many snapshots are under way as may be; it is tried again",
+  notAPeer: "that member is not a peer of this node",
+  busy: "too many snapshot transfers are in progress; it will be retried",
   unreachable: "no connection could be made",
   broken: "the connection broke",
-  stalled: "nothing got through for too long",
-  receiverFailed: "the receiver could not install it; look at that node's log"
+  stalled: "no data arrived for too long",
+  receiverFailed: "the receiver could not install it; check that node's log"
 } as const
 
 export type TransferFailedReason = keyof typeof transferSentences
@@ -93,11 +95,11 @@ export class AdmissionRefused extends Schema.TaggedError<AdmissionRefused>()("Ad
 }
 
 const listSentences = {
-  tooMany: "at most 7 nodes found a cluster; found it with fewer and `member add` the others",
-  portZero: "an address without a port cannot be dialled; name the port",
-  nameTwice: "each node has a name of its own; mend the list",
-  addressTwice: "each node has an address of its own; mend the list",
-  ownNameMissing: "this node is not in the list; add it, on every node, or mend --name"
+  tooMany: "at most 7 nodes can found a cluster; list fewer nodes and `member add` the others",
+  portZero: "an address without a port cannot be dialled; specify the port",
+  nameTwice: "each node needs a unique name; fix the list",
+  addressTwice: "each node needs a unique address; fix the list",
+  ownNameMissing: "this node is not in the list; add it to the list on every node, or fix --name"
 } as const
 
 /** The --bootstrap list cannot found a cluster. */
@@ -122,7 +124,7 @@ export class PeerAddressUnknown extends Schema.TaggedError<PeerAddressUnknown>()
   {}
 ) {
   override get message() {
-    return "this node has been admitted and has nothing of the log yet, so its own address is not known here; give it with --peer-listen"
+    return "this node has been admitted but its log is still empty, so it does not know its own address; pass the address with --peer-listen"
   }
 }
 
@@ -150,9 +152,9 @@ export class PeerListenRefused extends Schema.TaggedError<PeerListenRefused>()(
   override get message() {
     const remedies = {
       noKeys:
-        "the members of this cluster have no keys yet by which they would know each other; start this node with its old address, run `sealog upgrade finish`, then start it so again",
-      keysLost: `this node has nothing of the log yet, and its file PEER-KEYS, by which it would know the others, is gone; put it back, or ${Replacement.stepsOfMember}`
+        "the members of this cluster have no keys yet to authenticate each other; start this node with its old address, run `sealog upgrade finish`, then restart it with the new address",
+      keysLost: `this node cannot authenticate the other members, because its log is still empty and its PEER-KEYS file is missing; restore the file, or ${Replacement.stepsOfMember}`
     }
-    return `--peer-listen ${this.listen} is reached from other machines: ${remedies[this.reason]}`
+    return `--peer-listen ${this.listen} is reachable from other machines: ${remedies[this.reason]}`
   }
 }

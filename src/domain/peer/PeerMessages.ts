@@ -157,7 +157,10 @@ function writeFields(writer: ByteWriter, message: Message): void {
 function writeAppend(writer: ByteWriter, { commit, entries, previous }: Append): void {
   writePosition(writer, previous).u64(commit).u32(entries.length)
   for (const [offset, { data, index, kind, term }] of entries.entries()) {
-    invariant(index === previous.index + 1 + offset, "entries follow the position they are after")
+    invariant(
+      index === previous.index + 1 + offset,
+      "entries directly follow the previous position"
+    )
     writer
       .u64(term)
       .u8(kinds.indexOf(kind) + 1)

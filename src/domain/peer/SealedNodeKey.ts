@@ -71,7 +71,7 @@ export function previousOf(
 }
 
 export function encode({ clusterId, id, previous, purpose, wrapped }: SealedNodeKey): Buffer {
-  invariant(purpose === "storage", "what lies on a disk is sealed under a key for storage")
+  invariant(purpose === "storage", "a node key is sealed under a storage key")
   const body = ByteWriter.allocate(1 + 16 + 4 + 2 + wrapped.length + 1 + previous.length)
     .u8(version)
     .hex128(clusterId)

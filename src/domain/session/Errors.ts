@@ -6,7 +6,7 @@ export class SessionUnknown extends Schema.TaggedError<SessionUnknown>()("Sessio
   sessionId: Schema.String
 }) {
   override get message() {
-    return `there is no session ${this.sessionId}; open another one, and read before you repeat a write of this one whose answer was lost`
+    return `there is no session ${this.sessionId}; open a new session, and if a write's answer was lost, read its keys before you repeat it`
   }
 }
 
@@ -16,7 +16,7 @@ export class SequenceForgotten extends Schema.TaggedError<SequenceForgotten>()(
   { sessionId: Schema.String, sequence: Schema.Int, floor: Schema.Int }
 ) {
   override get message() {
-    return `the answers of session ${this.sessionId} up to ${this.floor} are forgotten, ${this.sequence} is one of them; read before you repeat it, and keep fewer writes in flight`
+    return `session ${this.sessionId} no longer has the result of write ${this.sequence} (results up to ${this.floor} were dropped); read its keys before you repeat the write, and keep fewer writes in flight`
   }
 }
 
@@ -35,6 +35,6 @@ export class SequenceOutOfRange extends Schema.TaggedError<SequenceOutOfRange>()
   { sequence: Schema.Number }
 ) {
   override get message() {
-    return `a write of a session has a sequence of 1..${Number.MAX_SAFE_INTEGER}, not ${this.sequence}; begin with 1 and go up by one`
+    return `the sequence of a write must be 1..${Number.MAX_SAFE_INTEGER}, not ${this.sequence}; start at 1 and increase it by one for each write`
   }
 }

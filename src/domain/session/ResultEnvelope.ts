@@ -28,7 +28,7 @@ const use = "sealog/session-result"
 
 /** `key` is a storage DEK. */
 export function seal(key: DataKey, binding: Binding, result: Uint8Array): Buffer {
-  invariant(key.purpose === "storage", "a result is sealed under a key of a storage DEK")
+  invariant(key.purpose === "storage", "a result's subkey is derived from a storage DEK")
   const subkey = subkeyOf(key)
   const envelope = Buffer.allocUnsafe(result.length + Envelope.overheadBytes)
   Envelope.sealInto(envelope, 0, { key: subkey, aad: aadOf(subkey, binding) }, result)

@@ -137,6 +137,6 @@ function countOf(reader: StateReader, groupId: GroupId): number {
 }
 
 function putCount(transaction: StateTransaction, groupId: GroupId, count: number): void {
-  invariant(count >= 0 && count <= Limits.sessionsMax, "sessions are counted as they are")
+  invariant(count >= 0 && count <= Limits.sessionsMax, "the session count is within its limits")
   transaction.put("sessions", SessionRecord.countKey, SessionRecord.encodeCount(groupId, count))
 }

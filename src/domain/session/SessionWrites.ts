@@ -80,7 +80,7 @@ export class SessionWrites {
     }
     const key = SessionRecord.resultKey(write)
     const value = reader.get("sessions", key)
-    invariant(value !== undefined, "a result that is known has its record")
+    invariant(value !== undefined, "a cached result has a record")
     const { orThrow, resultOf } = StoredResults
     const stored = orThrow(SessionRecord.decodeResult(context.groupId, { key, value }))
     return { _tag: "Repeated", result: resultOf(stored, context, write) }
@@ -93,7 +93,7 @@ export class SessionWrites {
     { place, result, sequence, sessionId }: Write
   ): void {
     const cached = this.cache.get(sessionId)
-    invariant(cached !== undefined, "a write is looked for before it is recorded")
+    invariant(cached !== undefined, "a write is looked up before it is recorded")
     let entry: CachedResult
     if (context.gathers && result.length <= gatheredLengthMax) {
       const latin1 = asBuffer(result).toString("latin1")
@@ -121,7 +121,7 @@ export class SessionWrites {
   save(transaction: StateTransaction, context: StoredResults.Context): void {
     for (const cached of this.unsaved) {
       const { place, results, session, sessionId } = cached
-      invariant(place !== undefined, "a session that is not saved has been written with")
+      invariant(place !== undefined, "an unsaved session has a write")
       const { groupId } = context
       const sessionKey = SessionRecord.sessionKey(sessionId)
       transaction.putLate("sessions", sessionKey, SessionRecord.sessionRecordBytes, () =>

@@ -21,7 +21,7 @@ export class HistoryBytesOutOfRange extends Schema.TaggedError<HistoryBytesOutOf
   { bytes: Schema.Number, bytesMin: Schema.Int, bytesMax: Schema.Int }
 ) {
   override get message() {
-    return `${this.bytesMin} to ${this.bytesMax} bytes of changes can be kept, not ${this.bytes}`
+    return `the size of the history must be ${this.bytesMin} to ${this.bytesMax} bytes, not ${this.bytes}`
   }
 }
 
@@ -31,6 +31,6 @@ export class UpgradeUnfinished extends Schema.TaggedError<UpgradeUnfinished>()(
   {}
 ) {
   override get message() {
-    return "not every member can read it yet; run `sealog upgrade finish` first"
+    return "not every member supports this feature yet; run `sealog upgrade finish` first"
   }
 }

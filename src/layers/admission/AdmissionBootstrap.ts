@@ -116,14 +116,15 @@ const follow = Effect.fnUntraced(function* (options: ResolvedOptions, node: Writ
     if (answer._tag === "Refused") return yield* Wait.refused(founder, answer.reason)
     if (answer._tag === "Waiting") {
       const why =
-        answer.why ?? `the founder ${nodeName} (${Endpoint.format(founder)}) waits for other nodes`
+        answer.why ??
+        `the founder ${nodeName} (${Endpoint.format(founder)}) is waiting for other nodes`
       reportWaiting(why)
     }
     return answer._tag === "Admitted" ? answer : undefined
   })
   const { clusterId, memberId, pins } = yield* Wait.until(
     Effect.catchTag(attempt, "PeerConnectionFailure", ({ message }) =>
-      Effect.sync(() => reportWaiting(`the founder ${nodeName} is not there yet: ${message}`))
+      Effect.sync(() => reportWaiting(`the founder ${nodeName} is not reachable yet: ${message}`))
     )
   )
   return { clusterId, memberId, founding: undefined, pins }
@@ -164,7 +165,7 @@ const collect = Effect.fnUntraced(function* (options: ResolvedOptions, node: Wri
     const why = conflict()
     if (why !== undefined) reportWaiting(why)
     else if (voters !== undefined) Deferred.doneUnsafe(complete, Effect.succeed(voters))
-    else reportWaiting(`the cluster is founded once these are here: ${missing.join(", ")}`)
+    else reportWaiting(`waiting for these nodes to found the cluster: ${missing.join(", ")}`)
   }
   const answer = (introduction: Introduction): AdmissionAnswer.AdmissionAnswer => {
     const { answer, founding: next } = Founding.introduce(founding, introduction)

@@ -65,8 +65,8 @@ const make = Effect.fnUntraced(function* (options: Options) {
         const member = Endpoint.format(at)
         return reportWaiting(
           answer.why === undefined
-            ? `${member} lets this node in`
-            : `${member} cannot let this node in yet: ${answer.why}`
+            ? `${member} is adding this node`
+            : `${member} cannot add this node yet: ${answer.why}`
         )
       }
       leader = answer.leader

@@ -15,8 +15,8 @@ const decode = (content: Buffer) => {
 
 const remedies = {
   ...SecretFile.cures,
-  unreadable: "it cannot be read; let the user of the node read it",
-  notMade: "it is not what `sealog secret generate` has written; copy that file whole"
+  unreadable: "it cannot be read; make it readable for the user that runs the node",
+  notMade: "it is not a secret written by `sealog secret generate`; copy that file again, in full"
 }
 
 /** Fails with `AdmissionRefused`, which affects only a node that has no cluster yet. */

@@ -71,7 +71,7 @@ const introduceWithProof = Effect.fnUntraced(function* (
     return yield* new AdmissionRefused({ by: Endpoint.format(address), reason: otherKey })
   }
   if (pin === undefined || binding === undefined) {
-    return yield* PeerDial.failure(address, "greet", "no node is there")
+    return yield* PeerDial.failure(address, "greet", "it is not a Sealog peer port")
   }
   // The answer contains the pins of all members, so it may exceed the initial frame limit.
   socket.trust(answerBytesMax)
@@ -94,9 +94,9 @@ const introduceWithProof = Effect.fnUntraced(function* (
 
 const answerBytesMax = 64 * Limits.kibibyte
 const otherKey =
-  "it has another key than the invitation says; look whether another node is at that address, or make a new invitation"
+  "its key does not match the invitation; check whether another node is at that address, or create a new invitation"
 const notProven =
-  "it does not prove to know the secret; give every node of the list the same --bootstrap-secret, or if they have founded the cluster already, let this one in by `sealog member invite`"
+  "it did not prove that it knows the secret; give every node in the list the same --bootstrap-secret, or, if the cluster is already founded, add this node with `sealog member invite`"
 
 const answerOf = (
   address: Endpoint.Endpoint,
@@ -125,4 +125,4 @@ const diagnoseFailure = Effect.fnUntraced(function* (
 })
 
 const clientPort =
-  'it serves clients there; name its peer address, which it printed as "peer" when it started'
+  'that is its client port; use its peer address, which it printed as "peer" when it started'

@@ -33,14 +33,14 @@ import type * as PeerAddressLive from "./PeerAddressLive.ts"
 /** A node either founds a cluster or joins one, not both. */
 export class TwoWaysIntoCluster extends Data.TaggedError("TwoWaysIntoCluster") {
   override get message() {
-    return "--bootstrap and --join were both given; give --bootstrap to the nodes that found a cluster, and --join to one that is added to it"
+    return "--bootstrap and --join were both given; use --bootstrap on the nodes that found a cluster, and --join on a node that is added later"
   }
 }
 
 /** A joining node needs an address at which the members can reach it. */
 export class PeerListenMissing extends Data.TaggedError("PeerListenMissing") {
   override get message() {
-    return "--join was given without --peer-listen; say where the other members will reach this node"
+    return "--join was given without --peer-listen; pass the address at which the other members will reach this node"
   }
 }
 
@@ -57,7 +57,7 @@ export class PeerListenNotListed extends Data.TaggedError("PeerListenNotListed")
   readonly listed: string
 }> {
   override get message() {
-    return `--peer-listen ${this.given} is not what --bootstrap says of this node (${this.listed}); leave it out, or mend the list on every node, or if that address is mapped to this one, say so with --peer-advertise ${this.listed}`
+    return `--peer-listen ${this.given} differs from this node's address in --bootstrap (${this.listed}); omit --peer-listen, or fix the list on every node; if the listed address is mapped to this one, pass --peer-advertise ${this.listed}`
   }
 }
 
@@ -66,7 +66,7 @@ export class PeerAdvertiseMissing extends Data.TaggedError("PeerAdvertiseMissing
   readonly listen: string
 }> {
   override get message() {
-    return `--peer-listen ${this.listen} is every address of this machine; say with --peer-advertise HOST:PORT at which of them the others reach it`
+    return `--peer-listen ${this.listen} listens on every address of this machine; pass --peer-advertise HOST:PORT with the address at which the other members reach this node`
   }
 }
 
@@ -75,14 +75,14 @@ export class BootstrapSecretMissing extends Data.TaggedError("BootstrapSecretMis
   readonly address: string
 }> {
   override get message() {
-    return `--bootstrap names ${this.address}, which is reached from other machines; give every node the same --bootstrap-secret FILE, made by \`sealog secret generate\``
+    return `--bootstrap names ${this.address}, which is reachable from other machines; give every node the same --bootstrap-secret FILE, made by \`sealog secret generate\``
   }
 }
 
 /** Without the list, the node would found a cluster of its own. */
 export class BootstrapMissing extends Data.TaggedError("BootstrapMissing") {
   override get message() {
-    return "--bootstrap-secret was given without --bootstrap; give this node the list of those that found the cluster, as on the others"
+    return "--bootstrap-secret was given without --bootstrap; pass the same --bootstrap list as on the other founding nodes"
   }
 }
 
@@ -92,7 +92,7 @@ export class PeerAddressLocal extends Data.TaggedError("PeerAddressLocal")<{
   readonly distant: string
 }> {
   override get message() {
-    return `${this.local} is reached from its own machine only, and ${this.distant} is on another one; name an address that all of them reach`
+    return `${this.local} is reachable only from its own machine, but ${this.distant} is not a loopback address; use addresses that all nodes can reach`
   }
 }
 
@@ -101,7 +101,7 @@ export class InvitationMissing extends Data.TaggedError("InvitationMissing")<{
   readonly address: string
 }> {
   override get message() {
-    return `--join was given an address only, and ${this.address} is reached from other machines; run \`sealog member invite\` on a member, and give --join what it prints`
+    return `--join needs an invitation, because ${this.address} is reachable from other machines; run \`sealog member invite\` on a member, and pass its output to --join`
   }
 }
 

@@ -83,7 +83,7 @@ export const asked = Effect.fnUntraced(function* (
 ) {
   socket.send(first.type, first.body)
   const answer = yield* socket.first
-  return answer ?? (yield* failure(address, "greet", "it has hung up"))
+  return answer ?? (yield* failure(address, "greet", "it closed the connection"))
 })
 
 /** Fails with `PeerConnectionFailure` if the effect takes longer than `millis`. */
@@ -92,7 +92,7 @@ export const inTime =
   <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<A, E | PeerConnectionFailure, R> =>
     Effect.timeoutOrElse(effect, {
       duration: millis,
-      orElse: () => Effect.fail(failure(address, "connect", "it does not answer in time"))
+      orElse: () => Effect.fail(failure(address, "connect", "it did not answer in time"))
     })
 
 /**

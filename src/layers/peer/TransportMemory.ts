@@ -67,7 +67,7 @@ const make = Effect.fnUntraced(function* ({ network }: { readonly network: Memor
   return Transport.of({
     send: (messages) => messages.forEach(send),
     attach: (receiver) => {
-      invariant(station === undefined, "one receiver takes what arrives")
+      invariant(station === undefined, "a receiver is attached only once")
       const takeIn = makeTakeIn(receiver, (install) => fork(install))
       station = {
         caller,

@@ -10,7 +10,7 @@ export const layer: Layer.Layer<Transport> = Layer.succeed(Transport, {
   send: (messages) => invariant(messages.length === 0, "a lone voter sends no messages"),
   attach: () => {},
   setPeers: (peers) => invariant(peers.length === 0, "a lone voter has no peers"),
-  sendSnapshot: () => Effect.die(new Error("a lone voter has nobody to send a snapshot to")),
+  sendSnapshot: () => Effect.die(new Error("a lone voter has no peer to send a snapshot to")),
   connections: () => []
 })
 
@@ -18,7 +18,8 @@ const disconnected: Transport["Service"] = {
   send: () => {},
   attach: () => {},
   setPeers: () => {},
-  sendSnapshot: () => Effect.die(new Error("nobody is there who could ask for a snapshot")),
+  sendSnapshot: () =>
+    Effect.die(new Error("a disconnected node has no peer to send a snapshot to")),
   connections: () => []
 }
 

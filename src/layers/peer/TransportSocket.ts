@@ -61,7 +61,7 @@ const make = Effect.fnUntraced(function* (options: Options) {
     for (const [to, batch] of byPeer) table.senderOf(to)?.send(batch)
   }
   const attach = (receiver: Receiver) => {
-    invariant(table.receiver === undefined, "one receiver takes what arrives")
+    invariant(table.receiver === undefined, "a receiver is attached only once")
     table.receiver = receiver
   }
   const transport = Transport.of({

@@ -46,7 +46,7 @@ describe("lines of keys and values", () => {
     const secret = "s3cret"
     const cases: ReadonlyArray<readonly [line: string, where: string]> = [
       [secret, "its beginning: not JSON"],
-      [`[{"key":"${secret}","value":""},`, "its beginning: a list"],
+      [`[{"key":"${secret}","value":""},`, "its beginning: expected one object per line"],
       [`"${secret}"`, "its top level"],
       [`{"key":"${secret}"}`, "its top level: Expected value or valueBase64"],
       [`{"value":"${secret}"}`, "its top level: Expected key or keyBase64"],
@@ -54,9 +54,12 @@ describe("lines of keys and values", () => {
       [`{"key":"a","value":{"${secret}":1}}`, "value: "],
       [`{"key":"a","valueBase64":"${secret}!"}`, "valueBase64: "],
       [`{"key":"a","value":"${secret}","lease":1}`, "lease: "],
-      [`{"key":"a","value":"${secret}\\ud83d"}`, "value: Expected whole characters"],
-      [`{"key":"","value":"${secret}"}`, "its size: a key has at least one byte"],
-      ['{"format":"sealog-kv-export","version":1}', "its top level: an export"]
+      [`{"key":"a","value":"${secret}\\ud83d"}`, "value: Expected well-formed Unicode text"],
+      [`{"key":"","value":"${secret}"}`, "its size: the key is empty"],
+      [
+        '{"format":"sealog-kv-export","version":1}',
+        "its top level: this is the header of an export"
+      ]
     ]
     for (const [line, where] of cases) {
       const refused = failureOf(read(`{"key":"a","value":""}\n\n${line}`))

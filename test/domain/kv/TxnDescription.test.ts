@@ -79,7 +79,7 @@ describe("the description of a transaction", () => {
     expect(failureOf(parse(" \n")).reason).toBe("nothing was given")
     const halfCharacter = failureOf(parse(`{"then":[{"put":{${key},"value":"\\ud83d"}}]}`))
     expect(halfCharacter.message).toMatch(
-      /then\[0\]\.put\.value: Expected whole characters; .*base64/
+      /then\[0\]\.put\.value: Expected well-formed Unicode text; .*base64/
     )
     const notJson = failureOf(parse(`{"then": ${secret}`))
     expect(notJson.reason).toBe("not JSON")

@@ -103,15 +103,15 @@ describe("AdmissionBootstrap", () => {
       const three = yield* start(3, bootstrapping(3, list))
       yield* until(() => three.told.length > 0)
       expect(three.told[0]).toMatch(
-        /AdmissionWaiting: the founder n1 is not there yet: .*ECONNREFUSED/
+        /AdmissionWaiting: the founder n1 is not reachable yet: .*ECONNREFUSED/
       )
       const one = yield* start(1, bootstrapping(1, list))
       yield* until(() => one.told.length > 1)
       expect(one.told.at(-1)).toBe(
-        "AdmissionWaiting: the cluster is founded once these are here: n2"
+        "AdmissionWaiting: waiting for these nodes to found the cluster: n2"
       )
       yield* until(() => three.told.length > 1)
-      expect(three.told[1]).toMatch(/the founder n1 \(.*\) waits for other nodes/)
+      expect(three.told[1]).toMatch(/the founder n1 \(.*\) is waiting for other nodes/)
       yield* start(2, bootstrapping(2, list))
       const admitted = yield* one.admitted
       expect(admitted.memberId).toBe(1)
@@ -172,7 +172,9 @@ describe("AdmissionBootstrap", () => {
       const short = listOf(ports.slice(0, 2))
       for (const id of [2, 2]) {
         const wrong = yield* start(id, bootstrapping(id, short))
-        expect((yield* Effect.flip(wrong.admitted)).message).toMatch(/--bootstrap list is another/)
+        expect((yield* Effect.flip(wrong.admitted)).message).toMatch(
+          /--bootstrap list is different/
+        )
       }
       const refusals = one.told.filter((line) => line.startsWith("IntroductionRefused"))
       expect(refusals).toHaveLength(1)
@@ -188,7 +190,7 @@ describe("AdmissionBootstrap", () => {
       const one = yield* start(1, bootstrapping(1, listOf(ports)))
       const two = yield* start(2, bootstrapping(2, listOf(ports.toReversed(), ["n2", "n1"])))
       const isTold = (told: ReadonlyArray<string>) =>
-        told.some((line) => /IntroductionRefused: its --bootstrap list is another/.test(line))
+        told.some((line) => /IntroductionRefused: its --bootstrap list is different/.test(line))
       yield* until(() => isTold(one.told) && isTold(two.told))
       yield* one.stop
       yield* two.stop
