@@ -18,16 +18,16 @@ import type { NodeName } from "../../domain/Ids.ts"
 import * as BootstrapList from "../../domain/peer/BootstrapList.ts"
 import { AdmissionRefused } from "../../domain/peer/Errors.ts"
 import type { Join } from "../../domain/peer/Join.ts"
-import type { JoinKey } from "../../domain/peer/JoinSecret.ts"
+import * as JoinSecret from "../../domain/peer/JoinSecret.ts"
 import { Admission } from "../../services/admission/Admission.ts"
 import type { Keystore } from "../../services/encryption/Keystore.ts"
 import type { Csprng } from "../../services/node/Csprng.ts"
 import type { NodeConfig } from "../../services/node/NodeConfig.ts"
 import type { Telemetry } from "../../services/telemetry/Telemetry.ts"
+import * as SecretFile from "../encryption/SecretFile.ts"
 import * as AdmissionAlone from "./AdmissionAlone.ts"
 import * as AdmissionBootstrap from "./AdmissionBootstrap.ts"
 import * as AdmissionJoin from "./AdmissionJoin.ts"
-import * as FoundingSecret from "./FoundingSecret.ts"
 import type * as PeerAddressLive from "./PeerAddressLive.ts"
 
 /** A node either founds a cluster or joins one, not both. */
@@ -119,7 +119,7 @@ export interface PeerSettings {
 export interface Peers<E> {
   readonly admission: Layer.Layer<Admission, E, Csprng | Keystore | NodeConfig | Telemetry>
   readonly address: PeerAddressLive.Options
-  readonly joinKey?: JoinKey | undefined
+  readonly joinKey?: JoinSecret.JoinKey | undefined
 }
 
 /** The address on which this node listens, and the address (`given`) at which peers reach it. */
@@ -194,7 +194,7 @@ const planFounding = Effect.fnUntraced(function* (
   if (bootstrapSecret === undefined) {
     return { admission: AdmissionBootstrap.layer(options), address }
   }
-  const key = yield* Effect.result(FoundingSecret.read(bootstrapSecret))
+  const key = yield* Effect.result(readSecret(bootstrapSecret))
   if (Result.isFailure(key)) {
     // A directory that already belongs to a cluster does not need the secret any more.
     return { admission: deferRefusal(key.failure), address }
@@ -230,3 +230,24 @@ const planJoin = Effect.fnUntraced(function* (
   })
   return { admission, address: { given, listen } }
 })
+
+const decodeSecret = (content: Buffer) => {
+  const key = JoinSecret.parseFile(content)
+  return key === undefined ? Result.fail({ reason: "notMade" as const }) : Result.succeed(key)
+}
+
+const secretRemedies = {
+  ...SecretFile.cures,
+  unreadable: "it cannot be read; make it readable for the user that runs the node",
+  notMade: "it is not a secret written by `sealog secret generate`; copy that file again, in full"
+}
+
+/** Reads the file that `sealog secret generate` wrote. Proof: `test/e2e/Invited.test.ts`. */
+const readSecret = (path: string): Effect.Effect<JoinSecret.JoinKey, AdmissionRefused> =>
+  SecretFile.read(path, JoinSecret.fileBytesMax, decodeSecret).pipe(
+    Effect.map(({ value }) => value),
+    Effect.mapError(
+      ({ reason }) =>
+        new AdmissionRefused({ by: `--bootstrap-secret ${path}`, reason: secretRemedies[reason] })
+    )
+  )
