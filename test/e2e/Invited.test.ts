@@ -46,7 +46,7 @@ describe("a cluster that was founded by a secret", () => {
       yield* stop(nodes[0]!, "SIGTERM")
       yield* serveAt(one, flags)
       const late = yield* startAt(five, ["--join", unused, "--peer-listen", five.peer])
-      expect((yield* late.end).stderr).toMatch(/make another one: sealog member invite/)
+      expect((yield* late.end).stderr).toMatch(/create a new one: sealog member invite/)
       yield* serveAt(five, ["--join", yield* invited(one), "--peer-listen", five.peer])
       // It serves before it votes.
       yield* answered(

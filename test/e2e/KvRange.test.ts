@@ -151,7 +151,7 @@ describe("sealog kv txn", () => {
         { concurrency: 2 }
       )
       const lines: ReadonlyArray<readonly [ReadonlyArray<string>, RegExp]> = [
-        [["range", "--limit", "0"], /answers 1\.\.10000 entries, not 0; name a limit within that/],
+        [["range", "--limit", "0"], /must be 1\.\.10000 entries, not 0; use the continuation/],
         [["range", "--prefix", "a", "--until", "b"], /--prefix was given together/],
         [["range", "--continuation", "%"], /--continuation/],
         [["range", "--prefix", "k".repeat(1025)], /1025 bytes/],

@@ -110,7 +110,7 @@ describe("sealog kv export and import", () => {
       })
       const cutOff = lines.slice(0, -1)
       assertRefused(yield* importing(cutOff), /line 301 .* cut off, export again/)
-      assertRefused(yield* importing(lines.toSpliced(7, 1)), /counts other than/)
+      assertRefused(yield* importing(lines.toSpliced(7, 1)), /has a count that does not match/)
       const otherVersion = lines.with(0, lines[0]!.replace('"version":1', '"version":2'))
       assertRefused(yield* importing(otherVersion), /names a version/)
       assertRefused(yield* importing(["hello"]), /not the first line of an export/)

@@ -62,7 +62,7 @@ describe("flags that contradict each other or themselves", () => {
     [
       "to be dialled at home by others",
       ["--bootstrap", "a=127.0.0.1:1,b=10.0.0.1:2"],
-      /name an address that all of them reach/
+      /use addresses that all nodes can reach/
     ],
     [
       "to join over the network uninvited",
@@ -71,14 +71,14 @@ describe("flags that contradict each other or themselves", () => {
     ],
     ["a list that is none", ["--bootstrap", "a127.0.0.1:1"], /Expected NAME=HOST:PORT/],
     ["a list without this node", ["--bootstrap", "b=127.0.0.1:1"], /this node is not in the list/],
-    ["a name twice", ["--bootstrap", "a=127.0.0.1:1,a=127.0.0.1:2"], /a name of its own/],
-    ["an address twice", ["--bootstrap", "a=127.0.0.1:1,b=127.0.0.1:1"], /an address of its own/],
-    ["an address without a port", ["--bootstrap", "a=127.0.0.1:0"], /name the port/],
+    ["a name twice", ["--bootstrap", "a=127.0.0.1:1,a=127.0.0.1:2"], /a unique name/],
+    ["an address twice", ["--bootstrap", "a=127.0.0.1:1,b=127.0.0.1:1"], /a unique address/],
+    ["an address without a port", ["--bootstrap", "a=127.0.0.1:0"], /specify the port/],
     ["a listed address for others", ["--bootstrap", "a=10.0.0.1:1"], /the same --bootstrap-secret/],
     [
       "another address than the listed one",
       ["--bootstrap", "a=127.0.0.1:1", "--peer-listen", "127.0.0.1:2"],
-      /not what --bootstrap says/
+      /differs from this node's address in --bootstrap/
     ],
     [
       "eight founders",
@@ -119,7 +119,7 @@ describe("nodes that bootstrap", () => {
         ProcessCluster.Place
       ]
       const waiting = yield* startAt(two, flags)
-      yield* waiting.said(/event=AdmissionWaiting.*the founder n1 is not there yet/)
+      yield* waiting.said(/event=AdmissionWaiting.*the founder n1 is not reachable yet/)
       const ended = yield* stop(waiting, "SIGTERM")
       expect([ended.code, ended.stdout]).toEqual([0, ""])
       assertRefused(
@@ -129,12 +129,12 @@ describe("nodes that bootstrap", () => {
 
       // The founder is killed while it waits.
       const founder = yield* startAt(one, flags)
-      yield* founder.said(/founded once these are here: n2, n3/)
+      yield* founder.said(/waiting for these nodes to found the cluster: n2, n3/)
       yield* startAt(two, flags)
-      yield* founder.said(/founded once these are here: n3/)
+      yield* founder.said(/waiting for these nodes to found the cluster: n3/)
       yield* stop(founder, "SIGKILL")
       const third = yield* startAt(three, flags)
-      yield* third.said(/the founder n1 is not there yet/)
+      yield* third.said(/the founder n1 is not reachable yet/)
       yield* serveAt(one, flags)
       yield* put(all, "one", "1")
       expect((yield* Effect.forEach(all, statusOf)).map(({ memberId }) => memberId)).toEqual([
@@ -149,7 +149,7 @@ describe("nodes that bootstrap", () => {
       const [one, two] = all as [ProcessCluster.Place, ProcessCluster.Place]
       const second = yield* startAt(two, bootstrapFlags(all))
       const founder = yield* startAt(one, bootstrapFlags(all))
-      yield* second.said(/waits for other nodes/)
+      yield* second.said(/is waiting for other nodes/)
       second.kill("SIGSTOP")
       yield* founder.firstLine
       yield* stop(founder, "SIGKILL")
@@ -169,7 +169,7 @@ describe("nodes that bootstrap", () => {
       const [one, two] = all as [ProcessCluster.Place, ProcessCluster.Place]
       const second = yield* startAt(two, bootstrapFlags(all))
       const founder = yield* startAt(one, bootstrapFlags(all))
-      yield* second.said(/waits for other nodes/)
+      yield* second.said(/is waiting for other nodes/)
       yield* stop(second, "SIGKILL")
       yield* founder.firstLine
       yield* Effect.promise(() => rm(two.directory, { recursive: true }))
@@ -208,7 +208,7 @@ describe("nodes that bootstrap", () => {
       ])
       const ended = yield* wrong.end
       assert.strictEqual(ended.code, 1)
-      expect(ended.stderr).toMatch(/list is another one; give every node the same list/)
+      expect(ended.stderr).toMatch(/list is different; give every node the same list/)
       yield* founder.said(/event=IntroductionRefused/)
       yield* serveAt(two, bootstrapFlags(all))
       yield* put(all, "one", "1")
@@ -256,7 +256,7 @@ describe("a node that joins", () => {
       const joining = yield* startAt(two, joinFlags(two, { ...one, peer: one.listen }))
       const ended = yield* joining.end
       assert.strictEqual(ended.code, 1)
-      expect(ended.stderr).toMatch(/it serves clients there; name its peer address/)
+      expect(ended.stderr).toMatch(/that is its client port; use its peer address/)
     })
   )
 })

@@ -70,7 +70,7 @@ const removeOne = Effect.fnUntraced(function* (stage: Stage, nodeName: string) {
   yield* say(`${nodeName} was invited, and votes`)
   yield* ledger.more(writesPerScene)
   yield* Cluster.until("removal", Effect.as(operator.removeMember(NodeName.make(nodeName)), true))
-  yield* newcomer.said(/it is no member, or none any more/)
+  yield* newcomer.said(/it is not a member, or was removed/)
   yield* ledger.more(writesPerScene)
   const { unready } = yield* Cluster.statusAt(cluster.endpointOf(nodeName))
   if (unready?.reason !== "Removed") {
