@@ -1,7 +1,7 @@
 /**
- * `sealog access`: who may use the cluster from elsewhere, and for what (SPEC §21).
+ * `sealog access`: manages which clients may use the cluster, and their roles (SPEC §21).
  *
- * The key of a client is made here and leaves this machine in its file only: the cluster gets its pin.
+ * A client's key is generated here and stored only in its access file. The cluster receives just the pin.
  * Proof: `test/e2e/Access.test.ts`.
  */
 import { randomBytes } from "node:crypto"
@@ -33,32 +33,35 @@ class AccessFileFailure extends Data.TaggedError("AccessFileFailure")<{
   readonly cause: Error
 }> {
   override get message() {
-    return `the access file could not be written to ${this.path}, which must not exist: ${SystemReason.of(this.cause)}`
+    return `cannot write the access file to ${this.path}, which must not exist: ${SystemReason.of(this.cause)}`
   }
 }
 
-/** The file would lead nowhere. */
+/** The access file would contain no address to connect to. */
 class NoClientAddress extends Data.TaggedError("NoClientAddress") {
   override get message() {
-    return "no address is known at which clients reach a node; ask a node that has been running for a moment"
+    return "no client address of any node is known yet; try again once the node has been running for a moment"
   }
 }
 
 const name = Argument.String("NAME").pipe(
+  Argument.withDescription("Name of the client"),
   Argument.filter(
     (text) => namePattern.test(text),
     () => "Expected 1 to 64 characters of A-Z a-z 0-9 _ . -"
   )
 )
 
-const onlyHere =
-  "; the nodes listen on this machine only, for others start them with another --listen"
+const loopbackHint =
+  "; the nodes listen on this machine only, so restart them with another --listen address for remote clients"
 
-/** Where clients reach the members, as the node knows that is asked. */
+/** Returns the members' client addresses, as reported by the connected node, plus that node's address. */
 const endpointsOf = Effect.fnUntraced(function* (client: RpcClientSocket.Client) {
-  const known = (yield* client.members).flatMap(({ endpoint }) => endpoint ?? [])
-  const asked = client.endpoint()
-  const [first, ...others] = [...new Set([...known, ...(asked === undefined ? [] : [asked])])]
+  const memberEndpoints = (yield* client.members).flatMap(({ endpoint }) => endpoint ?? [])
+  const currentEndpoint = client.endpoint()
+  const [first, ...others] = [
+    ...new Set([...memberEndpoints, ...(currentEndpoint === undefined ? [] : [currentEndpoint])])
+  ]
   return first === undefined ? yield* new NoClientAddress() : ([first, ...others] as const)
 })
 
@@ -68,24 +71,24 @@ const add = Command.make(
     name,
     ...Client.flags,
     role: Flag.Literals("role", roles).pipe(
-      Flag.withDescription("What it may do: each role includes those before it")
+      Flag.withDescription("Role of the client; each role includes the roles listed before it")
     ),
     prefix: Flag.String("prefix").pipe(
       Flag.withMetavar("TEXT"),
-      Flag.withDescription("It may read and write only keys that begin so"),
+      Flag.withDescription("Restrict the client to keys with this prefix"),
       Flag.withDefault("")
     ),
     out: Flag.String("out").pipe(
       Flag.withMetavar("FILE"),
-      Flag.withDescription("Access file to create for that client; must not exist")
+      Flag.withDescription("Access file to create for the client; must not exist")
     )
   },
-  Effect.fnUntraced(function* ({ name, out: path, prefix, role, ...given }) {
-    const client = yield* Client.connect(given)
+  Effect.fnUntraced(function* ({ name, out: path, prefix, role, ...options }) {
+    const client = yield* Client.connect(options)
     const endpoints = yield* endpointsOf(client)
     const { key, text: secret } = JoinSecret.make(randomBytes(NodeKey.seedBytes))
     const grant: Grant = { name, role, prefix: Buffer.from(prefix), pin: NodeKey.pinOf(key) }
-    // The file first: what it needs may be missing, and nobody is to have access without it.
+    // Create the file first. If that fails, no grant is left behind without an access file.
     yield* NewFile.write(path, (write) =>
       Effect.gen(function* () {
         const { fingerprint } = yield* Progress.untilAnswered(
@@ -102,10 +105,10 @@ const add = Command.make(
     const isLocal = endpoints.every((endpoint) => Endpoint.isLoopback(Endpoint.parse(endpoint)!))
     yield* Output.answer({
       json: { name, role, out: path, endpoints },
-      text: `${name} has access now: give it ${path}, and no copy to anybody else${isLocal ? onlyHere : ""}`
+      text: `${name} has access now: give ${path} to that client and keep the file secret${isLocal ? loopbackHint : ""}`
     })
   }, Effect.scoped)
-).pipe(Command.withDescription("Give a client access, and write the file that it needs"))
+).pipe(Command.withDescription("Grant a client access and write its access file"))
 
 const scopeOf = ({ prefix }: Grant): string =>
   prefix.length === 0 ? "all keys" : `keys from ${Output.printable(prefix)}`
@@ -120,8 +123,8 @@ const fileTexts: Readonly<Record<FileState, string>> = {
 const list = Command.make(
   "list",
   Client.flags,
-  Effect.fnUntraced(function* (given) {
-    const client = yield* Client.connect(given)
+  Effect.fnUntraced(function* (options) {
+    const client = yield* Client.connect(options)
     const clients = yield* client.accesses
     const fingerprint = clients[0]?.fingerprint
     const isRenewed = clients.some(({ accessFile = "current" }) => accessFile !== "current")
@@ -151,7 +154,7 @@ const list = Command.make(
           : table
     })
   }, Effect.scoped)
-).pipe(Command.withDescription("Show who has access"))
+).pipe(Command.withDescription("List the clients that have access"))
 
 const openAgain = "every local user of a node's machine has full access there again"
 const staysClosed =
@@ -165,12 +168,12 @@ const leasesOf = ({ leaseCount = 0, leasedKeyCount = 0 }): string =>
 const remove = Command.make(
   "remove",
   { name, ...Client.flags },
-  Effect.fnUntraced(function* ({ name, ...given }) {
-    const client = yield* Client.connect(given)
-    const removed = yield* Progress.untilAnswered(client.removeAccess(name))
-    const { clientCount, isClosed, leaseCount, leasedKeyCount, wasAlready } = removed
-    const last = isClosed === true ? staysClosed : openAgain
-    const rest = `${leasesOf(removed)}${clientCount === 0 ? `; no client has access: ${last}` : ""}`
+  Effect.fnUntraced(function* ({ name, ...options }) {
+    const client = yield* Client.connect(options)
+    const removal = yield* Progress.untilAnswered(client.removeAccess(name))
+    const { clientCount, isClosed, leaseCount, leasedKeyCount, wasAlready } = removal
+    const localAccess = isClosed === true ? staysClosed : openAgain
+    const details = `${leasesOf(removal)}${clientCount === 0 ? `; no client has access: ${localAccess}` : ""}`
     yield* Output.answer({
       json: {
         ...{ removed: !wasAlready, clientCount },
@@ -178,17 +181,19 @@ const remove = Command.make(
       },
       text: wasAlready
         ? `no client is called ${name}; see sealog access list`
-        : `${name} has no access any more${rest}`
+        : `${name} has no access any more${details}`
     })
     if (wasAlready) return yield* new AnswerIsNo()
   }, Effect.scoped)
-).pipe(Command.withDescription("Take access from a client, at once, also where it is connected"))
+).pipe(
+  Command.withDescription("Revoke a client's access immediately, including on open connections")
+)
 
 const open = Command.make(
   "open",
   Client.flags,
-  Effect.fnUntraced(function* (given) {
-    const client = yield* Client.connect(given)
+  Effect.fnUntraced(function* (options) {
+    const client = yield* Client.connect(options)
     const { wasAlready } = yield* Progress.untilAnswered(client.openAccess)
     yield* Output.answer({
       json: { wasAlready },
@@ -197,11 +202,11 @@ const open = Command.make(
   }, Effect.scoped)
 ).pipe(
   Command.withDescription(
-    "Let local users in again, once no client has access; only at a node's SOCKET"
+    "Give local users full access again; requires a node's SOCKET, and that no client has access"
   )
 )
 
 export const command = Command.make("access").pipe(
-  Command.withDescription("Say who may use the cluster from other machines, and for what"),
+  Command.withDescription("Manage which clients may use the cluster, and their roles"),
   Command.withSubcommands([add, list, remove, open, AccessPem.command, RenewKey.command])
 )

@@ -1,9 +1,8 @@
 /**
- * `sealog access pem`: an access file for programs that know nothing of Sealog, such as a scraper of
- * metrics.
+ * `sealog access pem`: converts an access file to PEM for generic TLS clients, such as a metrics scraper.
  *
- * One file has all that TLS asks for: the key of the client, its certificate, and that of the cluster,
- * which is to be trusted. Proof: `test/e2e/Certificate.test.ts`.
+ * One file holds everything that TLS needs: the client's key, the client's certificate, and the cluster's
+ * certificate to trust. Proof: `test/e2e/Certificate.test.ts`.
  */
 import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
@@ -26,16 +25,16 @@ export class PemFileFailure extends Data.TaggedError("PemFileFailure")<{
   readonly cause: Error
 }> {
   override get message() {
-    return `nothing could be written to ${this.path}, which must not exist: ${SystemReason.of(this.cause)}`
+    return `cannot write the PEM file to ${this.path}, which must not exist: ${SystemReason.of(this.cause)}`
   }
 }
 
-/** A node may take this long to show its certificate. */
+/** Time limit for the TLS handshake with each node. */
 const handshakeMillisMax = 3_000
 
-/** Of the first node that shows it; it is signed by a key that only the members have. */
+/** Returns the certificate of the first node that answers. Only members have the key that signs it. */
 const clusterCertificate = ({ endpoints, ...credentials }: AccessFile) => {
-  const shownAt = (endpoint: Endpoint.Endpoint) =>
+  const certificateAt = (endpoint: Endpoint.Endpoint) =>
     ClientTls.met(credentials, endpoint).pipe(
       Effect.map(({ certificate, socket }) => {
         socket.destroy()
@@ -47,13 +46,15 @@ const clusterCertificate = ({ endpoints, ...credentials }: AccessFile) => {
           new EndpointUnreachable({ endpoint: Endpoint.format(endpoint), cause })
       )
     )
-  return Effect.firstSuccessOf(endpoints.map(shownAt))
+  return Effect.firstSuccessOf(endpoints.map(certificateAt))
 }
 
 export const command = Command.make(
   "pem",
   {
-    access: Argument.String("FILE").pipe(Argument.withDescription("What `access add` has written")),
+    access: Argument.String("FILE").pipe(
+      Argument.withDescription("Access file created by `access add`")
+    ),
     out: Flags.newFile
   },
   Effect.fnUntraced(function* ({ access, out: path }) {
@@ -68,7 +69,7 @@ export const command = Command.make(
     const serverName = NodeKey.hostNameOf(file.fingerprint)
     yield* Output.answer({
       json: { out: path, serverName },
-      text: `${path} has the key and the certificates; the nodes are known by the name ${serverName}`
+      text: `wrote the key and the certificates to ${path}; the TLS server name of the nodes is ${serverName}`
     })
   })
-).pipe(Command.withDescription("Write an access file as PEM, for programs that speak HTTPS"))
+).pipe(Command.withDescription("Convert an access file to PEM, for HTTPS clients"))

@@ -1,5 +1,5 @@
 /**
- * How a command reaches a cluster: by the addresses of its nodes, by an access file, or by both.
+ * Connects a command to a cluster, using node addresses, an access file, or both.
  *
  * Proof: `test/e2e/Access.test.ts`.
  */
@@ -30,14 +30,14 @@ import * as LocksLive from "../locks/LocksLive.ts"
 import * as Flags from "./Flags.ts"
 import * as Output from "./Output.ts"
 
-/** Of the environment; the flag wins. */
+/** The flag overrides this variable. */
 const accessVariable = Flags.variableOf("access")
 
-/** `undefined` if it is not. */
+/** Makes a flag optional. An omitted flag is `undefined`. */
 export const given = <A>(flag: Flag.Flag<A>): Flag.Flag<A | undefined> =>
   Flag.map(Flag.optional(flag), Option.getOrUndefined)
 
-/** Of every command that asks a node. */
+/** The flags of every command that connects to a node. */
 export const flags: {
   readonly endpoint: Flag.Flag<Given["endpoint"]>
   readonly access: Flag.Flag<Given["access"]>
@@ -46,32 +46,32 @@ export const flags: {
   access: Flags.textFlag("access").pipe(
     Flag.withMetavar("FILE"),
     Flag.withDescription(
-      `What \`access add\` has written for you: addresses and keys. Default: ${accessVariable}`
+      `Access file from \`access add\`, with the cluster's addresses and your key. Default: ${accessVariable}`
     ),
     given
   )
 }
 
-/** What they say. */
+/** The parsed connection flags. */
 export interface Given {
   readonly endpoint: ReadonlyArray<Target.Target> | undefined
   readonly access: string | undefined
 }
 
-/** As the parser says it of a flag that is missing. */
+/** Uses the same wording as the parser does for a missing flag. */
 export class CommandLineInvalid extends Data.TaggedError("CommandLineInvalid") {
   override get message() {
-    return `Missing required flag: --endpoint; give it, or set ${Flags.endpointVariable}, or give an access file with --access`
+    return `Missing required flag: --endpoint; pass it, set ${Flags.endpointVariable}, or pass an access file with --access`
   }
 }
 
 const cures = {
   ...SecretFile.cures,
   unreadable: "it cannot be read",
-  notMade: "it is not what `sealog access add` has written; copy that file whole"
+  notMade: "it is not a complete file from `sealog access add`; copy the whole file again"
 }
 
-/** Nothing was asked of anybody. */
+/** The command fails before it sends any request. */
 export class AccessFileUnusable extends Data.TaggedError("AccessFileUnusable")<{
   readonly path: string
   readonly reason: keyof typeof cures
@@ -94,8 +94,8 @@ export const read = (path: string): Effect.Effect<AccessFile.AccessFile, AccessF
     })
   )
 
-/** Addresses that were given count more than those of the file. */
-const connected = Effect.fnUntraced(function* ({ access, endpoint }: Given) {
+/** Addresses from `--endpoint` override the addresses in the access file. */
+const openConnection = Effect.fnUntraced(function* ({ access, endpoint }: Given) {
   const file = access === undefined ? undefined : yield* read(access)
   const targets = endpoint ?? file?.endpoints
   if (targets === undefined) return yield* new CommandLineInvalid()
@@ -104,8 +104,8 @@ const connected = Effect.fnUntraced(function* ({ access, endpoint }: Given) {
 })
 
 /**
- * A `SOCKET` gives full access whatever the file says. That is not an error, since existing scripts may pass
- * both.
+ * A `SOCKET` grants full access regardless of the access file. This is only a warning, since existing scripts
+ * may pass both.
  */
 const warnOfSocket = (access: string, targets: ReadonlyArray<Target.Target>) => {
   const socket = targets.find(Target.isLocalSocket)
@@ -116,49 +116,50 @@ const warnOfSocket = (access: string, targets: ReadonlyArray<Target.Target>) => 
       )
 }
 
-export const connect = (given: Given) =>
-  Effect.map(connected(given), ({ way }) => RpcClientSocket.clientOf(way))
+export const connect = (options: Given) =>
+  Effect.map(openConnection(options), ({ way }) => RpcClientSocket.clientOf(way))
 
-/** The node alone that serves clients there, by the same keys. */
+/** Connects to the single node at `endpoint`, with the same access file. */
 export const connectTo = Effect.fnUntraced(function* ({ access }: Given, endpoint: string) {
   const credentials = access === undefined ? undefined : yield* read(access)
-  const found = Endpoint.parse(endpoint)
-  if (found === undefined) return yield* new CommandLineInvalid()
-  return RpcClientSocket.clientOf(yield* RpcEndpoints.make([found], { credentials }))
+  const address = Endpoint.parse(endpoint)
+  if (address === undefined) return yield* new CommandLineInvalid()
+  return RpcClientSocket.clientOf(yield* RpcEndpoints.make([address], { credentials }))
 })
 
-/** How long a write is repeated that may have been applied. */
+/** How long to retry a write whose outcome is unknown. */
 const deadlineMillis = 30_000
 
 /**
- * Writes keys, each write once. With one node, what that refuses is the answer; with several, another one may
- * know better.
+ * Returns a client that applies each write at most once. With one address, a rejection is final. With
+ * several, the write is retried, because another node may accept it.
  */
-export const connectToWrite = Effect.fnUntraced(function* (given: Given) {
-  const { targets, way } = yield* connected(given)
+export const connectToWrite = Effect.fnUntraced(function* (options: Given) {
+  const { targets, way } = yield* openConnection(options)
   return yield* KeyWrites.make(way, { deadlineMillis, isPatient: targets.length > 1 })
 })
 
-/** What a program calls, at these nodes. */
-const servicesAt = (given: Given) =>
+/** The client services, connected to the nodes that the flags select. */
+const servicesAt = (options: Given) =>
   Layer.mergeAll(KvStoreClient.layer, WatchClient.patient, LeasesClient.layer).pipe(
     Layer.provideMerge(
       Layer.effect(
         ClientWay,
-        Effect.map(connected(given), ({ way }) => ({ way, deadlineMillis }))
+        Effect.map(openConnection(options), ({ way }) => ({ way, deadlineMillis }))
       )
     )
   )
 
-export const services = (given: Given) => Layer.build(servicesAt(given))
+export const services = (options: Given) => Layer.build(servicesAt(options))
 
-/** One of them. */
+/** Connects, and returns one of the client services. */
 export const service = <Id extends KvStore | Leases | Watch, Shape>(
-  given: Given,
+  options: Given,
   key: Context.Key<Id, Shape>
-) => Effect.map(services(given), (context) => Context.get(context, key))
+) => Effect.map(services(options), (context) => Context.get(context, key))
 
-export const locks = (given: Given, options: LocksLive.Options) =>
-  Effect.map(Layer.build(Layer.provide(LocksLive.layer(options), servicesAt(given))), (context) =>
-    Context.get(context, Locks)
+export const locks = (options: Given, lockOptions: LocksLive.Options) =>
+  Effect.map(
+    Layer.build(Layer.provide(LocksLive.layer(lockOptions), servicesAt(options))),
+    (context) => Context.get(context, Locks)
   )

@@ -1,7 +1,7 @@
 /**
- * The command line: all commands, and what happens around each of them.
+ * The `sealog` command line: all subcommands, with their shared configuration and error reporting.
  *
- * `src/main.ts` runs it in a real process; tests also run it in their own (`CommandProcess`).
+ * `src/main.ts` runs it in a real process. Tests also run it in-process (`CommandProcess`).
  */
 
 import * as ConfigProvider from "effect/ConfigProvider"
@@ -60,7 +60,7 @@ const sealog = Command.make("sealog").pipe(
     Dump.log,
     Dump.sidecar
   ]),
-  // After the subcommands, which are the ones that ask for it.
+  // Global flags must be added after the subcommands that require them.
   Command.withGlobalFlags([Output.Json, CommandConfig.File])
 )
 
@@ -73,19 +73,19 @@ const environment = Layer.mergeAll(
   Layer.succeed(OutageReport, Output.complain)
 )
 
-const parsed = Effect.gen(function* () {
+const parseAndRun = Effect.gen(function* () {
   const { env } = yield* CommandProcess
   const line = yield* Arguments.typed
   return yield* Command.runWith(sealog, { version })(line).pipe(
-    // Effect's default provider keeps the variables that it saw first, for all commands of a process.
+    // Effect's default provider caches the environment, so commands in one process would share it.
     Effect.provideService(ConfigProvider.ConfigProvider, ConfigProvider.fromEnvRecord({ ...env }))
   )
 })
 
-/** Runs the command that the arguments of `CommandProcess` name; a failure is reported already. */
+/** Runs the command that the arguments of `CommandProcess` select, and reports any failure. */
 export const run: Effect.Effect<void, unknown, Command.Environment> = Arguments.arrived.pipe(
   Effect.andThen(CommandConfig.applied),
-  Effect.andThen(parsed),
+  Effect.andThen(parseAndRun),
   Effect.provide(environment),
   Failure.report
 )

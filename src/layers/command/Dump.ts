@@ -1,8 +1,8 @@
 /**
- * `sealog log dump` and `sealog sidecar dump`: what is on the disk of a stopped node.
+ * `sealog log dump` and `sealog sidecar dump`: print what a stopped node has on disk.
  *
- * Offline and read-only: a directory in use is refused. Wrapped keys may be printed, key bytes must
- * never be. Proof: `test/e2e/Admin.test.ts`.
+ * Both are read-only and refuse a directory that is in use. They may print wrapped keys, but never unwrapped
+ * keys. Proof: `test/e2e/Admin.test.ts`.
  */
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
@@ -14,7 +14,7 @@ import * as Output from "./Output.ts"
 
 const directory = Flags.dataDirectory
 
-/** One line for people: the columns of the JSON, without its names. */
+/** Formats an entry as one line of text, with the same fields as the JSON. */
 const textOf = (entry: LogDump.DumpedEntry): string =>
   [
     String(entry.index).padStart(8),
@@ -30,13 +30,13 @@ const dumpLog = Command.make(
   {
     directory,
     from: Flags.logIndex("from").pipe(
-      Flag.withDescription("First index to print; default: the first of the log")
+      Flag.withDescription("First index to print; default: the start of the log")
     ),
     until: Flags.logIndex("until").pipe(
-      Flag.withDescription("Index before which to stop; default: the end of the log")
+      Flag.withDescription("Stop before this index; default: the end of the log")
     ),
     raw: Flag.Boolean("raw").pipe(
-      Flag.withDescription("Print the data of each entry too, in base64"),
+      Flag.withDescription("Also print the data of each entry, in base64"),
       Flag.withDefault(false)
     )
   },

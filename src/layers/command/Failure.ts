@@ -1,12 +1,12 @@
 /**
- * How a command ends: one sentence on stderr and an exit code, never a stack trace or a help page; with
- * `--json` one line on stdout too, `{"error":NAME,"message":SENTENCE}`.
+ * Reports a failed command: one sentence on stderr and an exit code, never a stack trace or a help page.
+ * With `--json`, stdout also gets one line, `{"error":NAME,"message":SENTENCE}`.
  *
- * In brackets at the end of the sentence is the name of the error: operators find its row in
- * docs/REFERENCE.md by it, and a script tells "nothing happened" from "open".
- * Exit codes: 0 done · 1 refused, failed or not found · 70 the node halted at an entry it could not
- * apply, or met a bug (SPEC §11) · 75 try again: names cannot be looked up · 130 interrupted. Proof:
- * `test/e2e/`.
+ * The sentence ends with the error's name in brackets. Operators look the name up in docs/REFERENCE.md, and
+ * scripts use it to distinguish "nothing happened" from "the outcome is unknown".
+ *
+ * Exit codes: 0 success · 1 refused, failed or not found · 70 the node halted at an entry it could not apply,
+ * or hit a bug (SPEC §11) · 75 name resolution failed, try again · 130 interrupted. Proof: `test/e2e/`.
  */
 import * as Cause from "effect/Cause"
 import * as CliError from "effect/cli/CliError"
@@ -28,29 +28,29 @@ import type { CommandProcess } from "./Process.ts"
 
 const exitCodeInterrupted = 130
 const exitCodeRefused = 1
-/** As `EX_TEMPFAIL` of sysexits: to be started again. */
-const exitCodeForNow = 75
+/** `EX_TEMPFAIL` of sysexits: the failure is temporary, so start the command again. */
+const exitCodeTemporary = 75
 
-/** A node has one KEK, from one place. */
+/** A node loads its KEK from exactly one source. */
 export class TwoKekSources extends Data.TaggedError("TwoKekSources") {
   override get message() {
-    return "more than one of --kek-file, --kek-env, --kek-command and --kek-pkcs11 was given; give the one that has the KEK"
+    return "more than one of --kek-file, --kek-env, --kek-command and --kek-pkcs11 was given; pass only one of them"
   }
 }
 
-/** A certificate is nothing without its key, and a key nothing without it. */
+/** Only one of the certificate file and the key file was passed. */
 export class TlsFileMissing extends Data.TaggedError("TlsFileMissing") {
   override get message() {
-    return "a certificate has a key: give both --tls-cert-file and --tls-key-file"
+    return "TLS needs a certificate and its key: pass both --tls-cert-file and --tls-key-file"
   }
 }
 
-/** A command whose answer is "no": it has said so already. */
+/** Exits with 1 without an error message, because the command has already printed its negative result. */
 export class AnswerIsNo extends Data.TaggedError("AnswerIsNo") {
   override readonly [Runtime.errorReported] = false
 }
 
-/** A command that was run by another one has said what it had to say: this is its exit code. */
+/** Passes on the exit code of a child process, which has already printed its own errors. */
 export class ChildEnded extends Data.TaggedError("ChildEnded")<{ readonly code: number }> {
   override readonly [Runtime.errorReported] = false
   override get [Runtime.errorExitCode]() {
@@ -58,22 +58,22 @@ export class ChildEnded extends Data.TaggedError("ChildEnded")<{ readonly code: 
   }
 }
 
-/** A failure that the answer on stdout has told to programs; people have not heard of it. */
+/** The result on stdout already describes the failure, so it is reported only on stderr. */
 export class AnswerTellsFailure extends Data.TaggedError("AnswerTellsFailure")<{
   readonly cause: Error
 }> {}
 
-/** A failure as programs read it. */
+/** Returns the JSON form of a failure. */
 export const jsonOf = (error: unknown): { readonly error: string; readonly message: string } => ({
   error: nameOf(failureOf(error)),
   message: error instanceof Error ? error.message : String(error)
 })
 
-/** What was wrong with the command line, in one sentence; help is printed only when asked for. */
+/** Reports an invalid command line in one sentence. Help is printed only on request. */
 export const presenter: Layer.Layer<never> = CliOutput.layerPresenter({
   present: (event) =>
     isInvalid(event)
-      ? tell(
+      ? printFailure(
           { error: "CommandLineInvalid", message: problemOf(event) },
           `${problemOf(event)} (usage: ${event.commandPath.join(" ")} --help)`
         )
@@ -84,61 +84,63 @@ type Invalid =
   | CliOutput.Presenter.InvalidInvocation
   | (CliOutput.Presenter.Help & { readonly reason: "Implicit" })
 
-/** Help that nobody asked for is of a line that lacks its subcommand. */
+/** The parser shows implicit help when the subcommand is missing. */
 const isInvalid = (event: CliOutput.Presenter.Event): event is Invalid =>
   event._tag === "InvalidInvocation" || (event._tag === "Help" && event.reason === "Implicit")
 
 const problemOf = (event: Invalid): string => {
   if (event._tag === "Help") {
-    const known = event.helpDoc.subcommands?.flatMap(({ commands }) => commands) ?? []
-    return `name a subcommand: ${known.map(({ name }) => name).join(", ")}`
+    const subcommands = event.helpDoc.subcommands?.flatMap(({ commands }) => commands) ?? []
+    return `missing subcommand; choose one of: ${subcommands.map(({ name }) => name).join(", ")}`
   }
-  // The flags of one that is not known are not known either.
-  const misspelt = event.errors.filter(({ _tag }) => _tag === "UnknownSubcommand")
-  return (misspelt.length > 0 ? misspelt : event.errors).map(sentenceOf).join("; ")
+  // An unknown subcommand makes its flags unknown too, so report only the subcommand.
+  const unknownSubcommands = event.errors.filter(({ _tag }) => _tag === "UnknownSubcommand")
+  return (unknownSubcommands.length > 0 ? unknownSubcommands : event.errors)
+    .map(sentenceOf)
+    .join("; ")
 }
 
-/** What is looked for without the word `kv`. */
-const ofKeys: ReadonlySet<string> = new Set([
+/** Subcommands of `kv` that users often type without `kv`. */
+const kvSubcommands: ReadonlySet<string> = new Set([
   ...["put", "get", "delete", "range", "watch"],
   ...["txn", "export", "import"]
 ])
 
 /** Some of effect/cli's messages span lines, and all of them lack a full stop. */
 const sentenceOf = (error: CliError.CliError) => {
-  if (error._tag === "UnknownSubcommand" && ofKeys.has(error.subcommand)) {
+  if (error._tag === "UnknownSubcommand" && kvSubcommands.has(error.subcommand)) {
     return `Unknown subcommand "${error.subcommand}"; did you mean \`sealog kv ${error.subcommand}\`?`
   }
   const sentence = error.message.replace(/\s+/g, " ").trim()
   const isEndpoint = error._tag === "MissingOption" && error.option === "endpoint"
-  return isEndpoint ? `${sentence}; give it, or set ${Flags.endpointVariable}` : sentence
+  return isEndpoint ? `${sentence}; pass it, or set ${Flags.endpointVariable}` : sentence
 }
 
-/** Says why the command failed, unless it has been said. */
+/** Prints why the command failed, unless the failure has already been reported. */
 export const report = <A, E, R>(command: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Effect.tapCause(command, (cause) => {
     if (Cause.hasInterruptsOnly(cause)) return Effect.void
     const error = Cause.squash(cause)
-    const isSaid = error instanceof AnswerIsNo || error instanceof ChildEnded
-    if (isSaid || isOfTheLine(error)) return Effect.void
+    const isReported = error instanceof AnswerIsNo || error instanceof ChildEnded
+    if (isReported || isUsageError(error)) return Effect.void
     if (error instanceof AnswerTellsFailure) {
       return Output.complain(withName(error.cause))
     }
     const json = jsonOf(error)
-    return tell(json, isBug(cause) ? `this is a bug: ${json.message}` : withName(error))
+    return printFailure(json, isBug(cause) ? `this is a bug: ${json.message}` : withName(error))
   })
 
-/** To programs if they ask, and to people. */
-const tell = (json: ReturnType<typeof jsonOf>, sentence: string): Effect.Effect<void> => {
-  // A stdout that cannot be written may be what the sentence is about.
+/** Prints the sentence on stderr and, with `--json`, the JSON on stdout. */
+const printFailure = (json: ReturnType<typeof jsonOf>, sentence: string): Effect.Effect<void> => {
+  // Ignore a write error: an unwritable stdout may be the very failure being reported.
   const line = Effect.ignore(Output.line(JSON.stringify(json)))
   const complaint = Output.complain(sentence)
-  return Effect.flatMap(Arguments.typed, (typed) =>
-    Arguments.isJsonAsked(typed) ? Effect.andThen(line, complaint) : complaint
+  return Effect.flatMap(Arguments.typed, (args) =>
+    Arguments.isJsonAsked(args) ? Effect.andThen(line, complaint) : complaint
   )
 }
 
-/** What halted a node is what its operator looks for. */
+/** Unwraps `NodeHalted`, because the operator needs the cause of the halt. */
 const failureOf = (error: unknown) => (error instanceof NodeHalted ? error.cause : error)
 
 const hasTag = (error: unknown): error is { readonly _tag: string } =>
@@ -154,18 +156,18 @@ const withName = (error: unknown): string => {
   return hasTag(failureOf(error)) ? `${message} (${name})` : message
 }
 
-/** The presenter has said what is wrong with the command line. */
-const isOfTheLine = (error: unknown) => CliError.isCliError(error) && error._tag === "ShowHelp"
+/** Whether this is a usage error, which the presenter has already reported. */
+const isUsageError = (error: unknown) => CliError.isCliError(error) && error._tag === "ShowHelp"
 
 const isBug = <E>(cause: Cause.Cause<E>) => Cause.hasDies(cause) && !Cause.hasFails(cause)
 
 const codeOf = <E>(cause: Cause.Cause<E>, error: unknown) => {
   if (isBug(cause)) return Halt.exitCode
-  if (error instanceof ListenFailure && NameLookup.isForNow(error)) return exitCodeForNow
-  return isOfTheLine(error) ? exitCodeRefused : Runtime.getErrorExitCode(error)
+  if (error instanceof ListenFailure && NameLookup.isForNow(error)) return exitCodeTemporary
+  return isUsageError(error) ? exitCodeRefused : Runtime.getErrorExitCode(error)
 }
 
-/** A command for which an interruption is the normal end sets `exitCode` of its process to 0. */
+/** Maps an exit to its code. If interruption is a command's normal end, it sets `process.exitCode` to 0. */
 export const teardownOf =
   (process: Pick<CommandProcess, "exitCode">): Runtime.Teardown =>
   (exit, onExit) => {
@@ -176,5 +178,5 @@ export const teardownOf =
     return onExit(codeOf(exit.cause, Cause.squash(exit.cause)))
   }
 
-/** Of the real process. */
+/** The teardown for the real process. */
 export const teardown = teardownOf(process)

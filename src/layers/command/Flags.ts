@@ -1,4 +1,4 @@
-/** The flags that several commands share; each is checked here, once. */
+/** Defines and validates the flags that several commands share. */
 
 import * as Config from "effect/Config"
 import * as Flag from "effect/cli/Flag"
@@ -13,23 +13,23 @@ import * as BootstrapList from "../../domain/peer/BootstrapList.ts"
 import * as Join from "../../domain/peer/Join.ts"
 import * as NodeConfigLive from "../node/NodeConfigLive.ts"
 
-/** Names that a flag has in the environment and in a file of `--config`. */
+/** The environment variables of all flags. A `--config` file uses the same names. */
 export const variables = new Set<string>()
 
-/** `--peer-listen` is `SEALOG_PEER_LISTEN` there. */
+/** Registers and returns the variable of a flag: `--peer-listen` becomes `SEALOG_PEER_LISTEN`. */
 export const variableOf = (flag: string): string => {
   const name = `SEALOG_${flag.toUpperCase().replaceAll("-", "_")}`
   variables.add(name)
   return name
 }
 
-/** Of what a command writes for its owner alone. */
+/** The `--out` flag of commands that create a file that only its owner can read. */
 export const newFile: Flag.Flag<string> = Flag.String("out").pipe(
   Flag.withMetavar("FILE"),
   Flag.withDescription("File to create; must not exist")
 )
 
-/** Its variable of the environment, if it is not given. */
+/** Creates a string flag that falls back to its environment variable. */
 export const textFlag = (name: string): Flag.Flag<string> =>
   Flag.String(name).pipe(Flag.withFallbackConfig(Config.String(variableOf(name))))
 
@@ -43,39 +43,41 @@ const endpointFlag = (name: string, portMin: number) =>
     )
   )
 
-/** Of the environment; the flag wins. */
+/** The flag overrides this variable. */
 export const endpointVariable = variableOf("endpoint")
 
 export const endpoint = textFlag("endpoint").pipe(
   Flag.withMetavar("HOST:PORT[,…]"),
   Flag.filterMap(
     (text) => {
-      const targets = text.split(",").map((one) => Target.parse(one.trim()))
-      const known: ReadonlyArray<Target.Target> = targets.filter((one) => one !== undefined)
-      return known.length === targets.length ? Option.some(known) : Option.none()
+      const targets = text.split(",").map((target) => Target.parse(target.trim()))
+      const validTargets: ReadonlyArray<Target.Target> = targets.filter(
+        (target) => target !== undefined
+      )
+      return validTargets.length === targets.length ? Option.some(validTargets) : Option.none()
     },
     () =>
-      `Expected HOST:PORT with a port from 1 to 65535, or several with commas between them, or the path of a node's SOCKET, here or in ${endpointVariable}`
+      `Expected HOST:PORT with a port from 1 to 65535, a comma-separated list of them, or the path of a node's SOCKET, here or in ${endpointVariable}`
   ),
   Flag.withDescription(
-    `Address of a node, or of several, of which one that answers is asked; or the file SOCKET in its data directory. Default: ${endpointVariable}`
+    `Address of a node, a comma-separated list of nodes to try, or the SOCKET file in a node's data directory. Default: ${endpointVariable}`
   )
 )
 
 export const listen = endpointFlag("listen", 0).pipe(
   Flag.withDescription(
-    "Address to serve clients at; port 0 takes any free port. Beyond this machine they need access files"
+    "Address to listen on for clients; port 0 picks a free port. Clients on other machines need an access file"
   )
 )
 
 export const advertise = endpointFlag("advertise", 1).pipe(
-  Flag.withDescription("Where clients reach this node, if that is another address"),
+  Flag.withDescription("Address that clients use to reach this node, if it differs from --listen"),
   Flag.optional
 )
 
 export const metricsListen = endpointFlag("metrics-listen", 0).pipe(
   Flag.withDescription(
-    "Address for /metrics and /healthz; without it neither is served. Beyond this machine by HTTPS"
+    "Address for /metrics and /healthz, which are off by default. A non-loopback address uses HTTPS"
   ),
   Flag.optional
 )
@@ -83,39 +85,43 @@ export const metricsListen = endpointFlag("metrics-listen", 0).pipe(
 export const metricsNeedAccess = Flag.Boolean("metrics-need-access").pipe(
   Flag.withFallbackConfig(Config.Boolean(variableOf("metrics-need-access"))),
   Flag.withDefault(false),
-  Flag.withDescription("Serve metrics by HTTPS and with access only, on a loopback address too")
+  Flag.withDescription("Require HTTPS and an access file for metrics, even on a loopback address")
 )
 
-/** Of what serves this machine alone. */
+/** The `--listen` flag of commands that serve only this machine. */
 export const localListen = (port: number) =>
   endpointFlag("listen", 0).pipe(
-    Flag.withDescription("Address on this machine; port 0 takes any free port"),
+    Flag.withDescription("Loopback address to listen on; port 0 picks a free port"),
     Flag.withDefault({ host: "127.0.0.1", port })
   )
 
-const tlsFile = (name: string, what: string) =>
-  textFlag(name).pipe(Flag.withMetavar("FILE"), Flag.withDescription(what), Flag.optional)
+const tlsFile = (name: string, description: string) =>
+  textFlag(name).pipe(Flag.withMetavar("FILE"), Flag.withDescription(description), Flag.optional)
 
 export const tlsCertificateFile = tlsFile(
   "tls-cert-file",
-  "Certificate for those who do not know the cluster by its key, as PEM; taken anew when it changes"
+  "PEM certificate for clients that do not pin the cluster's key; reloaded when the file changes"
 )
 
-export const tlsKeyFile = tlsFile("tls-key-file", "Its private key, as PEM")
+export const tlsKeyFile = tlsFile("tls-key-file", "PEM private key for --tls-cert-file")
 
 export const bootstrap = textFlag("bootstrap").pipe(
   Flag.withMetavar("NAME=HOST:PORT,…"),
   Flag.filterMap(
     (text) => Option.fromUndefinedOr(BootstrapList.parse(text)),
-    () => "Expected NAME=HOST:PORT, or several with commas between them"
+    () => "Expected NAME=HOST:PORT, or a comma-separated list of them"
   ),
-  Flag.withDescription("Nodes that found a cluster, with their peer addresses; the same on each"),
+  Flag.withDescription(
+    "Names and peer addresses of the nodes that found a new cluster; must be the same on each node"
+  ),
   Flag.optional
 )
 
 export const bootstrapSecret = textFlag("bootstrap-secret").pipe(
   Flag.withMetavar("FILE"),
-  Flag.withDescription("Secret of those nodes, the same on each; needed on several machines"),
+  Flag.withDescription(
+    "Secret shared by the --bootstrap nodes; required if they run on several machines"
+  ),
   Flag.optional
 )
 
@@ -124,40 +130,44 @@ export const join = textFlag("join").pipe(
   Flag.filterMap(
     (text) => Option.fromUndefinedOr(Join.parse(text)),
     () =>
-      "Expected the whole line that `sealog member invite` has printed, or on one machine HOST:PORT"
+      "Expected the whole line printed by `sealog member invite`, or HOST:PORT for a cluster on one machine"
   ),
   Flag.withDescription(
-    "What `member invite` has printed for this node; or, on one machine, a member's peer address"
+    "Invitation from `member invite`; for a cluster on one machine, a member's peer address also works"
   ),
   Flag.optional
 )
 
 export const peerListen = endpointFlag("peer-listen", 1).pipe(
-  Flag.withDescription("Address at which this node listens for the other members"),
+  Flag.withDescription("Address to listen on for the other members"),
   Flag.optional
 )
 
 export const peerAdvertise = endpointFlag("peer-advertise", 1).pipe(
-  Flag.withDescription("Where they reach it, if that is another address; names are looked up anew"),
+  Flag.withDescription(
+    "Address that other members use to reach this node, if it differs from --peer-listen; host names are resolved on each connection"
+  ),
   Flag.optional
 )
 
 export const kekFile = textFlag("kek-file").pipe(
   Flag.withMetavar("FILE"),
-  Flag.withDescription("File with the key-encryption key; without it nothing can be encrypted"),
+  Flag.withDescription(
+    "File that contains the key-encryption key (KEK); encryption requires a KEK"
+  ),
   Flag.optional
 )
 
 export const kekVariable = textFlag("kek-env").pipe(
   Flag.withMetavar("VARIABLE"),
-  Flag.withDescription("Environment variable with the KEK as text; for tests and CI only"),
+  Flag.withDescription("Environment variable that contains the KEK as text; for tests and CI only"),
   Flag.optional
 )
 
 export const kekCommand = textFlag("kek-command").pipe(
   Flag.withMetavar("COMMAND"),
   Flag.withDescription(
-    "Command for the shell that prints the KEK, as the tool of a key service does"
+    "Shell command that prints the KEK, such as the client of a key management service"
   ),
   Flag.optional
 )
@@ -168,14 +178,14 @@ export const kekPkcs11 = textFlag("kek-pkcs11").pipe(
     (text) => Option.fromUndefinedOr(Pkcs11Uri.parse(text)),
     () => "Expected pkcs11:token=TOKEN;object=KEY?module-path=LIBRARY&pin-source=FILE"
   ),
-  Flag.withDescription("Key in a PKCS#11 token, which never leaves it"),
+  Flag.withDescription("URI of a KEK in a PKCS#11 token; the key never leaves the token"),
   Flag.optional
 )
 
 const logFormats = ["text", "json"] as const
 export const logFormat = Flag.Literals("log-format", logFormats).pipe(
   Flag.withFallbackConfig(Config.Literals(logFormats, variableOf("log-format"))),
-  Flag.withDescription("Form of the log on stderr: logfmt text, or a line of JSON"),
+  Flag.withDescription("Format of the log on stderr: logfmt text or JSON lines"),
   Flag.withDefault("text")
 )
 
@@ -183,13 +193,13 @@ export const otlpEndpoint = textFlag("otlp-endpoint").pipe(
   Flag.withMetavar("URL"),
   Flag.filter(
     (text) => /^https?:\/\/[^/\s]+/.test(text),
-    () => "Expected a URL, as http://127.0.0.1:4318"
+    () => "Expected a URL, such as http://127.0.0.1:4318"
   ),
-  Flag.withDescription("Send a span for each request to this collector of OpenTelemetry"),
+  Flag.withDescription("Send a span for each request to this OpenTelemetry collector"),
   Flag.optional
 )
 
-/** What `--log-level` says if it is not given. */
+/** The variable that sets the log level if `--log-level` is omitted. */
 export const logLevelVariable = variableOf("log-level")
 
 export const ballastBytes = Flag.Int("ballast-bytes").pipe(
@@ -199,14 +209,16 @@ export const ballastBytes = Flag.Int("ballast-bytes").pipe(
     (bytes) => bytes >= 0,
     () => "Expected a number of bytes, 0 for none"
   ),
-  Flag.withDescription("Size of the file BALLAST, to be deleted when the disk is full; 0 for none"),
+  Flag.withDescription(
+    "Size of the BALLAST file, which you can delete to free space on a full disk; 0 for none"
+  ),
   Flag.withDefault(64 * Limits.mebibyte)
 )
 
 export const beginInPlaintext = Flag.Boolean("begin-in-plaintext").pipe(
   Flag.withFallbackConfig(Config.Boolean(variableOf("begin-in-plaintext"))),
   Flag.withDescription(
-    "Found a new cluster without encryption, although this node has a KEK; see `encryption enable`"
+    "Found a new cluster without encryption even though this node has a KEK; see `encryption enable`"
   ),
   Flag.withDefault(false)
 )
@@ -226,13 +238,17 @@ export const compactionEntries = count(
   "compaction-entries",
   1,
   NodeConfigLive.defaults.compactionEntries
-).pipe(Flag.withDescription("A log of more entries forgets those that the state holds durably"))
+).pipe(Flag.withDescription("Compact the log when it has more entries than this"))
 
 export const compactionTailEntries = count(
   "compaction-tail-entries",
   0,
   NodeConfigLive.defaults.compactionTailEntries
-).pipe(Flag.withDescription("Entries kept for members that lag, so that they need no snapshot"))
+).pipe(
+  Flag.withDescription(
+    "Entries to keep after compaction, so that lagging members do not need a snapshot"
+  )
+)
 
 export const keyDays: Flag.Flag<number> = Flag.Int("rotate-keys-after").pipe(
   Flag.withFallbackConfig(Config.Int(variableOf("rotate-keys-after"))),
@@ -242,7 +258,7 @@ export const keyDays: Flag.Flag<number> = Flag.Int("rotate-keys-after").pipe(
     () => "Expected a number of days, or 0 for never"
   ),
   Flag.withDefault(0),
-  Flag.withDescription("Make another data key the active one when it is so old; 0: never")
+  Flag.withDescription("Rotate a data key when it reaches this age; 0 for never")
 )
 
 export const dataDirectory = textFlag("data-dir").pipe(
@@ -256,7 +272,7 @@ export const dataDirectory = textFlag("data-dir").pipe(
 
 export const stale = Flag.Boolean("stale").pipe(
   Flag.withOptionalValue("true"),
-  Flag.withDescription("Answer from this node's state at once, which may lag behind"),
+  Flag.withDescription("Read from this node's local state, which may be out of date"),
   Flag.withDefault(false)
 )
 

@@ -1,7 +1,7 @@
 /**
- * `sealog http`: the key-value store over HTTP and JSON, for programs on this machine.
+ * `sealog http`: serves the key-value store over HTTP and JSON to programs on this machine.
  *
- * It says where it listens in one line, as `serve` does. Proof: `test/e2e/HttpGateway.test.ts`.
+ * Like `serve`, it prints its address once it listens. Proof: `test/e2e/HttpGateway.test.ts`.
  */
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
@@ -19,38 +19,38 @@ export const command = Command.make(
       Flag.String("tokens").pipe(
         Flag.withMetavar("FILE"),
         Flag.withDescription(
-          "Who may ask: a line `NAME TOKEN` for each, with `read` behind it for those who may only read. Without it one token is made, and printed"
+          "File with one `NAME TOKEN` line per client; append `read` for read-only access. Default: generate one token and print it"
         )
       )
     ),
     hostNames: Flag.String("host-name").pipe(
       Flag.withMetavar("NAME"),
       Flag.withDescription(
-        "By which name a proxy passes requests on, if it keeps that of the client; may be given several times"
+        "Host name to accept, for a proxy that forwards the client's Host header; can be repeated"
       ),
       Flag.atLeast(0)
     ),
     ...Client.flags
   },
-  Effect.fnUntraced(function* ({ hostNames, listen, tokens: path, ...given }) {
+  Effect.fnUntraced(function* ({ hostNames, listen, tokens: path, ...options }) {
     const [HttpTokens, KvHttpServer] = yield* Effect.promise(() =>
       Promise.all([import("../http/Tokens.ts"), import("../http/KvHttpServer.ts")])
     )
-    const drawn = HttpTokens.draw()
+    const randomToken = HttpTokens.draw()
     const tokens =
-      path === undefined ? [HttpTokens.make("printed", drawn)] : yield* HttpTokens.read(path)
-    const client = yield* Client.services(given)
-    const bound = yield* Effect.provideContext(
+      path === undefined ? [HttpTokens.make("printed", randomToken)] : yield* HttpTokens.read(path)
+    const client = yield* Client.services(options)
+    const address = yield* Effect.provideContext(
       KvHttpServer.serve({ hostNames, listen, tokens }),
       client
     )
-    const url = `http://${Endpoint.format(bound)}`
+    const url = `http://${Endpoint.format(address)}`
     const isPrinted = path === undefined
     yield* Output.answer({
-      json: { url, ...(isPrinted ? { token: drawn } : {}) },
+      json: { url, ...(isPrinted ? { token: randomToken } : {}) },
       text: [
         `serving ${url}/v1, described at ${url}/openapi.json`,
-        ...(isPrinted ? [`token for this run: ${drawn}`] : [])
+        ...(isPrinted ? [`token for this run: ${randomToken}`] : [])
       ].join("\n")
     })
     return yield* Effect.never

@@ -1,9 +1,9 @@
 /**
- * `sealog kek generate`: a fresh key-encryption key in a file of its own (SPEC §4).
+ * `sealog kek generate`: creates a key-encryption key in a file or in a PKCS#11 token (SPEC §4).
  *
- * The file is created exclusively and only for its owner: an existing file, which may hold the only
- * key to somebody's data, must never be overwritten. Key bytes stay in one unpooled buffer, zeroed
- * afterwards. Proof: `test/e2e/Kek.test.ts`.
+ * Only the owner can read the file. An existing file is never overwritten, because it may hold the only key
+ * to a cluster's data. The key bytes stay in one unpooled buffer, which is zeroed afterwards.
+ * Proof: `test/e2e/Kek.test.ts`.
  */
 import { randomFillSync } from "node:crypto"
 import { open, unlink } from "node:fs/promises"
@@ -37,7 +37,7 @@ class KekFileFailure extends Data.TaggedError("KekFileFailure")<{
   }
 }
 
-/** Durable when it returns. What it could not write whole is removed: it is nobody's key yet. */
+/** Writes the key durably. A partly written file is removed, which is safe because the key is not in use. */
 const create = async (path: string) => {
   const file = await open(path, "wx", ownerOnly)
   const kek = Buffer.allocUnsafeSlow(keyBytes)
@@ -59,7 +59,7 @@ const hasCode = (cause: unknown, code: string) =>
 
 class KekPlaceMissing extends Data.TaggedError("KekPlaceMissing") {
   override get message() {
-    return "say where the KEK is to be: --out with a file, or --kek-pkcs11 with a token"
+    return "specify where to create the KEK: pass either --out with a file or --kek-pkcs11 with a token"
   }
 }
 
@@ -69,25 +69,25 @@ const generate = Command.make(
     out: Flag.optional(Flags.newFile),
     kekPkcs11: Flags.kekPkcs11
   },
-  Effect.fnUntraced(function* (given) {
-    const path = Option.getOrUndefined(given.out)
-    const key = Option.getOrUndefined(given.kekPkcs11)
+  Effect.fnUntraced(function* (options) {
+    const path = Option.getOrUndefined(options.out)
+    const key = Option.getOrUndefined(options.kekPkcs11)
     if ((path === undefined) === (key === undefined)) return yield* new KekPlaceMissing()
-    return yield* key === undefined ? inFile(path!) : inToken(key)
+    return yield* key === undefined ? generateInFile(path!) : generateInToken(key)
   })
 ).pipe(
-  Command.withDescription("Create a KEK: 32 random bytes in a file, or a key that a token keeps")
+  Command.withDescription("Create a KEK: 32 random bytes in a file, or a key in a PKCS#11 token")
 )
 
-const inToken = Effect.fnUntraced(function* (key: Pkcs11Key) {
+const generateInToken = Effect.fnUntraced(function* (key: Pkcs11Key) {
   yield* Effect.mapError(Pkcs11Token.generate(key), Pkcs11Token.failure(key))
   yield* Output.answer({
     json: { token: key.token ?? null, object: key.object },
-    text: `the ${Pkcs11Token.sourceOf(key)} is new, and cannot be copied: give the cluster a recovery key too, or nothing can be read without that token`
+    text: `created the ${Pkcs11Token.sourceOf(key)}, which cannot be copied; add a recovery key to the cluster, or losing the token means losing the data`
   })
 })
 
-const inFile = Effect.fnUntraced(function* (path: string) {
+const generateInFile = Effect.fnUntraced(function* (path: string) {
   yield* Effect.tryPromise({
     try: () => create(path),
     catch: (cause) =>
@@ -95,7 +95,7 @@ const inFile = Effect.fnUntraced(function* (path: string) {
   })
   yield* Output.answer({
     json: { out: path, bytes: keyBytes },
-    text: `wrote a new KEK to ${path}; keep a copy apart from the data, nothing can be read without it`
+    text: `wrote a new KEK to ${path}; keep a backup separate from the data, which cannot be read without it`
   })
 })
 

@@ -1,4 +1,4 @@
-/** Where a command takes a KEK from: one of the flags that a node has for it. */
+/** Loads the KEK for a command, from the same flags that a node uses. */
 import * as Flag from "effect/cli/Flag"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
@@ -17,7 +17,7 @@ import { TwoKekSources } from "./Failure.ts"
 import * as Flags from "./Flags.ts"
 import { CommandProcess } from "./Process.ts"
 
-/** What the flags say. */
+/** The parsed KEK flags. */
 export interface Given {
   readonly kekFile: string | undefined
   readonly kekVariable: string | undefined
@@ -25,20 +25,20 @@ export interface Given {
   readonly kekPkcs11: Pkcs11Key | undefined
 }
 
-const given = <A>(flag: Flag.Flag<Option.Option<A>>): Flag.Flag<A | undefined> =>
+const orUndefined = <A>(flag: Flag.Flag<Option.Option<A>>): Flag.Flag<A | undefined> =>
   Flag.map(flag, Option.getOrUndefined)
 
 export const flags: { readonly [Name in keyof Given]: Flag.Flag<Given[Name]> } = {
-  kekFile: given(Flags.kekFile),
-  kekVariable: given(Flags.kekVariable),
-  kekCommand: given(Flags.kekCommand),
-  kekPkcs11: given(Flags.kekPkcs11)
+  kekFile: orUndefined(Flags.kekFile),
+  kekVariable: orUndefined(Flags.kekVariable),
+  kekCommand: orUndefined(Flags.kekCommand),
+  kekPkcs11: orUndefined(Flags.kekPkcs11)
 }
 
-/** A command that needs a KEK was given none. */
+/** The command needs a KEK, but no KEK flag was passed. */
 export class KekNotGiven extends Data.TaggedError("KekNotGiven") {
   override get message() {
-    return "no key-encryption key was given; give it with --kek-file, --kek-command or --kek-pkcs11"
+    return "this command needs the key-encryption key; pass it with --kek-file, --kek-command or --kek-pkcs11"
   }
 }
 
@@ -54,14 +54,14 @@ const sources = (
 
 export const isGiven = (flags: Given): boolean => sources(flags, {}).length > 0
 
-/** One that gives no KEK if there is no flag. */
+/** Returns the provider that the flags select. Without a flag, the provider has no KEK. */
 export const layerOf = (flags: Given): Effect.Effect<Layer.Layer<KekProvider>, TwoKekSources> =>
   Effect.flatMap(CommandProcess, ({ env }) => {
     const [first = KekProviderNone.layer, second] = sources(flags, env)
     return second === undefined ? Effect.succeed(first) : Effect.fail(new TwoKekSources())
   })
 
-/** The KEK itself. */
+/** Loads the KEK, and fails if no flag selects one. */
 export const load = (
   flags: Given
 ): Effect.Effect<KeyEncryptionKey, KekNotGiven | KekUnavailable | TwoKekSources> =>

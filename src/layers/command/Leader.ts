@@ -1,4 +1,4 @@
-/** `sealog leader transfer NAME`: hands the leadership over. Proof: `test/e2e/Members.test.ts`. */
+/** `sealog leader transfer NAME`: transfers the leadership. Proof: `test/e2e/Members.test.ts`. */
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
 import * as Client from "./Client.ts"
@@ -9,17 +9,19 @@ import * as Progress from "./Progress.ts"
 const transfer = Command.make(
   "transfer",
   { name: Member.name, ...Client.flags },
-  Effect.fnUntraced(function* (given) {
-    const client = yield* Client.connect(given)
-    const done = yield* Progress.untilAnswered(client.transferLeadership(given.name))
+  Effect.fnUntraced(function* (options) {
+    const client = yield* Client.connect(options)
+    const leader = yield* Progress.untilAnswered(client.transferLeadership(options.name))
     yield* Output.answer({
-      json: done,
-      text: `${given.name} (member ${done.id}) leads now`
+      json: leader,
+      text: `${options.name} (member ${leader.id}) leads now`
     })
   }, Effect.scoped)
-).pipe(Command.withDescription("Hand the leadership to a voter; writes wait meanwhile"))
+).pipe(
+  Command.withDescription("Transfer the leadership to a voter; writes wait during the transfer")
+)
 
 export const command = Command.make("leader").pipe(
-  Command.withDescription("Decide who leads"),
+  Command.withDescription("Manage the leadership"),
   Command.withSubcommands([transfer])
 )

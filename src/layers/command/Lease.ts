@@ -1,5 +1,6 @@
 /**
- * `sealog lease …`: keys that go with whoever has put them. Proof: `test/e2e/Leases.test.ts`.
+ * `sealog lease …`: manages leases, whose keys are deleted when the lease expires.
+ * Proof: `test/e2e/Leases.test.ts`.
  */
 import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
@@ -15,25 +16,25 @@ import * as Client from "./Client.ts"
 import * as Output from "./Output.ts"
 
 const decode = Schema.decodeUnknownOption(LeaseId)
-const expected = () => "Expected what `lease grant` has printed: 32 hexadecimal digits"
+const expected = () => "Expected a lease id from `lease grant`: 32 hexadecimal digits"
 
 export const leaseId = Argument.String("LEASE").pipe(
-  Argument.withDescription("As `lease grant` has printed it"),
+  Argument.withDescription("Lease id, as printed by `lease grant`"),
   Argument.filterMap(decode, expected)
 )
 
-/** Of `kv put`. */
+/** The `--lease` flag of `kv put`. */
 export const flag = Client.given(
   Flag.String("lease").pipe(
     Flag.withMetavar("LEASE"),
-    Flag.withDescription("The key is removed when this lease ends"),
+    Flag.withDescription("Attach the key to this lease; the key is deleted when the lease ends"),
     Flag.filterMap(decode, expected)
   )
 )
 
 const seconds = Argument.String("SECONDS").pipe(
   Argument.withDescription(
-    `How long it lives without being kept alive, ${Limits.leaseMillisMin / 1_000} at least`
+    `Time to live: the lease expires unless it is renewed within this time; at least ${Limits.leaseMillisMin / 1_000}`
   ),
   Argument.withSchema(Schema.FiniteFromString)
 )
@@ -41,56 +42,56 @@ const seconds = Argument.String("SECONDS").pipe(
 const grant = Command.make(
   "grant",
   { seconds, ...Client.flags },
-  Effect.fnUntraced(function* (given) {
-    const leases = yield* Client.service(given, Leases)
-    const ttlMillis = Math.round(1_000 * given.seconds)
-    const granted = yield* leases.grant({ leaseId: HeldLease.drawId(), ttlMillis })
-    yield* Output.answer({ json: { ...granted, ttlMillis }, text: granted.leaseId })
+  Effect.fnUntraced(function* (options) {
+    const leases = yield* Client.service(options, Leases)
+    const ttlMillis = Math.round(1_000 * options.seconds)
+    const lease = yield* leases.grant({ leaseId: HeldLease.drawId(), ttlMillis })
+    yield* Output.answer({ json: { ...lease, ttlMillis }, text: lease.leaseId })
   }, Effect.scoped)
-).pipe(Command.withDescription("Grant a lease, and print its name"))
+).pipe(Command.withDescription("Grant a lease and print its id"))
 
 const keep = Command.make(
   "keep",
   {
     leaseId,
     isOnce: Flag.Boolean("once").pipe(
-      Flag.withDescription("Give it its full time again, and return"),
+      Flag.withDescription("Renew the lease once and exit"),
       Flag.withDefault(false)
     ),
     ...Client.flags
   },
-  Effect.fnUntraced(function* ({ isOnce, leaseId, ...given }) {
-    const leases = yield* Client.service(given, Leases)
+  Effect.fnUntraced(function* ({ isOnce, leaseId, ...options }) {
+    const leases = yield* Client.service(options, Leases)
     let hasBegun = false
-    const kept = Effect.gen(function* () {
-      // The cluster keeps the lease through an outage: time in which nobody leads does not count.
-      const asked = Outage.outlasting(leases.keepAlive(leaseId), () => hasBegun)
-      const { ttlMillis } = yield* asked
+    const renew = Effect.gen(function* () {
+      // The lease survives an outage, because time without a leader does not count.
+      const renewal = Outage.outlasting(leases.keepAlive(leaseId), () => hasBegun)
+      const { ttlMillis } = yield* renewal
       hasBegun = !isOnce
       const text = `${leaseId} lives for ${ttlMillis / 1_000} s`
       yield* Output.answer({ json: { leaseId, ttlMillis }, text })
       if (!isOnce) yield* Effect.sleep(ttlMillis / HeldLease.timesPerLife)
     })
-    yield* isOnce ? kept : Effect.forever(kept)
+    yield* isOnce ? renew : Effect.forever(renew)
   }, Effect.scoped)
 ).pipe(Command.withDescription("Keep a lease alive until this command is stopped"))
 
 const revoke = Command.make(
   "revoke",
   { leaseId, ...Client.flags },
-  Effect.fnUntraced(function* ({ leaseId, ...given }) {
-    const leases = yield* Client.service(given, Leases)
+  Effect.fnUntraced(function* ({ leaseId, ...options }) {
+    const leases = yield* Client.service(options, Leases)
     const { wasThere } = yield* leases.revoke(leaseId)
     const text = wasThere ? "ended, and its keys are removed" : "no such lease, nothing was changed"
     yield* Output.answer({ json: { wasThere }, text })
   }, Effect.scoped)
-).pipe(Command.withDescription("End a lease, and remove its keys"))
+).pipe(Command.withDescription("Revoke a lease and delete its keys"))
 
 const list = Command.make(
   "list",
   { ...Client.flags },
-  Effect.fnUntraced(function* (given) {
-    const leases = yield* (yield* Client.service(given, Leases)).list
+  Effect.fnUntraced(function* (options) {
+    const leases = yield* (yield* Client.service(options, Leases)).list
     const rows = leases.map(({ keyCount, leaseId, remainingMillis, ttlMillis }) => [
       leaseId,
       `${ttlMillis / 1_000} s`,
@@ -100,9 +101,9 @@ const list = Command.make(
     const text = Output.columns([["lease", "lives", "left", "keys"], ...rows])
     yield* Output.answer({ json: { leases }, text })
   }, Effect.scoped)
-).pipe(Command.withDescription("Print the leases, how long each has left, and how many keys"))
+).pipe(Command.withDescription("List the leases with their remaining time and number of keys"))
 
 export const command = Command.make("lease").pipe(
-  Command.withDescription("Have keys removed when nobody keeps them alive"),
+  Command.withDescription("Manage leases, which delete their keys unless they are renewed"),
   Command.withSubcommands([grant, keep, revoke, list])
 )

@@ -1,9 +1,9 @@
 /**
- * `sealog lock NAME -- COMMAND`: runs a command as the only one of its name in the cluster (SPEC §23).
+ * `sealog lock NAME -- COMMAND`: runs a command while holding a cluster-wide lock (SPEC §23).
  *
- * The command finds its fencing number in `SEALOG_FENCING`, is stopped when the lock is lost, and its exit
- * code is that of this one. What must never happen: a command, or a process that it has started, that works
- * on while somebody else has the lock. Proof: `test/e2e/Leases.test.ts`, `test/e2e/LockedCommand.test.ts`.
+ * The command gets its fencing number in `SEALOG_FENCING`, and `sealog` exits with the command's exit code.
+ * If the lock is lost, the command and every process it started must stop before another client acquires
+ * the lock. Proof: `test/e2e/Leases.test.ts`, `test/e2e/LockedCommand.test.ts`.
  */
 import { spawn } from "node:child_process"
 import { constants } from "node:os"
@@ -32,11 +32,11 @@ class CommandNotRun extends Data.TaggedError("CommandNotRun")<{
   }
 }
 
-/** Of a command that is told to stop while the lock is held: others wait, but nobody works beside it. */
-const patienceMillis = 60_000
-/** Of the time of the lock, the part that the command has to stop when the cluster is out of reach. */
+/** How long the command may take to stop while the lock is still held. Other clients wait meanwhile. */
+const stopMillisMax = 60_000
+/** The fraction of the lock's TTL that the command gets to stop in when the cluster is unreachable. */
 const graceShare = 0.4
-/** By then a SIGKILL has been carried out. */
+/** The time allowed for a SIGKILL to take effect. */
 const killMillis = 500
 
 interface Run {
@@ -46,87 +46,89 @@ interface Run {
   readonly lost: Effect.Effect<void>
 }
 
-/** Interrupted, it returns when nothing of the command runs any more. */
-const run = ({ env, graceMillis, line: [name = "", ...given], lost }: Run) =>
+/** Runs the command. An interruption waits until all of the command's processes have exited. */
+const run = ({ env, graceMillis, line: [name = "", ...args], lost }: Run) =>
   Effect.gen(function* () {
-    const child = spawn(name, given, { stdio: "inherit", env })
-    const ended = Deferred.makeUnsafe<void, Failure.ChildEnded | CommandNotRun>()
-    const fails = (failure: Failure.ChildEnded | CommandNotRun) =>
-      Deferred.doneUnsafe(ended, Effect.fail(failure))
-    child.once("error", (cause) => fails(new CommandNotRun({ name, cause })))
+    const child = spawn(name, args, { stdio: "inherit", env })
+    const exit = Deferred.makeUnsafe<void, Failure.ChildEnded | CommandNotRun>()
+    const fail = (failure: Failure.ChildEnded | CommandNotRun) =>
+      Deferred.doneUnsafe(exit, Effect.fail(failure))
+    child.once("error", (cause) => fail(new CommandNotRun({ name, cause })))
     child.once("exit", (exitCode, signal) => {
       const code = exitCode ?? 128 + constants.signals[signal!]
-      if (code === 0) Deferred.doneUnsafe(ended, Effect.void)
-      else fails(new Failure.ChildEnded({ code }))
+      if (code === 0) Deferred.doneUnsafe(exit, Effect.void)
+      else fail(new Failure.ChildEnded({ code }))
     })
-    if (child.pid === undefined) return yield* Deferred.await(ended)
+    if (child.pid === undefined) return yield* Deferred.await(exit)
     const processes = yield* ProcessTree.guarded(child.pid, Math.floor(graceMillis / 1_000))
-    const outOfTime = Effect.raceFirst(
-      Effect.sleep(patienceMillis),
+    const deadline = Effect.raceFirst(
+      Effect.sleep(stopMillisMax),
       Effect.andThen(lost, Effect.sleep(Math.max(0, graceMillis - killMillis)))
     )
-    const stopped = Effect.raceFirst(
+    const stopProcesses = Effect.raceFirst(
       Effect.as(processes.stop("SIGTERM"), true),
-      Effect.as(outOfTime, false)
+      Effect.as(deadline, false)
     ).pipe(
       Effect.flatMap((isStopped) => (isStopped ? Effect.void : processes.stop("SIGKILL"))),
-      Effect.timeoutOption(patienceMillis + killMillis)
+      Effect.timeoutOption(stopMillisMax + killMillis)
     )
-    yield* Effect.onInterrupt(Deferred.await(ended), () => stopped)
+    yield* Effect.onInterrupt(Deferred.await(exit), () => stopProcesses)
   }).pipe(Effect.scoped)
 
-/** A closed terminal and Ctrl-\ stop the command as SIGTERM does. */
-const asTerminated = Effect.acquireRelease(
+/** Treats a closed terminal (SIGHUP) and Ctrl-\ (SIGQUIT) like SIGTERM, which stops the command. */
+const forwardStopSignals = Effect.acquireRelease(
   Effect.sync(() => {
     const onSignal = () => void process.kill(process.pid, "SIGTERM")
-    for (const signal of alsoStopping) process.on(signal, onSignal)
+    for (const signal of extraStopSignals) process.on(signal, onSignal)
     return onSignal
   }),
   (onSignal) =>
     Effect.sync(() => {
-      for (const signal of alsoStopping) process.off(signal, onSignal)
+      for (const signal of extraStopSignals) process.off(signal, onSignal)
     })
 )
-const alsoStopping = ["SIGHUP", "SIGQUIT"] as const
+const extraStopSignals = ["SIGHUP", "SIGQUIT"] as const
 
 export const command = Command.make(
   "lock",
   {
     name: Argument.String("NAME").pipe(
-      Argument.withDescription("The lock; its keys in the store begin with NAME/")
+      Argument.withDescription("Name of the lock; its keys in the store start with NAME/")
     ),
     line: Argument.variadic(
-      Argument.String("COMMAND").pipe(Argument.withDescription("What to run, behind --")),
+      Argument.String("COMMAND").pipe(
+        Argument.withDescription("Command to run and its arguments, after --")
+      ),
       { min: 1 }
     ),
     ttl: Flag.Int("ttl").pipe(
       Flag.withMetavar("SECONDS"),
-      Flag.withDescription("How long others wait where this machine has died"),
+      Flag.withDescription("How long the lock stays held if this machine fails"),
       Flag.withDefault(10)
     ),
     ...Client.flags
   },
-  Effect.fnUntraced(function* ({ line, name, ttl, ...given }) {
+  Effect.fnUntraced(function* ({ line, name, ttl, ...options }) {
     const { env } = yield* CommandProcess
     const graceMillis = graceShare * 1_000 * ttl
-    yield* asTerminated
-    const locks = yield* Client.locks(given, {
+    yield* forwardStopSignals
+    const locks = yield* Client.locks(options, {
       ttl: Duration.seconds(ttl),
       grace: graceMillis
     })
-    const waiting = yield* Scope.make()
-    yield* Scope.provide(Progress.wait(`others have the lock ${name}`), waiting)
+    const progressScope = yield* Scope.make()
+    yield* Scope.provide(Progress.wait(`another client holds the lock ${name}`), progressScope)
     yield* locks
       .withLock(name, ({ fencing, lost = Effect.never }) =>
         Effect.andThen(
-          Scope.close(waiting, Exit.void),
+          Scope.close(progressScope, Exit.void),
           run({ line, lost, graceMillis, env: { ...env, SEALOG_FENCING: String(fencing) } })
         )
       )
-      .pipe(Effect.ensuring(Scope.close(waiting, Exit.void)))
+      .pipe(Effect.ensuring(Scope.close(progressScope, Exit.void)))
   }, Effect.scoped)
 ).pipe(
   Command.withDescription(
-    "Run a command as the only one of that name, wherever it is run; it finds its number in SEALOG_FENCING"
+    "Run a command while holding a cluster-wide lock; its fencing number is in SEALOG_FENCING"
   )
 )

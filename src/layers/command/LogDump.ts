@@ -1,8 +1,8 @@
 /**
- * The log of a stopped node, entry by entry, for operators (`sealog log dump`).
+ * Reads the log of a stopped node entry by entry, for `sealog log dump`.
  *
- * Reads the same records the engine reads, with the same checks. What must never happen: a dump of a
- * directory that is in use, or a sealed entry shown as if it were plain.
+ * The dump reads the same records as the engine, with the same checks. It refuses a directory that is in
+ * use, and never shows a sealed entry as plaintext.
  * Proof: `test/e2e/Admin.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -23,28 +23,28 @@ export interface DumpedEntry {
   readonly index: number
   readonly term: number
   readonly kind: Entry["kind"]
-  /** Is it sealed, as its index says and no byte of it (SPEC §11)? */
+  /** Whether the entry is sealed. The entry's index decides this, not its bytes (SPEC §11). */
   readonly sealed: boolean
-  /** Of a sealed entry; 0 otherwise. */
+  /** The id of the key that sealed the entry, or 0 for a plaintext entry. */
   readonly keyId: number
-  /** Bytes of the entry's data. */
+  /** The size of the entry's data. */
   readonly bytes: number
-  /** The data in base64, on request. */
+  /** The data in base64. Present only with `raw`. */
   readonly data?: string
 }
 
 export interface DumpOptions {
   readonly directory: string
-  /** First index; the first of the log if left out. */
+  /** The first index to dump. Defaults to the start of the log. */
   readonly from?: number | undefined
-  /** One after the last index; the end of the log if left out. */
+  /** The index to stop before. Defaults to the end of the log. */
   readonly until?: number | undefined
   readonly raw: boolean
 }
 
 const pieceBytesMax = 4 * Limits.mebibyte
 
-/** Calls `emit` for each entry of `[from, until)`, read a bounded piece at a time. */
+/** Calls `emit` for each entry in `[from, until)`. Reads the log in pieces of bounded size. */
 export const entries = <E>(
   options: DumpOptions,
   emit: (entry: DumpedEntry) => Effect.Effect<void, E>
@@ -57,22 +57,22 @@ export const entries = <E>(
     const sealing = new EntrySealing.EntrySealing(state)
     const end = Position.after(reader.lastIndex())
     const until = Position.smaller(end, (options.until ?? end) as LogIndex)
-    const emitted = Position.larger(reader.firstIndex(), (options.from ?? 0) as LogIndex)
+    const firstToEmit = Position.larger(reader.firstIndex(), (options.from ?? 0) as LogIndex)
     let from = Position.larger(
       reader.firstIndex(),
-      Position.smaller(emitted, Position.after(sealing.appliedIndex))
+      Position.smaller(firstToEmit, Position.after(sealing.appliedIndex))
     )
     while (from < until) {
       const piece = yield* attempt(() => reader.entries(from, until, pieceBytesMax))
       for (const entry of piece) {
         const isSealed = sealing.passed(entry)
-        if (entry.index >= emitted) yield* emit(dumped(entry, isSealed, options.raw))
+        if (entry.index >= firstToEmit) yield* emit(toDumpedEntry(entry, isSealed, options.raw))
       }
       from = Position.plus(from, piece.length)
     }
   }).pipe(Effect.provide(StoppedNode.stores(options)), Effect.scoped)
 
-function dumped(entry: Entry, sealed: boolean, raw: boolean): DumpedEntry {
+function toDumpedEntry(entry: Entry, sealed: boolean, raw: boolean): DumpedEntry {
   const { data, index, kind, term } = entry
   return {
     index,

@@ -1,8 +1,8 @@
 /**
- * What the commands print: with `--json` one line of JSON for programs, else short text for people.
+ * Prints the output of commands: short text for people, or one line of JSON with `--json`.
  *
- * stdout carries answers only; logs and errors go to stderr. A line counts as printed once the
- * operating system has it, so that an exit right after it cannot cut it off.
+ * stdout carries only results; logs and errors go to stderr. A write completes only once the operating system
+ * has accepted it, so exiting right afterwards cannot truncate the output.
  */
 
 import * as Flag from "effect/cli/Flag"
@@ -13,32 +13,32 @@ import * as DescribedBytes from "../../domain/kv/DescribedBytes.ts"
 import * as PrintableText from "../../domain/PrintableText.ts"
 import { CommandProcess, type Output } from "./Process.ts"
 
-/** `--json`, on every command. */
+/** The `--json` flag, which every command accepts. */
 export const Json = GlobalFlag.Setting("json")({
   flag: Flag.Boolean("json").pipe(
-    // The next word may be a value, `true` for one.
+    // The flag must not consume the next word, which may be a value such as `true`.
     Flag.withOptionalValue("true"),
-    Flag.withDescription("Print one line of JSON on stdout, of a failure too"),
+    Flag.withDescription("Print the result or the error as one line of JSON on stdout"),
     Flag.withDefault(false)
   )
 })
 
-/** A full disk, say. What the command was to do is done. */
+/** stdout cannot be written, for example on a full disk. The command itself has already taken effect. */
 export class OutputFailure extends Data.TaggedError("OutputFailure")<{ readonly cause: Error }> {
   override get message() {
-    return `the answer could not be written to stdout (${this.cause.message}); the command itself was carried out, make room before you ask again`
+    return `the answer could not be written to stdout (${this.cause.message}); the command itself was carried out, so free some space before you run it again`
   }
 }
 
-/** What a write says is told to who writes; the event says it again. */
-const isSaidAlready = () => {}
+/** The write callback already receives the error, so the `error` event can be ignored. */
+const ignoreErrorEvent = () => {}
 
 const listen = (stream: Output) => {
-  // Stays: the event may come after the write has been called back.
-  if (!stream.listeners("error").includes(isSaidAlready)) stream.on("error", isSaidAlready)
+  // The listener is never removed, because the event may fire after the write callback.
+  if (!stream.listeners("error").includes(ignoreErrorEvent)) stream.on("error", ignoreErrorEvent)
 }
 
-/** Nobody reads any more (`| head`): there is nothing left to say and nobody to say it to. */
+/** The reader has closed the pipe, as `| head` does. This does not count as a failure. */
 const isClosed = (error: Error) => "code" in error && error.code === "EPIPE"
 
 const write = (stream: Output, content: string | Uint8Array) =>
@@ -50,11 +50,11 @@ const write = (stream: Output, content: string | Uint8Array) =>
     })
   })
 
-/** One line on stdout. */
+/** Writes one line to stdout. */
 export const line = (text: string): Effect.Effect<void, OutputFailure> =>
   Effect.flatMap(CommandProcess, ({ stdout }) => write(stdout, `${PrintableText.lines(text)}\n`))
 
-/** Nothing but these bytes on stdout; on a terminal they are shown as text, and printable. */
+/** Writes exactly these bytes to stdout. On a terminal, writes them as printable text instead. */
 export const bytes = (content: Uint8Array): Effect.Effect<void, OutputFailure> =>
   Effect.flatMap(CommandProcess, ({ stdout }) =>
     write(
@@ -63,22 +63,22 @@ export const bytes = (content: Uint8Array): Effect.Effect<void, OutputFailure> =
     )
   )
 
-/** Of what is nothing without its end: a reader that has gone away is a failure here. */
+/** Writes part of an output that is useless if truncated. Unlike `bytes`, it fails on a closed pipe. */
 export const part = (content: string | Uint8Array): Effect.Effect<void, Error> =>
   Effect.flatMap(CommandProcess, ({ stdout }) =>
     Effect.callback<void, Error>((resume) => {
-      const failed = (cause: Error) => resume(Effect.fail(cause))
-      stdout.once("error", failed)
+      const fail = (cause: Error) => resume(Effect.fail(cause))
+      stdout.once("error", fail)
       stdout.write(content, (error) => {
-        // After a failure the event may still come: the listener stays then.
-        if (error instanceof Error) return failed(error)
-        stdout.off("error", failed)
+        // Keep the listener after a failure, because the `error` event may still fire.
+        if (error instanceof Error) return fail(error)
+        stdout.off("error", fail)
         resume(Effect.void)
       })
     })
   )
 
-/** A function that writes one line of the log on stderr, and does not wait. */
+/** Returns a function that writes one log line to stderr without waiting. */
 export const logger: Effect.Effect<(text: string) => void> = Effect.map(
   CommandProcess,
   (process) => (text) => {
@@ -88,10 +88,10 @@ export const logger: Effect.Effect<(text: string) => void> = Effect.map(
   }
 )
 
-/** One line of the log on stderr; does not wait. */
+/** Writes one log line to stderr without waiting. */
 export const log = (text: string): Effect.Effect<void> => Effect.map(logger, (write) => write(text))
 
-/** One line on stderr, whatever line breaks the text has; lost if stderr cannot be written either. */
+/** Writes the text to stderr, collapsed into one line. Write errors are ignored. */
 export const complain = (text: string): Effect.Effect<void> =>
   Effect.flatMap(CommandProcess, ({ stderr }) =>
     Effect.ignore(
@@ -99,18 +99,18 @@ export const complain = (text: string): Effect.Effect<void> =>
     )
   )
 
-/** An answer for programs and for people. */
+/** A result in both forms: JSON for programs and text for people. */
 export interface Forms {
   readonly json: unknown
   readonly text: string
 }
 
-/** The answer of a command, in the form that was asked for. */
+/** Prints the result of a command as text, or as JSON with `--json`. */
 export const answer = Effect.fnUntraced(function* (forms: Forms) {
   return yield* line((yield* Json) ? JSON.stringify(forms.json) : forms.text)
 })
 
-/** `name: value` lines with the values aligned. */
+/** Formats `name: value` lines with the values aligned. */
 export const table = (
   rows: ReadonlyArray<readonly [name: string, value: string | number | boolean]>
 ): string => {
@@ -120,7 +120,7 @@ export const table = (
     .join("\n")
 }
 
-/** Rows in columns, as wide as their widest cell; the first row is the heading. */
+/** Formats rows as aligned columns. The first row is the heading. */
 export const columns = (rows: ReadonlyArray<ReadonlyArray<string | number>>): string => {
   const texts = rows.map((row) => row.map((cell) => PrintableText.inLine(`${cell}`)))
   const widths = (texts[0] ?? []).map((_, column) =>
@@ -138,7 +138,7 @@ export const columns = (rows: ReadonlyArray<ReadonlyArray<string | number>>): st
 
 export const utf8 = DescribedBytes.textOf
 
-/** For JSON: the text if there is one, and always base64. */
+/** Returns JSON fields for bytes: always base64, and also text if the bytes are valid UTF-8. */
 export const inBothForms = <Name extends string>(name: Name, bytes: Uint8Array) => {
   const text = utf8(bytes)
   return {
@@ -147,18 +147,18 @@ export const inBothForms = <Name extends string>(name: Name, bytes: Uint8Array) 
   }
 }
 
-/** A stored value, for JSON. */
-export const found = (stored: {
+/** Returns the JSON fields of a stored value. */
+export const found = (entry: {
   readonly value: Uint8Array
   readonly revision: number
   readonly createRevision: number
 }) => ({
-  ...inBothForms("value", stored.value),
-  revision: stored.revision,
-  createRevision: stored.createRevision
+  ...inBothForms("value", entry.value),
+  revision: entry.revision,
+  createRevision: entry.createRevision
 })
 
-/** On one line and in one column: quoted where it has control characters, base64 if it is no text. */
+/** Formats bytes as one cell: quoted if they contain control characters, base64 if they are not UTF-8. */
 export const printable = (bytes: Uint8Array): string => {
   const text = utf8(bytes)
   if (text === undefined) {

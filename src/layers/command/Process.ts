@@ -2,14 +2,14 @@
  * The process that a command runs in: its arguments, environment and streams.
  *
  * The default is the real process. A test can run a command in its own process by providing another value,
- * and several such commands at once do not see each other. Signals and `process.exit` are not part of it:
- * only `sealog serve` uses them. Proof: `test/e2e/InProcess.test.ts`.
+ * so several commands can run at once in isolation. Signals and `process.exit` are not covered: only
+ * `sealog serve` and `sealog lock` use them. Proof: `test/e2e/InProcess.test.ts`.
  */
 import * as Context from "effect/Context"
 
 export interface Output extends NodeJS.WritableStream {
   readonly isTTY?: boolean
-  /** 0 or absent if the terminal does not say how wide it is. */
+  /** 0 or absent if the terminal does not report its width. */
   readonly columns?: number
 }
 

@@ -1,12 +1,12 @@
 /**
- * All processes that a command has started, so that they end with it (`sealog lock`).
+ * Tracks a command and all its descendants, so that `sealog lock` can stop them together.
  *
- * A guard of its own, in a shell, knows them. It stops them when it is told to, and also when this process is
- * gone without a word: somebody else will have the lock soon. The command stays in the process group of its
- * caller, so that it can use the terminal.
+ * A separate guard process, a shell script, tracks them. The guard stops them on request, and also when this
+ * process dies, because another client will soon acquire the lock. The command stays in its caller's process
+ * group, so that it can use the terminal.
  *
- * What must never happen: a signal to a process that has got the number of one that has ended. So each is
- * known by its start time too. Proof: `test/e2e/LockedCommand.test.ts`.
+ * A signal must never reach an unrelated process that reuses a process id, so the guard also records each
+ * start time. Proof: `test/e2e/LockedCommand.test.ts`.
  */
 import { spawn } from "node:child_process"
 import { createInterface } from "node:readline"
@@ -14,8 +14,9 @@ import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 
 /**
- * Reads lines: a signal for all that run, or `over`. Prints `ended` once none of those that had a signal
- * runs. Arguments: the process, and for how many seconds it may stop by itself if nobody is there to ask.
+ * The guard script. Each input line is either `over` or a signal to send to all tracked processes. The script
+ * prints `ended` once the signalled processes have exited. Its arguments are the command's process id, and
+ * the seconds between SIGTERM and SIGKILL if the input closes without `over`.
  */
 const guard = `
 processes() {
@@ -58,11 +59,11 @@ send KILL
 `
 
 export interface ProcessTree {
-  /** Sends it to all of them, and returns when none of them runs any more. */
+  /** Sends the signal to all processes of the tree, and waits until they have exited. */
   readonly stop: (signal: "SIGTERM" | "SIGKILL") => Effect.Effect<void>
 }
 
-/** Until the scope closes. `graceSeconds`: how long they have if this process is killed. */
+/** Guards the tree until the scope closes. If this process dies, the tree gets `graceSeconds` to exit. */
 export const guarded = (
   pid: number,
   graceSeconds: number
@@ -70,7 +71,7 @@ export const guarded = (
   Effect.map(
     Effect.acquireRelease(
       Effect.sync(() => {
-        // In a session of its own: what ends this process must not end it.
+        // The guard runs in its own session, so that a signal to this process group does not end it.
         const child = spawn("/bin/sh", ["-c", guard, "sh", `${pid}`, `${graceSeconds}`], {
           stdio: ["pipe", "pipe", "ignore"],
           detached: true
@@ -84,10 +85,10 @@ export const guarded = (
     ({ child, lines }) => ({
       stop: (signal) =>
         Effect.callback((resume) => {
-          const ended = () => resume(Effect.void)
-          lines.once("line", ended).once("close", ended)
+          const onEnded = () => resume(Effect.void)
+          lines.once("line", onEnded).once("close", onEnded)
           child.stdin.write(`${signal.slice("SIG".length)}\n`)
-          return Effect.sync(() => lines.off("line", ended).off("close", ended))
+          return Effect.sync(() => lines.off("line", onEnded).off("close", onEnded))
         })
     })
   )

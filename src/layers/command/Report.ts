@@ -1,6 +1,6 @@
 /**
- * `sealog report`: what somebody needs who looks into a fault, in one file. Proof:
- * `test/e2e/Report.test.ts`.
+ * `sealog report`: collects the diagnostics for a bug report in one file.
+ * Proof: `test/e2e/Report.test.ts`.
  */
 import { existsSync } from "node:fs"
 import * as Command from "effect/cli/Command"
@@ -22,21 +22,21 @@ export class ReportNotWritten extends Data.TaggedError("ReportNotWritten")<{
   readonly cause: Error
 }> {
   override get message() {
-    return `the report could not be written to ${this.path}, which must not exist: ${SystemReason.of(this.cause)}`
+    return `cannot write the report to ${this.path}, which must not exist: ${SystemReason.of(this.cause)}`
   }
 }
 
-/** What the node that is asked says, or why it does not; a report of a fault is made when something fails. */
-const asked = Effect.fnUntraced(function* (given: Client.Given) {
-  const client = yield* Client.connect(given)
-  const orWhyNot = <A, E>(answer: Effect.Effect<A, E>) =>
+/** Queries the node. Errors become part of the report, since reports are made when something is broken. */
+const queryNode = Effect.fnUntraced(function* (options: Client.Given) {
+  const client = yield* Client.connect(options)
+  const orError = <A, E>(answer: Effect.Effect<A, E>) =>
     Effect.catch(answer, (failure) => Effect.succeed(Failure.jsonOf(failure)))
   return yield* Effect.all({
-    status: orWhyNot(client.status),
-    others: orWhyNot(client.statusSurvey),
-    members: orWhyNot(client.members),
-    encryption: orWhyNot(client.encryptionSurvey),
-    node: orWhyNot(client.nodeReport)
+    status: orError(client.status),
+    others: orError(client.statusSurvey),
+    members: orError(client.members),
+    encryption: orError(client.encryptionSurvey),
+    node: orError(client.nodeReport)
   })
 })
 
@@ -45,20 +45,20 @@ export const command = Command.make(
   {
     ...Client.flags,
     directory: Flag.optional(Flags.dataDirectory).pipe(
-      Flag.withDescription("Of a node that does not run: what files it has")
+      Flag.withDescription("Data directory of a stopped node; the report lists its files")
     ),
     out: Flags.newFile
   },
-  Effect.fnUntraced(function* ({ directory, out: path, ...given }) {
-    const node = yield* Effect.catch(asked(given), (failure) =>
+  Effect.fnUntraced(function* ({ directory, out: path, ...options }) {
+    const node = yield* Effect.catch(queryNode(options), (failure) =>
       Effect.succeed({ unanswered: Failure.jsonOf(failure) })
     )
     const files = Option.match(Option.filter(directory, existsSync), {
       onNone: () => ({}),
-      onSome: (found) => ({ files: FaultReportLive.filesIn(found) })
+      onSome: (existingDirectory) => ({ files: FaultReportLive.filesIn(existingDirectory) })
     })
-    const own = { softwareVersion: version, runtime: FaultReportLive.runtime() }
-    const report = { madeAt: new Date().toISOString(), command: own, ...node, ...files }
+    const commandInfo = { softwareVersion: version, runtime: FaultReportLive.runtime() }
+    const report = { madeAt: new Date().toISOString(), command: commandInfo, ...node, ...files }
     yield* Effect.mapError(
       NewFile.write(path, (write) =>
         write(Buffer.from(`${JSON.stringify(report, undefined, 2)}\n`))
@@ -67,7 +67,7 @@ export const command = Command.make(
     )
     yield* Output.answer({
       json: { out: path, isAnswered: !("unanswered" in node) },
-      text: `${path} has what the node says of itself${"unanswered" in node ? "; it did not answer" : ""}. No key or value of the store is in it; names of nodes and clients, and addresses, are`
+      text: `wrote the report to ${path}${"unanswered" in node ? "; the node did not answer" : ""}. It contains node names, client names and addresses, but no keys or values of the store`
     })
   }, Effect.scoped)
-).pipe(Command.withDescription("Collect what a report of a fault needs, without secrets"))
+).pipe(Command.withDescription("Collect diagnostics for a bug report, without secrets"))

@@ -1,5 +1,6 @@
 /**
- * `sealog secret generate`: the secret by which nodes on several machines found a cluster (SPEC §15).
+ * `sealog secret generate`: creates the secret that nodes on several machines share to found a cluster
+ * (SPEC §15).
  *
  * Proof: `test/e2e/Invited.test.ts`.
  */
@@ -19,7 +20,7 @@ class SecretFileFailure extends Data.TaggedError("SecretFileFailure")<{
   readonly cause: Error
 }> {
   override get message() {
-    return `the secret could not be written to ${this.path}, which must not exist: ${SystemReason.of(this.cause)}`
+    return `cannot write the secret to ${this.path}, which must not exist: ${SystemReason.of(this.cause)}`
   }
 }
 
@@ -34,12 +35,12 @@ const generate = Command.make(
     )
     yield* Output.answer({
       json: { out: path },
-      text: `wrote a new secret to ${path}; start every node of the list with --bootstrap-secret and a copy of it`
+      text: `wrote a new secret to ${path}; copy it to every founding node and pass it with --bootstrap-secret`
     })
   })
-).pipe(Command.withDescription("Create the secret by which nodes found a cluster together"))
+).pipe(Command.withDescription("Create the secret that nodes share to found a cluster"))
 
 export const command = Command.make("secret").pipe(
-  Command.withDescription("Manage the secrets of a founding"),
+  Command.withDescription("Manage bootstrap secrets"),
   Command.withSubcommands([generate])
 )

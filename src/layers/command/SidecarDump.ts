@@ -1,4 +1,4 @@
-/** The replicated encryption state of a stopped node, for operators (`sealog sidecar dump`). */
+/** Reads the replicated encryption state of a stopped node, for `sealog sidecar dump`. */
 import * as Effect from "effect/Effect"
 import * as ReplicatedState from "../../domain/apply/ReplicatedState.ts"
 import { EncryptionStateMissing } from "../../domain/state/Errors.ts"
@@ -6,7 +6,7 @@ import { StateStore } from "../../services/storage/StateStore.ts"
 import { groupId } from "../node/Node.ts"
 import * as StoppedNode from "../node/StoppedNode.ts"
 
-/** Wrapped keys and public facts only: nothing here opens anything without the KEK. */
+/** Contains only wrapped keys and public metadata. It cannot decrypt anything without the KEK. */
 export interface DumpedSidecar {
   /** 32 hex digits. */
   readonly clusterId: string
@@ -40,10 +40,14 @@ export const read = (options: { readonly directory: string }) =>
     const { reader } = yield* StateStore
     const state = yield* Effect.fromResult(ReplicatedState.load(reader, groupId))
     if (state === undefined) return yield* new EncryptionStateMissing(options)
-    return dumped(state)
+    return toDumpedSidecar(state)
   }).pipe(Effect.provide(StoppedNode.stores(options)), Effect.scoped)
 
-function dumped({ applied, registry, sidecar }: ReplicatedState.ReplicatedState): DumpedSidecar {
+function toDumpedSidecar({
+  applied,
+  registry,
+  sidecar
+}: ReplicatedState.ReplicatedState): DumpedSidecar {
   return {
     clusterId: sidecar.clusterId,
     groupId,

@@ -1,7 +1,7 @@
 /**
- * `sealog ui`: a page that shows a cluster as it is, for a browser on this machine.
+ * `sealog ui`: serves a live status page of the cluster to a browser on this machine.
  *
- * Its first line is the address to open. Proof: `test/e2e/Ui.test.ts`.
+ * The first line of output is the address to open. Proof: `test/e2e/Ui.test.ts`.
  */
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
@@ -12,12 +12,12 @@ import * as Output from "./Output.ts"
 export const command = Command.make(
   "ui",
   { listen: Flags.localListen(0), ...Client.flags },
-  Effect.fnUntraced(function* ({ listen, ...given }) {
+  Effect.fnUntraced(function* ({ listen, ...options }) {
     const [ClusterWatch, UiServer] = yield* Effect.promise(() =>
       Promise.all([import("../http/ClusterWatch.ts"), import("../http/UiServer.ts")])
     )
-    const client = yield* Client.connect(given)
-    const connectTo = (endpoint: string) => Client.connectTo(given, endpoint)
+    const client = yield* Client.connect(options)
+    const connectTo = (endpoint: string) => Client.connectTo(options, endpoint)
     const watch = yield* ClusterWatch.make({ client, connectTo })
     const isJson = yield* Output.Json
     yield* UiServer.serve({
@@ -28,4 +28,4 @@ export const command = Command.make(
     })
     return yield* Effect.never
   }, Effect.scoped)
-).pipe(Command.withDescription("Serve a page that shows the cluster, to a browser on this machine"))
+).pipe(Command.withDescription("Serve a status page of the cluster to a browser on this machine"))

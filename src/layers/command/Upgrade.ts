@@ -1,5 +1,5 @@
 /**
- * `sealog upgrade finish`: the last step of a rolling upgrade, after which there is no way back to an
+ * `sealog upgrade finish`: the last step of a rolling upgrade. Afterwards, the cluster cannot return to an
  * earlier release (SPEC §15). Proof: `test/e2e/Upgrade.test.ts`.
  */
 import * as Command from "effect/cli/Command"
@@ -12,18 +12,18 @@ import * as Progress from "./Progress.ts"
 const finish = Command.make(
   "finish",
   Client.flags,
-  Effect.fnUntraced(function* (given) {
-    const client = yield* Client.connect(given)
-    const done = yield* Progress.untilAnswered(RpcIdempotent.ask(client.finishUpgrade))
-    const verb = done.wasAlreadyActive ? "was already" : "is now"
+  Effect.fnUntraced(function* (options) {
+    const client = yield* Client.connect(options)
+    const result = yield* Progress.untilAnswered(RpcIdempotent.ask(client.finishUpgrade))
+    const verb = result.wasAlreadyActive ? "was already" : "is now"
     yield* Output.answer({
-      json: done,
-      text: `the cluster ${verb} at level ${done.level}; releases that do not know it refuse its directories`
+      json: result,
+      text: `the cluster ${verb} at level ${result.level}; releases that do not support this level refuse its data directories`
     })
   }, Effect.scoped)
 ).pipe(
   Command.withDescription(
-    "Once every member runs the new release: let the cluster use what earlier ones cannot read"
+    "Enable features that earlier releases cannot read; run this once every member has the new release"
   )
 )
 

@@ -1,9 +1,9 @@
 /**
- * `sealog kv delete`: one key, or all of a range.
+ * `sealog kv delete`: deletes one key, or all keys in a range.
  *
- * A range goes in portions, so that others are answered meanwhile; whoever stops it gives it again. What must
- * never happen: all keys deleted because a variable of a script was empty. Proof:
- * `test/e2e/KvDelete.test.ts`.
+ * A range is deleted in batches, so that other requests are served meanwhile. An interrupted command can be
+ * run again. An empty prefix is rejected, so that an unset variable in a script cannot delete every key.
+ * Proof: `test/e2e/KvDelete.test.ts`.
  */
 
 import * as Arr from "effect/Array"
@@ -27,15 +27,15 @@ import * as Range from "./Range.ts"
 /** Nothing was deleted. */
 class KeysNotNamed extends Data.TaggedError("KeysNotNamed") {
   override get message() {
-    return "name a key, or the keys of a range by --prefix, --from or --until; an empty --prefix is refused, because it is that of all keys"
+    return "specify a key, or a range with --prefix, --from or --until; an empty --prefix is refused because it matches all keys"
   }
 }
 
-/** Transactions under way at a time. */
+/** The most transactions in flight at once. */
 const concurrency = 4
 
-const deleteKey = Effect.fnUntraced(function* (given: Client.Given, key: Uint8Array) {
-  const client = yield* Client.connectToWrite(given)
+const deleteKey = Effect.fnUntraced(function* (options: Client.Given, key: Uint8Array) {
+  const client = yield* Client.connectToWrite(options)
   const { deleted, revision } = yield* Progress.untilAnswered(client.delete(key))
   yield* Output.answer({
     json: { deleted, revision },
@@ -43,12 +43,12 @@ const deleteKey = Effect.fnUntraced(function* (given: Client.Given, key: Uint8Ar
   })
 })
 
-const deleteSpan = Effect.fnUntraced(function* (given: Client.Given, span: Span.Span) {
-  const { range, txn } = yield* Client.service(given, KvStore)
+const deleteSpan = Effect.fnUntraced(function* (options: Client.Given, span: Span.Span) {
+  const { range, txn } = yield* Client.service(options, KvStore)
   const progress = yield* Progress.make({ unit: "keys" })
   let deletedCount = 0
   let revision = 0 as Revision
-  const deleted = Effect.fnUntraced(function* (keys: ReadonlyArray<Uint8Array>) {
+  const deleteBatch = Effect.fnUntraced(function* (keys: ReadonlyArray<Uint8Array>) {
     const onSuccess = keys.map((key) => ({ _tag: "Delete", key }) as const)
     const answer = yield* txn({ compares: [], onSuccess, onFailure: [] })
     const count = answer.results.filter((each) => each._tag === "Deleted" && each.deleted).length
@@ -63,8 +63,8 @@ const deleteSpan = Effect.fnUntraced(function* (given: Client.Given, span: Span.
       ...(continuation === undefined ? {} : { continuation })
     })
     const keys = page.entries.map(({ key }) => key)
-    const portions = Arr.chunksOf(keys, Limits.transactionOperationsMax)
-    yield* Effect.forEach(portions, deleted, { concurrency, discard: true })
+    const batches = Arr.chunksOf(keys, Limits.transactionOperationsMax)
+    yield* Effect.forEach(batches, deleteBatch, { concurrency, discard: true })
     revision = Math.max(revision, page.revision) as Revision
     continuation = page.continuation
   } while (continuation !== undefined)
@@ -79,19 +79,17 @@ export const command = Command.make(
   { key: Argument.optional(Key.key), ...Range.spanFlags },
   Effect.fnUntraced(function* ({
     key,
-    ...given
+    ...options
   }): Effect.fn.Return<void, Error, GlobalFlag.Setting.Identifier<"json"> | Scope.Scope> {
-    yield* Range.eitherOr(key, given)
+    yield* Range.eitherOr(key, options)
     if (Option.isSome(key)) {
-      return yield* deleteKey(given, yield* Key.bytesOf(key.value, given.isBase64))
+      return yield* deleteKey(options, yield* Key.bytesOf(key.value, options.isBase64))
     }
-    const span = yield* Range.spanOf(given)
-    const isNamed = span._tag === "Prefix" ? span.prefix.length > 0 : Range.isGiven(given)
+    const span = yield* Range.spanOf(options)
+    const isNamed = span._tag === "Prefix" ? span.prefix.length > 0 : Range.isGiven(options)
     if (!isNamed) return yield* new KeysNotNamed()
-    yield* deleteSpan(given, span)
+    yield* deleteSpan(options, span)
   }, Effect.scoped)
 ).pipe(
-  Command.withDescription(
-    "Delete a key, or all keys of a range; deleting what does not exist is no error"
-  )
+  Command.withDescription("Delete a key or all keys in a range; a missing key is not an error")
 )

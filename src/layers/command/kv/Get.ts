@@ -1,8 +1,8 @@
 /**
- * `sealog kv get`: a value as text, or byte for byte on stdout or in a file.
+ * `sealog kv get`: prints a value as text, or writes its exact bytes to stdout or a file.
  *
- * What must never happen: something else printed in the place of a value, with exit code 0. Proof:
- * `test/e2e/KvBytes.test.ts`.
+ * With exit code 0, the output is always the value itself, never a substitute for it.
+ * Proof: `test/e2e/KvBytes.test.ts`.
  */
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
@@ -21,13 +21,13 @@ import * as Key from "./Key.ts"
 
 class ValueNotText extends Data.TaggedError("ValueNotText")<{ readonly bytes: number }> {
   override get message() {
-    return `the value has ${this.bytes} bytes and is no text in UTF-8; have it byte for byte with --raw or --out FILE, or in base64 with --json`
+    return `the value has ${this.bytes} bytes and is not UTF-8 text; get its exact bytes with --raw or --out FILE, or base64 with --json`
   }
 }
 
 class TwoOutputs extends Data.TaggedError("TwoOutputs") {
   override get message() {
-    return "--raw was given together with --out or --json; stdout has the value alone, or none of it"
+    return "--raw cannot be combined with --out or --json, because it writes only the value to stdout"
   }
 }
 
@@ -36,29 +36,29 @@ class ValueWriteFailure extends Data.TaggedError("ValueWriteFailure")<{
   readonly cause: Error
 }> {
   override get message() {
-    return `the value could not be written to ${this.to} (${SystemReason.of(this.cause)}); no file is ever overwritten, choose another path`
+    return `the value could not be written to ${this.to} (${SystemReason.of(this.cause)}); existing files are never overwritten, so choose another path`
   }
 }
 
-type Found = typeof FoundValue.Type
+type Entry = typeof FoundValue.Type
 
-/** The answer says where the value is, and not what. */
-const toFile = Effect.fnUntraced(function* ({ value, ...revisions }: Found, path: string) {
-  const failed = (cause: Error) => new ValueWriteFailure({ to: path, cause })
-  yield* NewFile.write(path, (write) => write(value)).pipe(Effect.mapError(failed))
+/** Writes the value to a new file. The printed result names the file and omits the value. */
+const toFile = Effect.fnUntraced(function* ({ value, ...revisions }: Entry, path: string) {
+  const toFailure = (cause: Error) => new ValueWriteFailure({ to: path, cause })
+  yield* NewFile.write(path, (write) => write(value)).pipe(Effect.mapError(toFailure))
   yield* Output.answer({
     json: { found: true, out: path, bytes: value.length, ...revisions },
     text: `wrote ${value.length} bytes to ${path}`
   })
 })
 
-const toStdout = Effect.fnUntraced(function* (found: Found) {
+const toStdout = Effect.fnUntraced(function* (entry: Entry) {
   if (yield* Output.Json) {
-    const json = { found: true, ...Output.found(found) }
+    const json = { found: true, ...Output.found(entry) }
     return yield* Output.line(JSON.stringify(json))
   }
-  const text = Output.utf8(found.value)
-  if (text === undefined) return yield* new ValueNotText({ bytes: found.value.length })
+  const text = Output.utf8(entry.value)
+  if (text === undefined) return yield* new ValueNotText({ bytes: entry.value.length })
   return yield* Output.bytes(Buffer.from(`${text}\n`))
 })
 
@@ -71,31 +71,31 @@ export const command = Command.make(
     stale: Flags.stale,
     raw: Flag.Boolean("raw").pipe(
       Flag.withOptionalValue("true"),
-      Flag.withDescription("Print the value byte for byte, without a line end behind it"),
+      Flag.withDescription("Print the exact bytes of the value, without a trailing newline"),
       Flag.withDefault(false)
     ),
     out: Flag.String("out").pipe(
       Flag.withMetavar("FILE"),
       Flag.withDescription(
-        "File to create with the value, for its owner only; must not exist. - is --raw"
+        "Write the value to this new file, readable only by its owner; - means --raw"
       ),
       Flag.optional
     )
   },
-  Effect.fnUntraced(function* (given) {
-    const out = Option.getOrUndefined(given.out)
-    const isRaw = given.raw || out === "-"
+  Effect.fnUntraced(function* (options) {
+    const out = Option.getOrUndefined(options.out)
+    const isRaw = options.raw || out === "-"
     const isJson = yield* Output.Json
-    if (isRaw && (isJson || (given.raw && out !== undefined))) return yield* new TwoOutputs()
-    const key = yield* Key.bytesOf(given.key, given.isBase64)
-    const client = yield* Client.connect(given)
-    const found = yield* Progress.untilAnswered(client.get(key, { stale: given.stale }))
-    if (found !== undefined) {
-      if (isRaw) return yield* Output.bytes(found.value)
-      return yield* out === undefined ? toStdout(found) : toFile(found, out)
+    if (isRaw && (isJson || (options.raw && out !== undefined))) return yield* new TwoOutputs()
+    const key = yield* Key.bytesOf(options.key, options.isBase64)
+    const client = yield* Client.connect(options)
+    const entry = yield* Progress.untilAnswered(client.get(key, { stale: options.stale }))
+    if (entry !== undefined) {
+      if (isRaw) return yield* Output.bytes(entry.value)
+      return yield* out === undefined ? toStdout(entry) : toFile(entry, out)
     }
     if (isJson) yield* Output.line(JSON.stringify({ found: false }))
-    else yield* Output.complain(`key ${JSON.stringify(given.key)} not found`)
+    else yield* Output.complain(`key ${JSON.stringify(options.key)} not found`)
     return yield* new AnswerIsNo()
   }, Effect.scoped)
-).pipe(Command.withDescription("Print the value of a key; exit code 1 if there is none"))
+).pipe(Command.withDescription("Print the value of a key; exit with 1 if the key does not exist"))

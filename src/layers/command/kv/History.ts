@@ -1,4 +1,4 @@
-/** `sealog kv history`: how far back changes can be watched. Proof: `test/e2e/Watch.test.ts`. */
+/** `sealog kv history`: shows and sets how far back watches can start. Proof: `test/e2e/Watch.test.ts`. */
 import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
@@ -17,24 +17,24 @@ export const command = Command.make(
   "history",
   {
     mebibytes: Argument.Int("MEBIBYTES").pipe(
-      Argument.withDescription(`Keep so much from now on, ${minimum} to ${maximum}`),
+      Argument.withDescription(`New size limit of the history, ${minimum} to ${maximum}`),
       Argument.withSchema(Schema.Int.check(Schema.isBetween({ minimum, maximum }))),
       Argument.optional
     ),
     ...Client.flags
   },
-  Effect.fnUntraced(function* ({ mebibytes, ...given }) {
-    const { keep } = yield* Client.service(given, Watch)
-    const asked = Option.getOrUndefined(mebibytes)
+  Effect.fnUntraced(function* ({ mebibytes, ...options }) {
+    const { keep } = yield* Client.service(options, Watch)
+    const newMebibytes = Option.getOrUndefined(mebibytes)
     const { bytes, since } = yield* keep({
-      bytes: asked === undefined ? undefined : asked * Limits.mebibyte
+      bytes: newMebibytes === undefined ? undefined : newMebibytes * Limits.mebibyte
     })
-    const kept = `changes are kept from revision ${since} on`
+    const summary = `changes are kept from revision ${since} on`
     yield* Output.answer({
       json: { since, bytes },
-      text: `${kept}, the newest ${bytes / Limits.mebibyte} MiB of them`
+      text: `${summary}, the newest ${bytes / Limits.mebibyte} MiB of them`
     })
   }, Effect.scoped)
 ).pipe(
-  Command.withDescription("Have changes kept for those who watch, and print since when they are")
+  Command.withDescription("Keep a history of changes for watchers, and print its first revision")
 )

@@ -1,5 +1,5 @@
 /**
- * How a key is given to a command: as text, or with `--key-base64` as any bytes.
+ * Parses a key argument: text by default, or arbitrary bytes with `--key-base64`.
  *
  * Proof: `test/e2e/KvBytes.test.ts`.
  */
@@ -10,34 +10,33 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 
-/** What `--key-base64` says is not so. */
 export class KeyNotBase64 extends Data.TaggedError("KeyNotBase64") {
   override get message() {
-    return "the key is not base64, as --key-base64 says; give its bytes as `base64` prints them"
+    return "the key is not valid base64, which --key-base64 requires; encode it with `base64`"
   }
 }
 
 export const key = Argument.String("KEY").pipe(
-  Argument.withDescription("Text; with --key-base64 any bytes")
+  Argument.withDescription("The key as text, or in base64 with --key-base64")
 )
 
 export const isBase64 = Flag.Boolean("key-base64").pipe(
-  // A key may be `true`: the flag does not take the next word.
+  // The flag must not consume the next word, because a key may be `true`.
   Flag.withOptionalValue("true"),
-  Flag.withDescription("Keys are given in base64: for those that are not text"),
+  Flag.withDescription("Read keys as base64; use this for keys that are not text"),
   Flag.withDefault(false)
 )
 
 const decodeBase64 = Schema.decodeUnknownOption(Schema.Uint8ArrayFromBase64)
 
-/** The bytes of a key as it was typed. */
+/** Decodes a key argument to bytes. */
 export const bytesOf = (
-  typed: string,
+  text: string,
   isInBase64: boolean
 ): Effect.Effect<Uint8Array, KeyNotBase64> =>
   isInBase64
-    ? Option.match(decodeBase64(typed), {
+    ? Option.match(decodeBase64(text), {
         onNone: () => Effect.fail(new KeyNotBase64()),
         onSome: Effect.succeed
       })
-    : Effect.succeed(new TextEncoder().encode(typed))
+    : Effect.succeed(new TextEncoder().encode(text))

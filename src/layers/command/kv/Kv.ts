@@ -1,7 +1,7 @@
 /**
- * `sealog kv …`: the commands on keys.
+ * `sealog kv …`: the commands that read and write keys.
  *
- * A missing key is an answer and no failure of the node, but exits with 1, so that a script can ask
+ * A missing key is a normal result, but `kv get` exits with 1 so that a script can test
  * `if sealog kv get …`. Proof: `test/e2e/Kv.test.ts`.
  */
 import * as Command from "effect/cli/Command"
@@ -17,7 +17,7 @@ import * as Transfer from "./Transfer.ts"
 import * as Txn from "./Txn.ts"
 import * as Watch from "./Watch.ts"
 
-/** What it needs of the machine; any of its errors is one sentence to whoever typed it. */
+/** The services that the subcommands require. */
 type Environment = GlobalFlag.Setting.Identifier<"json"> | FileSystem.FileSystem | Stdio.Stdio
 
 export const command: Command.Command<"kv", object, object, Error, Environment> = Command.make(

@@ -1,8 +1,8 @@
 /**
- * `sealog kv range`: one page of keys, in order (SPEC §7).
+ * `sealog kv range`: prints one page of keys in order (SPEC §7).
  *
- * A page that is not the last says with what continuation the next one is asked for. Proof:
- * `test/e2e/KvRange.test.ts`.
+ * Every page except the last includes the continuation that requests the next page.
+ * Proof: `test/e2e/KvRange.test.ts`.
  */
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
@@ -21,33 +21,33 @@ import * as Key from "./Key.ts"
 
 class TwoSpans extends Data.TaggedError("TwoSpans") {
   override get message() {
-    return "--prefix was given together with --from or --until; give the one or the others"
+    return "--prefix cannot be combined with --from or --until; pass either a prefix or bounds"
   }
 }
 
 class KeyAndSpan extends Data.TaggedError("KeyAndSpan") {
   override get message() {
-    return "a key was given together with --prefix, --from or --until; give the one or the others"
+    return "a key cannot be combined with --prefix, --from or --until; pass either a key or a range"
   }
 }
 
 const decodeBase64 = Schema.decodeUnknownOption(Schema.Uint8ArrayFromBase64)
 
-/** Which keys a command is about. */
+/** The flags that select a range of keys. */
 export const spanFlags = {
   ...Client.flags,
   prefix: Flag.String("prefix").pipe(
-    Flag.withDescription("Keys that begin so; default: all keys"),
+    Flag.withDescription("Select the keys with this prefix; default: all keys"),
     Flag.optional
   ),
   from: Flag.String("from").pipe(
     Flag.withMetavar("KEY"),
-    Flag.withDescription("First key; default: the first of all"),
+    Flag.withDescription("Start at this key; default: the first key"),
     Flag.optional
   ),
   until: Flag.String("until").pipe(
     Flag.withMetavar("KEY"),
-    Flag.withDescription("Key before which to stop; default: the end of all keys"),
+    Flag.withDescription("Stop before this key; default: no upper bound"),
     Flag.optional
   ),
   isBase64: Key.isBase64
@@ -56,46 +56,48 @@ export const spanFlags = {
 const flags = {
   ...spanFlags,
   limit: Flag.Int("limit").pipe(
-    Flag.withDescription(`Entries at most, 1 to ${Limits.rangeEntriesMax}; 4 MiB end a page too`),
+    Flag.withDescription(
+      `Maximum entries per page, 1 to ${Limits.rangeEntriesMax}; a page also ends at 4 MiB`
+    ),
     Flag.withDefault(1_000)
   ),
   continuation: Flag.String("continuation").pipe(
     Flag.withMetavar("BASE64"),
-    Flag.withDescription("As the page before printed it: go on behind its last key"),
+    Flag.withDescription("Continuation printed with the previous page; resumes after its last key"),
     Flag.filterMap(
       (text) => decodeBase64(text),
-      () => "Expected the continuation that the page before has printed"
+      () => "Expected the continuation printed with the previous page"
     ),
     Flag.optional
   ),
   stale: Flags.stale
 }
 
-interface GivenSpan {
+interface SpanOptions {
   readonly prefix: Option.Option<string>
   readonly from: Option.Option<string>
   readonly until: Option.Option<string>
 }
 
-/** Is any of these flags there? */
-export const isGiven = ({ from, prefix, until }: GivenSpan): boolean =>
+/** Whether any range flag was passed. */
+export const isGiven = ({ from, prefix, until }: SpanOptions): boolean =>
   [prefix, from, until].some(Option.isSome)
 
-/** Of commands that take a key or a range. */
+/** Fails if both a key and a range were passed. */
 export const eitherOr = (
   key: Option.Option<string>,
-  given: GivenSpan
+  options: SpanOptions
 ): Effect.Effect<void, KeyAndSpan> =>
-  Option.isSome(key) && isGiven(given) ? Effect.fail(new KeyAndSpan()) : Effect.void
+  Option.isSome(key) && isGiven(options) ? Effect.fail(new KeyAndSpan()) : Effect.void
 
 export const spanOf = Effect.fnUntraced(function* (
-  given: GivenSpan & { readonly isBase64: boolean }
+  options: SpanOptions & { readonly isBase64: boolean }
 ) {
   const [prefix, from, until] = yield* Effect.forEach(
-    [given.prefix, given.from, given.until],
+    [options.prefix, options.from, options.until],
     Option.match({
       onNone: () => Effect.undefined,
-      onSome: (typed) => Key.bytesOf(typed, given.isBase64)
+      onSome: (text) => Key.bytesOf(text, options.isBase64)
     })
   )
   if (from === undefined && until === undefined) {
@@ -124,18 +126,18 @@ const print = Effect.fnUntraced(function* ({ continuation, entries, revision }: 
       yield* Output.line(columns.join("\t"))
     }
   }
-  // Also of a page for a program: one that takes it for all would lose the rest without a word.
+  // Warn with `--json` too: a program that assumes the page is complete would silently miss the rest.
   if (next !== undefined) {
-    yield* Output.complain(`there is more: go on with --continuation ${next}`)
+    yield* Output.complain(`more keys remain: continue with --continuation ${next}`)
   }
 })
 
 export const command = Command.make(
   "range",
   flags,
-  Effect.fnUntraced(function* ({ continuation, limit, stale, ...given }) {
-    const span = yield* spanOf(given)
-    const client = yield* Client.connect(given)
+  Effect.fnUntraced(function* ({ continuation, limit, stale, ...options }) {
+    const span = yield* spanOf(options)
+    const client = yield* Client.connect(options)
     const after = Option.getOrUndefined(continuation)
     const page = yield* Progress.untilAnswered(
       client.range({ span, limit, continuation: after, stale })
@@ -144,6 +146,6 @@ export const command = Command.make(
   }, Effect.scoped)
 ).pipe(
   Command.withDescription(
-    "Print keys and values in order; each page is of one moment, the next may be of a later one"
+    "Print a page of keys and values in order; each page is consistent, but later pages may be newer"
   )
 )

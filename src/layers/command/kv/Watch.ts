@@ -1,5 +1,5 @@
 /**
- * `sealog kv watch`: what is changed, as it is, for people and for programs that read line by line.
+ * `sealog kv watch`: prints changes as they happen, line by line.
  *
  * Proof: `test/e2e/Watch.test.ts`.
  */
@@ -20,7 +20,7 @@ import * as Output from "../Output.ts"
 import * as Key from "./Key.ts"
 import * as Range from "./Range.ts"
 
-const ofJson = (change: Change) => ({
+const jsonOf = (change: Change) => ({
   change: change._tag === "Put" ? "put" : "delete",
   ...Output.inBothForms("key", change.key),
   ...(change._tag === "Put"
@@ -37,11 +37,11 @@ const textOf = (revision: Revision, change: Change): string =>
     ...(change._tag === "Put" ? [Output.printable(change.value)] : [])
   ].join("\t")
 
-/** With `--json` a line for each request, with all that it has changed. */
+/** Prints one line per change. With `--json`, prints one line per request, with all its changes. */
 const print = ({ changes, revision }: ChangeSet) =>
   Effect.gen(function* () {
     if (yield* Output.Json) {
-      return yield* Output.line(JSON.stringify({ revision, changes: changes.map(ofJson) }))
+      return yield* Output.line(JSON.stringify({ revision, changes: changes.map(jsonOf) }))
     }
     for (const change of changes) yield* Output.line(textOf(revision, change))
   })
@@ -51,9 +51,7 @@ export const command = Command.make(
   {
     key: Argument.optional(Key.key),
     revision: Flag.Int("revision").pipe(
-      Flag.withDescription(
-        "The first revision to print; default: only what is changed from now on"
-      ),
+      Flag.withDescription("First revision to print; default: only new changes"),
       Flag.optional
     ),
     ...Range.spanFlags
@@ -61,18 +59,18 @@ export const command = Command.make(
   Effect.fnUntraced(function* ({
     key,
     revision,
-    ...given
+    ...options
   }): Effect.fn.Return<void, Error, GlobalFlag.Setting.Identifier<"json"> | Scope.Scope> {
-    yield* Range.eitherOr(key, given)
+    yield* Range.eitherOr(key, options)
     const span = Option.isNone(key)
-      ? yield* Range.spanOf(given)
-      : Span.only(yield* Key.bytesOf(key.value, given.isBase64))
+      ? yield* Range.spanOf(options)
+      : Span.only(yield* Key.bytesOf(key.value, options.isBase64))
     const from = Option.getOrUndefined(revision) as Revision | undefined
-    const { changes } = yield* Client.service(given, Watch)
+    const { changes } = yield* Client.service(options, Watch)
     yield* Stream.runForEach(changes({ span, from }), print)
   }, Effect.scoped)
 ).pipe(
   Command.withDescription(
-    "Print what is changed, until it is stopped: of a key, of those of a range, or of all"
+    "Print changes to a key, a range or all keys, until the command is stopped"
   )
 )

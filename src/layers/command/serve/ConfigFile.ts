@@ -1,8 +1,8 @@
 /**
- * `--config FILE`: an environment file in which the flags of `sealog serve` stand under their other names,
- * as systemd reads it too. What the environment says itself counts more, and what a flag says counts most.
+ * `--config FILE`: an environment file, in the format that systemd reads, with the `SEALOG_…` variables of
+ * the flags. A flag overrides the environment, and the environment overrides the file.
  *
- * What must never happen: a misspelt name that means nothing, silently. Proof: `test/e2e/Config.test.ts`.
+ * A misspelt `SEALOG_…` name is an error, and is never silently ignored. Proof: `test/e2e/Config.test.ts`.
  */
 import { readFileSync } from "node:fs"
 import { parseEnv } from "node:util"
@@ -18,7 +18,7 @@ import * as UnknownSettings from "./UnknownSettings.ts"
 
 const variable = "SEALOG_CONFIG"
 
-/** Nothing was opened or asked. */
+/** The command fails before it opens a directory or sends a request. */
 export class ConfigFileInvalid extends Data.TaggedError("ConfigFileInvalid")<{
   readonly path: string
   readonly reason: string
@@ -28,22 +28,24 @@ export class ConfigFileInvalid extends Data.TaggedError("ConfigFileInvalid")<{
   }
 }
 
-/** On every command; {@link applied} has read it by then. */
+/** Every command accepts this flag. {@link applied} reads the file before the parser runs. */
 export const File: GlobalFlag.Setting<"config", string> = GlobalFlag.Setting("config")({
   flag: Flag.String("config").pipe(
     Flag.withMetavar("FILE"),
-    Flag.withDescription(`Environment file with what flags say. Default: ${variable}`),
+    Flag.withDescription(
+      `Environment file with SEALOG_… variables for the flags. Default: ${variable}`
+    ),
     Flag.withDefault("")
   )
 })
 
-const givenPath: Effect.Effect<string | undefined> = Effect.gen(function* () {
+const configPath: Effect.Effect<string | undefined> = Effect.gen(function* () {
   const { env } = yield* CommandProcess
   const path = Arguments.valueOf("config", yield* Arguments.typed) ?? env[variable]
   return path === "" ? undefined : path
 })
 
-export const hasFile: Effect.Effect<boolean> = Effect.map(givenPath, (path) => path !== undefined)
+export const hasFile: Effect.Effect<boolean> = Effect.map(configPath, (path) => path !== undefined)
 
 const read = (path: string) =>
   Effect.gen(function* () {
@@ -56,25 +58,25 @@ const read = (path: string) =>
       invalid(message)
     )
     const values = parseEnv(text)
-    const unknown = Object.keys(values).find(
+    const unknownName = Object.keys(values).find(
       (name) => name.startsWith("SEALOG_") && !Flags.variables.has(name)
     )
-    if (unknown === undefined) return values
-    return yield* invalid(UnknownSettings.sentenceOf(unknown))
+    if (unknownName === undefined) return values
+    return yield* invalid(UnknownSettings.sentenceOf(unknownName))
   })
 
-/** Takes the file into the environment of this process, where flags look for what they were not given. */
+/** Adds the file's variables to the environment of this process, where omitted flags are looked up. */
 export const applied: Effect.Effect<void, ConfigFileInvalid> = Effect.gen(function* () {
-  const path = yield* givenPath
+  const path = yield* configPath
   if (path === undefined) return
   const values = yield* read(path)
   const { env } = yield* CommandProcess
   for (const [name, value] of Object.entries(values)) env[name] ??= value
 })
 
-/** The least level of the log that the file says now; `undefined` without a file, or if it says none. */
+/** Reads the log level from the file again. Returns `undefined` if there is no file or it sets no level. */
 export const logLevel: Effect.Effect<string | undefined, ConfigFileInvalid> = Effect.flatMap(
-  givenPath,
+  configPath,
   (path) =>
     path === undefined
       ? Effect.undefined

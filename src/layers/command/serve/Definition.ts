@@ -1,6 +1,6 @@
 /**
- * `sealog serve` as the command line knows it. What it does is in `Serve`, loaded only to be done:
- * the other commands need no node, and start in a third of the time without.
+ * Defines the flags of `sealog serve`. The implementation, `Serve`, is imported only when the command runs.
+ * Other commands do not need the node's code, and start in a third of the time without it.
  */
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
@@ -35,20 +35,20 @@ export const command = Command.make(
     otlpEndpoint: Flags.otlpEndpoint
   },
   Effect.fnUntraced(
-    function* (given) {
+    function* (options) {
       const { serve } = yield* Effect.promise(() => import("./Serve.ts"))
       yield* serve({
-        ...given,
-        advertise: Option.getOrUndefined(given.advertise),
-        metricsListen: Option.getOrUndefined(given.metricsListen),
-        tlsCertificateFile: Option.getOrUndefined(given.tlsCertificateFile),
-        tlsKeyFile: Option.getOrUndefined(given.tlsKeyFile),
-        bootstrap: Option.getOrUndefined(given.bootstrap),
-        bootstrapSecret: Option.getOrUndefined(given.bootstrapSecret),
-        join: Option.getOrUndefined(given.join),
-        peerListen: Option.getOrUndefined(given.peerListen),
-        peerAdvertise: Option.getOrUndefined(given.peerAdvertise),
-        otlpEndpoint: Option.getOrUndefined(given.otlpEndpoint)
+        ...options,
+        advertise: Option.getOrUndefined(options.advertise),
+        metricsListen: Option.getOrUndefined(options.metricsListen),
+        tlsCertificateFile: Option.getOrUndefined(options.tlsCertificateFile),
+        tlsKeyFile: Option.getOrUndefined(options.tlsKeyFile),
+        bootstrap: Option.getOrUndefined(options.bootstrap),
+        bootstrapSecret: Option.getOrUndefined(options.bootstrapSecret),
+        join: Option.getOrUndefined(options.join),
+        peerListen: Option.getOrUndefined(options.peerListen),
+        peerAdvertise: Option.getOrUndefined(options.peerAdvertise),
+        otlpEndpoint: Option.getOrUndefined(options.otlpEndpoint)
       })
     },
     Effect.onInterrupt(() =>

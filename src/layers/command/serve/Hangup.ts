@@ -1,16 +1,15 @@
 /**
- * What SIGHUP does to a node: a service reads its settings again, and a node that was started in a terminal
- * stops when that is closed. Proof: `test/e2e/Config.test.ts`.
+ * Handles SIGHUP in a node. A service reloads its settings, and a node that was started in a terminal stops
+ * when the terminal closes. Proof: `test/e2e/Config.test.ts`.
  *
- * Without a handler the signal ends the process, and systemd does not start a service again that was ended by
- * `systemctl reload`.
+ * Without a handler, `systemctl reload` would end the process, and systemd would not restart it.
  */
 import { closeSync, openSync } from "node:fs"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import { CommandProcess } from "../Process.ts"
 
-/** Does this process have a terminal that is open? */
+/** Whether the controlling terminal of this process is still open. */
 const hasTerminal = (): boolean => {
   try {
     closeSync(openSync("/dev/tty", "r"))
@@ -20,14 +19,14 @@ const hasTerminal = (): boolean => {
   }
 }
 
-/** Until the scope closes. */
+/** Installs the handler until the scope closes. */
 export const handled = (reload: Effect.Effect<void>): Effect.Effect<void, never, Scope.Scope> =>
   Effect.gen(function* () {
     const { stderr, stdout } = yield* CommandProcess
-    const isShown = stdout.isTTY === true || stderr.isTTY === true
+    const writesToTerminal = stdout.isTTY === true || stderr.isTTY === true
     const run = Effect.runForkWith(yield* Effect.context())
     const onSignal = () => {
-      if (isShown && !hasTerminal()) process.kill(process.pid, "SIGTERM")
+      if (writesToTerminal && !hasTerminal()) process.kill(process.pid, "SIGTERM")
       else run(reload)
     }
     process.on("SIGHUP", onSignal)

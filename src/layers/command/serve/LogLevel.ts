@@ -1,6 +1,6 @@
 /**
- * The least level that `sealog serve` logs. With a file of `--config` it can be changed while the node
- * runs: change it there, and send SIGHUP. Proof: `test/e2e/Config.test.ts`.
+ * The minimum log level of `sealog serve`. To change it while the node runs, edit the `--config` file and
+ * send SIGHUP. Proof: `test/e2e/Config.test.ts`.
  */
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
@@ -13,37 +13,39 @@ import { CommandProcess } from "../Process.ts"
 import * as ConfigFile from "./ConfigFile.ts"
 import * as Hangup from "./Hangup.ts"
 
-/** Nothing was opened; a node that runs logs on at the level that it had. */
+/** A starting node fails before it opens anything. A running node keeps its previous level. */
 export class LogLevelUnknown extends Data.TaggedError("LogLevelUnknown")<{
   readonly given: string
 }> {
   override get message() {
     const levels = LogLevel.values.map((level) => level.toLowerCase()).join(", ")
-    return `${Flags.logLevelVariable} is "${this.given}"; make it one of ${levels}`
+    return `${Flags.logLevelVariable} is "${this.given}"; set it to one of ${levels}`
   }
 }
 
 const levelOf = (
-  given: string | undefined
+  name: string | undefined
 ): Effect.Effect<LogLevel.LogLevel | undefined, LogLevelUnknown> => {
-  if (given === undefined) return Effect.undefined
-  const known = LogLevel.values.find((level) => level.toLowerCase() === given.toLowerCase())
-  return known === undefined ? Effect.fail(new LogLevelUnknown({ given })) : Effect.succeed(known)
+  if (name === undefined) return Effect.undefined
+  const match = LogLevel.values.find((level) => level.toLowerCase() === name.toLowerCase())
+  return match === undefined
+    ? Effect.fail(new LogLevelUnknown({ given: name }))
+    : Effect.succeed(match)
 }
 
-/** Answers whether a line of this level is logged now. */
+/** Returns a predicate that checks a level against the current minimum, which SIGHUP can change. */
 export const watched = Effect.gen(function* () {
   const { env } = yield* CommandProcess
   const isByFlag = Arguments.valueOf("log-level", yield* Arguments.typed) !== undefined
-  const given = yield* References.MinimumLogLevel
+  const defaultLevel = yield* References.MinimumLogLevel
   const variable = isByFlag ? undefined : env[Flags.logLevelVariable]
-  let least = (yield* levelOf(variable)) ?? given
-  const readAgain = Effect.gen(function* () {
-    least = (yield* levelOf(yield* ConfigFile.logLevel)) ?? given
+  let minimum = (yield* levelOf(variable)) ?? defaultLevel
+  const reload = Effect.gen(function* () {
+    minimum = (yield* levelOf(yield* ConfigFile.logLevel)) ?? defaultLevel
   }).pipe(Effect.catch(({ message }) => Output.complain(message)))
-  const nothingToRead = Output.complain(
-    "there is nothing to read again: settings are read from a file if --config names one, and only the log level changes without a restart"
+  const reportNoConfig = Output.complain(
+    "nothing to reload: the node was started without --config, and only the log level in that file can change without a restart"
   )
-  yield* Hangup.handled((yield* ConfigFile.hasFile) ? readAgain : nothingToRead)
-  return (level: LogLevel.LogLevel) => LogLevel.isGreaterThanOrEqualTo(level, least)
+  yield* Hangup.handled((yield* ConfigFile.hasFile) ? reload : reportNoConfig)
+  return (level: LogLevel.LogLevel) => LogLevel.isGreaterThanOrEqualTo(level, minimum)
 })

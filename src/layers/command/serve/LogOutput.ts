@@ -1,10 +1,9 @@
 /**
- * Where `sealog serve` writes its log: one line per event on stderr, as text (logfmt) or as JSON.
+ * Writes the log of `sealog serve` to stderr, one line per event, as text (logfmt) or JSON.
  *
- * The lines are held back until the node serves. A start that is refused says why in one sentence and
- * nothing else (`command/Failure`), so what was held back is dropped then. Only a start that waits for
- * other nodes says so at once: nobody would know otherwise what to do. What must never happen: another
- * log line before the last guard of a start has passed. Proof: `test/e2e/Log.test.ts`,
+ * Lines are buffered until every startup check has passed and the node serves. If the start fails, the buffer
+ * is dropped, so the error is the only output (`command/Failure`). The exception is a node that waits for
+ * other nodes: it logs that at once, because the operator may have to act. Proof: `test/e2e/Log.test.ts`,
  * `test/e2e/Serve.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -16,25 +15,25 @@ import type { NodeEventTag } from "../../../domain/telemetry/NodeEvent.ts"
 
 export type LogFormat = "text" | "json"
 
-/** Of a start; later lines are dropped. */
-const heldLinesMax = 1_000
+/** The most lines to buffer during startup. Further lines are dropped. */
+const bufferedLinesMax = 1_000
 
 const formats: Record<LogFormat, Logger.Logger<unknown, string>> = {
   text: Logger.formatLogFmt,
   json: Logger.formatJson
 }
 
-const waiting: ReadonlySet<unknown> = new Set<NodeEventTag>([
+const waitingEvents: ReadonlySet<unknown> = new Set<NodeEventTag>([
   "AdmissionWaiting",
   "IntroductionRefused"
 ])
 
-const isOfWaiting = ({ fiber }: Logger.Options<unknown>): boolean =>
-  waiting.has(fiber.getRef(References.CurrentLogAnnotations).event)
+const isWaitingEvent = ({ fiber }: Logger.Options<unknown>): boolean =>
+  waitingEvents.has(fiber.getRef(References.CurrentLogAnnotations).event)
 
 export interface LogOutput {
   readonly layer: Layer.Layer<never>
-  /** Writes what was held back; from now on every line is written at once. */
+  /** Flushes the buffer. Later lines are written immediately. */
   readonly release: Effect.Effect<void>
 }
 
@@ -45,18 +44,18 @@ export interface Options {
 }
 
 export function make({ format, isLogged, write }: Options): LogOutput {
-  let held: Array<string> | undefined = []
+  let buffer: Array<string> | undefined = []
   const logger = Logger.make((options) => {
     if (!isLogged(options.logLevel)) return
     const line = formats[format].log(options)
-    if (held === undefined || isOfWaiting(options)) write(line)
-    else if (held.length < heldLinesMax) held.push(line)
+    if (buffer === undefined || isWaitingEvent(options)) write(line)
+    else if (buffer.length < bufferedLinesMax) buffer.push(line)
   })
   return {
     layer: Logger.layer([logger]),
     release: Effect.sync(() => {
-      for (const line of held ?? []) write(line)
-      held = undefined
+      for (const line of buffer ?? []) write(line)
+      buffer = undefined
     })
   }
 }

@@ -1,6 +1,6 @@
 /**
- * What a node that is being served tells about itself, from before it has a cluster until it has stopped:
- * health to anybody, metrics on its machine, and elsewhere to clients with that role.
+ * Serves a node's health and metrics, from before the node joins a cluster until it has stopped.
+ * Health is public. Metrics are open on loopback by default, and otherwise require the metrics role.
  *
  * Proof: `test/e2e/Metrics.test.ts`, `test/e2e/Certificate.test.ts`.
  */
@@ -28,10 +28,10 @@ const request = Operations.metrics
 
 const notProven = new AccessDenied({ reason: "notProven" })
 
-/** By what an open node knows. */
-const judgeOf = Effect.gen(function* () {
+/** Builds the access check for metrics requests from the grants of an open node. */
+const makeAccessCheck = Effect.gen(function* () {
   const applied = yield* AppliedState
-  const denied = yield* DeniedRequests.make
+  const reportDenial = yield* DeniedRequests.make
   const { saw } = yield* AccessAdmin
   return (pin: Pin | undefined, hostName: string): AccessDenied | undefined => {
     const { access } = applied.members
@@ -40,14 +40,18 @@ const judgeOf = Effect.gen(function* () {
       caller === undefined ? notProven : Judgement.refusalOf(access, caller, request, undefined)
     if (pin !== undefined) saw(pin, hostName)
     if (refusal === undefined) return undefined
-    denied(request, caller === undefined ? "a stranger" : Judgement.nameOf(access, caller), refusal)
+    reportDenial(
+      request,
+      caller === undefined ? "a stranger" : Judgement.nameOf(access, caller),
+      refusal
+    )
     return refusal
   }
 })
 
 export interface Options {
   readonly metricsListen: Endpoint.Endpoint | undefined
-  /** On a loopback address too. */
+  /** Requires access even on a loopback address. */
   readonly metricsNeedAccess: boolean
 }
 
@@ -75,15 +79,14 @@ export const make = Effect.fnUntraced(function* (options: Options) {
   return {
     health,
     /**
-     * Opens the port, for whoever needs it first: a directory that has to wait for its cluster, else the
-     * node whose guards have passed. It closes after the socket of the requests: a node's last minutes can
-     * be watched.
+     * Opens the port on first use: when the node starts to wait for its cluster, or else after its startup
+     * checks. The port closes after the client socket, so the shutdown can still be monitored.
      */
     metrics: yield* Effect.cached(Scope.provide(open, scope)),
-    /** Every guard of the node has passed. */
+    /** Run this once the node has passed all its startup checks. */
     opened: Effect.gen(function* () {
       health.opened(yield* NodeStatus)
-      node = { key: yield* ClusterKey, judge: yield* judgeOf }
+      node = { key: yield* ClusterKey, judge: yield* makeAccessCheck }
     })
   }
 })

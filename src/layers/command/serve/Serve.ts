@@ -1,9 +1,9 @@
 /**
- * `sealog serve`: one node, until it is told to stop or halts (SPEC §11, §17).
+ * `sealog serve`: runs one node until it receives a stop signal or halts (SPEC §11, §17).
  *
- * stdout carries exactly one line, printed when the node serves. Nothing is opened for an address that
- * may not be served. On SIGTERM or SIGINT a leader hands over, requests are drained, then the stores
- * close, exit code 0; a halt exits with 70. Proof: `test/e2e/Serve.test.ts`.
+ * stdout carries exactly one line, printed when the node is ready. The listen address is checked before
+ * anything is opened. On SIGTERM or SIGINT, a leader transfers its leadership, requests drain, the stores
+ * close, and the exit code is 0. A halt exits with 70. Proof: `test/e2e/Serve.test.ts`.
  */
 import * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
@@ -37,10 +37,10 @@ import * as NodeGarbage from "./NodeGarbage.ts"
 import * as StopDeadline from "./StopDeadline.ts"
 import * as UnknownSettings from "./UnknownSettings.ts"
 
-/** Hand-over, requests and stores together; nothing else holds up the end of the process after that. */
+/** Time limit for the whole shutdown: leadership transfer, draining and closing. Then the process exits. */
 const stopMillisMax = 30_000
 
-/** What the flags say (`Definition`). */
+/** The parsed flags (see `Definition`). */
 export interface ServeOptions extends KekSource.Given, Metrics.Options {
   readonly directory: string
   readonly nodeName: NodeName
@@ -53,20 +53,20 @@ export interface ServeOptions extends KekSource.Given, Metrics.Options {
   readonly join: Join | undefined
   readonly peerListen: Endpoint.Endpoint | undefined
   readonly peerAdvertise: Endpoint.Endpoint | undefined
-  /** Only for a new cluster. */
+  /** Applies only when a new cluster is founded. */
   readonly beginInPlaintext: boolean
   readonly ballastBytes: number
   readonly compactionEntries: number
   readonly compactionTailEntries: number
-  /** After which a data key is replaced; 0: never. */
+  /** The age in days at which a data key is rotated. 0 means never. */
   readonly keyDays: number
   readonly logFormat: LogOutput.LogFormat
   readonly otlpEndpoint: string | undefined
 }
 
-/** A log line before the node serves would be a second line of a refused start. */
+/** Runs the node. The log is buffered until the node is ready, so a failed start prints only its error. */
 export const serve = Effect.fnUntraced(function* (options: ServeOptions) {
-  const unknown = yield* UnknownSettings.checked(options)
+  const unknownSettings = yield* UnknownSettings.checked(options)
   const isLogged = yield* LogLevel.watched
   const { layer, release } = LogOutput.make({
     format: options.logFormat,
@@ -75,10 +75,10 @@ export const serve = Effect.fnUntraced(function* (options: ServeOptions) {
   })
   const certificate = yield* certificateOf(options)
   const { nodeName, otlpEndpoint } = options
-  const warned = Effect.forEach(unknown, (name) =>
+  const logWarnings = Effect.forEach(unknownSettings, (name) =>
     Effect.logWarning(`${UnknownSettings.sentenceOf(name)}. This node ignores it`)
   )
-  return yield* Effect.andThen(warned, run(options, release)).pipe(
+  return yield* Effect.andThen(logWarnings, run(options, release)).pipe(
     Effect.provide(
       otlpEndpoint === undefined ? Layer.empty : TraceExport.layer(otlpEndpoint, nodeName)
     ),
@@ -88,7 +88,7 @@ export const serve = Effect.fnUntraced(function* (options: ServeOptions) {
   )
 }, Effect.scoped)
 
-/** Of both files, or of none. */
+/** Requires both TLS files or neither. */
 const certificateOf = ({
   tlsCertificateFile: certificate,
   tlsKeyFile: key
@@ -102,7 +102,7 @@ const certificateOf = ({
     : Effect.succeed(CertificateFile.layer({ certificate, key }))
 }
 
-const run = Effect.fnUntraced(function* (options: ServeOptions, serves: Effect.Effect<void>) {
+const run = Effect.fnUntraced(function* (options: ServeOptions, releaseLog: Effect.Effect<void>) {
   yield* StopDeadline.ofProcess(stopMillisMax)
   yield* NodeGarbage.ofProcess
   const { advertise, directory, nodeName } = options
@@ -113,14 +113,14 @@ const run = Effect.fnUntraced(function* (options: ServeOptions, serves: Effect.E
   const { compactionEntries, compactionTailEntries, keyDays } = options
   const keyAgeMaxMillis = Duration.toMillis(Duration.days(keyDays))
   const settings = { compactionEntries, compactionTailEntries, keyAgeMaxMillis }
-  const served = yield* Deferred.make<string | undefined>()
-  const clientEndpoint = Deferred.await(served)
+  const clientAddress = yield* Deferred.make<string | undefined>()
+  const clientEndpoint = Deferred.await(clientAddress)
   const { health, metrics, opened } = yield* Metrics.make(options)
   const admission = AdmissionWatched.layer(peers.admission, {
     begin: Effect.asVoid(metrics),
     waitsFor: (detail) => health.waiting(detail)
   })
-  // In two steps, so that everything of the socket is released before anything of the node.
+  // Build the node first and its socket second, so that the socket is released before the node.
   const node = yield* Layer.build(
     Node.layerPeer({
       ...{ directory, nodeName, clientEndpoint, settings, ...peers, admission },
@@ -128,7 +128,7 @@ const run = Effect.fnUntraced(function* (options: ServeOptions, serves: Effect.E
     }).pipe(Layer.provide(kek))
   )
   yield* Effect.provideContext(opened, node)
-  const watched = yield* metrics
+  const metricsServer = yield* metrics
   const front = Context.merge(
     node,
     yield* Layer.build(NodeFront.layer).pipe(Effect.provideContext(node))
@@ -137,26 +137,32 @@ const run = Effect.fnUntraced(function* (options: ServeOptions, serves: Effect.E
     Effect.provideContext(front)
   )
   yield* Effect.addFinalizer(() => Effect.sync(() => health.stopping()))
-  yield* Deferred.succeed(served, reachedAt)
+  yield* Deferred.succeed(clientAddress, reachedAt)
   const engine = Context.get(node, RaftEngine)
-  const halted = Effect.mapError(engine.stopped, (cause) => new NodeHalted({ cause }))
-  // It may have halted while it replayed its log: then it is not ready, and never will be.
-  if (engine.halted() !== undefined) return yield* halted
-  const also = addressesOf({
+  const awaitHalt = Effect.mapError(engine.stopped, (cause) => new NodeHalted({ cause }))
+  // A node that halted while replaying its log must not report that it is ready.
+  if (engine.halted() !== undefined) return yield* awaitHalt
+  const otherAddresses = addressesOf({
     peer: Context.get(node, PeerAddress).address,
-    metrics: watched?.address
+    metrics: metricsServer?.address
   })
   health.serving()
-  // A node serves whether or not somebody can be told that it does.
-  yield* Effect.ignore(Output.line(JSON.stringify({ ready: true, listen: bound, ...also })))
-  yield* serves
+  // The node keeps serving even if the ready line cannot be written.
+  yield* Effect.ignore(
+    Output.line(JSON.stringify({ ready: true, listen: bound, ...otherAddresses }))
+  )
+  yield* releaseLog
   const ballast = Ballast.layer({ directory, bytes: options.ballastBytes })
-  const beside = Layer.mergeAll(ballast, Descriptors.watch(Descriptors.reader()), Serving.beside)
-  yield* Layer.build(beside).pipe(Effect.provideContext(front))
-  return yield* halted
+  const backgroundTasks = Layer.mergeAll(
+    ballast,
+    Descriptors.watch(Descriptors.reader()),
+    Serving.beside
+  )
+  yield* Layer.build(backgroundTasks).pipe(Effect.provideContext(front))
+  return yield* awaitHalt
 }, Effect.scoped)
 
-/** As text, those that there are. */
+/** Formats the addresses as text, and omits the undefined ones. */
 const addressesOf = (addresses: Readonly<Record<string, Endpoint.Endpoint | undefined>>) =>
   Object.fromEntries(
     Object.entries(addresses).flatMap(([name, address]) =>

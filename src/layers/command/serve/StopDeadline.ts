@@ -1,8 +1,8 @@
 /**
- * The last bound of a stop: a process that does not end in time is ended (SPEC §9).
+ * Forces the process to exit if its shutdown takes too long (SPEC §9).
  *
- * What must never happen: one that does not end when it is told to, because of a fibre that nobody can
- * interrupt. Proof: `test/layers/command/serve/StopDeadline.test.ts`.
+ * A stop signal must always end the process, even if a fibre cannot be interrupted.
+ * Proof: `test/layers/command/serve/StopDeadline.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
@@ -11,24 +11,24 @@ import * as Output from "../Output.ts"
 const signals = ["SIGTERM", "SIGINT"] as const
 
 /**
- * While the scope is open, the first signal that tells the process to stop gives it this long. Then it
- * ends, as a crash would end it but with code 0: what was acknowledged is on disk.
+ * While the scope is open, the first stop signal starts a timer of `millis`. When it fires, the process exits
+ * without cleanup and with code 0. This is safe because every acknowledged write is already on disk.
  */
 export const ofProcess = (millis: number): Effect.Effect<void, never, Scope.Scope> =>
   Effect.asVoid(
     Effect.acquireRelease(
       Effect.map(Output.logger, (log) => {
         let timer: NodeJS.Timeout | undefined
-        const told = () => {
+        const onSignal = () => {
           timer ??= setTimeout(() => {
-            log(`the node has not stopped within ${millis} ms, and is ended`)
+            log(`the node did not stop within ${millis} ms; forcing it to exit`)
             process.exit(0)
           }, millis)
         }
-        for (const signal of signals) process.on(signal, told)
+        for (const signal of signals) process.on(signal, onSignal)
         return () => {
           clearTimeout(timer)
-          for (const signal of signals) process.off(signal, told)
+          for (const signal of signals) process.off(signal, onSignal)
         }
       }),
       (disarm) => Effect.sync(disarm)

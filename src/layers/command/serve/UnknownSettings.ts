@@ -1,8 +1,8 @@
 /**
- * Variables that look like settings of a node and are none.
+ * Detects `SEALOG_…` environment variables that are not settings.
  *
- * What must never happen: a second cluster, because the name of `SEALOG_BOOTSTRAP` has a typo. So a node with
- * such a variable is not begun; one that has its data starts, and says so. Proof: `test/e2e/Config.test.ts`.
+ * A typo in `SEALOG_BOOTSTRAP` must not found a second cluster. So a new node refuses to start with an
+ * unknown variable, while a node that has data starts and logs a warning. Proof: `test/e2e/Config.test.ts`.
  */
 import { existsSync } from "node:fs"
 import { join } from "node:path"
@@ -11,9 +11,10 @@ import * as Effect from "effect/Effect"
 import * as Flags from "../Flags.ts"
 import { CommandProcess } from "../Process.ts"
 
-const hint = "each has the name of its flag, --peer-listen is SEALOG_PEER_LISTEN"
+const hint =
+  "settings are named after their flags, for example SEALOG_PEER_LISTEN for --peer-listen"
 
-/** Of a file of `--config`, or of the environment. */
+/** Describes an unknown variable in the `--config` file or in the environment. */
 export const sentenceOf = (name: string): string => `there is no setting ${name}; ${hint}`
 
 /** No data directory was created. */
@@ -25,16 +26,16 @@ export class SettingUnknown extends Data.TaggedError("SettingUnknown")<{
   }
 }
 
-/** `sealog lock` sets the first for its command, and this command reads the second. */
-const others = new Set(["SEALOG_FENCING", "SEALOG_CONFIG"])
-/** Kubernetes sets them in every container, for a service that is called `sealog` or `sealog-…`. */
-const ofKubernetes =
+/** Valid variables that are not in `Flags.variables`. They belong to `sealog lock` and `--config`. */
+const otherVariables = new Set(["SEALOG_FENCING", "SEALOG_CONFIG"])
+/** Kubernetes sets these variables in every container for a service named `sealog` or `sealog-…`. */
+const kubernetesPattern =
   /^SEALOG(_\w+)?_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT(_\d+_(TCP|UDP|SCTP)(_(ADDR|PORT|PROTO))?)?)$/
 
 const isSetting = (name: string): boolean =>
-  Flags.variables.has(name) || others.has(name) || name.startsWith("SEALOG_TEST_")
+  Flags.variables.has(name) || otherVariables.has(name) || name.startsWith("SEALOG_TEST_")
 
-/** Returns those that the node is started with all the same, because its directory has data. */
+/** Returns the unknown variables, or fails if there are any and the directory has no data yet. */
 export const checked = ({
   directory,
   kekVariable
@@ -44,14 +45,16 @@ export const checked = ({
 }): Effect.Effect<ReadonlyArray<string>, SettingUnknown> =>
   Effect.gen(function* () {
     const { env } = yield* CommandProcess
-    const unknown = Object.keys(env).filter(
+    const unknownNames = Object.keys(env).filter(
       (name) =>
         name.startsWith("SEALOG_") &&
         name !== kekVariable &&
         !isSetting(name) &&
-        !ofKubernetes.test(name)
+        !kubernetesPattern.test(name)
     )
-    const [first] = unknown
+    const [first] = unknownNames
     const hasData = existsSync(join(directory, "log", "data.mdb"))
-    return first === undefined || hasData ? unknown : yield* new SettingUnknown({ name: first })
+    return first === undefined || hasData
+      ? unknownNames
+      : yield* new SettingUnknown({ name: first })
   })

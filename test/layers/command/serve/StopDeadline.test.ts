@@ -18,6 +18,6 @@ it.live("a process that cannot be interrupted ends when it is told to", () =>
       child.once("close", (ended) => resume(Effect.succeed(ended)))
     })
     expect(code).toBe(0)
-    expect(stderr).toMatch(/has not stopped within 100 ms/)
+    expect(stderr).toMatch(/did not stop within 100 ms/)
   })
 )
