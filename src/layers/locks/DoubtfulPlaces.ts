@@ -1,15 +1,15 @@
 /**
- * Places in a line whose put was not answered. Such a put may be applied at any later time, and its key would
- * block the line for as long as its lease lives (SPEC §23).
+ * Cleans up places in a line whose put has an unknown outcome. Such a put may be applied at any later time,
+ * and its key would then block the line for as long as its lease lives (SPEC §23).
  *
- * Giving up the lease settles that, but would lose the other locks of the program. So the key is removed
+ * Giving up the lease would solve this, but would also lose the program's other locks. So the key is deleted
  * whenever it appears, until the lease is unused. Proof: `test/layers/locks/LockEntry.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import { KvStore } from "../../services/requests/KvStore.ts"
 import type { HeldLease } from "./HeldLease.ts"
 
-/** Beyond this number, the lease is given up although it is in use. */
+/** With more doubtful places than this, the lease is given up even if it is in use. */
 const placesMax = 64
 const pollMillis = 1_000
 

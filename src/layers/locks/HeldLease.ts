@@ -1,8 +1,8 @@
 /**
- * A lease that a program keeps alive for as long as it needs it (SPEC §23).
+ * A lease that a program renews in the background for as long as it needs it (SPEC §23).
  *
- * It counts from when it has asked, so it gives up before the cluster does. What must never happen: a program
- * that goes on as if it had a lease that may have ended. Proof: `test/layers/locks/HeldLease.test.ts`.
+ * A program must never rely on a lease that may have expired. So the TTL is counted from when each request
+ * was sent, and the holder gives up before the cluster does. Proof: `test/layers/locks/HeldLease.test.ts`.
  */
 import { randomBytes } from "node:crypto"
 import * as Deferred from "effect/Deferred"
@@ -20,34 +20,34 @@ import * as MonotonicClock from "../MonotonicClock.ts"
 export interface HeldLease {
   readonly leaseId: LeaseId
   readonly isLost: () => boolean
-  /** Returns when it may have ended. */
+  /** Completes once the lease may have expired. */
   readonly lost: Effect.Effect<void>
-  /** Like `lost`, but also returns when the scope of the lease closes, before the lease is revoked. */
+  /** Like `lost`, but also completes when the lease's scope closes, before the lease is revoked. */
   readonly ended: Effect.Effect<void>
-  /** It is not kept alive any more, nor is anything that has it. */
+  /** Stops renewing the lease and marks it as lost, along with everything that depends on it. */
   readonly giveUp: Effect.Effect<void>
 }
 
-/** It is kept alive this often in its time. */
+/** How many times the lease is renewed per TTL. */
 export const timesPerLife = 3
 const pauseMillis = 100
-/** An election takes less. A lease that is not revoked ends by itself. */
+/** Long enough to outlast an election. If the revocation times out, the lease expires anyway. */
 const revokeMillisMax = 2_000
 
 export interface Times {
-  /** How long the cluster keeps it for a process that is not heard of. */
+  /** How long the cluster keeps the lease without a renewal. */
   readonly ttlMillis: number
-  /** It counts as lost so long before it may end: what depends on it is stopped by then. */
+  /** The lease counts as lost this long before it can expire, so that dependent work can stop in time. */
   readonly graceMillis?: number
 }
 
-/** An id that nobody else has: of a lease that is to be granted, or of a place in a line. */
+/** Generates a random, unique id for a new lease or for a place in a line. */
 export const drawId = (): LeaseId => LeaseId.make(randomBytes(16).toString("hex"))
 
-/** Granted, kept alive, and revoked when the scope closes. */
+/** Grants a lease, keeps renewing it, and revokes it when the scope closes. */
 export const make = Effect.fnUntraced(function* (
   { graceMillis = 0, ttlMillis }: Times,
-  drawn = drawId()
+  requestedId = drawId()
 ) {
   // The leader checks the range, but a request can carry only a finite number.
   if (!Number.isFinite(ttlMillis)) {
@@ -58,7 +58,7 @@ export const make = Effect.fnUntraced(function* (
   const nowMillis = yield* MonotonicClock.now
   const lifeMillis = ttlMillis - graceMillis
   let untilMillis = nowMillis() + lifeMillis
-  const { leaseId } = yield* leases.grant({ leaseId: drawn, ttlMillis: Math.ceil(ttlMillis) })
+  const { leaseId } = yield* leases.grant({ leaseId: requestedId, ttlMillis: Math.ceil(ttlMillis) })
   const lost = Deferred.makeUnsafe<void>()
   const ended = Deferred.makeUnsafe<void>()
   const markLost = () => {
@@ -69,16 +69,19 @@ export const make = Effect.fnUntraced(function* (
   const pause = (millis: number) =>
     Effect.sleep(Math.min(millis, Math.max(0, untilMillis - nowMillis())))
 
-  /** Is it still there, as far as this program knows? */
-  const kept = Effect.gen(function* () {
-    const askedAt = nowMillis()
-    const left = untilMillis - askedAt
-    if (left <= 0) return false
-    const answer = yield* Effect.timeoutOption(Effect.result(leases.keepAlive(leaseId)), left)
+  /** Attempts one renewal and then pauses. Returns false once the lease must be treated as lost. */
+  const renew = Effect.gen(function* () {
+    const sentAtMillis = nowMillis()
+    const remainingMillis = untilMillis - sentAtMillis
+    if (remainingMillis <= 0) return false
+    const answer = yield* Effect.timeoutOption(
+      Effect.result(leases.keepAlive(leaseId)),
+      remainingMillis
+    )
     if (Option.isNone(answer)) return false
     if (Deferred.isDoneUnsafe(lost)) return false
     if (answer.value._tag === "Success") {
-      untilMillis = askedAt + lifeMillis
+      untilMillis = sentAtMillis + lifeMillis
       yield* pause(lifeMillis / timesPerLife)
       return true
     }
@@ -86,17 +89,17 @@ export const make = Effect.fnUntraced(function* (
     yield* pause(pauseMillis)
     return true
   })
-  yield* Effect.repeat(kept, { while: (isKept) => isKept }).pipe(
+  yield* Effect.repeat(renew, { while: (isAlive) => isAlive }).pipe(
     Effect.andThen(Effect.sync(markLost)),
     Effect.forkScoped
   )
-  // It ends by itself where the cluster is out of reach.
-  const revoked = Effect.ignore(leases.revoke(leaseId))
+  // Ignore a failure: if the cluster is unreachable, the lease expires anyway.
+  const revoke = Effect.ignore(leases.revoke(leaseId))
   yield* Effect.addFinalizer(() => {
     Deferred.doneUnsafe(ended, Effect.void)
-    return Effect.timeoutOption(revoked, Math.min(ttlMillis, revokeMillisMax))
+    return Effect.timeoutOption(revoke, Math.min(ttlMillis, revokeMillisMax))
   })
-  const held: HeldLease = {
+  const lease: HeldLease = {
     leaseId,
     isLost: () => nowMillis() >= untilMillis || Deferred.isDoneUnsafe(lost),
     lost: Deferred.await(lost),
@@ -106,18 +109,19 @@ export const make = Effect.fnUntraced(function* (
       markLost()
     })
   }
-  return held
+  return lease
 })
 
-/** One for all that a program holds; another one when it is lost. */
+/** Returns an effect that yields one shared lease, and grants a replacement after that lease is lost. */
 export const makeRenewed = Effect.fnUntraced(function* (times: Times, draw = drawId) {
-  const own = yield* Effect.scope
+  const parentScope = yield* Effect.scope
   const leases = yield* Leases
   const oneAtATime = yield* Semaphore.make(1)
   let current: { readonly lease: HeldLease; readonly scope: Scope.Closeable } | undefined
-  const another = Effect.gen(function* () {
-    if (current !== undefined) yield* Effect.forkIn(Scope.close(current.scope, Exit.void), own)
-    const scope = yield* Scope.fork(own)
+  const replaceLease = Effect.gen(function* () {
+    if (current !== undefined)
+      yield* Effect.forkIn(Scope.close(current.scope, Exit.void), parentScope)
+    const scope = yield* Scope.fork(parentScope)
     const lease = yield* make(times, draw()).pipe(
       Effect.provideService(Leases, leases),
       Scope.provide(scope),
@@ -128,7 +132,7 @@ export const makeRenewed = Effect.fnUntraced(function* (times: Times, draw = dra
   })
   return oneAtATime.withPermits(1)(
     Effect.suspend(() =>
-      current === undefined || current.lease.isLost() ? another : Effect.succeed(current.lease)
+      current === undefined || current.lease.isLost() ? replaceLease : Effect.succeed(current.lease)
     )
   )
 })

@@ -1,10 +1,11 @@
 /**
- * A place in the line for a lock, under a lease that its holder keeps alive from elsewhere (SPEC §23).
+ * A place in the line for a lock, under a lease that a remote caller keeps alive (SPEC §23).
  *
- * Nothing is remembered here between two calls: the place is a key named by the lease, so whoever asks again
- * has the one that he had, through whatever program. Those who hold a lock by `Locks` stand in the same line.
- * What must never happen: a lock given by a lease that may have ended; a place kept for who is gone. Proof:
- * `test/layers/locks/LeasedPlace.test.ts`.
+ * This module keeps no state between calls. The place is a key named after the lease, so a caller that asks
+ * again gets the same place, through any process. Users of `Locks` wait in the same line.
+ *
+ * A lock is never granted under a lease that may have expired, and a place never outlives its lease.
+ * Proof: `test/layers/locks/LeasedPlace.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -20,9 +21,9 @@ export interface Place {
   readonly leaseId: LeaseId
 }
 
-/** Whoever asks again by then keeps his lease alive by asking alone. */
+/** Waits at most half the TTL, so that a caller can keep its lease alive just by calling `take` again. */
 const waitMillisOf = (ttlMillis: number): number => Math.min(ttlMillis / 2, waitMillisMax)
-/** Proxies and clients give up on longer answers. */
+/** Proxies and clients time out on slower responses. */
 const waitMillisMax = 30_000
 
 const keyOf = ({ leaseId, name }: Place) => Buffer.from(`${name}/${leaseId}`)
@@ -33,50 +34,51 @@ export const make = Effect.gen(function* () {
   const watch = yield* Watch
   const inLine = (name: string) => WaitingLine.lineOf(store, name, false)
 
-  /** Comes into the line, or says something else of itself at the place that it has. */
-  const entered = Effect.fnUntraced(function* (place: Place, value: Uint8Array | undefined) {
+  /** Joins the line, or updates the value of the existing place. */
+  const enter = Effect.fnUntraced(function* (place: Place, value: Uint8Array | undefined) {
     const key = keyOf(place)
     const { entries } = yield* inLine(place.name)
-    const known = entries.find((entry) => key.equals(entry.key))
-    const isSaid = value === undefined || (known && Buffer.from(known.value).equals(value))
-    if (known !== undefined && isSaid) return
+    const existingEntry = entries.find((entry) => key.equals(entry.key))
+    const isUpToDate =
+      value === undefined || (existingEntry && Buffer.from(existingEntry.value).equals(value))
+    if (existingEntry !== undefined && isUpToDate) return
     yield* store.put(key, value ?? new Uint8Array(), { lease: place.leaseId })
   })
 
-  /** Waits until nobody is before it. */
-  const front = Effect.fnUntraced(function* (place: Place) {
+  /** Waits until the place is first in line. */
+  const awaitFront = Effect.fnUntraced(function* (place: Place) {
     const key = keyOf(place)
     while (true) {
       const { entries, revision } = yield* inLine(place.name)
       const at = entries.findIndex((entry) => key.equals(entry.key))
-      const own = entries[at]
-      if (own === undefined) return yield* new LeaseUnknown(place)
-      const before = entries[at - 1]
-      if (before === undefined) return { fencing: own.createRevision }
-      yield* WaitingLine.gone(watch, before, revision)
+      const ownEntry = entries[at]
+      if (ownEntry === undefined) return yield* new LeaseUnknown(place)
+      const predecessor = entries[at - 1]
+      if (predecessor === undefined) return { fencing: ownEntry.createRevision }
+      yield* WaitingLine.gone(watch, predecessor, revision)
     }
   })
 
   return {
     /**
-     * Renews the lease, and waits for the lock for half of its time at most. `LockHeld`: the place is kept
-     * for as long as the lease. What it answers was true while half of that time was left. `value` stays as
-     * it was if left out.
+     * Renews the lease and waits for the lock, for at most half the TTL. So a successful result was true
+     * while at least half the TTL remained. After `LockHeld`, the place is kept for as long as the lease
+     * lives. If `value` is omitted, the place keeps its value.
      */
     take: Effect.fnUntraced(function* (place: Place, value?: Uint8Array) {
       const { ttlMillis } = yield* leases.keepAlive(place.leaseId)
-      const held = yield* Effect.timeoutOption(
-        Effect.andThen(entered(place, value), front(place)),
+      const outcome = yield* Effect.timeoutOption(
+        Effect.andThen(enter(place, value), awaitFront(place)),
         waitMillisOf(ttlMillis)
       )
-      return yield* Option.match(held, {
+      return yield* Option.match(outcome, {
         onNone: () => Effect.fail(new LockHeld({ name: place.name })),
         onSome: Effect.succeed
       })
     }),
-    /** Who has it, and what he says of himself; nobody if `undefined`. */
+    /** Returns the holder's entry with its value, or `undefined` if the lock is free. */
     holder: (name: string) => Effect.map(inLine(name), ({ entries }) => entries[0]),
-    /** `deleted` is false if there was no such place. */
+    /** Leaves the line. `deleted` is false if the place did not exist. */
     leave: (place: Place) => store.delete(keyOf(place))
   }
 })

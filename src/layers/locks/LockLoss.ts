@@ -1,8 +1,8 @@
 /**
- * Reports the loss of a lock that is held for a scope, also after its taker has ended (SPEC §23).
+ * Reports the loss of a lock that is held for a scope, even after the fiber that took it ends (SPEC §23).
  *
- * What must never happen: a scope that ends well although its lock was lost and no fiber was notified. Proof:
- * `test/layers/locks/LockLoss.test.ts`.
+ * If the lock was lost and no fiber was notified, the scope never closes successfully.
+ * Proof: `test/layers/locks/LockLoss.test.ts`.
  */
 import * as Cause from "effect/Cause"
 import * as Context from "effect/Context"
@@ -33,7 +33,7 @@ export const report = Effect.fnUntraced(function* (
     isNotified ||= taker.pollUnsafe() === undefined
     taker.interruptUnsafe(undefined, Context.make(Reason, reason))
   })
-  // Waits first, so that the loss is logged before the holder can close the scope.
+  // Subscribe to `lost` before the holder can, so that the loss is logged before the scope closes.
   yield* Effect.forkScoped(Effect.andThen(lost, Effect.uninterruptible(notify)), {
     startImmediately: true
   })

@@ -1,5 +1,5 @@
 /**
- * Locks and elections on the key-value store, in a program with a node inside it or a client (SPEC §23).
+ * Implements locks and elections on the key-value store, for an embedded node or a client (SPEC §23).
  *
  * Proof: `test/layers/locks/Locks.test.ts`.
  */
@@ -21,13 +21,13 @@ import * as WaitingLine from "./WaitingLine.ts"
 
 export interface Options {
   /**
-   * How long a lock is kept for a process that is not heard of, 10 seconds if not given: so long others wait
-   * where one has died, and so long the cluster may be out of reach.
+   * How long a lock survives without a renewal. Other processes wait this long after a holder dies, and a
+   * holder tolerates an outage of up to this long. Defaults to 10 seconds.
    */
   readonly ttl?: Duration.Input | undefined
   /**
-   * Part of `ttl`, half of it at most, and none if not given: a lock counts as lost so long before somebody
-   * else may have it. What is done under it has this time to stop.
+   * The lock counts as lost this long before another process can acquire it, which gives the holder time to
+   * stop its work. It is part of `ttl`, and capped at half of it. Defaults to 0.
    */
   readonly grace?: Duration.Input | undefined
 }
@@ -40,7 +40,7 @@ const timesOf = ({ grace = 0, ttl = "10 seconds" }: Options): Times => {
   const [ttlMillis, graceMillis] = [millisOf(ttl), millisOf(grace)]
   if (Number.isNaN(graceMillis))
     throw new SettingRefused({ setting: "grace", reason: "noDuration" })
-  // With a negative grace the holder would go on after its lease has expired.
+  // With a negative grace, the holder would keep working after its lease has expired.
   return { ttlMillis, graceMillis: Math.max(0, Math.min(graceMillis, ttlMillis / 2)) }
 }
 

@@ -1,12 +1,12 @@
 /**
- * Processes that wait for one place, in order of arrival: what locks and elections have in common (SPEC §23).
+ * A first-come, first-served line of processes, which underlies both locks and elections (SPEC §23).
  *
- * Each has a key under a lease, and waits for those before it to go. The revision that has created a key is
- * its place in the line, and the fencing number of its holder. Those before it can only become fewer: so any
- * state will do that has its own key, and nobody comes between two who stand side by side.
+ * Each waiter puts a key under its lease, and waits until the earlier keys are deleted. The key's create
+ * revision is both its position and its fencing number. New keys always join at the end, so the set of
+ * earlier keys can only shrink. A waiter may therefore read any state that contains its own key.
  *
- * What must never happen: two at the front; one that waits behind nobody. Proof:
- * `test/layers/locks/Locks.test.ts`, the simulator.
+ * At most one waiter is at the front, and a waiter with no predecessor always gets there.
+ * Proof: `test/layers/locks/Locks.test.ts`, the simulator.
  */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -32,35 +32,35 @@ type Lease = HeldLease.HeldLease
 /** A place in a line. */
 interface Place extends Pick<Held, "fencing"> {
   readonly key: Uint8Array
-  /** What its key has behind the name. */
+  /** The part of the key after the name. */
   readonly id: string
   readonly lease: Lease
-  /** Whoever had it needs it no more: was it at the front? */
+  /** Completed when the owner leaves the line, with whether the place was at the front. */
   readonly left: Deferred.Deferred<boolean>
   isFirst: boolean
 }
 
-const text = new TextEncoder()
-/** The keys of those who wait for a name. */
+const encoder = new TextEncoder()
+/** Returns the span that contains the keys of the line for `name`. */
 export const spanOf = (name: string): Span.Span => ({
   _tag: "Prefix",
-  prefix: text.encode(`${name}/`)
+  prefix: encoder.encode(`${name}/`)
 })
 
-/** Other keys may begin like those of a name: the places of `name/other`, and what users write. */
+/** Filters out other keys with the same prefix: the places of `name/other`, and keys that users wrote. */
 const isPlace = (name: string) => {
-  const idFrom = text.encode(name).length + 1
+  const idFrom = encoder.encode(name).length + 1
   return ({ key }: KeyedValue) =>
     /^[0-9a-f]{32}$/.test(Buffer.from(key.subarray(idFrom)).toString("latin1"))
 }
 
-/** `times`: how long a place is kept for a process that is not heard of. */
+/** `times` sets how long a place survives after its process stops renewing the lease. */
 export const make = Effect.fnUntraced(function* (
   times: HeldLease.Times,
   drawId = HeldLease.drawId
 ) {
   const store = yield* KvStore
-  const leaseNow = yield* HeldLease.makeRenewed(times, drawId)
+  const currentLease = yield* HeldLease.makeRenewed(times, drawId)
   const places = yield* makePlaces(drawId)
   let isOpen = true
   yield* Effect.addFinalizer(() =>
@@ -69,20 +69,20 @@ export const make = Effect.fnUntraced(function* (
     })
   )
 
-  /** At the front, until the scope closes. Once it has stood in line, it waits through outages too. */
+  /** Waits for the front and holds it until the scope closes. Once in line, it also waits through outages. */
   const front = (
     name: string,
     value: Uint8Array,
-    isAgain = false
+    isRejoining = false
   ): Effect.Effect<Place, LockFailure, Scope.Scope> =>
     Effect.gen(function* () {
-      const entered = Effect.flatMap(leaseNow, (lease) =>
+      const enterLine = Effect.flatMap(currentLease, (lease) =>
         acquireInBackground(places.enter(name, value, lease), places.leave)
       )
-      const place = yield* Outage.outlasting(entered, () => isAgain && isOpen)
-      const next = Outage.outlasting(places.moveUp(name, place), () => isOpen)
-      const first = Effect.repeat(next, { until: (isFirst) => isFirst })
-      place.isFirst = yield* Effect.raceFirst(first, Effect.as(place.lease.lost, false))
+      const place = yield* Outage.outlasting(enterLine, () => isRejoining && isOpen)
+      const moveUp = Outage.outlasting(places.moveUp(name, place), () => isOpen)
+      const reachFront = Effect.repeat(moveUp, { until: (isFirst) => isFirst })
+      place.isFirst = yield* Effect.raceFirst(reachFront, Effect.as(place.lease.lost, false))
       if (place.isFirst && !place.lease.isLost()) return place
       yield* places.leave(place)
     }).pipe(
@@ -90,23 +90,23 @@ export const make = Effect.fnUntraced(function* (
         (failure) => failure instanceof LeaseUnknown,
         () => Effect.undefined
       ),
-      // Its lease has ended while it waited: it goes to the end of the line.
+      // If the lease ended during the wait, join the line again at the end.
       Effect.flatMap((place) =>
         place === undefined ? Effect.suspend(() => front(name, value, true)) : Effect.succeed(place)
       )
     )
 
   return {
-    /** Everybody in line, the first one first. */
+    /** Returns the places in line, front first. */
     inLine: (name: string) => lineOf(store, name, false),
-    /** Runs it at the front, and interrupts it when somebody else may be there. */
+    /** Runs `use` at the front, and interrupts it once another process may have taken over. */
     atFront: <A, E, R>(
       name: string,
       value: string,
       use: (held: Held) => Effect.Effect<A, E, R>
     ): Effect.Effect<A, E | LockFailure | LockLost, R> =>
       Effect.scoped(
-        Effect.flatMap(front(name, text.encode(value)), ({ fencing, lease }) => {
+        Effect.flatMap(front(name, encoder.encode(value)), ({ fencing, lease }) => {
           const lost = Effect.fail(new LockLost({ name }))
           if (lease.isLost()) return lost
           return Effect.raceFirst(
@@ -119,7 +119,7 @@ export const make = Effect.fnUntraced(function* (
   }
 })
 
-/** Like `acquireRelease`, but an interrupted caller returns at once. A late place is released. */
+/** Like `acquireRelease`, but an interrupted caller returns at once. A place acquired later is released. */
 const acquireInBackground = <E>(
   enter: Effect.Effect<Place, E>,
   leave: (place: Place) => Effect.Effect<unknown>
@@ -135,108 +135,108 @@ const acquireInBackground = <E>(
 
 const pauseMillis = 100
 
-/** How a program comes into a line, moves up in it, and leaves it. */
+/** Builds the operations that join a line, move up in it, and leave it. */
 const makePlaces = Effect.fnUntraced(function* (drawId: () => LeaseId) {
   const store = yield* KvStore
   const watch = yield* Watch
-  const own = yield* Effect.scope
-  /** The places of this program, until they are removed. */
-  const here = new Map<Revision, Place>()
-  const ahead = yield* makeAhead(here)
+  const scope = yield* Effect.scope
+  /** This program's places by fencing number, until their keys are deleted. */
+  const localPlaces = new Map<Revision, Place>()
+  const ahead = yield* makeAhead(localPlaces)
   const addDoubtful = yield* DoubtfulPlaces.make((lease) =>
-    [...here.values()].some((place) => place.lease === lease)
+    [...localPlaces.values()].some((place) => place.lease === lease)
   )
-  /** To be used again: a node reads past every key that was removed of late. */
-  const free: Array<string> = []
+  /** Ids are reused, because a range read has to skip over every recently deleted key. */
+  const freeIds: Array<string> = []
 
   const enter = Effect.fnUntraced(function* (name: string, value: Uint8Array, lease: Lease) {
-    const id = free.pop() ?? drawId()
-    const key = text.encode(`${name}/${id}`)
+    const id = freeIds.pop() ?? drawId()
+    const key = encoder.encode(`${name}/${id}`)
     const put = store.put(key, value, { lease: lease.leaseId })
     const { revision: fencing } = yield* Effect.tapError(put, (failure) => {
       if (failure instanceof LeaseUnknown) return lease.giveUp
       return FailureMeaning.isOpen(failure) ? addDoubtful(key, lease) : Effect.void
     })
     const place: Place = { key, id, lease, fencing, left: Deferred.makeUnsafe(), isFirst: false }
-    here.set(fencing, place)
+    localPlaces.set(fencing, place)
     return place
   })
 
-  /** Waits until the one before it has gone. Is it the first one now? If not, it is to look again. */
+  /** Waits until the predecessor has left. Returns true if the place is now first; if not, call it again. */
   const moveUp = Effect.fnUntraced(function* (name: string, place: Place) {
-    const known = ahead.known(name, place)
-    if (known !== undefined) {
-      yield* gone(watch, known.entry, known.revision)
+    const predecessor = ahead.known(name, place)
+    if (predecessor !== undefined) {
+      yield* gone(watch, predecessor.entry, predecessor.revision)
       return false
     }
     const { entries, revision } = yield* ahead.of(name, place)
     const nearest = entries.at(-1)
     if (nearest === undefined) return true
     const isNext = entries.length === 1
-    const neighbour = here.get(nearest.createRevision)
+    const neighbour = localPlaces.get(nearest.createRevision)
     if (neighbour === undefined || neighbour.lease.isLost()) {
       return (yield* gone(watch, nearest, revision)) && isNext
     }
-    // Nobody can come between them, so it need not wait until that one is removed.
+    // The predecessor is local and no key can come between them, so there is no need to await its deletion.
     return yield* Effect.raceFirst(
       Effect.map(Deferred.await(neighbour.left), (wasFirst) => wasFirst || isNext),
       Effect.as(neighbour.lease.lost, false)
     )
   })
 
-  /** Nobody waits for it: who comes next is told by the store, or by {@link Place.left}. */
+  /** Deletes the key in the background. The store or {@link Place.left} notifies the next waiter. */
   const leave = ({ fencing, id, isFirst, key, lease, left }: Place) =>
     Effect.suspend(() => {
       if (!Deferred.doneUnsafe(left, Effect.succeed(isFirst))) return Effect.void
-      const removed = store.delete(key)
-      // Else nobody else would have the place for as long as this program lives.
-      const again = Effect.retry(removed, {
+      const deleteKey = store.delete(key)
+      // Without retries, the key would block the line for as long as this program renews its lease.
+      const retryDelete = Effect.retry(deleteKey, {
         schedule: Schedule.spaced(pauseMillis),
         while: () => !lease.isLost()
       })
-      return removed.pipe(
-        // Not after a failure: it may be removed once more, whoever stands there by then.
-        Effect.andThen(Effect.sync(() => free.push(id))),
-        Effect.catch(() => Effect.ignore(again)),
-        Effect.ensuring(Effect.sync(() => here.delete(fencing))),
-        // In the next turn, and so in one entry with what its caller does then: mostly, to come again.
-        Effect.forkIn(own)
+      return deleteKey.pipe(
+        // Reuse the id only after a success. A failed delete may still be applied, and hit the next user.
+        Effect.andThen(Effect.sync(() => freeIds.push(id))),
+        Effect.catch(() => Effect.ignore(retryDelete)),
+        Effect.ensuring(Effect.sync(() => localPlaces.delete(fencing))),
+        // Start in the next turn, to share a log entry with the caller's next write, usually a new place.
+        Effect.forkIn(scope)
       )
     })
 
   return { enter, moveUp, leave }
 })
 
-/** Who stands before a place of this program, of which `here` has all. */
-const makeAhead = Effect.fnUntraced(function* (here: ReadonlyMap<Revision, Place>) {
+/** Builds the lookups for the predecessors of a place. `localPlaces` holds all places of this program. */
+const makeAhead = Effect.fnUntraced(function* (localPlaces: ReadonlyMap<Revision, Place>) {
   const store = yield* KvStore
-  const lineNow = yield* makeLineNow
-  /** Who was last in line when a place of this program was at the front, the last time. */
-  let lastThen: { name: string; entry: KeyedValue; revision: Revision } | undefined
+  const readLocalLine = yield* makeReadLocalLine
+  /** The last entry in line when a place of this program most recently reached the front. */
+  let lastTail: { name: string; entry: KeyedValue; revision: Revision } | undefined
 
-  /** Who stood before it at some time since it came: nobody comes to stand there later. */
+  /** Returns the predecessors as of some time after the place joined. No new ones can appear later. */
   const of = Effect.fnUntraced(function* (name: string, { fencing }: Place) {
-    const applied = yield* lineNow(name)
-    // That node may not have heard of it yet.
-    const isKnown = applied.revision >= fencing
-    const { entries, revision } = isKnown ? applied : yield* lineOf(store, name, false)
+    const localLine = yield* readLocalLine(name)
+    // The stale read may predate the place's own put.
+    const isRecentEnough = localLine.revision >= fencing
+    const { entries, revision } = isRecentEnough ? localLine : yield* lineOf(store, name, false)
     const isBefore = ({ createRevision }: KeyedValue) => {
-      const neighbour = here.get(createRevision)
+      const neighbour = localPlaces.get(createRevision)
       const hasLeft = neighbour !== undefined && Deferred.isDoneUnsafe(neighbour.left)
       return createRevision < fencing && !hasLeft
     }
-    const before = entries.filter(isBefore)
+    const predecessors = entries.filter(isBefore)
     const entry = entries.at(-1)
-    if (before.length === 0 && entry !== undefined) lastThen = { name, entry, revision }
-    return { entries: before, revision }
+    if (predecessors.length === 0 && entry !== undefined) lastTail = { name, entry, revision }
+    return { entries: predecessors, revision }
   })
 
-  /** Somebody before it who was there a while ago: whoever comes again need not look before he has gone. */
+  /** Returns a remembered predecessor. A program that rejoins can wait for it without reading the line. */
   const known = (name: string, { fencing }: Place) => {
-    const then = lastThen
-    lastThen = undefined
-    if (then?.name !== name || here.has(then.entry.createRevision)) return undefined
-    return then.entry.createRevision < fencing ? then : undefined
+    const tail = lastTail
+    lastTail = undefined
+    if (tail?.name !== name || localPlaces.has(tail.entry.createRevision)) return undefined
+    return tail.entry.createRevision < fencing ? tail : undefined
   }
 
   return { known, of }
@@ -245,26 +245,29 @@ const makeAhead = Effect.fnUntraced(function* (here: ReadonlyMap<Revision, Place
 type Line = Effect.Success<ReturnType<typeof lineOf>>
 type LineFailure = Effect.Error<ReturnType<typeof lineOf>>
 
-/** The line as the node has applied it; those of this program who ask in one turn get one answer. */
-const makeLineNow = Effect.gen(function* () {
+/** Reads the line from the node's local state. Calls in the same turn share one read. */
+const makeReadLocalLine = Effect.gen(function* () {
   const store = yield* KvStore
-  const own = yield* Effect.scope
-  const asked = new Map<string, Deferred.Deferred<Line, LineFailure>>()
+  const scope = yield* Effect.scope
+  const pendingReads = new Map<string, Deferred.Deferred<Line, LineFailure>>()
   return (name: string) =>
     Effect.suspend(() => {
-      const found = asked.get(name)
-      if (found !== undefined) return Deferred.await(found)
+      const pendingRead = pendingReads.get(name)
+      if (pendingRead !== undefined) return Deferred.await(pendingRead)
       const answer = Deferred.makeUnsafe<Line, LineFailure>()
-      asked.set(name, answer)
+      pendingReads.set(name, answer)
       const read = Effect.suspend(() => {
-        asked.delete(name)
+        pendingReads.delete(name)
         return lineOf(store, name, true)
       })
-      return Effect.andThen(Effect.forkIn(Deferred.into(read, answer), own), Deferred.await(answer))
+      return Effect.andThen(
+        Effect.forkIn(Deferred.into(read, answer), scope),
+        Deferred.await(answer)
+      )
     })
 })
 
-/** Everybody in line, the first one first; and a revision since which nobody came that is not among them. */
+/** Returns the places in line, front first, and a revision up to which no arrival is missing from them. */
 export const lineOf = Effect.fnUntraced(function* (
   store: KvStore["Service"],
   name: string,
@@ -283,19 +286,19 @@ export const lineOf = Effect.fnUntraced(function* (
   return { entries: places.sort((a, b) => a.createRevision - b.createRevision), revision }
 })
 
-/** Waits until that key is removed; `false` if it is no longer known what became of it. */
+/** Waits until the key is deleted. Returns false if the watch ends first, as after a compaction. */
 export const gone = (watch: Watch["Service"], { key }: KeyedValue, revision: Revision) => {
-  const told = Deferred.makeUnsafe<boolean, WatchFailure>()
+  const outcome = Deferred.makeUnsafe<boolean, WatchFailure>()
   const removals = watch.changes({ span: Span.only(key), from: (revision + 1) as Revision }).pipe(
     Stream.filter(({ changes }) => changes.some(({ _tag }) => _tag === "Delete")),
-    Stream.runForEach(() => Deferred.succeed(told, true)),
+    Stream.runForEach(() => Deferred.succeed(outcome, true)),
     Effect.as(false),
     Effect.catchTag("Compacted", () => Effect.succeed(false))
   )
   return Effect.acquireUseRelease(
-    Effect.forkDetach(Deferred.into(removals, told)),
-    () => Deferred.await(told),
-    // Whoever has heard of it does not wait until the watch has ended.
-    (watching) => Effect.sync(() => watching.interruptUnsafe())
+    Effect.forkDetach(Deferred.into(removals, outcome)),
+    () => Deferred.await(outcome),
+    // Interrupt without waiting, so that the caller does not wait for the watch to shut down.
+    (fiber) => Effect.sync(() => fiber.interruptUnsafe())
   )
 }

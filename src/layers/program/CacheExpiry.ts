@@ -1,5 +1,5 @@
 /**
- * Removes the expired entries of Effect's `Persistence`, which itself removes only those that it reads.
+ * Removes the expired entries of Effect's `Persistence`, which only removes an entry when it reads it.
  *
  * `Persistence` passes no expiry to a `KeyValueStore`: it sets `STORE_ID:KEY` to `[exit, expiresAtMillis]`.
  * Other data must never be mistaken for that. A store id is therefore swept only after this process has set
@@ -37,7 +37,7 @@ export const make = Effect.fnUntraced(function* (prefix: string) {
   const scope = yield* Effect.scope
   const context = yield* Effect.context<never>()
   const clock = yield* Clock.Clock
-  const logged = yield* FailureLog.make
+  const logFailures = yield* FailureLog.make
   const sweep = yield* makeSweep
   const oneAtATime = yield* Semaphore.make(1)
   const caches = new Map<string, Cache>()
@@ -51,7 +51,7 @@ export const make = Effect.fnUntraced(function* (prefix: string) {
         continue
       }
       cache.dueMillis = Number.POSITIVE_INFINITY
-      const next = yield* logged(operation, sweep(Buffer.from(prefix + namespace))).pipe(
+      const next = yield* logFailures(operation, sweep(Buffer.from(prefix + namespace))).pipe(
         oneAtATime.withPermits(1),
         Effect.orElseSucceed(() => ({ dueMillis: 0, pauseMillis: retryMillis }))
       )
@@ -72,10 +72,10 @@ export const make = Effect.fnUntraced(function* (prefix: string) {
       cache.dueMillis = dueMillis
       yield* cache.dueChanged.open
     } else if (caches.size >= cachesMax) {
-      const refusal = `more than ${cachesMax} store ids are in use; put more entries under each`
-      yield* Effect.ignore(logged(operation, Effect.fail(refusal)))
+      const refusal = `more than ${cachesMax} store ids are in use; use fewer store ids with more entries each`
+      yield* Effect.ignore(logFailures(operation, Effect.fail(refusal)))
     } else {
-      // Due at once: earlier processes may have left expired entries.
+      // Sweep immediately, because earlier processes may have left expired entries.
       const newCache = { dueMillis: 0, dueChanged: Latch.makeUnsafe() }
       caches.set(namespace, newCache)
       yield* Effect.forkIn(Effect.setContext(keepClean(namespace, newCache), context), scope)
@@ -83,7 +83,7 @@ export const make = Effect.fnUntraced(function* (prefix: string) {
   }, Effect.uninterruptible)
 })
 
-/** One pass over a cache. Returns the next expiry, and how long to pause before the next pass. */
+/** Sweeps a cache once. Returns the next expiry, and how long to pause before the next sweep. */
 const makeSweep = Effect.map(KvStore, (store) => {
   const removeUnchanged = (entries: ReadonlyArray<KeyedValue>) =>
     store.txn({
@@ -108,19 +108,21 @@ const makeSweep = Effect.map(KvStore, (store) => {
     do {
       const page = yield* store.range({ ...query, continuation })
       const now = yield* Clock.currentTimeMillis
-      const expired: Array<KeyedValue> = []
+      const expiredEntries: Array<KeyedValue> = []
       for (const entry of page.entries) {
         const expiry = expiryOf(Buffer.from(entry.value).toString())
         if (expiry <= now) {
-          expired.push(entry)
+          expiredEntries.push(entry)
           continue
         }
         dueMillis = Math.min(dueMillis, expiry)
         liveCount += 1
         lifeMillisSum += Math.min(expiry - now, pauseMillisMax)
       }
-      if (expired.length > 0 && !(yield* removeUnchanged(expired)).succeeded) {
-        yield* Effect.forEach(expired, (entry) => removeUnchanged([entry]), { concurrency: 16 })
+      if (expiredEntries.length > 0 && !(yield* removeUnchanged(expiredEntries)).succeeded) {
+        yield* Effect.forEach(expiredEntries, (entry) => removeUnchanged([entry]), {
+          concurrency: 16
+        })
       }
       continuation = page.continuation
     } while (continuation !== undefined)
@@ -135,7 +137,7 @@ const makeSweep = Effect.map(KvStore, (store) => {
 
 const entryStart = /^\[\{"_tag":(?:"Success","value":|"Failure","cause":\[)/
 
-/** Infinite unless the text is an entry of `Persistence` that expires. */
+/** Returns the expiry time of a `Persistence` entry, or infinity if the text is not an expiring entry. */
 function expiryOf(text: string): number {
   if (!entryStart.test(text)) return Number.POSITIVE_INFINITY
   const entry = Result.getOrUndefined(

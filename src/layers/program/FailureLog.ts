@@ -11,7 +11,7 @@ import * as MonotonicClock from "../MonotonicClock.ts"
 
 const intervalMillis = 10_000
 
-/** `operation` completes "cannot …". It must be a constant, because each is remembered. */
+/** `operation` completes the message "cannot …". It must be a constant, because every value is kept. */
 export const make = Effect.map(MonotonicClock.now, (nowMillis) => {
   const quietUntilMillis = new Map<string, number>()
   return <A, E, R>(operation: string, effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>

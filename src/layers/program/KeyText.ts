@@ -1,4 +1,4 @@
-/** Keys as text behind a prefix, in UTF-8. Proof: `test/layers/program/KeyText.test.ts`. */
+/** Encodes text keys as UTF-8 after a prefix. Proof: `test/layers/program/KeyText.test.ts`. */
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import type { Malformed } from "../../domain/bytes/Errors.ts"
@@ -7,16 +7,16 @@ import * as Text from "./Text.ts"
 
 export interface KeyText {
   readonly prefix: Uint8Array
-  /** `SchemaError`: the text has half a character, and would be the key of another text too. */
+  /** Fails with `SchemaError` on a lone surrogate, which would make two texts share one key. */
   readonly encode: (key: string) => Result.Result<Uint8Array, Schema.SchemaError>
-  /** The key without its prefix. `Malformed` if it is no text: another program wrote it. */
+  /** Returns the key without its prefix. Fails with `Malformed` if another program wrote a non-UTF-8 key. */
   readonly decode: (key: Uint8Array) => Result.Result<string, Malformed>
 }
 
-/** Texts that are a key behind this prefix: whole characters, and as many bytes as a key may have. */
+/** The schema of valid keys under this prefix: well-formed text that fits in the key size limit. */
 export function schemaOf(prefix: string): Schema.Codec<string> {
   const bytesMax = Limits.keyBytesMax - Buffer.byteLength(prefix)
-  const expected = `a key of ${prefix === "" ? 1 : 0} to ${bytesMax} bytes without half characters`
+  const expected = `a key of ${prefix === "" ? 1 : 0} to ${bytesMax} bytes without lone surrogates`
   return Schema.String.check(
     Schema.makeFilter((key: string) => {
       const isEmpty = key === "" && prefix === ""
@@ -26,7 +26,7 @@ export function schemaOf(prefix: string): Schema.Codec<string> {
   )
 }
 
-/** Throws `SchemaError` if the prefix has half a character. */
+/** Throws `SchemaError` if the prefix contains a lone surrogate. */
 export function make(prefix: string): KeyText {
   const prefixBytes = Result.getOrThrowWith(Text.encode(prefix), (error) => error)
   return {

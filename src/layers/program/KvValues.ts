@@ -1,9 +1,9 @@
 /**
- * The key-value store by a schema: the values under one prefix, with keys as text.
+ * A typed view of `KvStore`: values of one schema under one prefix, with text keys.
  *
- * A value is stored as `SchemaBytes` has it, JSON in UTF-8, so any client of the store can read it. It
- * works on whatever provides `KvStore`. What must never happen: a value that is acknowledged and cannot be
- * read back. Proof: `test/layers/program/KvValues.test.ts`.
+ * Values are stored as UTF-8 JSON (`SchemaBytes`), so any client of the store can read them. It works with
+ * any `KvStore` layer. A value is decoded before it is written, so every acknowledged value can be read
+ * back. Proof: `test/layers/program/KvValues.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -23,14 +23,14 @@ import * as KeyText from "./KeyText.ts"
 import * as SchemaBytes from "./SchemaBytes.ts"
 
 export interface Options<A> {
-  /** What the keys begin with: "user/". */
+  /** The key prefix, such as "user/". */
   readonly prefix: string
   readonly value: SchemaBytes.StorableSchema<A>
 }
 
 /**
- * `KvStore` in values. `SchemaError`: the value is none of the schema, or the key has half a character;
- * nothing was proposed. `Malformed`: what is stored there is none of the schema.
+ * `SchemaError` means that the value does not match the schema or that the key contains a lone surrogate;
+ * nothing was proposed. `Malformed` means that the stored bytes do not match the schema.
  */
 export interface KvValues<A> {
   readonly get: (
@@ -46,7 +46,7 @@ export interface KvValues<A> {
     key: string,
     options?: WriteOptions
   ) => Effect.Effect<KvDeleted, KvWriteFailure | KeyRefusal | Schema.SchemaError>
-  /** All of them, ascending by the bytes of their keys; each page is read when it is asked for. */
+  /** Streams all entries in ascending byte order of their keys. Pages are read on demand. */
   readonly list: Stream.Stream<
     readonly [key: string, value: A],
     KvReadFailure | RangeRefusal | Malformed
@@ -56,25 +56,25 @@ export interface KvValues<A> {
 const pageEntries = 1_000
 
 export const make = <A>(options: Options<A>): Effect.Effect<KvValues<A>, never, KvStore> =>
-  Effect.map(KvStore, (store) => over(store, options))
+  Effect.map(KvStore, (store) => makeView(store, options))
 
-function over<A>(store: KvStore["Service"], { prefix, value }: Options<A>): KvValues<A> {
+function makeView<A>(store: KvStore["Service"], { prefix, value }: Options<A>): KvValues<A> {
   const values = SchemaBytes.make(value, `value behind ${prefix}`)
   const keys = KeyText.make(prefix)
   const keyOf = (key: string) => Effect.suspend(() => Effect.fromResult(keys.encode(key)))
   const span = { _tag: "Prefix", prefix: keys.prefix } as const
 
-  const page = (continuation: Uint8Array | undefined) =>
+  const readPage = (continuation: Uint8Array | undefined) =>
     Effect.flatMap(
       store.range({ span, limit: pageEntries, continuation }),
       ({ continuation: next, entries }) => {
-        const read = entries.map((entry) =>
+        const decodedEntries = entries.map((entry) =>
           Result.flatMap(keys.decode(entry.key), (key) =>
             Result.map(values.decode(entry.value, prefix + key), (value) => [key, value] as const)
           )
         )
         return Effect.map(
-          Effect.fromResult(Result.all(read)),
+          Effect.fromResult(Result.all(decodedEntries)),
           (list) => [list, Option.fromUndefinedOr(next)] as const
         )
       }
@@ -84,19 +84,19 @@ function over<A>(store: KvStore["Service"], { prefix, value }: Options<A>): KvVa
     get: (key, options) =>
       keyOf(key).pipe(
         Effect.flatMap((bytes) => store.get(bytes, options)),
-        Effect.flatMap((found) =>
-          found === undefined
+        Effect.flatMap((entry) =>
+          entry === undefined
             ? Effect.undefined
-            : Effect.fromResult(values.decode(found.value, prefix + key))
+            : Effect.fromResult(values.decode(entry.value, prefix + key))
         )
       ),
-    put: (key, given, options) =>
+    put: (key, newValue, options) =>
       Effect.flatMap(keyOf(key), (bytes) =>
-        Effect.flatMap(Effect.fromResult(values.encodeChecked(given)), (encoded) =>
-          store.put(bytes, encoded, options)
+        Effect.flatMap(Effect.fromResult(values.encodeChecked(newValue)), (valueBytes) =>
+          store.put(bytes, valueBytes, options)
         )
       ),
     delete: (key, options) => Effect.flatMap(keyOf(key), (bytes) => store.delete(bytes, options)),
-    list: Stream.paginate(undefined as Uint8Array | undefined, page)
+    list: Stream.paginate(undefined as Uint8Array | undefined, readPage)
   }
 }

@@ -1,11 +1,12 @@
 /**
- * Values as bytes by their schema: its JSON codec, in UTF-8.
+ * Encodes values as UTF-8 JSON, using the JSON codec of their schema.
  *
- * So bytes that a program wrote by hand are read, if they were JSON; and what JSON lacks, as bytes, dates
- * and maps, has the form that `Schema.toCodecJson` gives it. Equal values whose keys were put in in the
- * same order have equal bytes, on every replica. What must never happen: bytes that their own schema does
- * not read, a text that is changed on its way, a byte of a value in an error. Proof:
- * `test/layers/program/SchemaBytes.test.ts`.
+ * JSON that a program wrote by hand can therefore be decoded too. Types that JSON lacks, such as bytes, dates
+ * and maps, take the form that `Schema.toCodecJson` defines. Equal values with the same key order have equal
+ * bytes on every replica.
+ *
+ * Checked bytes can always be decoded by their schema, texts round-trip unchanged, and decoding errors never
+ * contain any part of a value. Proof: `test/layers/program/SchemaBytes.test.ts`.
  */
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
@@ -13,21 +14,21 @@ import { Malformed } from "../../domain/bytes/Errors.ts"
 import * as SchemaPath from "./SchemaPath.ts"
 import * as Text from "./Text.ts"
 
-/** A schema whose values can be kept: it needs no services, and reads what it writes. */
+/** A schema whose values can be stored. It requires no services, and can decode what it encodes. */
 export type StorableSchema<A> = Schema.Codec<A, unknown>
 
 export interface SchemaBytes<A> {
-  /** Throws `SchemaError` of a value that the schema refuses. */
+  /** Throws `SchemaError` if the schema rejects the value. */
   readonly encode: (value: A) => Uint8Array
-  /** For what comes from outside: refuses also a value whose bytes could not be read back. */
+  /** Also rejects a value whose bytes could not be decoded again. Use it for external input. */
   readonly encodeChecked: (value: A) => Result.Result<Uint8Array, Schema.SchemaError>
-  /** `key`: where the bytes are stored, for the error. */
+  /** `key` is the key that the bytes are stored under. It only appears in the error. */
   readonly decode: (bytes: Uint8Array, key?: string) => Result.Result<A, Malformed>
-  /** For a state machine: throws {@link Malformed}. */
+  /** Like `decode`, but throws {@link Malformed}. Use it in a state machine. */
   readonly decodeOrThrow: (bytes: Uint8Array, key?: string) => A
 }
 
-/** `format` is what an error calls the bytes: "ledger request". */
+/** `format` names the bytes in errors, for example "ledger request". */
 export function make<A>(schema: StorableSchema<A>, format: string): SchemaBytes<A> {
   const json = Schema.fromJsonString(Schema.toCodecJson(schema))
   const encodeText = Schema.encodeResult(json)
@@ -39,8 +40,8 @@ export function make<A>(schema: StorableSchema<A>, format: string): SchemaBytes<
       Result.flatMap(decodeText),
       Result.mapError((error) => {
         const path = error instanceof Malformed ? "$" : SchemaPath.of(error.issue)
-        const place = key === undefined ? { path } : { key, path }
-        return new Malformed({ format, reason: "unknownTag", offset: 0, ...place })
+        const location = key === undefined ? { path } : { key, path }
+        return new Malformed({ format, reason: "unknownTag", offset: 0, ...location })
       })
     )
   return {

@@ -1,11 +1,10 @@
 /**
- * A state machine that is written with schemas: it gets requests and gives results as values, and its
- * callers do the same. What lies between is `SchemaBytes`.
+ * Defines a state machine with schemas. The machine and its callers work with typed values, and
+ * `SchemaBytes` converts between values and bytes.
  *
- * A request is read back before it is proposed: one that the schema refuses fails there, and nothing is
- * proposed. What must never happen: a request in the log at which every replica halts because its schema
- * does not read it. Proof: `test/layers/program/SchemaMachine.test.ts`,
- * `test/examples/LedgerBytes.test.ts`.
+ * A request that the schema cannot decode would halt every replica if it reached the log. So each request is
+ * encoded and decoded again before it is proposed, and fails locally if it is invalid.
+ * Proof: `test/layers/program/SchemaMachine.test.ts`, `test/examples/LedgerBytes.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -22,17 +21,17 @@ import {
 import { StateMachine } from "../../services/requests/StateMachine.ts"
 import * as SchemaBytes from "./SchemaBytes.ts"
 
-/** What a machine is asked, and what it answers. */
+/** The schemas of a state machine's inputs and outputs. */
 export interface Schemas<Request, Result, Query, Answer, Refusal extends Tagged> {
-  /** What errors call it: "ledger". */
+  /** The machine's name in error messages, such as "ledger". */
   readonly name: string
   readonly request: SchemaBytes.StorableSchema<Request>
   readonly result: SchemaBytes.StorableSchema<Result>
   readonly query: SchemaBytes.StorableSchema<Query>
   readonly answer: SchemaBytes.StorableSchema<Answer>
   /**
-   * What a request or query may be answered with instead: its callers fail with it. Tagged errors, say; no
-   * result and no answer has one of their tags.
+   * The errors that a request or query can return, typically tagged errors. The caller's effect fails with
+   * them. No result or answer may use one of their tags.
    */
   readonly refusal?: SchemaBytes.StorableSchema<Refusal>
 }
@@ -41,17 +40,16 @@ interface Tagged {
   readonly _tag: string
 }
 
-/** What requests mean. The rules are those of `StateMachine`: deterministic, and a throw halts the node. */
+/** The machine's logic. As with `StateMachine`, it must be deterministic, and a throw halts the node. */
 export interface Meaning<Request, Result, Query, Answer, Refusal> {
-  /** A refusal is returned, and what was written before it is written. */
+  /** Returning a refusal does not roll back the writes that `apply` has already made. */
   readonly apply: (request: Request, store: ValueStore) => Result | Refusal
   readonly read: (query: Query, store: ValueReader) => Answer | Refusal
 }
 
 /**
- * `Replica` in the words of the machine. `SchemaError`: the request or query is none of its schema, and
- * nothing was proposed. A result that its schema does not read is a defect, `Malformed`: the request is
- * applied.
+ * A typed `Replica`. `SchemaError` means that the request or query does not match its schema, and nothing was
+ * proposed. A result that cannot be decoded is a `Malformed` defect; the request was still applied.
  */
 export interface SchemaReplica<Request, Result, Query, Answer, Refusal> {
   readonly propose: (
@@ -70,11 +68,11 @@ export interface SchemaReplica<Request, Result, Query, Answer, Refusal> {
 type ProposeOnceFailure = Effect.Error<ReturnType<Replica["Service"]["proposeOnce"]>>
 
 export interface SchemaMachine<Request, Result, Query, Answer, Refusal> {
-  /** The state machine, for a node. */
+  /** Builds the `StateMachine` layer to provide to a node. */
   readonly layer: (
     meaning: Meaning<Request, Result, Query, Answer, Refusal>
   ) => Layer.Layer<StateMachine>
-  /** The replica, for its callers. */
+  /** The typed replica through which callers propose and read. */
   readonly replica: Effect.Effect<
     SchemaReplica<Request, Result, Query, Answer, Refusal>,
     never,
@@ -97,9 +95,9 @@ export function make<Request, Result, Query, Answer, Refusal extends Tagged = ne
   Refusal
 > {
   const requests = SchemaBytes.make(request, `${name} request`)
-  const results = outcomes(result, refusal, `${name} result`)
+  const results = makeOutcomes(result, refusal, `${name} result`)
   const queries = SchemaBytes.make(query, `${name} query`)
-  const answers = outcomes(answer, refusal, `${name} answer`)
+  const answers = makeOutcomes(answer, refusal, `${name} answer`)
 
   const layer = (meaning: Meaning<Request, Result, Query, Answer, Refusal>) =>
     Layer.succeed(StateMachine, {
@@ -113,32 +111,32 @@ export function make<Request, Result, Query, Answer, Refusal extends Tagged = ne
   const answerOf = (bytes: Uint8Array) =>
     Effect.flatMap(Effect.fromResult(answers.decode(bytes)), Effect.fromResult)
 
-  const over = (
+  const wrapReplica = (
     replica: Replica["Service"]
   ): SchemaReplica<Request, Result, Query, Answer, Refusal> => ({
-    propose: (asked) =>
-      encoded(requests, asked).pipe(Effect.flatMap(replica.propose), Effect.flatMap(resultOf)),
-    proposeOnce: (asked, write) =>
-      encoded(requests, asked).pipe(
+    propose: (input) =>
+      encodeInput(requests, input).pipe(Effect.flatMap(replica.propose), Effect.flatMap(resultOf)),
+    proposeOnce: (input, write) =>
+      encodeInput(requests, input).pipe(
         Effect.flatMap((bytes) => replica.proposeOnce(bytes, write)),
         Effect.flatMap(resultOf)
       ),
-    read: (asked, options) =>
-      encoded(queries, asked).pipe(
+    read: (input, options) =>
+      encodeInput(queries, input).pipe(
         Effect.flatMap((bytes) => replica.read(bytes, options)),
         Effect.flatMap(answerOf)
       )
   })
-  return { layer, replica: Effect.map(Replica, over) }
+  return { layer, replica: Effect.map(Replica, wrapReplica) }
 }
 
-/** What a machine answers, as bytes: what was asked for, or a refusal. */
+/** Encodes and decodes a machine's output, which is either a success value or a refusal. */
 interface Outcomes<A, Refusal> {
   readonly encode: (outcome: A | Refusal) => Uint8Array
   readonly decode: (bytes: Uint8Array) => Result.Result<Result.Result<A, Refusal>, Malformed>
 }
 
-function outcomes<A, Refusal>(
+function makeOutcomes<A, Refusal>(
   schema: SchemaBytes.StorableSchema<A>,
   refusal: SchemaBytes.StorableSchema<Refusal> | undefined,
   format: string
@@ -147,7 +145,7 @@ function outcomes<A, Refusal>(
     const { decode, encode } = SchemaBytes.make(schema, format)
     return {
       encode: (outcome) => encode(outcome as A),
-      decode: (bytes) => Result.map(decode(bytes), (answered) => Result.succeed(answered))
+      decode: (bytes) => Result.map(decode(bytes), (value) => Result.succeed(value))
     }
   }
   const isRefusal = Schema.is(refusal)
@@ -161,5 +159,5 @@ function outcomes<A, Refusal>(
   }
 }
 
-const encoded = <A>(bytes: SchemaBytes.SchemaBytes<A>, value: A) =>
+const encodeInput = <A>(bytes: SchemaBytes.SchemaBytes<A>, value: A) =>
   Effect.suspend(() => Effect.fromResult(bytes.encodeChecked(value)))

@@ -1,13 +1,13 @@
 /**
- * The place at which a schema has rejected a value, as text: `$.lines[2].amount`.
+ * Formats the position at which a schema rejected a value, for example `$.lines[2].amount`.
  *
- * What must never happen: a part of the value in the path. The keys of a record are data, so they appear as
- * `*`. Proof: `test/layers/program/SchemaBytes.test.ts`.
+ * The path never contains any part of the value. The keys of a record are data, so they appear as `*`.
+ * Proof: `test/layers/program/SchemaBytes.test.ts`.
  */
 import type * as SchemaAST from "effect/SchemaAST"
 import type * as SchemaIssue from "effect/SchemaIssue"
 
-/** The path of the first issue. */
+/** Returns the path of the first issue. */
 export function of(root: SchemaIssue.Issue): string {
   let path = "$"
   let parent: SchemaAST.AST | undefined

@@ -1,10 +1,11 @@
 /**
- * The values of a state machine by a schema: those under one prefix, as `accounts.get(store, "ada")`.
+ * Typed access to the values of a state machine under one prefix, as in `accounts.get(store, "ada")`.
  *
- * A value is stored as `SchemaBytes` has it, its key in UTF-8 behind the prefix. No prefix may begin with
- * another one of the same machine. What must never happen: two keys that are stored as one; a value that is
- * stored and cannot be read; one on no page of {@link SchemaValues.entries}, or on two. Proof:
- * `test/layers/program/SchemaValues.test.ts`.
+ * Values are encoded by `SchemaBytes`, and keys are UTF-8 after the prefix. Within one state machine, no
+ * prefix may start with another prefix.
+ *
+ * Distinct keys never collide, every stored value can be read back, and {@link SchemaValues.entries} yields
+ * each value exactly once. Proof: `test/layers/program/SchemaValues.test.ts`.
  */
 import * as Result from "effect/Result"
 import type * as Schema from "effect/Schema"
@@ -15,27 +16,27 @@ import * as KeyText from "./KeyText.ts"
 import * as SchemaBytes from "./SchemaBytes.ts"
 
 export interface Options<A> {
-  /** What the keys of these values begin with: "account:". */
+  /** The key prefix, such as "account:". */
   readonly prefix: string
   readonly value: SchemaBytes.StorableSchema<A>
 }
 
-/** What these throw halts the node: of a text that is no {@link SchemaValues.key}, of a value refused. */
+/** The methods throw on an invalid {@link SchemaValues.key} or value, and a throw halts the node. */
 export interface SchemaValues<A> {
-  /** What can be a key here. Put it in the schema of a request whose key comes from a user. */
+  /** The schema of valid keys. Use it in the schema of any request whose key comes from a user. */
   readonly key: Schema.Codec<string>
   readonly get: (store: ValueReader, key: string) => A | undefined
   readonly put: (store: ValueStore, key: string, value: A) => void
-  /** False if there was no such key. */
+  /** Returns false if the key did not exist. */
   readonly remove: (store: ValueStore, key: string) => boolean
-  /** All of them, ascending by the bytes of their keys, read page by page. */
+  /** Iterates over all entries in ascending byte order of their keys, reading them page by page. */
   readonly entries: (store: ValueReader) => Iterable<readonly [key: string, value: A]>
 }
 
 const orThrow = <A, E>(result: Result.Result<A, E>): A =>
   Result.getOrThrowWith(result, (error) => error)
 
-/** Small, since all of a page is opened at once. */
+/** Pages are small, because a whole page is decrypted at once. */
 const page = { limit: 100, bytesMax: 64 * Limits.kibibyte }
 
 export function make<A>({ prefix, value: schema }: Options<A>): SchemaValues<A> {
@@ -45,24 +46,24 @@ export function make<A>({ prefix, value: schema }: Options<A>): SchemaValues<A> 
   return {
     key: KeyText.schemaOf(prefix),
     get: (store, key) => {
-      const found = store.get(keyOf(key))
-      return found === undefined ? undefined : values.decodeOrThrow(found.value, prefix + key)
+      const entry = store.get(keyOf(key))
+      return entry === undefined ? undefined : values.decodeOrThrow(entry.value, prefix + key)
     },
     put: (store, key, value) => {
       store.put(keyOf(key), orThrow(values.encodeChecked(value)))
     },
     remove: (store, key) => store.remove(keyOf(key)),
     *entries(store) {
-      let last: Uint8Array | undefined
+      let lastKey: Uint8Array | undefined
       for (;;) {
-        const bounds = Span.boundsOf({ _tag: "Prefix", prefix: keys.prefix }, last)
+        const bounds = Span.boundsOf({ _tag: "Prefix", prefix: keys.prefix }, lastKey)
         const { entries, isComplete } = store.range({ ...bounds, ...page })
         for (const { key, value } of entries) {
           const name = orThrow(keys.decode(key))
           yield [name, values.decodeOrThrow(value, prefix + name)] as const
         }
         if (isComplete) return
-        last = entries.at(-1)?.key
+        lastKey = entries.at(-1)?.key
       }
     }
   }

@@ -2,11 +2,12 @@
  * Effect's `KeyValueStore` on Sealog: replicated, durable, and sealed once encryption is on. What Effect
  * builds on it works unchanged: `toSchemaStore`, `Persistence`, `PersistedCache`.
  *
- * It keeps its entries under a prefix of `KvStore`, keys and texts in UTF-8. `modify` compares and writes
- * at once, so no write of another caller is lost. A failure is `KeyValueStoreError`, its cause the failure
- * of `KvStore`, for `Failure.isOpen` and the like; none names a key. What must never happen: an entry
- * beside the prefix that is changed or counted; a text that comes back as another one. Proof:
- * `test/layers/program/SealogKeyValueStore.test.ts`.
+ * Entries live under a prefix of `KvStore`, with keys and texts in UTF-8. Entries outside the prefix are
+ * never changed or counted, and a text always reads back unchanged. `modify` is a compare-and-swap, so it
+ * never loses a concurrent write.
+ *
+ * A failure is a `KeyValueStoreError` that does not name the key. Its cause is the `KvStore` failure, which
+ * you can pass to `Failure.isOpen`. Proof: `test/layers/program/SealogKeyValueStore.test.ts`.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -21,21 +22,21 @@ import * as KeyText from "./KeyText.ts"
 import * as Text from "./Text.ts"
 
 export interface Options {
-  /** What its keys begin with in `KvStore`: "cache/". `clear` removes whatever is there. */
+  /** The key prefix in `KvStore`, such as "cache/". `clear` removes every key with this prefix. */
   readonly prefix: string
   /** Whether the expired entries of Effect's `Persistence` are removed in the background; true by default. */
   readonly removeExpired?: boolean | undefined
 }
 
 /**
- * Over two nodes one such layer is two stores: a layer is built once in a program otherwise, and the second
- * node would be given the entries of the first.
+ * The layer is built afresh for each use. If it were memoized, a program with two nodes would get the first
+ * node's store for both.
  */
 export const layer = (options: Options): Layer.Layer<KeyValueStore.KeyValueStore, never, KvStore> =>
   Layer.fresh(Layer.effect(KeyValueStore.KeyValueStore, make(options)))
 
 const make = Effect.fnUntraced(function* ({ prefix, removeExpired = true }: Options) {
-  const store = over(yield* KvStore, prefix)
+  const store = makeStore(yield* KvStore, prefix)
   if (!removeExpired) return store
   const trackExpiry = yield* CacheExpiry.make(prefix)
   const set: typeof store.set = Effect.fnUntraced(function* (key, value) {
@@ -49,8 +50,8 @@ const make = Effect.fnUntraced(function* ({ prefix, removeExpired = true }: Opti
 type Store = KvStore["Service"]
 type Bytes = Uint8Array
 
-/** Says of any failure by which method it came. */
-const failing =
+/** Wraps any failure in a `KeyValueStoreError` that names the method. */
+const withStoreError =
   (method: string) =>
   <A, E extends { readonly message: string }, R>(
     effect: Effect.Effect<A, E, R>
@@ -60,97 +61,97 @@ const failing =
       (cause) => new KeyValueStore.KeyValueStoreError({ method, message: cause.message, cause })
     )
 
-const encoded = (value: string | Bytes) =>
+const encodeValue = (value: string | Bytes) =>
   typeof value === "string"
     ? Effect.suspend(() => Effect.fromResult(Text.encode(value)))
     : Effect.succeed(value)
 
 const textOf = (bytes: Bytes) => Effect.fromResult(Text.decode(bytes, "text"))
 
-function over(store: Store, prefix: string): KeyValueStore.KeyValueStore {
+function makeStore(store: Store, prefix: string): KeyValueStore.KeyValueStore {
   const keys = KeyText.make(prefix)
   const keyOf = (key: string) => Effect.suspend(() => Effect.fromResult(keys.encode(key)))
-  const found = (key: string) => Effect.flatMap(keyOf(key), (bytes) => store.get(bytes))
-  const removeAll = (begin: Bytes) => forEachPage(store, begin, (page) => removeKeys(store, page))
+  const getEntry = (key: string) => Effect.flatMap(keyOf(key), (bytes) => store.get(bytes))
+  const removeAll = (keyPrefix: Bytes) =>
+    forEachPage(store, keyPrefix, (page) => removeKeys(store, page))
 
   return KeyValueStore.make({
     get: (key) =>
-      found(key).pipe(
-        Effect.flatMap((stored) =>
-          stored === undefined ? Effect.undefined : textOf(stored.value)
-        ),
-        failing("get")
+      getEntry(key).pipe(
+        Effect.flatMap((entry) => (entry === undefined ? Effect.undefined : textOf(entry.value))),
+        withStoreError("get")
       ),
     getUint8Array: (key) =>
-      found(key).pipe(
-        Effect.map((stored) => stored?.value),
-        failing("getUint8Array")
+      getEntry(key).pipe(
+        Effect.map((entry) => entry?.value),
+        withStoreError("getUint8Array")
       ),
     has: (key) =>
-      found(key).pipe(
-        Effect.map((stored) => stored !== undefined),
-        failing("has")
+      getEntry(key).pipe(
+        Effect.map((entry) => entry !== undefined),
+        withStoreError("has")
       ),
     set: (key, value) =>
-      Effect.all([keyOf(key), encoded(value)]).pipe(
-        Effect.flatMap(([bytes, given]) => store.put(bytes, given)),
+      Effect.all([keyOf(key), encodeValue(value)]).pipe(
+        Effect.flatMap(([bytes, valueBytes]) => store.put(bytes, valueBytes)),
         Effect.asVoid,
-        failing("set")
+        withStoreError("set")
       ),
     remove: (key) =>
       keyOf(key).pipe(
         Effect.flatMap((bytes) => store.delete(bytes)),
         Effect.asVoid,
-        failing("remove")
+        withStoreError("remove")
       ),
     modify: (key, change) =>
       keyOf(key).pipe(
         Effect.flatMap((bytes) => modify(store, bytes, textOf, change)),
-        failing("modify")
+        withStoreError("modify")
       ),
     modifyUint8Array: (key, change) =>
       keyOf(key).pipe(
         Effect.flatMap((bytes) => modify(store, bytes, Effect.succeed, change)),
-        failing("modifyUint8Array")
+        withStoreError("modifyUint8Array")
       ),
-    clear: failing("clear")(removeAll(keys.prefix)),
-    clearPrefix: (begin) => keyOf(begin).pipe(Effect.flatMap(removeAll), failing("clearPrefix")),
-    size: failing("size")(Effect.map(keysBehind(store, keys.prefix), ({ length }) => length)),
+    clear: withStoreError("clear")(removeAll(keys.prefix)),
+    clearPrefix: (keyPrefix) =>
+      keyOf(keyPrefix).pipe(Effect.flatMap(removeAll), withStoreError("clearPrefix")),
+    size: withStoreError("size")(Effect.map(listKeys(store, keys.prefix), ({ length }) => length)),
     isEmpty: store.range({ span: { _tag: "Prefix", prefix: keys.prefix }, limit: 1 }).pipe(
       Effect.map(({ entries }) => entries.length === 0),
-      failing("isEmpty")
+      withStoreError("isEmpty")
     ),
-    keys: keysBehind(store, keys.prefix).pipe(
+    keys: listKeys(store, keys.prefix).pipe(
       Effect.flatMap((all) => Effect.fromResult(Result.all(all.map(keys.decode)))),
-      failing("keys")
+      withStoreError("keys")
     )
   })
 }
 
-/** Writes only over what `change` was given; if another writer was first, it is given that. */
+/** Writes only if the value is unchanged since it was read. Otherwise calls `change` with the newer value. */
 const modify = Effect.fnUntraced(function* <A extends string | Bytes, E>(
   store: Store,
   key: Bytes,
   read: (bytes: Bytes) => Effect.Effect<A, E>,
   change: (value: A) => A
 ) {
-  let stored: StoredValue | undefined = yield* store.get(key)
-  while (stored !== undefined) {
-    const changed = change(yield* read(stored.value))
-    const { revision } = stored
+  let entry: StoredValue | undefined = yield* store.get(key)
+  while (entry !== undefined) {
+    const newValue = change(yield* read(entry.value))
+    const { revision } = entry
     const { results, succeeded } = yield* store.txn({
       compares: [{ _tag: "Revision", key, operator: "equal", revision }],
-      onSuccess: [{ _tag: "Put", key, value: yield* encoded(changed) }],
+      onSuccess: [{ _tag: "Put", key, value: yield* encodeValue(newValue) }],
       onFailure: [{ _tag: "Get", key }]
     })
-    if (succeeded) return changed
-    const [now] = results
-    stored = now?._tag === "Found" ? now.found : undefined
+    if (succeeded) return newValue
+    const [current] = results
+    entry = current?._tag === "Found" ? current.found : undefined
   }
   return undefined
 })
 
-/** Goes through the entries whose keys begin so. What is written meanwhile may be among them or not. */
+/** Visits the keys with this prefix, page by page. Concurrent writes may or may not be included. */
 const forEachPage = Effect.fnUntraced(function* <E>(
   store: Store,
   prefix: Bytes,
@@ -165,22 +166,22 @@ const forEachPage = Effect.fnUntraced(function* <E>(
   } while (continuation !== undefined)
 })
 
-const keysBehind = (store: Store, prefix: Bytes) =>
+const listKeys = (store: Store, prefix: Bytes) =>
   Effect.suspend(() => {
     const pages: Array<ReadonlyArray<Bytes>> = []
     const keep = (page: ReadonlyArray<Bytes>) => Effect.sync(() => void pages.push(page))
     return Effect.map(forEachPage(store, prefix, keep), () => pages.flat())
   })
 
-/** As many in one request as a transaction may have. */
+/** Deletes the keys in batches of the maximum transaction size. */
 const removeKeys = (store: Store, keys: ReadonlyArray<Bytes>) => {
   const size = Limits.transactionOperationsMax
   const starts = Array.from({ length: Math.ceil(keys.length / size) }, (_, at) => at * size)
-  const removed = (start: number) => {
+  const removeBatch = (start: number) => {
     const onSuccess = keys
       .slice(start, start + size)
       .map((key) => ({ _tag: "Delete", key }) as const)
     return store.txn({ compares: [], onSuccess, onFailure: [] })
   }
-  return Effect.forEach(starts, removed, { discard: true })
+  return Effect.forEach(starts, removeBatch, { discard: true })
 }

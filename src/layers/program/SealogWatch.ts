@@ -1,8 +1,8 @@
 /**
- * A watch that is in place when the call returns, on any `Watch`: of a node or of a client (SPEC §22).
+ * Starts a watch and waits until it is established. Works with the `Watch` of a node or a client (SPEC §22).
  *
- * What must never happen: a write that begins after `subscribe` has returned and is not delivered. Proof:
- * `test/contracts/Watch.ts`.
+ * Every matching write that begins after `subscribe` returns is delivered.
+ * Proof: `test/contracts/Watch.ts`.
  */
 import * as Cause from "effect/Cause"
 import * as Deferred from "effect/Deferred"
@@ -17,16 +17,16 @@ import { Watch, type WatchFailure, type WatchOptions } from "../../services/requ
 export interface Subscription {
   /** Every change with this revision or a later one is delivered. */
   readonly firstRevision: Revision
-  /** For one consumer. Each set is delivered once; the stream ends when the scope closes. */
+  /** Supports one consumer. Each change set is delivered once, and the stream ends when the scope closes. */
   readonly changes: Stream.Stream<ChangeSet, WatchFailure>
 }
 
-/** Returns once the watch is in place, or fails as the start of `Watch.changes` does. */
+/** Returns once the watch is established. Fails with the same errors as starting `Watch.changes`. */
 export const subscribe = Effect.fnUntraced(function* (
   options: WatchOptions
 ): Effect.fn.Return<Subscription, WatchFailure, Watch | Scope.Scope> {
   const watch = yield* Watch
-  // One set for each pull, so that a consumer that takes a few drops none of the others.
+  // Pull one change set at a time, so that a consumer that stops early does not drop the rest of a chunk.
   const pull = yield* Stream.toPull(Stream.rechunk(watch.changes({ ...options, marks: true }), 1))
   const closed = yield* Deferred.make<never, Cause.Done>()
   yield* Effect.addFinalizer(() => Deferred.fail(closed, Cause.Done()))

@@ -1,28 +1,27 @@
 /**
- * Text as bytes in UTF-8, from which the same text comes back.
+ * Converts between text and UTF-8 without loss.
  *
- * What must never happen: two texts with the same bytes. UTF-8 has no half characters, and writes each of
- * them as the same three bytes, so a text with one is refused. Proof:
- * `test/layers/program/KeyText.test.ts`.
+ * Different texts must have different bytes. Encoding turns every lone surrogate into the same three bytes,
+ * so a text that contains one is rejected. Proof: `test/layers/program/KeyText.test.ts`.
  */
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import { Malformed } from "../../domain/bytes/Errors.ts"
 
-/** A byte order mark is a character like any other. */
+/** Keeps a byte order mark as an ordinary character. */
 const utf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true })
 
-const whole = Schema.decodeResult(
+const checkWellFormed = Schema.decodeResult(
   Schema.String.check(
-    Schema.makeFilter((text: string) => text.isWellFormed() || "text without half characters")
+    Schema.makeFilter((text: string) => text.isWellFormed() || "text without lone surrogates")
   )
 )
 
-/** `SchemaError`: the text has half a character. */
+/** Fails with `SchemaError` if the text contains a lone surrogate. */
 export const encode = (text: string): Result.Result<Uint8Array, Schema.SchemaError> =>
-  Result.map(whole(text), (checked) => Buffer.from(checked))
+  Result.map(checkWellFormed(text), (validText) => Buffer.from(validText))
 
-/** `format` is what the error calls bytes that are no text. */
+/** Fails with `Malformed` on invalid UTF-8. `format` names the bytes in that error. */
 export const decode = (bytes: Uint8Array, format: string): Result.Result<string, Malformed> =>
   Result.mapError(
     Result.try(() => utf8.decode(bytes)),

@@ -1,4 +1,4 @@
-/** One leader among many processes, known to all (SPEC §23). */
+/** Elects one leader among many processes, and lets every process look the leader up (SPEC §23). */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
 import type * as Stream from "effect/Stream"
@@ -6,7 +6,7 @@ import type { LockLost } from "../../domain/lease/Errors.ts"
 import type { Held, LockFailure } from "./Locks.ts"
 
 export interface Leading extends Held {
-  /** What it has said of itself: an address, say. */
+  /** The value that the leader published, such as its address. */
   readonly value: string
 }
 
@@ -14,17 +14,17 @@ export class Elections extends Context.Service<
   Elections,
   {
     /**
-     * Waits until it leads, in order of arrival, and runs `lead` as the only one. `lead` is interrupted when
-     * another one may lead: `LockLost`. `value` is for all who ask who leads.
+     * Waits to become the leader, in order of arrival, and then runs `lead`. If another process may have
+     * taken over, interrupts `lead` and fails with `LockLost`. `value` is published to callers of `leader`.
      */
     readonly campaign: <A, E, R>(
       name: string,
       value: string,
       lead: (held: Held) => Effect.Effect<A, E, R>
     ) => Effect.Effect<A, E | LockFailure | LockLost, R>
-    /** Who leads; nobody at the moment if `undefined`. */
+    /** Returns the current leader, or `undefined` if there is none. */
     readonly leader: (name: string) => Effect.Effect<Leading | undefined, LockFailure>
-    /** Who leads, now and from here on. */
+    /** Streams the current leader, and then every change of leader. */
     readonly leaders: (name: string) => Stream.Stream<Leading | undefined, LockFailure>
   }
 >()("sealog/Elections") {}

@@ -1,4 +1,4 @@
-/** Locks that free themselves: over as many processes as there are (SPEC §23). */
+/** Distributed locks, which are released automatically when their holder dies (SPEC §23). */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
@@ -9,16 +9,16 @@ import type { KvReadFailure, KvWriteFailure } from "../requests/KvStore.ts"
 import type { Leases } from "../requests/Leases.ts"
 import type { WatchFailure } from "../requests/Watch.ts"
 
-/** A place that nobody else has at the time. */
+/** A lock that the caller holds exclusively. */
 export interface Held {
   /**
-   * Greater than that of everybody who had it before: give it to whatever you change elsewhere, and have that
-   * refuse a smaller one. A process that was paused may not know yet that it has lost the lock.
+   * A number greater than that of every earlier holder. Pass it to any external system that you change, and
+   * have that system reject smaller numbers. A paused process may not yet know that it has lost the lock.
    */
   readonly fencing: Revision
   /**
-   * Returns when the lock is lost, or is about to be: see `grace` of the layer. Absent in doubles that were
-   * written for earlier releases.
+   * Completes when the lock is lost or about to be lost; see the layer's `grace` option. Optional only
+   * because test doubles written for earlier releases lack it.
    */
   readonly lost?: Effect.Effect<void>
 }
@@ -35,17 +35,17 @@ export class Locks extends Context.Service<
   Locks,
   {
     /**
-     * Waits for its turn, in order of arrival, and runs `use` as the only one. `use` is interrupted when the
-     * lock is lost, because the cluster was out of reach for too long: `LockLost`.
+     * Waits for the lock, in order of arrival, and runs `use` while holding it. If the cluster is unreachable
+     * for so long that the lock is lost, interrupts `use` and fails with `LockLost`.
      */
     readonly withLock: <A, E, R>(
       name: string,
       use: (held: Held) => Effect.Effect<A, E, R>
     ) => Effect.Effect<A, E | LockFailure | LockLost, R>
     /**
-     * Holds it until the scope closes. A loss is logged and interrupts the calling fiber; the scope then
-     * closes with the defect `LockLost`. In a layer that fiber may have ended: race your work against
-     * {@link Held.lost}. If no fiber was notified, the defect appears whenever the scope closes.
+     * Holds the lock until the scope closes. A loss is logged and interrupts the calling fiber; the scope
+     * then closes with the defect `LockLost`. In a layer, that fiber may have ended, so race your work
+     * against {@link Held.lost}. If no fiber was notified, the defect appears whenever the scope closes.
      */
     readonly take: (name: string) => Effect.Effect<Held, LockFailure, Scope.Scope>
   }
