@@ -1,21 +1,21 @@
 /**
- * What this program was given of the messages that are to be done, so that nothing is given to it twice.
+ * Tracks which pending messages were delivered to this program, so that none is delivered twice.
  *
- * Only who has a shard asks for its messages, so nobody else need know: another program that takes it over
- * begins anew, as does this one once it asks for that. What must never happen: a request that is given again
- * because it was answered while somebody looked, or to nobody because that look has failed. Proof:
- * `test/layers/effect-cluster/SealogMessageStorage.test.ts`.
+ * Only a shard's owner polls for its messages, so claims are kept in memory. A new owner starts without
+ * claims, as does this program after a reset. A request that is answered during a poll is not delivered
+ * again, and a failed poll releases its claims.
+ * Proof: `test/layers/effect-cluster/SealogMessageStorage.test.ts`.
  */
 import type * as Envelope from "effect/cluster/Envelope"
 import type { AddressParts, Place } from "./MessageRecords.ts"
 import * as MessageRecords from "./MessageRecords.ts"
 
-/** After this it is given once more, as by Effect's own storages. */
+/** After this time, a message is delivered again, as in Effect's own storages. */
 const claimMillis = 10 * 60_000
 
 interface Claim {
   readonly place: Place
-  /** By the id of what was given: the request, or what came for it since. */
+  /** Delivery times by envelope id, for the request and its control messages. */
   readonly givenAt: Map<string, number>
 }
 
@@ -24,28 +24,28 @@ type Address = Envelope.PartialRequestEncoded["address"]
 export const idOf = (envelope: Envelope.Encoded): string =>
   envelope._tag === "Request" ? envelope.requestId : envelope.id
 
-/** Mutable: of one program. */
+/** Each program has one mutable instance. */
 export class MessageClaims {
   private readonly claims = new Map<string, Claim>()
-  /** Answered, or removed: whoever looks already may still see them as something that is to be done. */
-  private readonly over = new Set<string>()
-  private looks = 0
+  /** Requests that were answered or removed while a poll was running. That poll may still see them. */
+  private readonly finishedIds = new Set<string>()
+  private activePolls = 0
   private forgottenAtMillis = 0
   private readonly onForgotten: () => void
 
-  /** `onForgotten`: something may be given that was given before. */
+  /** `onForgotten` is called when claims are dropped, which makes their messages deliverable again. */
   constructor(onForgotten: () => void) {
     this.onForgotten = onForgotten
   }
 
-  /** Where the request stands, if this program was given it. */
+  /** Returns the request's pending record, if the request was delivered to this program. */
   placeOf(requestId: string): Place | undefined {
     return this.claims.get(requestId)?.place
   }
 
   isGiven(requestId: string, envelopeId: string, nowMillis: number): boolean {
     const givenAt = this.claims.get(requestId)?.givenAt.get(envelopeId)
-    return this.over.has(requestId) || (givenAt !== undefined && !isOld(givenAt, nowMillis))
+    return this.finishedIds.has(requestId) || (givenAt !== undefined && !isOld(givenAt, nowMillis))
   }
 
   give(requestId: string, envelope: Envelope.Encoded, place: Place, nowMillis: number): void {
@@ -54,32 +54,32 @@ export class MessageClaims {
     this.claims.set(requestId, claim)
   }
 
-  /** It was found, but did not arrive. */
+  /** Releases a claim whose poll failed before it could deliver the message. */
   takeBack(envelope: Envelope.Encoded): void {
     this.claims.get(envelope.requestId)?.givenAt.delete(idOf(envelope))
     this.onForgotten()
   }
 
   beginLook(nowMillis: number): void {
-    if (this.looks === 0) this.over.clear()
-    this.looks += 1
+    if (this.activePolls === 0) this.finishedIds.clear()
+    this.activePolls += 1
     if (nowMillis < this.forgottenAtMillis + claimMillis) return
     this.forgottenAtMillis = nowMillis
     this.forgetWhere(({ givenAt }) => [...givenAt.values()].every((at) => isOld(at, nowMillis)))
   }
 
   endLook(): void {
-    this.looks -= 1
+    this.activePolls -= 1
   }
 
   end(requestId: string): void {
     this.claims.delete(requestId)
-    if (this.looks > 0) this.over.add(requestId)
+    if (this.activePolls > 0) this.finishedIds.add(requestId)
   }
 
-  /** It is to be done once more, though it was answered. */
+  /** Makes an answered request deliverable again. */
   reopen(requestId: string): void {
-    this.over.delete(requestId)
+    this.finishedIds.delete(requestId)
     this.forget([requestId])
   }
 
@@ -98,8 +98,8 @@ export class MessageClaims {
     this.forgetWhere(({ place }) => texts.has(JSON.stringify(addressOf(place))))
   }
 
-  private forgetWhere(isMeant: (claim: Claim) => boolean): void {
-    const ids = [...this.claims].flatMap(([id, claim]) => (isMeant(claim) ? [id] : []))
+  private forgetWhere(matches: (claim: Claim) => boolean): void {
+    const ids = [...this.claims].flatMap(([id, claim]) => (matches(claim) ? [id] : []))
     this.forget(ids)
   }
 }

@@ -19,16 +19,16 @@ import type { Keys } from "./MessageRecords.ts"
 import { decodeJson, encodeJson, putJson } from "./Records.ts"
 import * as Writes from "./Writes.ts"
 
-/** Bytes of JSON. By default, Effect's runners accept frames of 16 MiB from each other. */
+/** The size limit of a reply as JSON. By default, Effect's runners accept frames of up to 16 MiB. */
 export const replyBytesMax = 15 * Limits.mebibyte
-/** Fits in a value as base64. */
+/** A piece of this size still fits in a value after base64 encoding. */
 const pieceBytes = 750 * Limits.kibibyte
 export const piecesMax = Math.ceil(replyBytesMax / pieceBytes)
 
 /** Stored instead of a large reply. */
 interface Head {
   readonly id: string
-  /** Only for a chunk: a release that cannot read the chunk must fail the stream, not skip a part of it. */
+  /** Set only for a chunk, so that a release that cannot read the chunk fails the stream, not skips it. */
   readonly requestId?: string
   readonly sequence?: number
   readonly pieces: { readonly count: number; readonly digest: string }
@@ -73,8 +73,8 @@ export function split(reply: Reply.Encoded, json: Uint8Array): Split {
 }
 
 /**
- * Writes pieces while `guards` hold, outside any open transaction, which could not hold them. Returns the
- * compares for the write of the head, or `undefined` if a guard has failed.
+ * Writes the pieces while `guards` hold. They bypass any open transaction, because they would not fit in it.
+ * Returns the compares for writing the head, or `undefined` if a guard failed.
  */
 export const makeWrite = Effect.fnUntraced(function* (keys: Keys) {
   const store = yield* KvStore

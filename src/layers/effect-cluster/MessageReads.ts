@@ -1,5 +1,5 @@
 /**
- * What an Effect cluster reads of its messages: what is to be done, and what was answered.
+ * Reads the messages of an Effect cluster: pending requests and stored replies.
  *
  * Proof: `test/layers/effect-cluster/SealogMessageStorage.test.ts`.
  */
@@ -25,41 +25,41 @@ type Encoded = MessageStorage.Encoded
 type Unprocessed = Effect.Success<ReturnType<Encoded["unprocessedMessages"]>>[number]
 type Value = Writes.Found | undefined
 
-/** Of what is to be done, looked at together. */
+/** How many pending records are read per page. */
 const pageRows = 1_024
-/** Requests that are read at once. */
+/** The most reads in flight at once. */
 const concurrency = 64
 
-const isAfter = (replyId: string, acked: Value): boolean =>
-  acked === undefined || BigInt(replyId) > BigInt(textOf(acked.value))
+const isAfter = (replyId: string, ackEntry: Value): boolean =>
+  ackEntry === undefined || BigInt(replyId) > BigInt(textOf(ackEntry.value))
 
-/** The replies to requests. */
+/** Builds the readers for the replies to requests. */
 export const makeReplies = Effect.fnUntraced(function* (keys: Keys) {
   const { get } = yield* Writes.make
   const entries = yield* makeEntries
   const valuesOf = yield* makeValuesOf
   const read = yield* MessagePieces.makeRead(keys)
-  const chunkOf = Effect.fnUntraced(function* (id: string, sent: Value) {
-    if (sent === undefined) return undefined
-    const key = keys.chunk(id, textOf(sent.value))
+  const chunkOf = Effect.fnUntraced(function* (id: string, lastChunkEntry: Value) {
+    if (lastChunkEntry === undefined) return undefined
+    const key = keys.chunk(id, textOf(lastChunkEntry.value))
     const chunk = yield* get(key)
     return chunk && (yield* read(id, { ...chunk, key }))
   })
   const chunksOf = Effect.fnUntraced(function* (id: string, isNew: boolean) {
-    const acked = isNew ? yield* get(keys.acked(id)) : undefined
-    const next = acked ? BigInt(textOf(acked.value)) + 1n : 0n
+    const ackEntry = isNew ? yield* get(keys.acked(id)) : undefined
+    const next = ackEntry ? BigInt(textOf(ackEntry.value)) + 1n : 0n
     // The keys of negative ids are not in order.
     const from = next > 0n ? keys.chunk(id, String(next)) : keys.chunks(id)
     const chunks = (yield* entries({ _tag: "Between", from, until: keys.chunksEnd(id) })).entries
     return MessageRecords.sortById(
-      chunks.filter(({ key }) => isAfter(MessageRecords.idIn(key), acked))
+      chunks.filter(({ key }) => isAfter(MessageRecords.idIn(key), ackEntry))
     )
   })
-  /** The first counts: a release that does not know large exits can store a late exit beside one. */
+  /** The first key wins, because a release without large exits can store a late exit next to a large one. */
   const exitKeys = (id: string) => [keys.largeExit(id), keys.exit(id)]
   const exitsIn = (id: string, values: ReadonlyArray<Value>) =>
     exitKeys(id).flatMap((key, at) => (values[at] ? [{ ...values[at], key }] : []))
-  /** The stored exits, and compares that hold while they do not change. */
+  /** Returns the stored exits, and compares that hold until they change. */
   const exitsOf = Effect.fnUntraced(function* (id: string) {
     const values = yield* Effect.forEach(exitKeys(id), get, { concurrency })
     const compares = exitKeys(id).flatMap((key, at) => Writes.unchanged(key, values[at]))
@@ -68,21 +68,21 @@ export const makeReplies = Effect.fnUntraced(function* (keys: Keys) {
   return {
     chunkOf,
     exitsOf,
-    /** The last reply that was stored. */
+    /** Returns the last stored reply. */
     lastOf: Effect.fnUntraced(function* (id: string) {
       const [exit] = (yield* exitsOf(id)).exits
       if (exit !== undefined) return yield* read(id, exit)
       return yield* chunkOf(id, yield* get(keys.lastChunk(id)))
     }),
-    /** In the order of the ids; `isNew`: without the chunks that were acknowledged. */
+    /** Returns the replies in the order of `ids`. With `isNew`, omits acknowledged chunks. */
     allOf: Effect.fnUntraced(function* (ids: ReadonlyArray<string>, isNew: boolean) {
       const values = yield* valuesOf(ids.flatMap((id) => [...exitKeys(id), keys.lastChunk(id)]))
       const replies: Array<Reply.Encoded> = []
       for (const [at, id] of ids.entries()) {
-        const [large, small, sent] = values.slice(3 * at, 3 * at + 3)
-        const chunks = sent === undefined ? [] : yield* chunksOf(id, isNew)
-        for (const stored of [...chunks, ...exitsIn(id, [large, small]).slice(0, 1)]) {
-          const reply = yield* read(id, stored)
+        const [large, small, lastChunkEntry] = values.slice(3 * at, 3 * at + 3)
+        const chunks = lastChunkEntry === undefined ? [] : yield* chunksOf(id, isNew)
+        for (const record of [...chunks, ...exitsIn(id, [large, small]).slice(0, 1)]) {
+          const reply = yield* read(id, record)
           if (reply === undefined) break
           replies.push(reply)
         }
@@ -107,7 +107,7 @@ export const makeRequestOf = (keys: Keys) =>
     Writes.make,
     ({ get }) =>
       (id: string) =>
-        Effect.map(get(keys.request(id)), (found) => found && decodeJson<Request>(found))
+        Effect.map(get(keys.request(id)), (entry) => entry && decodeJson<Request>(entry))
   )
 type RequestOf = Effect.Success<ReturnType<typeof makeRequestOf>>
 
@@ -120,44 +120,45 @@ export const makePendingKeyOf = (keys: Keys) =>
     })
   )
 
-/** A request that is to be done, or to be told of what came for it since. */
-interface Open {
+/** A pending request that has not been delivered, or that has new control messages. */
+interface PendingRequest {
   readonly id: string
   readonly key: Uint8Array
   readonly pending: Pending
 }
 
-/** What is to be done about them, by what is stored of them. */
-const makeToDo = Effect.fnUntraced(function* (keys: Keys, { replies }: Parts) {
+/** Loads the messages to deliver for these pending requests. */
+const makeLoadMessages = Effect.fnUntraced(function* (keys: Keys, { replies }: Parts) {
   const valuesOf = yield* makeValuesOf
-  return Effect.fnUntraced(function* (open: ReadonlyArray<Open>, atLeast?: Revision) {
+  return Effect.fnUntraced(function* (requests: ReadonlyArray<PendingRequest>, atLeast?: Revision) {
     const values = yield* valuesOf(
-      open.flatMap(({ id }) => [keys.request(id), keys.lastChunk(id), keys.acked(id)]),
+      requests.flatMap(({ id }) => [keys.request(id), keys.lastChunk(id), keys.acked(id)]),
       atLeast
     )
-    const messages: Array<Unprocessed & Open> = []
-    for (const [at, each] of open.entries()) {
-      const [found, sent, acked] = values.slice(3 * at, 3 * at + 3)
-      // Of a long answer, the part that was sent last has to arrive first.
-      const isSending = sent !== undefined && isAfter(textOf(sent.value), acked)
-      if (found === undefined || isSending) continue
-      const { envelope } = decodeJson<Request>(found)
-      const last = Option.fromUndefinedOr(yield* replies.chunkOf(each.id, sent))
-      messages.push({ ...each, envelope, lastSentReply: last })
-      for (const control of each.pending.controls) {
-        messages.push({ ...each, envelope: control, lastSentReply: Option.none() })
+    const messages: Array<Unprocessed & PendingRequest> = []
+    for (const [at, request] of requests.entries()) {
+      const [entry, lastChunkEntry, ackEntry] = values.slice(3 * at, 3 * at + 3)
+      // Skip a streaming request until its last sent chunk has been acknowledged.
+      const isSending =
+        lastChunkEntry !== undefined && isAfter(textOf(lastChunkEntry.value), ackEntry)
+      if (entry === undefined || isSending) continue
+      const { envelope } = decodeJson<Request>(entry)
+      const last = Option.fromUndefinedOr(yield* replies.chunkOf(request.id, lastChunkEntry))
+      messages.push({ ...request, envelope, lastSentReply: last })
+      for (const control of request.pending.controls) {
+        messages.push({ ...request, envelope: control, lastSentReply: Option.none() })
       }
     }
     return messages
   })
 })
 
-/** Of the shards of this program, what it was not given yet. */
+/** Polls this program's shards for messages that have not been delivered to it yet. */
 const makeUnprocessed = Effect.fnUntraced(function* (keys: Keys, parts: Parts) {
   const { claims, scan } = parts
   const store = yield* KvStore
   const clock = yield* MonotonicClock.now
-  const toDo = yield* makeToDo(keys, parts)
+  const loadMessages = yield* makeLoadMessages(keys, parts)
 
   return Effect.fnUntraced(function* (
     shardIds: ReadonlyArray<string>,
@@ -168,8 +169,8 @@ const makeUnprocessed = Effect.fnUntraced(function* (keys: Keys, parts: Parts) {
     const shards = new Set(shardIds)
     const addresses =
       options?.addresses && new Set(options.addresses.map(MessageRecords.addressText))
-    /** Has it something new, by what it is about? */
-    const openOf = (entry: KeyedValue): ReadonlyArray<Open> => {
+    /** Decodes a pending record, and keeps it only if it matches the filters and has undelivered messages. */
+    const selectPending = (entry: KeyedValue): ReadonlyArray<PendingRequest> => {
       const { key } = entry
       const id = MessageRecords.idIn(key)
       const pending = decodeJson<Pending>(entry)
@@ -177,40 +178,42 @@ const makeUnprocessed = Effect.fnUntraced(function* (keys: Keys, parts: Parts) {
       const isWanted =
         shards.has(address[0]) &&
         (addresses === undefined || addresses.has(JSON.stringify(address))) &&
-        [id, ...controls.map(idOf)].some((of) => !claims.isGiven(id, of, now))
+        [id, ...controls.map(idOf)].some((envelopeId) => !claims.isGiven(id, envelopeId, now))
       return isWanted ? [{ id, key, pending }] : []
     }
     const messages: Array<Unprocessed> = []
-    /** Returns where it has found enough. */
-    const give = (lot: Effect.Success<ReturnType<typeof toDo>>) => {
-      for (const { envelope, lastSentReply, ...each } of lot) {
-        if (messages.length >= limit) return each.key
-        if (claims.isGiven(each.id, idOf(envelope), now)) continue
-        claims.give(each.id, envelope, each, now)
+    /** Claims and collects messages. Returns the key at which the limit was reached, if it was. */
+    const collect = (batch: Effect.Success<ReturnType<typeof loadMessages>>) => {
+      for (const { envelope, lastSentReply, ...request } of batch) {
+        if (messages.length >= limit) return request.key
+        if (claims.isGiven(request.id, idOf(envelope), now)) continue
+        claims.give(request.id, envelope, request, now)
         messages.push({ envelope, lastSentReply })
       }
       return undefined
     }
-    // Whoever wants those of some entities alone leaves the others where they are.
+    // A poll for specific entities uses its own scan, so that the shared scan does not skip the others.
     const ownScan = addresses === undefined ? scan : new MessageScan(keys, clock)
     const { isPass, spans } = ownScan.begin(now)
-    const look = Effect.gen(function* () {
+    const poll = Effect.gen(function* () {
       for (const [at, span] of spans.entries()) {
         let continuation: Uint8Array | undefined
         do {
           const page = yield* store.range({ span, limit: pageRows, continuation })
           continuation = page.continuation
-          const enoughAt = give(yield* toDo(page.entries.flatMap(openOf), page.revision))
-          const next = enoughAt ?? continuation
+          const limitKey = collect(
+            yield* loadMessages(page.entries.flatMap(selectPending), page.revision)
+          )
+          const next = limitKey ?? continuation
           if (isPass && at === 0) ownScan.passed(page.entries.length, next)
-          if (enoughAt !== undefined || messages.length >= limit) return
+          if (limitKey !== undefined || messages.length >= limit) return
         } while (continuation !== undefined)
       }
     })
     const takeBack = Effect.sync(() => {
       for (const { envelope } of messages) claims.takeBack(envelope)
     })
-    yield* Effect.onError(look, () => takeBack)
+    yield* Effect.onError(poll, () => takeBack)
     return messages
   })
 })
@@ -220,7 +223,7 @@ export const makeMessages = Effect.fnUntraced(function* (keys: Keys, parts: Part
   const { get } = yield* Writes.make
   const pendingKeyOf = yield* makePendingKeyOf(keys)
   const unprocessed = yield* makeUnprocessed(keys, parts)
-  const toDo = yield* makeToDo(keys, parts)
+  const loadMessages = yield* makeLoadMessages(keys, parts)
   return {
     unprocessedMessages: (shardIds, now, options) =>
       Effect.acquireUseRelease(
@@ -231,7 +234,7 @@ export const makeMessages = Effect.fnUntraced(function* (keys: Keys, parts: Part
     unprocessedMessagesById: (messageIds, now) =>
       failing(
         Effect.gen(function* () {
-          const found = yield* Effect.forEach(
+          const pendingRequests = yield* Effect.forEach(
             messageIds.map(String),
             Effect.fnUntraced(function* (id) {
               const request = yield* requestOf(id)
@@ -244,7 +247,7 @@ export const makeMessages = Effect.fnUntraced(function* (keys: Keys, parts: Part
             }),
             { concurrency }
           )
-          const messages = yield* toDo(found.flat())
+          const messages = yield* loadMessages(pendingRequests.flat())
           return messages.map(({ envelope, lastSentReply }) => ({ envelope, lastSentReply }))
         })
       )
@@ -258,8 +261,8 @@ export const makeAnswers = Effect.fnUntraced(function* (keys: Keys, { replies }:
     repliesForUnfiltered: (requestIds) => failing(repeated(replies.allOf(requestIds, false))),
     requestIdForPrimaryKey: (primaryKey) =>
       failing(
-        Effect.map(get(keys.primary(primaryKey)), (found) =>
-          Option.map(Option.fromUndefinedOr(found), ({ value }) =>
+        Effect.map(get(keys.primary(primaryKey)), (entry) =>
+          Option.map(Option.fromUndefinedOr(entry), ({ value }) =>
             Snowflake.Snowflake(textOf(value))
           )
         )
@@ -267,7 +270,7 @@ export const makeAnswers = Effect.fnUntraced(function* (keys: Keys, { replies }:
   } satisfies Partial<Encoded>
 })
 
-/** What an entity was asked; the lowest `effect` that there may be does not ask for it. */
+/** Reads the requests sent to an entity. The oldest supported `effect` does not call this. */
 export const makeOfAddress = Effect.fnUntraced(function* (keys: Keys) {
   const entries = yield* makeEntries
   const valuesOf = yield* makeValuesOf
@@ -281,11 +284,11 @@ export const makeOfAddress = Effect.fnUntraced(function* (keys: Keys) {
     }) =>
       failing(
         Effect.gen(function* () {
-          const found = yield* entries({ _tag: "Prefix", prefix: keys.allOfEntity(address) })
-          const ids = MessageRecords.sortById(found.entries)
+          const index = yield* entries({ _tag: "Prefix", prefix: keys.allOfEntity(address) })
+          const ids = MessageRecords.sortById(index.entries)
             .filter(({ value }) => textOf(value) === tag)
             .map(({ key }) => MessageRecords.idIn(key))
-          const requests = yield* valuesOf(ids.map(keys.request), found.revision)
+          const requests = yield* valuesOf(ids.map(keys.request), index.revision)
           return requests.flatMap((request) =>
             request === undefined ? [] : [decodeJson<Request>(request).envelope]
           )

@@ -1,9 +1,9 @@
 /**
- * What the messages of an Effect cluster are in `KvStore`: JSON under keys of these names.
+ * The key layout and JSON records of an Effect cluster's messages in `KvStore`.
  *
- * Of each request: itself; that it is to be done, until its last reply is there; its replies. Ids are times,
- * so keys are in the order in which requests were made. Proof:
- * `test/layers/effect-cluster/SealogMessageStorage.test.ts`.
+ * Each request has its own record, a pending record until its final reply is stored, and its replies. Ids
+ * start with a timestamp, so keys sort by when the requests were made.
+ * Proof: `test/layers/effect-cluster/SealogMessageStorage.test.ts`.
  */
 import type * as Envelope from "effect/cluster/Envelope"
 import * as MachineId from "effect/cluster/MachineId"
@@ -12,7 +12,7 @@ import * as ShardId from "effect/cluster/ShardId"
 import * as Snowflake from "effect/cluster/Snowflake"
 import { bytesOf, digestOf, textOf, timeText } from "./Records.ts"
 
-/** Never changed. */
+/** A stored request. It never changes. */
 export interface Request {
   readonly envelope: Envelope.PartialRequestEncoded
   readonly primaryKey: string | null
@@ -24,10 +24,10 @@ type Control = Exclude<Envelope.Encoded, Envelope.PartialRequestEncoded>
 /** Shard, type and id of an entity. */
 export type AddressParts = readonly [shardId: string, entityType: string, entityId: string]
 
-/** That a request is to be done. */
+/** Marks a request as not yet answered. */
 export interface Pending {
   readonly address: AddressParts
-  /** What came for it since: it was interrupted, or a part of its answer has arrived. */
+  /** The control messages for the request: interrupts, and acknowledgements of chunks. */
   readonly controls: ReadonlyArray<Control>
 }
 
@@ -51,7 +51,7 @@ const partsOf = ({ entityId, entityType, shardId }: Address): AddressParts => [
   entityId
 ]
 
-/** One text for each address of an entity. */
+/** Returns a text that uniquely identifies the address of an entity. */
 export const addressText = (address: Address): string => JSON.stringify(partsOf(address))
 
 export const pendingOf = ({ envelope: { address } }: Request): Pending => ({
@@ -59,21 +59,21 @@ export const pendingOf = ({ envelope: { address } }: Request): Pending => ({
   controls: []
 })
 
-/** Enough to write that a request is done. */
+/** The data needed to mark a request as done. */
 export interface Place {
-  /** Of its {@link Pending}. */
+  /** The key of the request's {@link Pending} record. */
   readonly key: Uint8Array
   readonly pending: Pick<Pending, "address">
 }
 
-/** The id with which a key ends; `before`: the one so many parts before it. */
+/** Returns the id in the last segment of a key, or `before` segments earlier. */
 export const idIn = (key: Uint8Array, before = 0): string =>
   textOf(key)
     .split("/")
     .at(-1 - before)!
     .replace(/^0+(?=.)/, "")
 
-/** Sorts entries by the ids with which their keys end. */
+/** Sorts entries by the id at the end of their keys. */
 export const sortById = <A extends { readonly key: Uint8Array }>(
   entries: ReadonlyArray<A>
 ): ReadonlyArray<A> =>
@@ -85,7 +85,7 @@ export const keysUnder = (prefix: string) => {
     digestOf(entityType, entityId)
   return {
     request: (id: string) => key("request", idText(id)),
-    /** By the time from which on it is to be done: at once if it has none. */
+    /** Sorts by delivery time. A request without a delivery time is due immediately. */
     pending: (id: string, deliverAt: number | null) =>
       key("todo", timeText(deliverAt ?? 0), orderedIdText(id)),
     /** The same key, and for a negative id also the key that earlier releases wrote. */
@@ -94,7 +94,7 @@ export const keysUnder = (prefix: string) => {
         key("todo", timeText(deliverAt ?? 0), text)
       ),
     allPending: key("todo", ""),
-    /** Of those that are to be done at once, the first that may have been made at that time. */
+    /** The first key that an immediate request created at `millis` can have. */
     pendingMadeAt: (millis: number) => {
       const timestamp = Math.floor(millis)
       const first = Snowflake.make({ timestamp, machineId: MachineId.make(0), sequence: 0 })
@@ -102,7 +102,7 @@ export const keysUnder = (prefix: string) => {
     },
     pendingAfter: (millis: number) => key("todo", timeText(millis + 1)),
     exit: (id: string) => key("exit", idText(id)),
-    /** The id of the last part of an answer that was sent, and of the last that has arrived. */
+    /** These two keys hold the ids of the last chunk sent and the last chunk acknowledged. */
     lastChunk: (id: string) => key("sent", idText(id)),
     acked: (id: string) => key("acked", idText(id)),
     chunk: (id: string, replyId: string) => key("chunk", idText(id), idText(replyId)),
@@ -111,11 +111,11 @@ export const keysUnder = (prefix: string) => {
     /** Sorts after all chunks of a request, and before its pieces and its large exit. */
     chunksEnd: (id: string) => key("chunk", idText(id), ":"),
     /**
-     * The head of an exit in pieces, and the prefix of these pieces. A release that cannot read it finds no
-     * exit and waits. Under `exit`, it would make that release fail the workflow for good.
+     * The head of an exit that is split into pieces, and the prefix of those pieces. An earlier release finds
+     * no exit and waits. If the head were stored under `exit`, that release would fail the workflow for good.
      */
     largeExit: (id: string) => key("chunk", idText(id), "exit"),
-    /** A piece of the chunk with this sequence, or without a sequence of the exit. */
+    /** A piece of the chunk with this sequence number, or of the exit if `sequence` is omitted. */
     piece: (
       id: string,
       { index, sequence }: { readonly index: number; readonly sequence?: number | undefined }

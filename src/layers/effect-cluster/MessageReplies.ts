@@ -36,7 +36,7 @@ export class AlreadyAnswered extends Data.TaggedError("AlreadyAnswered")<{
   }
 }
 
-/** The exit that is stored instead of a reply beyond the limit. */
+/** Returns the exit that is stored instead of a reply that exceeds the size limit. */
 export const defectFor = (
   { id, requestId }: { readonly id: string | bigint; readonly requestId: string | bigint },
   defect: TooLarge
@@ -71,8 +71,8 @@ export const makeSave = Effect.fnUntraced(function* (keys: Keys, parts: Parts) {
 const finished = { done: undefined }
 
 /** Equal bytes mean that an earlier attempt was applied and its response was lost. */
-const acceptIfEqual = (requestId: string, stored: Writes.Found, split: MessagePieces.Split) =>
-  Buffer.compare(stored.value, split.value) === 0
+const acceptIfEqual = (requestId: string, storedReply: Writes.Found, split: MessagePieces.Split) =>
+  Buffer.compare(storedReply.value, split.value) === 0
     ? Effect.succeed(finished)
     : Effect.fail(new AlreadyAnswered({ requestId }))
 
@@ -105,8 +105,8 @@ const makeSaveExit = Effect.fnUntraced(function* (keys: Keys, parts: Parts) {
       remove(keys.piece(id, { index }))
     ).slice(split.pieces.length)
     const attempt = Effect.gen(function* () {
-      const [stored] = (yield* replies.exitsOf(id)).exits
-      if (stored !== undefined) return yield* acceptIfEqual(id, stored, split)
+      const [storedReply] = (yield* replies.exitsOf(id)).exits
+      if (storedReply !== undefined) return yield* acceptIfEqual(id, storedReply, split)
       if ((yield* requestOf(id)) === undefined) return finished
       const compares = yield* writePieces(exit, split, guards)
       if (compares === undefined) return undefined
@@ -126,12 +126,15 @@ const makeSaveChunk = Effect.fnUntraced(function* (keys: Keys, { requestOf }: Pa
   return Effect.fnUntraced(
     function* (chunk: Chunk, split: MessagePieces.Split) {
       const id = chunk.requestId
-      const sent = yield* get(keys.lastChunk(id))
-      const last = sent && (yield* get(keys.chunk(id, textOf(sent.value))))
+      const lastChunkEntry = yield* get(keys.lastChunk(id))
+      const last = lastChunkEntry && (yield* get(keys.chunk(id, textOf(lastChunkEntry.value))))
       if (last !== undefined && decodeJson<Chunk>(last).sequence >= chunk.sequence) {
         return yield* acceptIfEqual(id, last, split)
       }
-      const guards = [exists(keys.request(id)), ...Writes.unchanged(keys.lastChunk(id), sent)]
+      const guards = [
+        exists(keys.request(id)),
+        ...Writes.unchanged(keys.lastChunk(id), lastChunkEntry)
+      ]
       const compares = yield* writePieces(chunk, split, guards)
       const operations: ReadonlyArray<Operation> = [
         { _tag: "Put", key: keys.chunk(id, chunk.id), value: split.value },

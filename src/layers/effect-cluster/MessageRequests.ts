@@ -32,7 +32,7 @@ export class RequestIdTaken extends Data.TaggedError("RequestIdTaken")<{
   }
 }
 
-/** Has no slash, so it differs from every primary key of Effect. */
+/** Returns a key without a slash, which therefore differs from every primary key that Effect builds. */
 const unambiguousKey = ({ address, tag }: Target, primaryKey: string): string =>
   digestOf(address.entityType, address.entityId, tag, primaryKey)
 
@@ -41,7 +41,7 @@ export const makeLookup = Effect.fnUntraced(function* (keys: Keys) {
   const textAt = (key: Uint8Array) => Effect.map(get(key), (entry) => entry && textOf(entry.value))
   const isFor = (id: string, { address, tag }: Target) =>
     Effect.map(textAt(keys.ofEntity(address, id)), (storedTag) => storedTag === tag)
-  /** `takenBy`: the request for another target that has this primary key. */
+  /** In the result, `takenBy` is the id of a request for another target that has the same primary key. */
   const find = Effect.fnUntraced(function* (target: Target, primaryKey: string) {
     const first = yield* textAt(keys.primary(primaryKey))
     if (first !== undefined && (yield* isFor(first, target)))
@@ -101,7 +101,7 @@ export const makeSave = Effect.fnUntraced(function* (keys: Keys, { replies, requ
     }
     if (primaryKey === null && (yield* isFor(requestId, envelope)))
       return yield* duplicateOf(requestId)
-    // The request that was in the way has been removed since.
+    // The conflicting request has since been removed, so try again.
     if ((yield* requestOf(requestId)) === undefined) return undefined
     return yield* new RequestIdTaken({ requestId })
   })

@@ -1,30 +1,29 @@
 /**
- * How far a program has looked through all that is to be done in an Effect cluster, so that a long list costs
- * no more than the work that is in it.
+ * Tracks a program's position in the list of pending requests, so that polling a long list stays cheap.
  *
- * A look goes on where the last one had found enough. Once all of a long list was seen, only what is new is
- * looked at for a while: requests are in the order of their ids, and these of the times at which they were
- * made. Proof: `test/layers/effect-cluster/MessageScan.test.ts`.
+ * A poll resumes where the previous poll reached its limit. After a full pass over a long list, polls read
+ * only recent requests for a while. That is a range read, because requests sort by id and ids sort by
+ * creation time. Proof: `test/layers/effect-cluster/MessageScan.test.ts`.
  */
 import type { Span } from "../../domain/kv/Span.ts"
 import type { Keys } from "./MessageRecords.ts"
 
-/** A shorter list is seen as a whole by each look. */
+/** A list of up to this many rows is read in full, with no rest between passes. */
 const longRows = 2_048
-/** About ten times as long as it takes to look at one. */
+/** The rest after a full pass, per row. It is about ten times the time needed to read a row. */
 const restMillisPerRow = 0.1
-/** The clocks of who asks, and the time until a request is stored, may differ by so much. */
-const newMillis = 10_000
+/** How far back a request counts as recent. Covers the sender's clock skew and the time to store it. */
+const recentMillis = 10_000
 
-/** Mutable: of one program. */
+/** Each program has one mutable instance. */
 export class MessageScan {
   private readonly keys: Keys
   private readonly nowMillis: () => number
-  /** Where to go on. */
+  /** The key at which the current pass resumes. */
   private from: Uint8Array | undefined
   private rows = 0
   private restsUntilMillis = Number.NEGATIVE_INFINITY
-  /** Since the last look began. */
+  /** Whether `restart` was called since the last poll began. */
   private isRestarted = false
 
   constructor(keys: Keys, nowMillis: () => number) {
@@ -32,11 +31,11 @@ export class MessageScan {
     this.nowMillis = nowMillis
   }
 
-  /** What to look through, in this order; `isPass`: the first span belongs to a pass through all. */
+  /** Returns the spans to read, in order. With `isPass`, the first span is part of a full pass. */
   begin(wallMillis: number): { readonly isPass: boolean; readonly spans: ReadonlyArray<Span> } {
     const { keys } = this
     this.isRestarted = false
-    const since = wallMillis - newMillis
+    const since = wallMillis - recentMillis
     const until = keys.pendingAfter(wallMillis)
     const recent: ReadonlyArray<Span> = [
       { _tag: "Between", from: keys.pendingMadeAt(since), until: keys.pendingAfter(0) },
@@ -50,7 +49,7 @@ export class MessageScan {
     return { isPass: true, spans: [{ _tag: "Between", from: keys.allPending, until }] }
   }
 
-  /** So many more were seen; `next`: where to go on, if that was not the end. */
+  /** Records that `rows` more rows were read. `next` is where to resume, or `undefined` at the end. */
   passed(rows: number, next: Uint8Array | undefined): void {
     if (this.isRestarted) return
     this.rows += rows
@@ -60,7 +59,7 @@ export class MessageScan {
     this.restsUntilMillis = this.nowMillis() + restMillis
   }
 
-  /** Something old may be new again. */
+  /** Starts a new full pass, because an old request may need to be delivered again. */
   restart(): void {
     this.isRestarted = true
     this.from = undefined

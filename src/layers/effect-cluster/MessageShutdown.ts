@@ -2,9 +2,9 @@
  * Limits how long a stopping runner waits for its message storage. Effect stores replies uninterruptibly and
  * retries them, which would hold a stop for more than a minute if the store is gone.
  *
- * What must never happen: a later call succeeds after one was given up. Effect may turn the failure into a
- * defect, and would store that as the result of a workflow. So the store sees a crash, and the next owner of
- * the shard runs the request again. Proof: `test/layers/effect-cluster/MessageShutdown.test.ts`.
+ * Once one call is abandoned, all later calls must fail too. Otherwise Effect could turn the failure into a
+ * defect and store it as the result of a workflow. To the store, this looks like a crash, and the shard's
+ * next owner runs the request again. Proof: `test/layers/effect-cluster/MessageShutdown.test.ts`.
  */
 import { PersistenceError } from "effect/cluster/ClusterError"
 import { Sharding } from "effect/cluster/Sharding"
@@ -26,13 +26,13 @@ class StoreAbandoned extends Data.TaggedError("StoreAbandoned") {
 export type Limit = <A, E>(call: Effect.Effect<A, E>) => Effect.Effect<A, E | PersistenceError>
 
 export function make(): Limit {
-  const abandoned = new WeakSet<Sharding["Service"]>()
+  const abandonedRunners = new WeakSet<Sharding["Service"]>()
   const giveUp = Effect.fnUntraced(function* (runner: Sharding["Service"]) {
-    for (let waitedMillis = 0; waitedMillis < waitMillisMax && !abandoned.has(runner); ) {
+    for (let waitedMillis = 0; waitedMillis < waitMillisMax && !abandonedRunners.has(runner); ) {
       yield* Effect.sleep(stepMillis)
       if (yield* runner.isShutdown) waitedMillis += stepMillis
     }
-    abandoned.add(runner)
+    abandonedRunners.add(runner)
     return yield* new PersistenceError({ cause: new StoreAbandoned() })
   })
   // The storage is built before the runner, so it finds the runner in the context of each call.
@@ -40,6 +40,6 @@ export function make(): Limit {
     Effect.flatMap(Effect.serviceOption(Sharding), (runner) => {
       if (Option.isNone(runner)) return call
       const failure = giveUp(runner.value)
-      return abandoned.has(runner.value) ? failure : Effect.raceFirst(call, failure)
+      return abandonedRunners.has(runner.value) ? failure : Effect.raceFirst(call, failure)
     })
 }

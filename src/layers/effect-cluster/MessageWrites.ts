@@ -32,7 +32,7 @@ import * as Writes from "./Writes.ts"
 type Encoded = MessageStorage.Encoded
 type Control = Exclude<Envelope.Encoded, Envelope.PartialRequestEncoded>
 
-/** Tries until nobody else has written the same meanwhile. */
+/** Repeats `attempt` while it returns `undefined`, which signals a conflict with another writer. */
 export const untilDone = <A, E>(attempt: Effect.Effect<{ readonly done: A } | undefined, E>) =>
   Effect.gen(function* () {
     for (let count = 0; count < attemptsMax; count++) {
@@ -42,7 +42,7 @@ export const untilDone = <A, E>(attempt: Effect.Effect<{ readonly done: A } | un
     return yield* new Contended({ what: "a message" })
   })
 
-/** Where a request stands, if it is there. */
+/** Looks up the place of a request's pending record. Returns `undefined` if the request does not exist. */
 export const makePlaceOf = (keys: Keys, { claims, requestOf }: Parts) =>
   Effect.map(makePendingKeyOf(keys), (pendingKeyOf) =>
     Effect.fnUntraced(function* (id: string) {
@@ -55,7 +55,7 @@ export const makePlaceOf = (keys: Keys, { claims, requestOf }: Parts) =>
     })
   )
 
-/** Adds what came for a request; nothing where that is answered, or not there any more. */
+/** Stores an interrupt or an acknowledgement. It is not queued if the request is answered or removed. */
 export const makeSaveControl = Effect.fnUntraced(function* (keys: Keys, parts: Parts) {
   const { get, write } = yield* Writes.make
   const placeOf = yield* makePlaceOf(keys, parts)
@@ -66,24 +66,27 @@ export const makeSaveControl = Effect.fnUntraced(function* (keys: Keys, parts: P
         const place = yield* placeOf(requestId)
         if (place === undefined) return { done: undefined }
         const { key } = place
-        const found = yield* get(key)
-        const acked =
+        const entry = yield* get(key)
+        const ackOperations =
           control._tag === "AckChunk" ? [putText(keys.acked(requestId), control.replyId)] : []
-        const compares = [exists(keys.request(requestId)), ...Writes.unchanged(key, found)]
-        if (found === undefined) {
-          const isStored = yield* write({ compares, operations: acked })
+        const compares = [exists(keys.request(requestId)), ...Writes.unchanged(key, entry)]
+        if (entry === undefined) {
+          const isStored = yield* write({ compares, operations: ackOperations })
           return isStored || (yield* parts.requestOf(requestId)) === undefined
             ? { done: undefined }
             : undefined
         }
-        const pending = decodeJson<Pending>(found)
-        // An earlier part of the answer has arrived too; and it may be there already, if nobody knew of that.
-        const others = pending.controls.filter(
+        const pending = decodeJson<Pending>(entry)
+        // A new acknowledgement replaces older ones. A retried save may also find its own message stored.
+        const otherControls = pending.controls.filter(
           ({ _tag, id }) =>
             id !== control.id && (_tag !== "AckChunk" || control._tag !== "AckChunk")
         )
-        const next: Pending = { ...pending, controls: [...others, control] }
-        const isDone = yield* write({ compares, operations: [putJson(key, next), ...acked] })
+        const next: Pending = { ...pending, controls: [...otherControls, control] }
+        const isDone = yield* write({
+          compares,
+          operations: [putJson(key, next), ...ackOperations]
+        })
         return isDone ? { done: undefined } : undefined
       })
     )
@@ -94,27 +97,27 @@ type Exits = Effect.Success<ReturnType<Parts["replies"]["exitsOf"]>>
 const makeReplyRemoval = Effect.fnUntraced(function* (keys: Keys) {
   const { write } = yield* Writes.make
   const store = yield* KvStore
-  /** Removes chunks and pieces page by page while `compares` hold. Returns the keys that it has spared. */
+  /** Removes chunks and pieces page by page while `compares` hold. Returns the keys that it spared. */
   const removeChunks = Effect.fnUntraced(function* (
     id: string,
     compares: ReadonlyArray<Compare>,
     isSpared: (key: Uint8Array) => boolean = () => false
   ) {
     const query = { span: { _tag: "Prefix", prefix: keys.chunks(id) }, limit: removalsMax } as const
-    const spared: Array<Uint8Array> = []
+    const sparedKeys: Array<Uint8Array> = []
     let continuation: Uint8Array | undefined
     do {
       const page = yield* store.range({ ...query, continuation })
       const pageKeys = page.entries.map(({ key }) => key)
-      spared.push(...pageKeys.filter(isSpared))
+      sparedKeys.push(...pageKeys.filter(isSpared))
       const operations = pageKeys.filter((key) => !isSpared(key)).map(remove)
       if (operations.length > 0 && !(yield* write({ compares, operations }))) break
       continuation = page.continuation
     } while (continuation !== undefined)
-    return spared
+    return sparedKeys
   })
   /** Removes the chunks, and returns the operations that remove the exit with all its pieces. */
-  const removingReplies = Effect.fnUntraced(function* (
+  const prepareReplyRemoval = Effect.fnUntraced(function* (
     { envelope }: Request,
     { compares, exits }: Exits
   ) {
@@ -127,15 +130,15 @@ const makeReplyRemoval = Effect.fnUntraced(function* (keys: Keys) {
     )
     return [...exitKeys, ...doneKeys, keys.exit(id), keys.lastChunk(id), keys.acked(id)].map(remove)
   })
-  return { removeChunks, removingReplies }
+  return { removeChunks, removingReplies: prepareReplyRemoval }
 })
 
-/** Takes the replies to a request away, so that it is done once more. */
+/** Removes the replies to a request, so that the request is processed again. */
 export const makeReopening = Effect.fnUntraced(function* (keys: Keys, parts: Parts) {
   const { get, write } = yield* Writes.make
   const { claims, replies, requestOf } = parts
   const pendingKeyOf = yield* makePendingKeyOf(keys)
-  const { removingReplies } = yield* makeReplyRemoval(keys)
+  const { removingReplies: prepareReplyRemoval } = yield* makeReplyRemoval(keys)
   return {
     clearReplies: (requestId, options) =>
       failing(
@@ -144,17 +147,20 @@ export const makeReopening = Effect.fnUntraced(function* (keys: Keys, parts: Par
             const id = String(requestId)
             const request = yield* requestOf(id)
             if (request === undefined) return { done: undefined }
-            const stored = yield* replies.exitsOf(id)
-            const [exit] = stored.exits
-            const sent = exit ? undefined : yield* get(keys.lastChunk(id))
-            const lastId = exit ? decodeJson<Exit>(exit).id : sent && textOf(sent.value)
-            const expected = options?.expectedReplyId
-            if (expected !== undefined && lastId !== String(expected)) return { done: undefined }
+            const storedExits = yield* replies.exitsOf(id)
+            const [exit] = storedExits.exits
+            const lastChunkEntry = exit ? undefined : yield* get(keys.lastChunk(id))
+            const lastId = exit
+              ? decodeJson<Exit>(exit).id
+              : lastChunkEntry && textOf(lastChunkEntry.value)
+            const expectedId = options?.expectedReplyId
+            if (expectedId !== undefined && lastId !== String(expectedId))
+              return { done: undefined }
             const operations = [
-              ...(yield* removingReplies(request, stored)),
+              ...(yield* prepareReplyRemoval(request, storedExits)),
               putJson(yield* pendingKeyOf(request), MessageRecords.pendingOf(request))
             ]
-            const compares = [exists(keys.request(id)), ...stored.compares]
+            const compares = [exists(keys.request(id)), ...storedExits.compares]
             if (!(yield* write({ compares, operations }))) return undefined
             claims.reopen(id)
             return { done: undefined }
@@ -164,7 +170,7 @@ export const makeReopening = Effect.fnUntraced(function* (keys: Keys, parts: Par
   } satisfies Partial<Encoded>
 })
 
-/** By the id of the reply, of a key that {@link Keys.done} has made. */
+/** Returns the time of the reply whose id is in this {@link Keys.done} key. */
 const repliedAt = (key: Uint8Array): number =>
   Snowflake.timestamp(Snowflake.Snowflake(MessageRecords.idIn(key, 1)))
 
@@ -172,14 +178,14 @@ const repliedAt = (key: Uint8Array): number =>
 const makeRemoveRequest = Effect.fnUntraced(function* (keys: Keys, parts: Parts) {
   const { write } = yield* Writes.make
   const { claims, replies, requestOf } = parts
-  const { removeChunks, removingReplies } = yield* makeReplyRemoval(keys)
+  const { removeChunks, removingReplies: prepareReplyRemoval } = yield* makeReplyRemoval(keys)
   const attempt = Effect.fnUntraced(function* (id: string, doneKey?: Uint8Array) {
     const request = yield* requestOf(id)
-    const stored = yield* replies.exitsOf(id)
-    const { compares, exits } = stored
+    const storedExits = yield* replies.exitsOf(id)
+    const { compares, exits } = storedExits
     const replyIds = exits.map((exit) => decodeJson<Exit>(exit).id)
     if (doneKey !== undefined && !replyIds.includes(MessageRecords.idIn(doneKey, 1))) {
-      // A release that does not know large exits leaves this key behind.
+      // A release without support for large exits leaves this key behind.
       return (yield* write({ compares, operations: [remove(doneKey)] }))
         ? { done: false }
         : undefined
@@ -187,7 +193,7 @@ const makeRemoveRequest = Effect.fnUntraced(function* (keys: Keys, parts: Parts)
     if (request === undefined) return { done: false }
     const { deliverAt, envelope, primaryKey } = request
     const operations = [
-      ...(yield* removingReplies(request, stored)),
+      ...(yield* prepareReplyRemoval(request, storedExits)),
       remove(keys.request(id)),
       ...keys.everyPending(id, deliverAt).map(remove),
       remove(keys.ofEntity(envelope.address, id)),
@@ -212,9 +218,9 @@ export const makeRemovals = Effect.fnUntraced(function* (keys: Keys, parts: Part
     clearAddress: (address: EntityAddress) =>
       failing(
         Effect.gen(function* () {
-          const found = yield* entries({ _tag: "Prefix", prefix: keys.allOfEntity(address) })
+          const index = yield* entries({ _tag: "Prefix", prefix: keys.allOfEntity(address) })
           yield* Effect.forEach(
-            found.entries,
+            index.entries,
             ({ key }) => removeRequest(MessageRecords.idIn(key)),
             {
               concurrency: removalsAtOnce,
@@ -235,21 +241,21 @@ export const makeRemovals = Effect.fnUntraced(function* (keys: Keys, parts: Part
       failing(
         Effect.gen(function* () {
           const prefix = keys.allDone(entityType)
-          const most = Math.min(Math.floor(limit), Limits.rangeEntriesMax)
-          if (most < 1) return 0
-          const found = yield* store.range({ span: { _tag: "Prefix", prefix }, limit: most })
-          const old = found.entries.filter(({ key }) => repliedAt(key) < completedBefore)
-          const removed = yield* Effect.forEach(
-            old,
+          const pageLimit = Math.min(Math.floor(limit), Limits.rangeEntriesMax)
+          if (pageLimit < 1) return 0
+          const index = yield* store.range({ span: { _tag: "Prefix", prefix }, limit: pageLimit })
+          const oldEntries = index.entries.filter(({ key }) => repliedAt(key) < completedBefore)
+          const outcomes = yield* Effect.forEach(
+            oldEntries,
             ({ key }) => removeRequest(MessageRecords.idIn(key), key),
             { concurrency: removalsAtOnce }
           )
-          return removed.filter((isRemoved) => isRemoved).length
+          return outcomes.filter((isRemoved) => isRemoved).length
         })
       )
   }
 })
 
-/** Operations of one transaction, beside those of the request. */
+/** The most chunks to remove in one transaction. */
 const removalsMax = 100
 const removalsAtOnce = 16

@@ -1,21 +1,21 @@
 /**
- * What a persisted queue of Effect is in `KvStore`.
+ * The key layout of Effect's persisted queues in `KvStore`.
  *
- * Each item has a record, a place while it is to be done, in the order of the times from which on it may be,
- * and a mark under a lease while somebody is at it: when he is not heard of any more, it is there to be taken
- * again. Proof: `test/layers/effect-cluster/SealogPersistedQueue.test.ts`.
+ * Each item has a record. A pending item also has a place, and places sort by due time. While a worker
+ * processes an item, it holds a `taken` key under its lease. If that lease expires, the item becomes
+ * available again. Proof: `test/layers/effect-cluster/SealogPersistedQueue.test.ts`.
  */
 import { bytesOf, digestOf, textOf, timeText } from "./Records.ts"
 
 export interface Item {
   readonly id: string
-  /** Absent once it is done. */
+  /** Absent once the item has succeeded. */
   readonly element?: unknown
-  /** Since when it is done, or given up; absent while it is to be done. */
+  /** When the item succeeded or failed permanently. Absent while the item is pending. */
   readonly over?: { readonly atMillis: number; readonly isFailed: boolean }
 }
 
-/** Of an item that is to be done. */
+/** The queue position of a pending item. */
 export interface Place {
   readonly itemName: string
   readonly attempts: number
@@ -28,10 +28,10 @@ const countText = (count: number): string => String(count).padStart(8, "0")
 export const keysUnder = (prefix: string) => {
   const key = (...parts: ReadonlyArray<string>) => bytesOf(prefix + parts.join("/"))
   return {
-    /** Items have names of one length, whatever their ids are. */
+    /** Hashes an item's id to a name of fixed length. */
     itemName: (id: string) => digestOf(id),
     item: (queue: string, itemName: string) => key("item", digestOf(queue), itemName),
-    /** `count` keeps those that one program offers at one time in their order. */
+    /** `count` preserves the order of items that one program offers in the same millisecond. */
     place: (
       queue: string,
       itemName: string,
@@ -60,7 +60,7 @@ export const keysUnder = (prefix: string) => {
     timeIn: (place: Uint8Array): number => Number(textOf(place).split("/").at(-3)),
     taken: (queue: string, itemName: string) => key("taken", digestOf(queue), itemName),
     allTaken: (queue: string) => key("taken", digestOf(queue), ""),
-    /** Those that are over, of all queues, the oldest first. */
+    /** The index of finished items across all queues, oldest first. */
     over: (queue: string, itemName: string, { atMillis, isFailed }: NonNullable<Item["over"]>) =>
       key(isFailed ? "failed" : "done", timeText(atMillis), digestOf(queue), itemName),
     allOver: (isFailed: boolean) => key(isFailed ? "failed" : "done", ""),

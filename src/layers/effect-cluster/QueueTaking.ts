@@ -1,8 +1,8 @@
 /**
- * Takes items of a persisted queue, as many at once as somebody waits for.
+ * Takes items from a persisted queue in batches, one item for each waiting consumer.
  *
- * What must never happen: an item that two programs are at, while the lease of the first one lasts. Proof:
- * `test/layers/effect-cluster/SealogPersistedQueue.test.ts`.
+ * No other program can take an item while the lease of the program that took it is alive.
+ * Proof: `test/layers/effect-cluster/SealogPersistedQueue.test.ts`.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -18,7 +18,7 @@ import * as HeldLease from "../locks/HeldLease.ts"
 import type { Item, Keys, Place } from "./QueueRecords.ts"
 import { decodeJson, encodeJson, exists, makeEntries, putJson, remove } from "./Records.ts"
 
-/** What was taken, and by which lease. */
+/** An item that this program has taken, with the lease that holds it. */
 export interface Taken {
   readonly queue: string
   readonly place: Place
@@ -28,21 +28,21 @@ export interface Taken {
   readonly revision: Revision
 }
 
-interface Free {
+interface FreeItem {
   readonly place: Place
   readonly placeKey: Uint8Array
 }
 
-/** Each takes three operations of a transaction. */
-const togetherMax = 40
+/** The most items to take in one transaction. Each item needs three operations. */
+const batchItemsMax = 40
 /** This many items of any size fit in the answer to a transaction. */
-const largeTogetherMax = Math.floor(
+const largeBatchItemsMax = Math.floor(
   Limits.answerBytesMax / (Limits.keyBytesMax + Limits.valueBytesMax)
 )
-/** Places that are read at once, beside those of items that somebody is at. */
+/** The most places to read in one page. */
 const pageRows = 1_024
 
-/** An item leaves its place for good; one that has failed keeps what it is about. */
+/** Returns the operations that finish an item and remove its place. A failed item keeps its element. */
 export const ended = (
   keys: Keys,
   {
@@ -66,9 +66,9 @@ export const ended = (
 /** Merges items without a delay and delayed items that are due, so that neither kind starves the other. */
 function merge(
   keys: Keys,
-  { delayed, ready }: Record<"delayed" | "ready", ReadonlyArray<Free>>
-): ReadonlyArray<Free> {
-  const items: Array<Free> = []
+  { delayed, ready }: Record<"delayed" | "ready", ReadonlyArray<FreeItem>>
+): ReadonlyArray<FreeItem> {
+  const items: Array<FreeItem> = []
   let next = 0
   for (const item of ready) {
     const { queuedAtMillis = 0 } = item.place
@@ -80,32 +80,32 @@ function merge(
   return [...items, ...delayed.slice(next)]
 }
 
-/** Finds items that nobody is at, the first ones first. */
+/** Finds due items that no consumer has taken, in queue order. */
 const makeFindFree = Effect.fnUntraced(function* (keys: Keys) {
   const store = yield* KvStore
   const clock = yield* Clock.Clock
   const entries = yield* makeEntries
-  /** Whoever was at it the last time has not come back. */
-  const giveUp = Effect.fnUntraced(function* (queue: string, { place, placeKey }: Free) {
-    const found = yield* store.get(keys.item(queue, place.itemName))
-    if (found === undefined) return
+  /** Marks an item as failed because the consumer of its last attempt never reported a result. */
+  const giveUp = Effect.fnUntraced(function* (queue: string, { place, placeKey }: FreeItem) {
+    const entry = yield* store.get(keys.item(queue, place.itemName))
+    if (entry === undefined) return
     const over = { atMillis: clock.currentTimeMillisUnsafe(), isFailed: true }
     yield* store.txn({
       compares: [exists(placeKey), exists(keys.taken(queue, place.itemName), false)],
-      onSuccess: ended(keys, { item: decodeJson<Item>(found), placeKey, place, queue }, over),
+      onSuccess: ended(keys, { item: decodeJson<Item>(entry), placeKey, place, queue }, over),
       onFailure: []
     })
   })
 
-  /** `millis`: until the next one, if it has a time. */
+  /** The result's `millis` is the time until the next delayed item is due, if the scan reached one. */
   return Effect.fnUntraced(function* (queue: string, timesMax: number, count: number) {
     const marks = yield* entries({ _tag: "Prefix", prefix: keys.allTaken(queue) })
-    const taken = new Set(marks.entries.map(({ key }) => keyText(key)))
+    const takenKeys = new Set(marks.entries.map(({ key }) => keyText(key)))
     const { revision } = marks
     const now = clock.currentTimeMillisUnsafe()
-    const limit = Math.min(pageRows, count + taken.size + 1)
+    const limit = Math.min(pageRows, count + takenKeys.size + 1)
     const freeIn = Effect.fnUntraced(function* (span: Span) {
-      const free: Array<Free> = []
+      const free: Array<FreeItem> = []
       let continuation: Uint8Array | undefined
       do {
         const page = yield* store.range({ span, limit, continuation, atLeast: revision })
@@ -113,20 +113,20 @@ const makeFindFree = Effect.fnUntraced(function* (keys: Keys) {
           const { key: placeKey } = entry
           const at = keys.timeIn(placeKey)
           if (at > now) return { free, millis: at - now }
-          const each = { placeKey, place: decodeJson<Place>(entry) }
-          if (taken.has(keyText(keys.taken(queue, each.place.itemName)))) continue
-          if (each.place.attempts >= timesMax) yield* giveUp(queue, each)
-          else if (free.push(each) === count) return { free, millis: undefined }
+          const candidate = { placeKey, place: decodeJson<Place>(entry) }
+          if (takenKeys.has(keyText(keys.taken(queue, candidate.place.itemName)))) continue
+          if (candidate.place.attempts >= timesMax) yield* giveUp(queue, candidate)
+          else if (free.push(candidate) === count) return { free, millis: undefined }
         }
         continuation = page.continuation
       } while (continuation !== undefined)
       return { free, millis: undefined }
     })
-    const border = keys.readyPlacesEnd(queue)
+    const boundary = keys.readyPlacesEnd(queue)
     const [ready, delayed] = yield* Effect.all(
       [
-        freeIn({ _tag: "Between", from: keys.places(queue), until: border }),
-        freeIn({ _tag: "Between", from: border, until: keys.placesEnd(queue) })
+        freeIn({ _tag: "Between", from: keys.places(queue), until: boundary }),
+        freeIn({ _tag: "Between", from: boundary, until: keys.placesEnd(queue) })
       ],
       { concurrency: 2 }
     )
@@ -135,18 +135,18 @@ const makeFindFree = Effect.fnUntraced(function* (keys: Keys) {
   })
 })
 
-/** Takes up to so many, and hands them to `onTaken` before anybody can be interrupted. */
+/** Takes up to `count` items. Taking them and passing them to `onTaken` is one uninterruptible step. */
 export const make = Effect.fnUntraced(function* (keys: Keys, lockMillis: number) {
   const store = yield* KvStore
-  const leaseNow = yield* HeldLease.makeRenewed({ ttlMillis: lockMillis })
+  const currentLease = yield* HeldLease.makeRenewed({ ttlMillis: lockMillis })
   const findFree = yield* makeFindFree(keys)
 
-  /** All of them, or none if somebody else has one meanwhile. */
-  const take = Effect.fnUntraced(function* (queue: string, free: ReadonlyArray<Free>) {
-    const lease = yield* leaseNow
+  /** Takes all of the items, or none if another program has taken one of them first. */
+  const take = Effect.fnUntraced(function* (queue: string, free: ReadonlyArray<FreeItem>) {
+    const lease = yield* currentLease
     const places = free.map(({ place }) => ({ ...place, attempts: place.attempts + 1 }))
     const marks = places.map(({ itemName }) => keys.taken(queue, itemName))
-    const taking = store.txn({
+    const transaction = store.txn({
       compares: free.flatMap(({ placeKey }, at) => [exists(placeKey), exists(marks[at]!, false)]),
       onSuccess: free.flatMap(({ placeKey }, at) => [
         { _tag: "Put", key: marks[at]!, value: new Uint8Array(1), lease: lease.leaseId },
@@ -155,15 +155,15 @@ export const make = Effect.fnUntraced(function* (keys: Keys, lockMillis: number)
       ]),
       onFailure: []
     })
-    // If it may be done some day, nobody here would know of it.
-    const { results, revision, succeeded } = yield* Effect.tapError(taking, (failure) =>
+    // If the transaction may still be applied later, give up the lease, or the items would stay locked.
+    const { results, revision, succeeded } = yield* Effect.tapError(transaction, (failure) =>
       FailureMeaning.isOpen(failure) || failure instanceof LeaseUnknown ? lease.giveUp : Effect.void
     )
     if (!succeeded) return []
     return free.flatMap(({ placeKey }, at): ReadonlyArray<Taken> => {
-      const got = results[3 * at + 2]
-      if (got?._tag !== "Found") return []
-      const item = decodeJson<Item>(got.found)
+      const result = results[3 * at + 2]
+      if (result?._tag !== "Found") return []
+      const item = decodeJson<Item>(result.found)
       return [{ queue, placeKey, item, lease, revision, place: places[at]! }]
     })
   })
@@ -173,13 +173,13 @@ export const make = Effect.fnUntraced(function* (keys: Keys, lockMillis: number)
     { count, timesMax }: { readonly count: number; readonly timesMax: number },
     onTaken: (taken: ReadonlyArray<Taken>) => void
   ) {
-    const found = yield* findFree(queue, timesMax, Math.min(count, togetherMax))
-    if (found.free.length === 0) return found
-    yield* take(queue, found.free).pipe(
-      Effect.catchTag("TxnReadTooLarge", () => take(queue, found.free.slice(0, largeTogetherMax))),
+    const scan = yield* findFree(queue, timesMax, Math.min(count, batchItemsMax))
+    if (scan.free.length === 0) return scan
+    yield* take(queue, scan.free).pipe(
+      Effect.catchTag("TxnReadTooLarge", () => take(queue, scan.free.slice(0, largeBatchItemsMax))),
       Effect.map(onTaken),
       Effect.uninterruptible
     )
-    return found
+    return scan
   })
 })

@@ -1,4 +1,4 @@
-/** What the stores of an Effect cluster have in common: texts as keys and values, and how they fail. */
+/** Encodings, reads, retries and errors that the Effect cluster stores share. */
 import { createHash } from "node:crypto"
 import { PersistenceError } from "effect/cluster/ClusterError"
 import * as Data from "effect/Data"
@@ -20,10 +20,10 @@ export const encodeJson = (record: unknown): Uint8Array => bytesOf(JSON.stringif
 export const decodeJson = <A>({ value }: { readonly value: Uint8Array }): A =>
   JSON.parse(textOf(value)) as A
 
-/** In a key, so that keys are in the order of times. */
+/** Formats a time for use in a key, padded so that keys sort by time. */
 export const timeText = (millis: number): string =>
   String(Math.max(0, Math.ceil(millis))).padStart(16, "0")
-/** In a key, for names of any length and with any character. */
+/** Hashes names of any length and with any characters, for use in a key. */
 export const digestOf = (...names: ReadonlyArray<string>): string =>
   createHash("sha256").update(JSON.stringify(names)).digest("base64url")
 
@@ -40,7 +40,7 @@ export const putJson = (key: Uint8Array, record: unknown): Operation => ({
 })
 export const remove = (key: Uint8Array): Operation => ({ _tag: "Delete", key })
 
-/** All entries of a span, page by page, and the revision of the first page. */
+/** Reads all entries of a span, page by page. Also returns the revision of the first page. */
 export const makeEntries = Effect.map(KvStore, (store) =>
   Effect.fnUntraced(function* (span: Span) {
     const query = { span, limit: Limits.rangeEntriesMax }
@@ -55,17 +55,17 @@ export const makeEntries = Effect.map(KvStore, (store) =>
   })
 )
 
-/** As many as one transaction compares, or does. */
-export const inLots = <A>(all: ReadonlyArray<A>): ReadonlyArray<ReadonlyArray<A>> => {
-  const most = Limits.transactionOperationsMax
-  return Array.from({ length: Math.ceil(all.length / most) }, (_, at) =>
-    all.slice(at * most, (at + 1) * most)
+/** Splits a list into batches of the maximum transaction size. */
+export const inLots = <A>(items: ReadonlyArray<A>): ReadonlyArray<ReadonlyArray<A>> => {
+  const batchSize = Limits.transactionOperationsMax
+  return Array.from({ length: Math.ceil(items.length / batchSize) }, (_, at) =>
+    items.slice(at * batchSize, (at + 1) * batchSize)
   )
 }
 
-/** The values of many keys, in their order, by as few questions as they fit into. */
+/** Reads the values of many keys, in order, with as few requests as possible. */
 export const makeValuesOf = Effect.map(KvStore, (store) => {
-  const ofLot = (keys: ReadonlyArray<Uint8Array>, atLeast: Revision | undefined) => {
+  const readBatch = (keys: ReadonlyArray<Uint8Array>, atLeast: Revision | undefined) => {
     const gets = keys.map((key) => ({ _tag: "Get", key }) as const)
     return store.txn({ compares: [], onSuccess: gets, onFailure: [], atLeast }).pipe(
       Effect.map(({ results }) =>
@@ -76,24 +76,24 @@ export const makeValuesOf = Effect.map(KvStore, (store) => {
       )
     )
   }
-  /** `atLeast`: of an answer that they belong to. */
+  /** `atLeast` is the revision of an earlier read. The values are at least that recent. */
   return (keys: ReadonlyArray<Uint8Array>, atLeast?: Revision) =>
     Effect.map(
-      Effect.forEach(inLots(keys), (lot) => ofLot(lot, atLeast)),
-      (lots) => lots.flat()
+      Effect.forEach(inLots(keys), (batch) => readBatch(batch, atLeast)),
+      (batches) => batches.flat()
     )
 })
 
-/** Others that write the same key at the same time may come first so often. */
+/** How many times to attempt a write that conflicts with concurrent writers. */
 export const attemptsMax = 32
-/** They did so each time. Nothing was written; trying again may help. */
+/** Every attempt conflicted with another writer. Nothing was written, so a retry may succeed. */
 export class Contended extends Data.TaggedError("Contended")<{ readonly what: string }> {
   override get message(): string {
-    return `${this.what} is changed by others all the time; try again`
+    return `cannot update ${this.what}: other processes keep changing it; try again`
   }
 }
 
-/** A message or a queue item is beyond its limit. */
+/** A message or a queue item exceeds its size limit. */
 export class TooLarge extends Data.TaggedError("TooLarge")<{
   readonly subject: string
   readonly bytes: number
@@ -104,10 +104,10 @@ export class TooLarge extends Data.TaggedError("TooLarge")<{
   }
 }
 
-/** The store has patience of its own, so refusals are repeated only this long after the first attempt. */
+/** The store retries refusals itself, so they are retried here only this long after the first attempt. */
 const refusalsMillisMax = 10_000
 
-/** For idempotent calls: repeats a call whose outcome is unknown, or that was refused for the moment. */
+/** Retries an idempotent call whose outcome is unknown, or that was temporarily refused. */
 export const repeated = <A, E extends { readonly _tag: string }>(
   effect: Effect.Effect<A, E>
 ): Effect.Effect<A, E> =>
@@ -122,6 +122,6 @@ export const repeated = <A, E extends { readonly _tag: string }>(
     })
   })
 
-/** Its cause is the failure of `KvStore` or `Leases`. */
+/** Wraps a failure of `KvStore` or `Leases` in Effect's `PersistenceError`. */
 export const failing = <A, E>(effect: Effect.Effect<A, E>): Effect.Effect<A, PersistenceError> =>
   Effect.mapError(effect, (cause) => new PersistenceError({ cause }))

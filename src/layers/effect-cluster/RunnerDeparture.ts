@@ -9,7 +9,7 @@ import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 
 const waitMillisMax = 1_000
-/** After one call has timed out, so that the waits of a stop do not add up. */
+/** The shorter wait after one call has timed out, so that the waits of a shutdown do not add up. */
 const furtherWaitMillisMax = 100
 
 export class RunnerDeparture {
@@ -20,7 +20,7 @@ export class RunnerDeparture {
   /** Effect also unregisters a runner in a long outage, and registers it again afterwards. */
   readonly cancel = this.isLeaving.close
 
-  /** Runs `fallback` instead if the runner is leaving and `call` is late, even if it began earlier. */
+  /** Runs `fallback` instead if the runner is leaving and `call` times out, even if it began earlier. */
   limit<A, E>(call: Effect.Effect<A, E>, fallback: Effect.Effect<A, E>): Effect.Effect<A, E> {
     const waitNext = (millis: number) =>
       Effect.sync(() => {

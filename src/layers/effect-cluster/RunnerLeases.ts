@@ -1,6 +1,6 @@
 /**
- * Leases of the runners in this process. They last for `shardLockExpiration`, and only calls of the runner
- * renew them, so a runner that hangs loses them too.
+ * Manages the leases of the runners in this process. They last for `shardLockExpiration`, and only the
+ * runner's own calls renew them, so a runner that hangs loses them too.
  *
  * Proof: `test/layers/effect-cluster/RunnerTable.test.ts`.
  */
@@ -19,7 +19,7 @@ export interface Lease {
   renewedAtMillis: number
 }
 
-/** Effect refreshes before each reply. Only this many refreshes in the life of a lease reach the store. */
+/** Effect refreshes before each reply. At most this many refreshes per TTL reach the store. */
 const renewalsPerLife = 6
 
 export const make = Effect.gen(function* () {

@@ -41,7 +41,7 @@ const keysUnder = (prefix: string) => ({
 })
 type Keys = ReturnType<typeof keysUnder>
 
-const nothing: Write = { compares: [], operations: [] }
+const emptyWrite: Write = { compares: [], operations: [] }
 
 export const make = Effect.fnUntraced(function* (prefix: string) {
   const store = yield* KvStore
@@ -51,10 +51,10 @@ export const make = Effect.fnUntraced(function* (prefix: string) {
 
   /** The number of an expired record may belong to another runner by now. */
   const freeNumber = Effect.fnUntraced(function* (address: string, record?: RunnerRecord) {
-    if (record === undefined) return nothing
+    if (record === undefined) return emptyWrite
     const key = keys.machine(record.machineId)
     const entry = yield* store.get(key)
-    if (entry === undefined || textOf(entry.value) !== address) return nothing
+    if (entry === undefined || textOf(entry.value) !== address) return emptyWrite
     return { compares: unchanged(key, entry), operations: [remove(key)] }
   })
 
@@ -68,15 +68,15 @@ export const make = Effect.fnUntraced(function* (prefix: string) {
           const { lease } = fields
           const isRepeated = record?.lease === lease
           const { machineId, ...allocation } = isRepeated
-            ? { ...nothing, machineId: record.machineId }
+            ? { ...emptyWrite, machineId: record.machineId }
             : yield* allocate
-          const freeing = isRepeated ? nothing : yield* freeNumber(address, record)
+          const release = isRepeated ? emptyWrite : yield* freeNumber(address, record)
           const value = encodeJson({ ...fields, machineId })
           return {
-            compares: [...allocation.compares, ...freeing.compares],
+            compares: [...allocation.compares, ...release.compares],
             operations: [
               ...allocation.operations,
-              ...freeing.operations,
+              ...release.operations,
               { _tag: "Put", key: keys.runner(address), value, lease },
               { _tag: "Put", key: keys.machine(machineId), value: bytesOf(address), lease }
             ] as const,
@@ -140,36 +140,41 @@ const makeListing = Effect.fnUntraced(function* (keys: Keys) {
       entries.map((entry) => ({ entry, name: textOf(entry.key.subarray(prefix.length)) }))
     )
 
-  /** The living runners. Removes expired records, because earlier releases would list them. */
+  /** Returns the live runners. Removes expired records, because earlier releases would list them. */
   const list = Effect.gen(function* () {
     const rows = yield* scan(keys.runner(""))
     const records = rows.map(({ entry, name }) => ({ ...recordOf(entry), address: name, entry }))
-    const machines = yield* repeated(valuesOf(records.map((each) => keys.machine(each.machineId))))
+    const machines = yield* repeated(
+      valuesOf(records.map((record) => keys.machine(record.machineId)))
+    )
     const holders = machines.map((machine) => machine && textOf(machine.value))
-    const living: Array<RunnerRecord & { readonly address: string }> = []
+    const liveRunners: Array<RunnerRecord & { readonly address: string }> = []
     for (const [at, { entry, ...record }] of records.entries()) {
-      if (record.lease === undefined || holders[at] === record.address) living.push(record)
+      if (record.lease === undefined || holders[at] === record.address) liveRunners.push(record)
       else {
         const removal = { compares: unchanged(entry.key, entry), onSuccess: [remove(entry.key)] }
-        // The list is right without the removal, and the next call tries again.
+        // The list is correct without the removal, and the next call tries again.
         yield* Effect.ignore(store.txn({ ...removal, onFailure: [] }))
       }
     }
-    return living
+    return liveRunners
   })
 
-  /** The next machine number, and the write that records its use. */
+  /** Returns the next machine number, and the write that records its use. */
   const allocate = Effect.gen(function* () {
     const [history, machines, runners] = yield* Effect.all(
       [store.get(keys.history), scan(keys.machine("")), scan(keys.runner(""))],
       { concurrency: 3 }
     )
     // An earlier release that restarts at an address keeps its number, even after the machine key expires.
-    const taken = new Set([
+    const takenNumbers = new Set([
       ...machines.map(({ name }) => Number(name)),
       ...runners.map(({ entry }) => recordOf(entry).machineId)
     ])
-    const next = MachineNumbers.next(history ? decodeJson<Array<number>>(history) : [], taken)
+    const next = MachineNumbers.next(
+      history ? decodeJson<Array<number>>(history) : [],
+      takenNumbers
+    )
     if (next === undefined) return yield* new TooManyRunners()
     return {
       machineId: next.machineId,

@@ -1,8 +1,8 @@
 /**
  * Registers the runners of this process, each under a lease, and lists all runners of an Effect cluster.
  *
- * What must never happen: two runners with one machine number. Proof:
- * `test/layers/effect-cluster/RunnerTable.test.ts`.
+ * No two registered runners have the same machine number.
+ * Proof: `test/layers/effect-cluster/RunnerTable.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Semaphore from "effect/Semaphore"
@@ -23,24 +23,25 @@ export const make = Effect.fnUntraced(function* (prefix: string) {
   const registrations = new Map<string, Registration>()
 
   const keepAlive = Effect.fnUntraced(function* (address: string) {
-    const own = registrations.get(address)
-    const lease = own?.lease
-    if (own === undefined || lease === undefined) return
-    if (!(yield* leases.renew(lease)) && own.lease === lease) own.lease = undefined
+    const registration = registrations.get(address)
+    const lease = registration?.lease
+    if (registration === undefined || lease === undefined) return
+    if (!(yield* leases.renew(lease)) && registration.lease === lease)
+      registration.lease = undefined
   })
 
   const register = Effect.fnUntraced(
     function* (address: string, runner: string, isHealthy: boolean) {
-      const own = registrations.get(address) ?? {}
-      registrations.set(address, own)
+      const registration = registrations.get(address) ?? {}
+      registrations.set(address, registration)
       yield* keepAlive(address)
-      own.lease ??= yield* leases.grant
-      own.machineId = yield* Effect.tapErrorTag(
-        records.put(address, { runner, isHealthy, lease: own.lease.leaseId }),
+      registration.lease ??= yield* leases.grant
+      registration.machineId = yield* Effect.tapErrorTag(
+        records.put(address, { runner, isHealthy, lease: registration.lease.leaseId }),
         "LeaseUnknown",
         () => Effect.sync(() => registrations.set(address, {}))
       )
-      return own.machineId
+      return registration.machineId
     },
     Effect.retry({ while: ({ _tag }) => _tag === "LeaseUnknown", times: 1 }),
     oneAtATime.withPermits(1),
@@ -48,10 +49,10 @@ export const make = Effect.fnUntraced(function* (prefix: string) {
   )
 
   const unregister = Effect.fnUntraced(function* (address: string) {
-    const own = registrations.get(address)
+    const registration = registrations.get(address)
     // Forget the lease first: the revocation may be applied even if this call fails.
-    if (own !== undefined) registrations.set(address, {})
-    if (own?.lease !== undefined) yield* leases.revoke(own.lease)
+    if (registration !== undefined) registrations.set(address, {})
+    if (registration?.lease !== undefined) yield* leases.revoke(registration.lease)
     yield* records.remove(address)
     registrations.delete(address)
   }, failing)
@@ -60,10 +61,12 @@ export const make = Effect.fnUntraced(function* (prefix: string) {
    * Effect registers a runner and sets its number only while the runner is missing from the list. So a
    * process does not list its own runner until `register` has returned the stored number.
    */
-  const getRunners = Effect.map(failing(records.list), (living) =>
-    living.flatMap(({ address, isHealthy, machineId, runner }) => {
-      const own = registrations.get(address)
-      return own === undefined || own.machineId === machineId ? [[runner, isHealthy] as const] : []
+  const getRunners = Effect.map(failing(records.list), (liveRunners) =>
+    liveRunners.flatMap(({ address, isHealthy, machineId, runner }) => {
+      const registration = registrations.get(address)
+      return registration === undefined || registration.machineId === machineId
+        ? [[runner, isHealthy] as const]
+        : []
     })
   )
 

@@ -1,7 +1,7 @@
 /**
- * The messages of a cluster of Effect, and so its workflows, kept in Sealog instead of a database beside it.
+ * Effect's `MessageStorage` on Sealog: stores the messages of a cluster, and therefore its workflows.
  *
- * It needs `KvStore`, of a node in this program or of a client; whatever is stored is sealed like any value.
+ * It requires `KvStore`, from an embedded node or a client. Messages are sealed like any other value.
  * Proof: `test/layers/effect-cluster/SealogMessageStorage.test.ts`.
  */
 import { MalformedMessage } from "effect/cluster/ClusterError"
@@ -28,16 +28,16 @@ import { failing, repeated, TooLarge } from "./Records.ts"
 import * as Writes from "./Writes.ts"
 
 export interface Options {
-  /** What its keys begin with in `KvStore`; "cluster/" if left out. */
+  /** The key prefix in `KvStore`. Defaults to "cluster/". */
   readonly prefix?: string | undefined
 }
 
 const keysOf = ({ prefix = "cluster/" }: Options) => MessageRecords.keysUnder(`${prefix}message/`)
 
-/** Runs one call of the storage: limits it during a stop, and logs its failure. */
-const makeRun = Effect.map(FailureLog.make, (logged) => {
+/** Runs one call of the storage, with a time limit during shutdown, and logs its failure. */
+const makeRun = Effect.map(FailureLog.make, (logFailures) => {
   const limit = MessageShutdown.make()
-  return <A, E>(operation: string, call: Effect.Effect<A, E>) => logged(operation, limit(call))
+  return <A, E>(operation: string, call: Effect.Effect<A, E>) => logFailures(operation, limit(call))
 })
 
 export const makeEncoded = (
@@ -74,7 +74,7 @@ const makeMethods = Effect.fnUntraced(function* (
           failing(repeated(saveControl(envelope))),
           MessageStorage.SaveResultEncoded.Success()
         )
-  const logging =
+  const withLogging =
     <Args extends ReadonlyArray<unknown>, A, E>(
       operation: string,
       method: (...args: Args) => Effect.Effect<A, E>
@@ -83,20 +83,20 @@ const makeMethods = Effect.fnUntraced(function* (
       run(operation, method(...args))
   // The oldest supported `effect` does not have these methods.
   const newerMethods = {
-    requestsForAddress: logging("read messages", requestsForAddress),
-    deleteProcessed: logging("remove messages", deleteProcessed)
+    requestsForAddress: withLogging("read messages", requestsForAddress),
+    deleteProcessed: withLogging("remove messages", deleteProcessed)
   }
   const encoded: MessageStorage.Encoded = {
     ...newerMethods,
-    saveEnvelope: logging("store a message", saveEnvelope),
+    saveEnvelope: withLogging("store a message", saveEnvelope),
     saveReply: (reply) => run("store a reply", failing(saveReply(reply))),
-    unprocessedMessages: logging("read messages", messages.unprocessedMessages),
-    unprocessedMessagesById: logging("read messages", messages.unprocessedMessagesById),
-    requestIdForPrimaryKey: logging("find a request", answers.requestIdForPrimaryKey),
-    repliesFor: logging("read replies", answers.repliesFor),
-    repliesForUnfiltered: logging("read replies", answers.repliesForUnfiltered),
-    clearReplies: logging("reset a request", clearReplies),
-    clearAddress: logging("remove messages", clearAddress),
+    unprocessedMessages: withLogging("read messages", messages.unprocessedMessages),
+    unprocessedMessagesById: withLogging("read messages", messages.unprocessedMessagesById),
+    requestIdForPrimaryKey: withLogging("find a request", answers.requestIdForPrimaryKey),
+    repliesFor: withLogging("read replies", answers.repliesFor),
+    repliesForUnfiltered: withLogging("read replies", answers.repliesForUnfiltered),
+    clearReplies: withLogging("reset a request", clearReplies),
+    clearAddress: withLogging("remove messages", clearAddress),
     withTransaction: (yield* Writes.make).transaction,
     resetRequests: (requestIds) => Effect.sync(() => claims.forget(requestIds.map(String))),
     resetAddresses: (addresses) => Effect.sync(() => claims.forgetAddresses(addresses)),
@@ -140,7 +140,7 @@ const make = Effect.fnUntraced(function* (options: Options) {
   })
 })
 
-/** `withTransaction` gathers what is written here, and nothing else: it becomes one entry of the log. */
+/** `withTransaction` covers only the writes to this storage, and commits them as one log entry. */
 export const layer = (
   options: Options = {}
 ): Layer.Layer<MessageStorage.MessageStorage, never, KvStore | ShardingConfig> =>

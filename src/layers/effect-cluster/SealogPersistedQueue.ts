@@ -1,10 +1,9 @@
 /**
- * The store of Effect's `PersistedQueue`, kept in Sealog: whoever has taken an item and is not heard of any
- * more has it no longer.
+ * The store of Effect's `PersistedQueue` on Sealog. A consumer holds its items under a lease, and loses them
+ * if it stops renewing the lease.
  *
- * It needs `KvStore`, `Leases` and `Watch`, of a node in this program or of a client. What must never happen:
- * an item that is done by nobody; one that two are at. Proof:
- * `test/layers/effect-cluster/SealogPersistedQueue.test.ts`.
+ * It requires `KvStore`, `Leases` and `Watch`, from an embedded node or a client. No item is lost, and no two
+ * consumers hold the same item at once. Proof: `test/layers/effect-cluster/SealogPersistedQueue.test.ts`.
  */
 import * as Cause from "effect/Cause"
 import * as Clock from "effect/Clock"
@@ -40,9 +39,9 @@ import {
 import * as Writes from "./Writes.ts"
 
 export interface Options {
-  /** What its keys begin with in `KvStore`; "queue/" if left out. */
+  /** The key prefix in `KvStore`. Defaults to "queue/". */
   readonly prefix?: string | undefined
-  /** After this an item of a program that is not heard of any more is given to another; 30 s if left out. */
+  /** How long an unresponsive program keeps its items before they are redelivered. Defaults to 30 s. */
   readonly lockExpiration?: Duration.Input | undefined
 }
 
@@ -60,12 +59,12 @@ const itemBytesMax = Limits.valueBytesMax - 64
 const removalsMax = 100
 const waitMillisMax = 3_000
 
-/** What the lowest `effect` that there may be does not know yet. */
-type Offered = Parameters<Store["offer"]>[0] & { readonly deduplicate?: string | undefined }
-type Judging = Pick<typeof PersistedQueue, "make"> & {
+/** These types add members that the oldest supported `effect` does not have. */
+type OfferOptions = Parameters<Store["offer"]>[0] & { readonly deduplicate?: string | undefined }
+type DeadLetterSupport = Pick<typeof PersistedQueue, "make"> & {
   readonly isDeadLetterCause?: (cause: Cause.Cause<unknown>) => boolean
 }
-const { isDeadLetterCause = () => false }: Judging = PersistedQueue
+const { isDeadLetterCause = () => false }: DeadLetterSupport = PersistedQueue
 
 /** Returns the operation that queues an item. `revision` is a recent revision of the store. */
 const makeEnqueue = Effect.fnUntraced(function* (keys: Keys) {
@@ -92,7 +91,7 @@ const makeOffer = Effect.fnUntraced(function* (keys: Keys) {
   const { get, write } = yield* Writes.make
   const store = yield* KvStore
   const enqueue = yield* makeEnqueue(keys)
-  return Effect.fnUntraced(function* (options: Offered) {
+  return Effect.fnUntraced(function* (options: OfferOptions) {
     const { deduplicate, delay, element, id, name } = options
     const itemName = keys.itemName(id)
     const key = keys.item(name, itemName)
@@ -104,9 +103,9 @@ const makeOffer = Effect.fnUntraced(function* (keys: Keys) {
       onFailure: []
     })
     for (let attempt = 0; attempt < attemptsMax; attempt++) {
-      const found = isNew && attempt === 0 ? undefined : yield* get(key)
-      const over = found && decodeJson<Item>(found).over
-      if (found !== undefined && (deduplicate !== "untilExecuted" || over === undefined)) return
+      const entry = isNew && attempt === 0 ? undefined : yield* get(key)
+      const over = entry && decodeJson<Item>(entry).over
+      if (entry !== undefined && (deduplicate !== "untilExecuted" || over === undefined)) return
       if (value.length > itemBytesMax) {
         return yield* new TooLarge({
           subject: "the item",
@@ -114,68 +113,68 @@ const makeOffer = Effect.fnUntraced(function* (keys: Keys) {
           bytesMax: itemBytesMax
         })
       }
-      const isDone = yield* write({
-        compares: Writes.unchanged(key, found),
+      const isStored = yield* write({
+        compares: Writes.unchanged(key, entry),
         operations: [
           { _tag: "Put", key, value },
           enqueue(name, { itemName, attempts: 0 }, { delayMillis, revision }),
           ...(over ? [remove(keys.over(name, itemName, over))] : [])
         ]
       })
-      if (isDone) return
+      if (isStored) return
     }
     return yield* new Contended({ what: `the item ${id}` })
   })
 })
 
-/** What becomes of an item when whoever has taken it has ended. */
+/** Records the result of an attempt: finishes the item, schedules a retry, or returns it to the queue. */
 const makeGiveBack = Effect.fnUntraced(function* (keys: Keys) {
-  const own = yield* Effect.scope
+  const scope = yield* Effect.scope
   const store = yield* KvStore
   const clock = yield* Clock.Clock
   const enqueue = yield* makeEnqueue(keys)
-  const logged = yield* FailureLog.make
+  const logFailures = yield* FailureLog.make
   return Effect.fnUntraced(function* (
-    found: Taken,
+    item: Taken,
     exit: Exit.Exit<unknown, unknown>,
     { maxAttempts, retryDelay }: TakeOptions
   ) {
-    const { lease, place, placeKey, queue, revision } = found
+    const { lease, place, placeKey, queue, revision } = item
     const now = clock.currentTimeMillisUnsafe()
     const { attempts, itemName } = place
-    const taken = keys.taken(queue, itemName)
-    const over = (isFailed: boolean) => QueueTaking.ended(keys, found, { atMillis: now, isFailed })
-    const after = Effect.gen(function* () {
-      if (Exit.isSuccess(exit)) return over(false)
-      if (isDeadLetterCause(exit.cause)) return over(true)
-      // It was not the item's fault.
+    const takenKey = keys.taken(queue, itemName)
+    const finish = (isFailed: boolean) => QueueTaking.ended(keys, item, { atMillis: now, isFailed })
+    const planOperations = Effect.gen(function* () {
+      if (Exit.isSuccess(exit)) return finish(false)
+      if (isDeadLetterCause(exit.cause)) return finish(true)
+      // An interruption does not count as an attempt.
       if (Cause.hasInterruptsOnly(exit.cause)) {
         return [putJson(placeKey, { ...place, attempts: attempts - 1 })]
       }
-      if (attempts >= maxAttempts) return over(true)
+      if (attempts >= maxAttempts) return finish(true)
       const delayMillis = Duration.toMillis(yield* retryDelay(attempts))
       return [remove(placeKey), enqueue(queue, place, { delayMillis, revision })]
     })
-    const operations = yield* after
-    const given = store.txn({
-      // Else it was given to somebody else meanwhile.
-      compares: [{ _tag: "Revision", key: taken, operator: "equal", revision }],
-      onSuccess: [remove(taken), ...operations],
+    const operations = yield* planOperations
+    const transaction = store.txn({
+      // The compare fails if the lease has expired and the item may belong to another consumer.
+      compares: [{ _tag: "Revision", key: takenKey, operator: "equal", revision }],
+      onSuccess: [remove(takenKey), ...operations],
       onFailure: []
     })
     const operation = "store the result of a queue item"
-    const patiently = Effect.retry(logged(operation, given), {
+    const retryingWrite = Effect.retry(logFailures(operation, transaction), {
       schedule: Schedule.spaced(100),
       while: () => !lease.isLost()
     })
-    const confirmed = Effect.filterOrFail(
-      patiently,
+    const confirmedWrite = Effect.filterOrFail(
+      retryingWrite,
       ({ succeeded }) => succeeded,
       () => "its lock has ended, so the item may be delivered again"
     )
-    // Through an election; whoever ends here does not wait for longer.
-    const giving = yield* Effect.forkIn(Effect.ignore(logged(operation, confirmed)), own)
-    yield* Effect.timeoutOption(Effect.interruptible(Fiber.join(giving)), waitMillisMax)
+    // Wait long enough to outlast an election. After that, the write continues in the background.
+    const fiber = yield* Effect.forkIn(Effect.ignore(logFailures(operation, confirmedWrite)), scope)
+    yield* Effect.timeoutOption(Effect.interruptible(Fiber.join(fiber)), waitMillisMax)
   })
 })
 
@@ -194,7 +193,7 @@ const makeCleanup = Effect.fnUntraced(function* (keys: Keys) {
       const { entries } = yield* store.range({ span, limit: removalsMax / 2 })
       if (entries.length === 0) return
       yield* store.txn({
-        // One that was offered again meanwhile is to be done.
+        // Do not remove an item that has been offered again in the meantime.
         compares: entries.map(({ key }) => exists(key)),
         onSuccess: entries.flatMap(({ key }) => [remove(key), remove(keys.itemOfOver(key))]),
         onFailure: []
@@ -203,50 +202,50 @@ const makeCleanup = Effect.fnUntraced(function* (keys: Keys) {
   })
 })
 
-/** Returns when something has changed in a queue, or it is time. */
-const makeNews = Effect.fnUntraced(function* (keys: Keys) {
+/** Waits until the queue changes after `revision`, or until `millis` have passed. */
+const makeAwaitChange = Effect.fnUntraced(function* (keys: Keys) {
   const watch = yield* Watch
   return (queue: string, revision: Revision, millis: number | undefined) => {
     const from = (revision + 1) as Revision
-    const changed = (prefix: Uint8Array) =>
+    const awaitPrefixChange = (prefix: Uint8Array) =>
       watch.changes({ span: { _tag: "Prefix", prefix }, from }).pipe(
         Stream.take(1),
         Stream.runDrain,
         Effect.catchTag("Compacted", () => Effect.void)
       )
     return Effect.raceAllFirst([
-      changed(keys.places(queue)),
-      changed(keys.allTaken(queue)),
+      awaitPrefixChange(keys.places(queue)),
+      awaitPrefixChange(keys.allTaken(queue)),
       millis === undefined ? Effect.never : Effect.sleep(millis)
     ])
   }
 })
 
-/** Those of this program who want an item of one queue. One of them looks for all. */
+/** This program's consumers that wait on one queue. One of them at a time fetches items for all. */
 interface Line {
   readonly turn: Semaphore.Semaphore
   waiting: number
-  /** Taken, and not given to anybody yet. */
+  /** Items taken from the store that no consumer has received yet. */
   readonly taken: Array<Taken>
 }
 
 const makeTake = Effect.fnUntraced(function* (keys: Keys, lockMillis: number) {
-  const own = yield* Effect.scope
+  const scope = yield* Effect.scope
   const takeSome = yield* QueueTaking.make(keys, lockMillis)
   const giveBack = yield* makeGiveBack(keys)
-  const news = yield* makeNews(keys)
+  const awaitChange = yield* makeAwaitChange(keys)
   const lines = new Map<string, Line>()
   const lineOf = (queue: string) => {
     const line = lines.get(queue) ?? { turn: Semaphore.makeUnsafe(1), waiting: 0, taken: [] }
     lines.set(queue, line)
     return line
   }
-  /** Returns when there is something for whoever has asked. */
+  /** Fetches items until at least one is available. */
   const fill = Effect.fnUntraced(function* (line: Line, { maxAttempts, name }: TakeOptions) {
     while (line.taken.length === 0) {
-      const wanted = { count: line.waiting, timesMax: maxAttempts }
-      const found = yield* takeSome(name, wanted, (taken) => line.taken.push(...taken))
-      if (found.free.length === 0) yield* news(name, found.revision, found.millis)
+      const demand = { count: line.waiting, timesMax: maxAttempts }
+      const scan = yield* takeSome(name, demand, (taken) => line.taken.push(...taken))
+      if (scan.free.length === 0) yield* awaitChange(name, scan.revision, scan.millis)
     }
   })
 
@@ -254,15 +253,15 @@ const makeTake = Effect.fnUntraced(function* (keys: Keys, lockMillis: number) {
     const line = lineOf(options.name)
     const leave = Effect.suspend(() => {
       line.waiting -= 1
-      const others = line.taken.splice(line.waiting)
+      const surplusItems = line.taken.splice(line.waiting)
       const interrupted = Exit.interrupt()
       return Effect.forEach(
-        others,
-        (taken) => Effect.forkIn(giveBack(taken, interrupted, options), own),
+        surplusItems,
+        (taken) => Effect.forkIn(giveBack(taken, interrupted, options), scope),
         { discard: true }
       )
     })
-    const first = Effect.uninterruptibleMask((restore) =>
+    const takeFirst = Effect.uninterruptibleMask((restore) =>
       Effect.gen(function* () {
         line.waiting += 1
         let taken: Taken | undefined
@@ -270,12 +269,12 @@ const makeTake = Effect.fnUntraced(function* (keys: Keys, lockMillis: number) {
           yield* restore(line.turn.withPermit(fill(line, options)))
           taken = line.taken.shift()
         }
-        const found = taken
-        yield* Effect.addFinalizer((exit) => giveBack(found, exit, options))
-        return found
+        const item = taken
+        yield* Effect.addFinalizer((exit) => giveBack(item, exit, options))
+        return item
       }).pipe(Effect.ensuring(leave))
     )
-    return yield* first
+    return yield* takeFirst
   })
 })
 

@@ -1,8 +1,8 @@
 /**
- * Who runs what in a cluster of Effect, kept in Sealog instead of a database beside it.
+ * Effect's `RunnerStorage` on Sealog: stores the runners of a cluster and their shard locks.
  *
- * It needs `KvStore` and `Leases`, of a node in this program or of a client. Proof:
- * `test/layers/effect-cluster/SealogRunnerStorage.test.ts`.
+ * It requires `KvStore` and `Leases`, from an embedded node or a client.
+ * Proof: `test/layers/effect-cluster/SealogRunnerStorage.test.ts`.
  */
 import * as Cause from "effect/Cause"
 import * as RunnerStorage from "effect/cluster/RunnerStorage"
@@ -17,7 +17,7 @@ import * as RunnerTable from "./RunnerTable.ts"
 import * as ShardLocks from "./ShardLocks.ts"
 
 export interface Options {
-  /** What its keys begin with in `KvStore`; "cluster/" if left out. */
+  /** The key prefix in `KvStore`. Defaults to "cluster/". */
   readonly prefix?: string | undefined
 }
 

@@ -1,10 +1,9 @@
 /**
- * The shards that the runners of an Effect cluster have locked.
+ * Stores the shard locks of the runners of an Effect cluster. At most one runner holds a shard at a time.
  *
- * Each is a key under a lease of its runner (SPEC §23), and names that lease: so a runner that was started
- * again does not take itself for the one before. The revision of the key is the fencing number of its holder.
- * What must never happen: a shard that two runners are told to hold. Proof:
- * `test/layers/effect-cluster/SealogRunnerStorage.test.ts`.
+ * Each lock is a key under one of its runner's leases (SPEC §23). The value is the lease id, so a restarted
+ * runner does not mistake its predecessor's locks for its own. The key's revision is the holder's fencing
+ * number. Proof: `test/layers/effect-cluster/SealogRunnerStorage.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Limits from "../../domain/Limits.ts"
@@ -35,30 +34,32 @@ export const make = Effect.fnUntraced(function* (prefix: string) {
   const keyOf = (shardId: string) => bytesOf(`${prefix}shard/${shardId}`)
 
   const valuesOf = yield* makeValuesOf
-  /** Those of them that are locked under a living lease of this runner, and those that nobody has. */
-  const lookAt = Effect.fnUntraced(function* (address: string, shardIds: ReadonlyArray<string>) {
-    const own = new Set(leases.of(address).map(({ leaseId }) => leaseId as string))
-    const askedAt = leases.nowMillis()
+  /** Returns the shards that this runner holds under a live lease, and the shards that are free. */
+  const readLocks = Effect.fnUntraced(function* (address: string, shardIds: ReadonlyArray<string>) {
+    const ownLeaseIds = new Set(leases.of(address).map(({ leaseId }) => leaseId as string))
+    const sentAtMillis = leases.nowMillis()
     const values = yield* repeated(valuesOf(shardIds.map(keyOf)))
-    const held = shardIds.filter((_, at) => own.has(values[at] ? textOf(values[at].value) : ""))
-    leases.memoryOf(address).seen(held, askedAt)
+    const held = shardIds.filter((_, at) =>
+      ownLeaseIds.has(values[at] ? textOf(values[at].value) : "")
+    )
+    leases.memoryOf(address).seen(held, sentAtMillis)
     return { held, free: shardIds.filter((_, at) => values[at] === undefined) }
   })
   const release = yield* makeRelease(leases, keyOf)
   /**
-   * Its lease lives on with the others. So a shard that it does not name for as long as it may be silent goes
-   * by itself: it may have got that one without being told.
+   * Renews the leases, and releases each shard that the runner has not named for a whole TTL. The runner may
+   * hold such a shard without knowing, and the shared lease would keep that lock alive for ever.
    */
   const keepNamed = Effect.fnUntraced(function* (address: string, shardIds: ReadonlyArray<string>) {
     yield* leases.keepAlive(address)
     const memory = leases.memoryOf(address)
     const now = leases.nowMillis()
     memory.named(shardIds, now)
-    const forgotten = memory.notNamedSince(now - leases.ttlMillis)
-    yield* release(address, forgotten)
+    const staleShards = memory.notNamedSince(now - leases.ttlMillis)
+    yield* release(address, staleShards)
   })
 
-  const lockLot = yield* makeLocking(leases, keyOf)
+  const lockBatch = yield* makeLocking(leases, keyOf)
 
   return {
     acquire: (address: string, shardIds: ReadonlyArray<string>) =>
@@ -68,13 +69,15 @@ export const make = Effect.fnUntraced(function* (prefix: string) {
           // A delayed release must not remove a lock after this call has returned it.
           yield* release(address, [...leases.memoryOf(address).pendingReleases])
           yield* keepNamed(address, shardIds)
-          const { free, held } = yield* lookAt(address, shardIds)
-          const locked = yield* Effect.forEach(inLots(free), (lot) => lockLot(address, lot))
-          return [...held, ...locked.flat()]
+          const { free, held } = yield* readLocks(address, shardIds)
+          const lockedShards = yield* Effect.forEach(inLots(free), (batch) =>
+            lockBatch(address, batch)
+          )
+          return [...held, ...lockedShards.flat()]
         })
       ),
     refresh: (address: string, shardIds: ReadonlyArray<string>) =>
-      // Before each reply it is asked once more, which needs no other node while the lease was just kept.
+      // Effect calls this before each reply. Shards that were confirmed recently need no read from the store.
       failing(
         Effect.andThen(
           keepNamed(address, shardIds),
@@ -83,7 +86,7 @@ export const make = Effect.fnUntraced(function* (prefix: string) {
               .memoryOf(address)
               .wereSeenSince(shardIds, leases.nowMillis() - leases.freshMillis)
               ? Effect.succeed([...shardIds])
-              : Effect.map(lookAt(address, shardIds), ({ held }) => [...held])
+              : Effect.map(readLocks(address, shardIds), ({ held }) => [...held])
           )
         )
       ),
@@ -105,7 +108,7 @@ const makeRelease = Effect.fnUntraced(function* (
   const store = yield* KvStore
   const valuesOf = yield* makeValuesOf
   /** Returns false, and removes nothing, if a lock has changed since it was read. */
-  const tryLot = Effect.fnUntraced(function* (address: string, keys: ReadonlyArray<Uint8Array>) {
+  const tryBatch = Effect.fnUntraced(function* (address: string, keys: ReadonlyArray<Uint8Array>) {
     const locks = (yield* valuesOf(keys)).flatMap((entry, at) => {
       const holder = entry && textOf(entry.value)
       const lease = leases.of(address).find(({ leaseId }) => leaseId === holder)
@@ -122,54 +125,54 @@ const makeRelease = Effect.fnUntraced(function* (
   })
   return Effect.fnUntraced(function* (address: string, shardIds: ReadonlyArray<string>) {
     const memory = leases.memoryOf(address)
-    for (const lot of inLots(shardIds)) {
-      for (const shardId of lot) memory.givesUp(shardId)
-      for (let attempt = 1; !(yield* tryLot(address, lot.map(keyOf))); attempt++) {
+    for (const batch of inLots(shardIds)) {
+      for (const shardId of batch) memory.givesUp(shardId)
+      for (let attempt = 1; !(yield* tryBatch(address, batch.map(keyOf))); attempt++) {
         if (attempt === attemptsMax) return yield* new Contended({ what: `a shard of ${address}` })
       }
       // This comes last, so that a failed release is tried again.
-      for (const shardId of lot) memory.released(shardId)
+      for (const shardId of batch) memory.released(shardId)
     }
   })
 })
 
-/** Locks as many of a lot as are free. */
+/** Locks the free shards of a batch, and returns the shards that it locked. */
 const makeLocking = Effect.fnUntraced(function* (
   leases: Effect.Success<typeof makeShardLeases>,
   keyOf: (shardId: string) => Uint8Array
 ) {
   const store = yield* KvStore
-  return Effect.fnUntraced(function* (address: string, lot: ReadonlyArray<string>) {
-    let wanted = lot
-    for (let attempt = 0; attempt < attemptsMax && wanted.length > 0; attempt++) {
-      const lease = yield* leases.withRoom(address, wanted.length)
+  return Effect.fnUntraced(function* (address: string, batch: ReadonlyArray<string>) {
+    let candidates = batch
+    for (let attempt = 0; attempt < attemptsMax && candidates.length > 0; attempt++) {
+      const lease = yield* leases.withRoom(address, candidates.length)
       const value = bytesOf(lease.leaseId)
-      const keys = wanted.map(keyOf)
-      const locking = store.txn({
+      const keys = candidates.map(keyOf)
+      const transaction = store.txn({
         compares: keys.map((key) => exists(key, false)),
         onSuccess: keys.map((key) => ({ _tag: "Put", key, value, lease: lease.leaseId })),
         onFailure: keys.map((key) => ({ _tag: "Get", key }))
       })
-      const done = yield* Effect.catch(locking, (failure) => {
+      const outcome = yield* Effect.catch(transaction, (failure) => {
         if (failure instanceof LeaseUnknown) leases.ended(address, lease)
-        // It has some that nobody here knows of.
+        // The lease holds keys that this process does not know about.
         else if (failure instanceof LeaseFull) lease.shardCount = Limits.leaseKeysMax
         else return Effect.fail(failure)
         return Effect.undefined
       })
-      if (done === undefined) continue
-      if (done.succeeded) {
-        lease.shardCount += wanted.length
-        return wanted
+      if (outcome === undefined) continue
+      if (outcome.succeeded) {
+        lease.shardCount += candidates.length
+        return candidates
       }
-      const { results } = done
-      wanted = wanted.filter((_, at) => results[at]?._tag === "NotFound")
+      const { results } = outcome
+      candidates = candidates.filter((_, at) => results[at]?._tag === "NotFound")
     }
     return []
   })
 })
 
-/** The leases under which the runners of this program have locked shards; each has room for so many. */
+/** Tracks the leases that hold this program's shard locks. A lease holds at most `leaseKeysMax` locks. */
 const makeShardLeases = Effect.gen(function* () {
   const { freshMillis, grant, nowMillis, renew, revoke, ttlMillis } = yield* RunnerLeases.make
   /** Leases that are no longer used or renewed, and that may still hold locks. */
@@ -183,10 +186,10 @@ const makeShardLeases = Effect.gen(function* () {
   }
   const of = (address: string) => byAddress.get(address) ?? []
   const ended = (address: string, lease: ShardLease) => {
-    const left = of(address).filter((other) => other !== lease)
+    const remainingLeases = of(address).filter((other) => other !== lease)
     memoryOf(address).lost()
-    if (left.length === 0) byAddress.delete(address)
-    else byAddress.set(address, left)
+    if (remainingLeases.length === 0) byAddress.delete(address)
+    else byAddress.set(address, remainingLeases)
   }
   const revokeRetired = Effect.gen(function* () {
     for (const lease of retired) {
@@ -207,9 +210,9 @@ const makeShardLeases = Effect.gen(function* () {
       for (const lease of of(address)) if (!(yield* renew(lease))) ended(address, lease)
     }),
     withRoom: Effect.fnUntraced(function* (address: string, shardCount: number) {
-      const isFree = (lease: ShardLease) => lease.shardCount + shardCount <= Limits.leaseKeysMax
-      const free = of(address).find(isFree)
-      if (free !== undefined) return free
+      const hasRoom = (lease: ShardLease) => lease.shardCount + shardCount <= Limits.leaseKeysMax
+      const leaseWithRoom = of(address).find(hasRoom)
+      if (leaseWithRoom !== undefined) return leaseWithRoom
       const lease: ShardLease = { ...(yield* grant), shardCount: 0 }
       byAddress.set(address, [...of(address), lease])
       return lease

@@ -1,12 +1,12 @@
 /**
- * What a runner of an Effect cluster has said of its shards, and when it was seen to have them.
+ * Records when a runner last named each shard in a call, and when the store last confirmed its lock.
  *
- * Mutable: of one runner. Times are counted from before the cluster was asked. Proof:
- * `test/layers/effect-cluster/SealogRunnerStorage.test.ts`.
+ * Each runner has one mutable instance. A confirmation carries the time at which the read was sent.
+ * Proof: `test/layers/effect-cluster/SealogRunnerStorage.test.ts`.
  */
 export class ShardMemory {
   private readonly seenAt = new Map<string, number>()
-  /** Also of those that it has tried to lock, and does not know whether it has. */
+  /** Includes shards whose lock attempt has an unknown outcome. */
   private readonly namedAt = new Map<string, number>()
   /** Releases that were reported as done and that the store may still apply. */
   readonly pendingReleases = new Set<string>()
@@ -27,7 +27,7 @@ export class ShardMemory {
     return [...this.namedAt].flatMap(([shardId, at]) => (at <= millis ? [shardId] : []))
   }
 
-  /** It is to be free, and may not be yet. */
+  /** Call this when a release begins. The store may still hold the lock. */
   givesUp(shardId: string): void {
     this.seenAt.delete(shardId)
   }
@@ -37,7 +37,7 @@ export class ShardMemory {
     this.pendingReleases.delete(shardId)
   }
 
-  /** Its lease has ended. */
+  /** Call this when one of the runner's leases has ended. */
   lost(): void {
     this.seenAt.clear()
   }

@@ -1,10 +1,9 @@
 /**
- * How the stores of an Effect cluster write: by transactions of `KvStore`, and several of them as one where
- * Effect asks for a transaction around an effect.
+ * Writes to `KvStore` for the Effect cluster stores, and implements Effect's `withTransaction`.
  *
- * There only the writes of this storage belong to it: they are gathered, and become one entry of the log when
- * the effect succeeds; a read sees those of single keys. What must never happen: a part of such a transaction
- * that is stored. Proof: `test/layers/effect-cluster/SealogMessageStorage.test.ts`.
+ * A transaction covers only the writes of this storage. They are buffered, and committed as one log entry
+ * when the effect succeeds, so a transaction is never stored in part. Single-key reads see buffered writes;
+ * range reads do not. Proof: `test/layers/effect-cluster/SealogMessageStorage.test.ts`.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -13,7 +12,7 @@ import type { Compare, Operation } from "../../domain/kv/Txn.ts"
 import { keyText } from "../../domain/state/Changes.ts"
 import { KvStore } from "../../services/requests/KvStore.ts"
 
-/** Done whole, or not at all where one of the compares does not hold. */
+/** An atomic write: the operations are applied only if every compare holds. */
 export interface Write {
   readonly compares: ReadonlyArray<Compare>
   readonly operations: ReadonlyArray<Operation>
@@ -21,88 +20,99 @@ export interface Write {
 
 export interface Found {
   readonly value: Uint8Array
-  /** `undefined`: written by the transaction under way. */
+  /** `undefined` if the open transaction wrote the value. */
   readonly revision: Revision | undefined
 }
 
-/** What a transaction under way has written. */
-interface Gathered {
+/** The buffered compares and writes of an open transaction. */
+interface TransactionBuffer {
   readonly compares: Map<string, Compare>
   readonly operations: Map<string, Operation>
 }
 
-const UnderWay = Context.Reference<Gathered | undefined>("sealog/ClusterWrites/UnderWay", {
-  defaultValue: () => undefined
-})
+const OpenTransaction = Context.Reference<TransactionBuffer | undefined>(
+  "sealog/ClusterWrites/UnderWay",
+  {
+    defaultValue: () => undefined
+  }
+)
 
-/** Holds as long as nobody else writes this key. */
-export const unchanged = (key: Uint8Array, found: Found | undefined): ReadonlyArray<Compare> => {
-  if (found === undefined) return [{ _tag: "Exists", key, exists: false }]
-  const { revision } = found
+/** Returns compares that hold until another writer changes the key. */
+export const unchanged = (key: Uint8Array, entry: Found | undefined): ReadonlyArray<Compare> => {
+  if (entry === undefined) return [{ _tag: "Exists", key, exists: false }]
+  const { revision } = entry
   return revision === undefined ? [] : [{ _tag: "Revision", key, operator: "equal", revision }]
 }
 
 export const make = Effect.gen(function* () {
   const store = yield* KvStore
-  const committed = ({ compares, operations }: Write) =>
+  const tryCommit = ({ compares, operations }: Write) =>
     Effect.map(
       store.txn({ compares, onSuccess: operations, onFailure: [] }),
       ({ succeeded }) => succeeded
     )
 
-  const gather = Effect.fnUntraced(function* (gathered: Gathered, { compares, operations }: Write) {
-    const others: Array<Compare> = []
+  const addToBuffer = Effect.fnUntraced(function* (
+    buffer: TransactionBuffer,
+    { compares, operations }: Write
+  ) {
+    const storeCompares: Array<Compare> = []
     for (const compare of compares) {
-      const written = gathered.operations.get(keyText(compare.key))
-      if (written === undefined) others.push(compare)
-      else if (compare._tag === "Exists" && compare.exists !== (written._tag === "Put"))
+      const bufferedWrite = buffer.operations.get(keyText(compare.key))
+      if (bufferedWrite === undefined) storeCompares.push(compare)
+      else if (compare._tag === "Exists" && compare.exists !== (bufferedWrite._tag === "Put"))
         return false
     }
-    const holds = others.length === 0 || (yield* committed({ compares: others, operations: [] }))
+    const holds =
+      storeCompares.length === 0 || (yield* tryCommit({ compares: storeCompares, operations: [] }))
     if (!holds) return false
-    for (const compare of others) {
+    for (const compare of storeCompares) {
       const name = keyText(compare.key)
-      if (!gathered.compares.has(name)) gathered.compares.set(name, compare)
+      if (!buffer.compares.has(name)) buffer.compares.set(name, compare)
     }
-    for (const operation of operations) gathered.operations.set(keyText(operation.key), operation)
+    for (const operation of operations) buffer.operations.set(keyText(operation.key), operation)
     return true
   })
 
   return {
     get: (key: Uint8Array) =>
       Effect.flatMap(
-        UnderWay,
-        (gathered): ReturnType<typeof store.get> | Effect.Effect<Found | undefined> => {
-          const written = gathered?.operations.get(keyText(key))
-          if (written === undefined) return store.get(key)
-          const value = written._tag === "Put" ? written.value : undefined
+        OpenTransaction,
+        (buffer): ReturnType<typeof store.get> | Effect.Effect<Found | undefined> => {
+          const bufferedWrite = buffer?.operations.get(keyText(key))
+          if (bufferedWrite === undefined) return store.get(key)
+          const value = bufferedWrite._tag === "Put" ? bufferedWrite.value : undefined
           return Effect.succeed(value && { value, revision: undefined })
         }
       ) as Effect.Effect<Found | undefined, Effect.Error<ReturnType<typeof store.get>>>,
-    /** Was it done? Within a transaction: as far as is known now. */
+    /** Returns whether the compares held. In a transaction, they are checked again at commit. */
     write: (write: Write) =>
-      Effect.flatMap(UnderWay, (gathered) =>
-        gathered === undefined ? committed(write) : gather(gathered, write)
+      Effect.flatMap(OpenTransaction, (buffer) =>
+        buffer === undefined ? tryCommit(write) : addToBuffer(buffer, write)
       ),
     /**
-     * One within another belongs to that. Dies if others have changed what it counts on: nothing is stored.
+     * A nested transaction joins the outer one. On a conflict at commit, it dies and stores nothing.
      */
     transaction: <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
-      Effect.flatMap(UnderWay, (outer) => {
+      Effect.flatMap(OpenTransaction, (outer) => {
         if (outer !== undefined) return effect
-        const gathered: Gathered = { compares: new Map(), operations: new Map() }
+        const buffer: TransactionBuffer = { compares: new Map(), operations: new Map() }
         const commit = Effect.suspend(() => {
-          const operations = [...gathered.operations.values()]
+          const operations = [...buffer.operations.values()]
           if (operations.length === 0) return Effect.void
           return Effect.flatMap(
-            Effect.orDie(committed({ compares: [...gathered.compares.values()], operations })),
-            (isDone) =>
-              isDone
+            Effect.orDie(tryCommit({ compares: [...buffer.compares.values()], operations })),
+            (isCommitted) =>
+              isCommitted
                 ? Effect.void
-                : Effect.die(new Error("others have changed what this transaction has read"))
+                : Effect.die(
+                    new Error(
+                      "transaction conflict: another writer changed keys that this transaction read; nothing was stored"
+                    )
+                  )
           )
         })
-        return Effect.tap(Effect.provideService(effect, UnderWay, gathered), () => commit)
+        return Effect.tap(Effect.provideService(effect, OpenTransaction, buffer), () => commit)
       })
   }
 })
