@@ -1,66 +1,66 @@
-/** Why a log in a database of yours does not do what it is asked (SPEC §25). */
+/** The errors of a log that is stored in the application's database (SPEC §25). */
 import * as Schema from "effect/Schema"
 
 const Position = Schema.Struct({ term: Schema.Int, index: Schema.Int })
 
-/** Another process leads this log; nothing that was asked is done, unless it had been asked before. */
+/** Another process leads this log. The call had no effect, though an earlier attempt at it may have. */
 export class SharedLogFenced extends Schema.TaggedError<SharedLogFenced>()("SharedLogFenced", {
   log: Schema.String,
-  /** Who leads now, and in which term. */
+  /** The current leader and its term. */
   leader: Schema.String,
   term: Schema.Int
 }) {
   override get message() {
-    return `the log ${this.log} was opened elsewhere, by ${this.leader} in term ${this.term}; what this process has not acknowledged may be lost, and it has to open the log again to go on`
+    return `the log ${this.log} was opened elsewhere, by ${this.leader} in term ${this.term}; writes that this process has not acknowledged may be lost. Open the log again to continue here`
   }
 }
 
-/** A log is moved to a place that has one. */
+/** The target of a move already contains a log. */
 export class SharedLogInUse extends Schema.TaggedError<SharedLogInUse>()("SharedLogInUse", {
   log: Schema.String
 }) {
   override get message() {
-    return `the database has a log ${this.log} already, and nothing is overwritten; choose another name`
+    return `the database already has a log named ${this.log}, which will not be overwritten; choose another name`
   }
 }
 
-/** It is not whole yet. */
+/** The log is incomplete, because its move to the database has not finished. */
 export class SharedLogMoving extends Schema.TaggedError<SharedLogMoving>()("SharedLogMoving", {
   leader: Schema.String
 }) {
   override get message() {
-    return "this log is being moved here from a directory, and is not whole yet; start the program that has that directory, which goes on or begins anew"
+    return "this log is incomplete because it is being moved here from a directory; start the program that owns that directory, which finishes or restarts the move"
   }
 }
 
-/** What is asked for is in no entry any more, but in the newest snapshot. */
+/** The requested entries have been trimmed. The newest snapshot contains their effects. */
 export class SharedLogTrimmed extends Schema.TaggedError<SharedLogTrimmed>()("SharedLogTrimmed", {
   log: Schema.String,
   after: Position,
   trimmed: Position
 }) {
   override get message() {
-    return `the log ${this.log} begins after entry ${this.trimmed.index}, and was asked for what follows ${this.after.index}; begin with its newest snapshot`
+    return `cannot read the log ${this.log} after entry ${this.after.index}: it is trimmed through entry ${this.trimmed.index}; start from its newest snapshot`
   }
 }
 
-/** The database has gone back to an earlier moment: a backup, or a standby that was behind. */
+/** The database has lost committed data, for example after a restore or a failover to a lagging standby. */
 export class SharedLogRolledBack extends Schema.TaggedError<SharedLogRolledBack>()(
   "SharedLogRolledBack",
   {
     log: Schema.String,
-    /** It, or what was written with it, was there and is not, or is another one. */
+    /** The entry that is missing or different, or whose accompanying records are. */
     seen: Position,
-    /** The last entry now. */
+    /** The current last entry. */
     last: Position
   }
 ) {
   override get message() {
-    return `the database has lost what it had confirmed of the log ${this.log}: there was entry ${this.seen.index} of term ${this.seen.term} and what was written with it, and now the last entry is ${this.last.index} of term ${this.last.term}; nothing is written, so that no second history begins: bring back the database that has it all, or remove the state that has seen it`
+    return `the database has lost committed data of the log ${this.log}: it had entry ${this.seen.index} of term ${this.seen.term} and the records written with it, but its last entry is now ${this.last.index} of term ${this.last.term}. Writes are refused so that the history cannot fork; restore the complete database, or remove the local state that has seen the lost data`
   }
 }
 
-/** Whether something was written is open; a repeat does no harm. */
+/** The outcome of a write is unknown. It is safe to retry the call. */
 export class SharedLogUnavailable extends Schema.TaggedError<SharedLogUnavailable>()(
   "SharedLogUnavailable",
   { log: Schema.String, operation: Schema.String, cause: Schema.Defect() }
@@ -70,23 +70,23 @@ export class SharedLogUnavailable extends Schema.TaggedError<SharedLogUnavailabl
   }
 }
 
-/** A later release has made the tables. */
+/** A later release created the tables. */
 export class SharedLogFormatUnknown extends Schema.TaggedError<SharedLogFormatUnknown>()(
   "SharedLogFormatUnknown",
   {
-    /** What their names begin with. */
+    /** The prefix of the table names. */
     prefix: Schema.String,
     format: Schema.Int,
-    /** The newest that this release knows. */
+    /** The newest format that this release supports. */
     known: Schema.Int
   }
 ) {
   override get message() {
-    return `the tables ${this.prefix}_… have format ${this.format}, and this release knows formats up to ${this.known}; run the release that has made them, or a later one`
+    return `the tables ${this.prefix}_… have format ${this.format}, but this release supports formats up to ${this.known}; run the release that created them, or a later one`
   }
 }
 
-/** Nothing was changed. */
+/** The log stays in its directory. */
 export class LogMoveRefused extends Schema.TaggedError<LogMoveRefused>()("LogMoveRefused", {
   reason: Schema.Literals(["notAlone", "notReady", "notSealed", "overtaken", "database"]),
   detail: Schema.optional(Schema.String)
@@ -97,10 +97,10 @@ export class LogMoveRefused extends Schema.TaggedError<LogMoveRefused>()("LogMov
 }
 
 const advice = {
-  notAlone: "other members have it too; remove them from the cluster first",
-  notReady: "this node does not lead yet; try again",
+  notAlone: "the cluster has other members; remove them first",
+  notReady: "this node is not the leader yet; try again",
   notSealed:
     "the option sealing is set, and the log is not encrypted; encrypt it with EncryptionAdmin and Cutover first",
-  overtaken: "it forgot entries that were not copied yet; try again",
-  database: "the database has refused it"
+  overtaken: "entries were compacted before they could be copied; try again",
+  database: "the database rejected the move"
 } as const

@@ -1,8 +1,8 @@
 /**
- * The term in which the next process leads a log in a database (SPEC §25).
+ * Chooses the term in which the next process leads a log in a database (SPEC §25).
  *
- * Not simply one more: a database that comes back without its last commits may have lost who led last, and
- * the next one would lead in that same term. Its entries would then pass for those that readers have seen.
+ * Adding one is not enough. A database that loses its last commits may also lose its last leader, so the next
+ * leader would reuse that term. Readers would then mistake its entries for the lost entries they have seen.
  * Proof: `test/contracts/SharedLog.ts`.
  */
 import type { Term } from "../Ids.ts"
@@ -11,12 +11,12 @@ import { invariant } from "../Invariant.ts"
 /** Steps of half a million on average leave room for 500 million terms below `termMax`. */
 const stepMask = 0xf_ffff
 
-/** How many random bytes it takes. */
+/** The number of random bytes that {@link nextTerm} needs. */
 export const nextTermBytes = 4
 
-/** Above `newest`, by a random step. */
+/** Returns a term above `newest`, by a random step. */
 export function nextTerm(newest: Term, random: Uint8Array): Term {
   invariant(random.length === nextTermBytes, "the step of a term is drawn from 4 random bytes")
-  const drawn = new DataView(random.buffer, random.byteOffset, random.length).getUint32(0)
-  return (newest + 1 + (drawn & stepMask)) as Term
+  const randomBits = new DataView(random.buffer, random.byteOffset, random.length).getUint32(0)
+  return (newest + 1 + (randomBits & stepMask)) as Term
 }

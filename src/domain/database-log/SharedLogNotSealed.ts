@@ -10,7 +10,7 @@ const advice = {
   plaintextSnapshot: `its snapshot is plaintext. ${restore}. Otherwise ${convert}`
 } as const
 
-/** The node was not started: its options say that the log is sealed, and it is not. */
+/** The node did not start, because its options require a sealed log and the log is not sealed. */
 export class SharedLogNotSealed extends Schema.TaggedError<SharedLogNotSealed>()(
   "SharedLogNotSealed",
   { reason: Schema.Literals(["noKek", "notCutOver", "plaintextEntries", "plaintextSnapshot"]) }

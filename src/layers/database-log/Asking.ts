@@ -1,8 +1,8 @@
 /**
- * How `SharedLogSql` runs a statement: outside of the caller's transaction, with a deadline and retries.
+ * Runs the statements of `SharedLogSql` outside the caller's transaction, with a deadline and retries.
  *
- * Every statement may be repeated. What must never happen: rows returned from a commit whose wait for the
- * standby was cancelled. Proof: `test/layers/database-log/Standby.test.ts`.
+ * Every statement is safe to retry. If a commit's wait for the standby was cancelled, its rows are never
+ * returned. Proof: `test/layers/database-log/Standby.test.ts`.
  */
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
@@ -21,16 +21,16 @@ export interface Options {
   readonly log: string
   readonly pool: Pool
   readonly statements: Statements
-  /** For a connection, and again for the answer to one statement. */
+  /** The time limit for getting a connection, and separately for the response to a statement. */
   readonly answerMillis: number
-  /** For all attempts together. */
+  /** The time limit for all attempts together. */
   readonly patienceMillis: number
 }
 
 /** A row, with the columns that its statement names. */
 export type Row = Readonly<Record<string, unknown>>
 
-/** `operation` is for the error. */
+/** Runs a statement. `operation` names it in errors. */
 export type Ask = (
   operation: string,
   statement: string,
@@ -53,7 +53,7 @@ export const make =
     const attempt = Effect.tapError(
       withConnection(options, (connection) => execute(options, connection, statement, parameters)),
       (error) => {
-        // The node retries this for minutes, and a compaction has no caller that would see it.
+        // Log it here: the node retries for minutes, and a compaction has no caller that would see the error.
         if (error._tag !== "NoAnswer" && error.reason._tag === "AuthorizationError") {
           return logOnce(pool, "privilege", `cannot ${operation}: ${privilegeWarning}`)
         }
@@ -85,7 +85,7 @@ const withConnection = (
           if (sentAtMillis === undefined) {
             return noAnswer(`no connection within ${answerMillis} ms: ${pool.shortage}`)
           }
-          // Time in the queue does not count: under load, every statement would be cancelled half-way.
+          // Time spent queueing does not count, or under load every statement would be cancelled midway.
           const remainingMillis = sentAtMillis + answerMillis - now()
           return remainingMillis >= 1
             ? wait(answer, remainingMillis)
@@ -113,7 +113,7 @@ const execute = Effect.fnUntraced(function* (
     yield* logOnce(pool, "driver", driverWarning)
     yield* connection.execute(statements.confirm, [log, 0], undefined)
   } else if (warnings.cancelledWaits !== countBefore) {
-    // The same as a lost answer: the retry ends with a commit that waits for the standby again.
+    // Treat this like a lost response. The retry ends with a commit that waits for the standby again.
     return yield* noAnswer("the wait for the synchronous standby was cancelled")
   }
   pool.loggedProblems.delete("outage")

@@ -1,6 +1,6 @@
 /**
- * A log in a database forgets what is in a snapshot beside it, which any other process can begin with
- * (SPEC §25).
+ * Compacts a log in a database. A snapshot is saved in the database first, so that any other process can
+ * start from it (SPEC §25).
  *
  * Proof: `test/layers/node/SharedNode.test.ts`.
  */
@@ -11,8 +11,8 @@ import { LogCompaction } from "../../services/engine/LogCompaction.ts"
 import * as LogCompactionLive from "../engine/LogCompactionLive.ts"
 import * as Snapshot from "./Snapshot.ts"
 
-/** Also fails when this process leads no more, so that the node stops at once. */
-const stopping = Layer.effect(
+/** Makes `failed` also fail when this process loses the lead, so that the node stops at once. */
+const withLeadFailure = Layer.effect(
   LogCompaction,
   Effect.gen(function* () {
     const compaction = yield* LogCompaction
@@ -26,7 +26,7 @@ const stopping = Layer.effect(
 
 export const layer = (options: LogCompactionLive.Options) =>
   Layer.provide(
-    stopping,
+    withLeadFailure,
     Layer.unwrap(
       Effect.gen(function* () {
         const { keep } = yield* SharedLead

@@ -1,5 +1,6 @@
 /**
- * The engine over a log in a database: a lone voter there is alone only while nobody else leads (SPEC §25).
+ * The engine for a log in a database. Even a sole voter must confirm its lead before a read, because another
+ * process may have taken over (SPEC §25).
  *
  * Proof: `test/layers/node/SharedNode.test.ts`.
  */
@@ -17,15 +18,15 @@ export const layer = Layer.effect(
   Effect.gen(function* () {
     const engine = yield* RaftEngine
     const { confirmed, giveUp } = yield* SharedLead
-    // Before the engine closes.
+    // This finalizer is added last, so it runs before the engine closes.
     yield* Effect.addFinalizer(() => giveUp)
     return RaftEngine.of({ ...engine, readIndex: Effect.andThen(confirmed, engine.readIndex) })
   })
 ).pipe(Layer.provide(RaftEngineLive.layer))
 
 /**
- * Ends the wait for a silent database when `node` begins to close or its start is interrupted. Writes to
- * the log are uninterruptible, so a part above the engine could otherwise hold the close up for minutes.
+ * Stops waiting for an unresponsive database when `node` begins to close or its start is interrupted. Writes
+ * to the log are uninterruptible, so a layer above the engine could otherwise delay the close for minutes.
  */
 export const closingPromptly = <A, E, R>(
   node: Layer.Layer<A, E, R>

@@ -1,4 +1,4 @@
-/** `follow` of every layer of `SharedLog`: its pages one after the other, without an end (SPEC §25). */
+/** Implements `follow` for every layer of `SharedLog`, by reading page after page for ever (SPEC §25). */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
@@ -8,32 +8,32 @@ import type { SharedLog } from "../../services/database-log/SharedLog.ts"
 
 type Log = SharedLog["Service"]
 
-/** Of one page; an entry that is larger comes alone. */
+/** The size limit of a page. A larger entry gets a page of its own. */
 const pageBytes = mebibyte
 
 /**
- * `pause` waits before the next look after one that has found nothing, or no database; it is told how many
- * such looks there were in a row.
+ * `pause` runs after a read that found nothing or could not reach the database. It receives the number of
+ * consecutive such reads.
  */
 export const follow =
-  (read: Log["read"], pause: (idleLooks: number) => Effect.Effect<void>): Log["follow"] =>
+  (read: Log["read"], pause: (idlePolls: number) => Effect.Effect<void>): Log["follow"] =>
   (from) =>
-    Stream.paginate({ after: from, idleLooks: 0, isAnswered: true }, (state) =>
+    Stream.paginate({ after: from, idlePolls: 0, isAnswered: true }, (state) =>
       Effect.gen(function* () {
-        if (state.idleLooks > 0) yield* pause(state.idleLooks)
+        if (state.idlePolls > 0) yield* pause(state.idlePolls)
         const page = yield* read({ after: state.after, bytesMax: pageBytes }).pipe(
           Effect.catchTag("SharedLogUnavailable", (error) =>
-            // Once for each silence: it may last.
+            // Log once per outage, because an outage may be long.
             Effect.as(state.isAnswered ? Effect.logWarning(error.message) : Effect.void, undefined)
           )
         )
         const isAnswered = page !== undefined
         const last = page?.entries.at(-1)
         if (page === undefined || last === undefined) {
-          const { after, idleLooks } = state
-          return [[], Option.some({ after, idleLooks: idleLooks + 1, isAnswered })]
+          const { after, idlePolls } = state
+          return [[], Option.some({ after, idlePolls: idlePolls + 1, isAnswered })]
         }
         const after: Position.Position = { term: last.term, index: last.index }
-        return [[page.entries], Option.some({ after, idleLooks: 0, isAnswered })]
+        return [[page.entries], Option.some({ after, idlePolls: 0, isAnswered })]
       })
     )

@@ -1,5 +1,5 @@
 /**
- * `nextHead` of `SharedLogSql`: one plain query reads the heads of all open logs (SPEC §25).
+ * Implements `nextHead` for `SharedLogSql`: one plain query reads the heads of all open logs (SPEC §25).
  *
  * Proof: `test/layers/database-log/Cost.test.ts`.
  */

@@ -1,10 +1,10 @@
 /**
- * A log in a database as the process that leads it has it: all that the log begins with is in memory, and
- * whatever is written goes there first (SPEC §25).
+ * The leader's view of a log in a database. All untrimmed entries are cached in memory, and writes go to the
+ * database before the cache (SPEC §25).
  *
- * It is a backend of `LogEnvironment`, as LMDB is, so that a log on it holds what any other does. What must
- * never happen: something in memory that the database does not have; a log that is led by a process that has
- * not read all of it. Proof: `test/layers/node/SharedNode.test.ts`.
+ * Like LMDB, it is a backend of `LogEnvironment`, so it stores the same records as any other log. The cache
+ * never has an entry that the database lacks, and a process reads the whole log before it writes.
+ * Proof: `test/layers/node/SharedNode.test.ts`.
  */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -41,7 +41,7 @@ import type { LogChanges, LogTables, RecordName } from "../storage/LogEnvironmen
 import { patiently, untilClosed } from "./Patience.ts"
 import { isSameLead, isSamePosition } from "./Rules.ts"
 
-/** Why a log in a database is not opened. */
+/** The errors of opening a log in a database. */
 export type OpenFailure =
   | LogWriteFailure
   | SharedLogFenced
@@ -54,19 +54,19 @@ export type Needs = Csprng | SharedLog
 
 const pageBytes = 4 * Limits.mebibyte
 
-/** Leads from now on, whoever did before. */
+/** Takes over the log, which fences the previous leader. */
 const begin = Effect.fnUntraced(function* () {
   const shared = yield* SharedLog
   const csprng = yield* Csprng
   const leader = csprng.bytes(16).toString("hex")
-  const { last, lead: before } = yield* patiently(shared, shared.head)
-  const newest = Math.max(before.term, last.term) as Term
+  const { last, lead: previousLead } = yield* patiently(shared, shared.head)
+  const newest = Math.max(previousLead.term, last.term) as Term
   const term = nextTerm(newest, csprng.bytes(nextTermBytes))
   const own: Lead = { term, leader }
   return { own, head: yield* patiently(shared, shared.lead(own)) }
 })
 
-/** Every entry that is there, as it is stored. */
+/** Reads all entries, and encodes them as entry records. */
 const entriesOf = Effect.fnUntraced(function* (
   groupId: GroupId,
   own: Lead,
@@ -87,25 +87,25 @@ const entriesOf = Effect.fnUntraced(function* (
 })
 
 interface Options {
-  /** Has the log of a directory on this machine been moved here, by that local record? */
+  /** Whether the log with this `local` record was moved from the directory that is being opened. */
   readonly isOfDirectory: (local: Uint8Array | undefined) => boolean
   readonly groupId: GroupId
-  /** Of the state on this machine, which is nothing to the next one. */
+  /** The generation of the local state. It has no meaning for a process on another machine. */
   readonly generation: () => StateGeneration
 }
 
-/** Mutable: one for each opening. */
+/** Each opening has one mutable instance. */
 export class LedLog {
   readonly failure = Deferred.makeUnsafe<never, LogWriteFailure>()
   private readonly shared: SharedLog["Service"]
   private readonly options: Options
   private readonly entries: Map<LogIndex, Buffer>
   private readonly records: Map<string, Uint8Array>
-  /** The last entry in the newest snapshot that this process has kept. */
+  /** The last index in the newest snapshot that this process has saved. */
   private keptIndex: number = Position.noIndex
-  /** Go with the next commit. */
-  private held = new Map<string, Buffer>()
-  private readonly alone = Semaphore.makeUnsafe(1).withPermits(1)
+  /** Records that are deferred until the next commit; see `isDeferred`. */
+  private deferredRecords = new Map<string, Buffer>()
+  private readonly oneAtATime = Semaphore.makeUnsafe(1).withPermits(1)
   private readonly closing = Deferred.makeUnsafe<void>()
   private bytes = 0
   private own: Lead
@@ -131,37 +131,37 @@ export class LedLog {
     for (const record of opened.entries.values()) this.bytes += record.length
   }
 
-  /** The node closes, so calls to the database get only one more second. */
+  /** Run this when the node closes. Calls to the database then get only one more second. */
   readonly giveUp: Effect.Effect<void> = Effect.asVoid(Deferred.succeed(this.closing, undefined))
 
   get lastIndex(): LogIndex {
     return this.last.index
   }
 
-  /** Keeps a snapshot beside the log, which may forget what is in it from then on. */
+  /** Saves a snapshot next to the log. The entries that it covers may then be trimmed. */
   keep(snapshot: Snapshot<never>): Effect.Effect<void, LogWriteFailure> {
-    const keeping = Effect.suspend(() => this.shared.saveSnapshot(this.own, snapshot))
-    return Effect.map(this.asLeader("keep a snapshot", keeping), () => {
+    const save = Effect.suspend(() => this.shared.saveSnapshot(this.own, snapshot))
+    return Effect.map(this.asLeader("keep a snapshot", save), () => {
       this.keptIndex = Math.max(this.keptIndex, snapshot.at.index)
     })
   }
 
-  /** The log is whole: others may open it. */
+  /** Marks the move as complete, so that other processes may open the log. */
   readonly finish: Effect.Effect<void, LogWriteFailure> = Effect.suspend(() =>
-    this.alone(this.append("finish the move", [], [], new Map([[moving, new Uint8Array()]])))
+    this.oneAtATime(this.append("finish the move", [], [], new Map([[moving, new Uint8Array()]])))
   )
 
-  /** Has the database what a state has seen, and all that follows? */
+  /** Checks that the database still has the entry `after`, and has not trimmed any later entry. */
   confirm(after: Position.Position): ReturnType<SharedLog["Service"]["read"]> {
     return patiently(this.shared, this.shared.read({ after, bytesMax: 0 }))
   }
 
-  /** Runs what only the leader may do; any failure of it is one for good. */
+  /** Runs an operation that only the leader may perform. After one failure, all later operations fail too. */
   asLeader<A>(
     operation: string,
     work: Effect.Effect<A, SharedLogFenced | SharedLogRolledBack | SharedLogUnavailable>
   ): Effect.Effect<A, LogWriteFailure> {
-    // A failed append may have committed. Another append with its number would pass for its repeat.
+    // A failed append may have committed. A new append with the same number would be mistaken for its retry.
     return Effect.suspend(() =>
       Deferred.isDoneUnsafe(this.failure)
         ? Deferred.await(this.failure)
@@ -176,26 +176,26 @@ export class LedLog {
     )
   }
 
-  /** Waits for the next periodic read of the head; false if it shows the log as this process has it. */
+  /** Waits for the next periodic read of the head. Returns false if it matches this process's view. */
   readonly needsCheck: Effect.Effect<boolean, LogWriteFailure> = Effect.suspend(() => {
     const { nextHead } = this.shared
     if (nextHead === undefined) return Effect.as(Effect.sleep(idleMillis), true)
     return Effect.map(
-      this.orStop("look who leads", patiently(this.shared, nextHead)),
+      this.orStop("check the lead", patiently(this.shared, nextHead)),
       ({ last, lead }) => !isSameLead(lead, this.own) || !isSamePosition(last, this.last)
     )
   })
 
-  /** The database says that this process leads, and has all that it was told. */
+  /** Confirms that this process still leads, and that the database has all its acknowledged entries. */
   readonly check: Effect.Effect<void, LogWriteFailure> = Effect.suspend(() => {
     const { own } = this
     return this.asLeader(
-      "look who leads",
-      Effect.catchTag(this.shared.confirm(own, this.last), "SharedLogFenced", (fenced) =>
-        // It may have been this one itself, in a later term.
-        own === this.own && fenced.leader !== own.leader
-          ? Effect.fail(fenced)
-          : this.alone(Effect.suspend(() => this.shared.confirm(this.own, this.last)))
+      "check the lead",
+      Effect.catchTag(this.shared.confirm(own, this.last), "SharedLogFenced", (failure) =>
+        // This process may have fenced itself by moving to a later term. In that case, confirm again.
+        own === this.own && failure.leader !== own.leader
+          ? Effect.fail(failure)
+          : this.oneAtATime(Effect.suspend(() => this.shared.confirm(this.own, this.last)))
       )
     )
   })
@@ -210,10 +210,10 @@ export class LedLog {
     },
     record: (name) => {
       const record = this.records.get(name)
-      return record && this.ofThisOpening(name, Buffer.from(record))
+      return record && this.adaptToOpening(name, Buffer.from(record))
     },
-    commit: (changes) => this.alone(Effect.suspend(() => this.commit(changes))),
-    // What a database keeps of rows that are gone is not this log's to say.
+    commit: (changes) => this.oneAtATime(Effect.suspend(() => this.commit(changes))),
+    // The log cannot control what the database keeps of deleted rows, so a scrub only writes its record.
     writeAnew: (recordOf) =>
       Effect.suspend(() => {
         const record = { name: "writtenAnew", record: recordOf() } as const
@@ -221,14 +221,17 @@ export class LedLog {
       })
   }
 
-  /** This process campaigns for the term that it leads, and no other has a state of this generation. */
-  private ofThisOpening(name: RecordName, record: Buffer): Buffer {
+  /**
+   * Adapts a stored record to this opening. The hard state makes the core campaign for exactly the term of
+   * the lead, and the snapshot pointer gets the generation of the local state.
+   */
+  private adaptToOpening(name: RecordName, record: Buffer): Buffer {
     const { generation, groupId } = this.options
     if (name === "hardState") {
-      const stored = Result.getOrThrow(HardStateRecord.decode(groupId, record))
-      if (stored.term >= this.own.term) return record
+      const hardState = Result.getOrThrow(HardStateRecord.decode(groupId, record))
+      if (hardState.term >= this.own.term) return record
       const term = (this.own.term - 1) as Term
-      return HardStateRecord.encode(groupId, { ...stored, term, vote: undefined })
+      return HardStateRecord.encode(groupId, { ...hardState, term, vote: undefined })
     }
     if (name !== "snapshotPointer") return record
     const pointer = Result.getOrThrow(SnapshotPointerRecord.decode(groupId, record))
@@ -242,30 +245,30 @@ export class LedLog {
       isBeginning && (remove === undefined || changes.entries.length === 0),
       "a log that one process leads is never overwritten"
     )
-    const isNothingElse = changes.entries.length === 0 && remove === undefined
-    if (isNothingElse && records.every(({ name }) => isHeld(name))) {
+    const hasOnlyRecords = changes.entries.length === 0 && remove === undefined
+    if (hasOnlyRecords && records.every(({ name }) => isDeferred(name))) {
       for (const { name, record } of records) {
         this.records.set(name, record)
-        this.held.set(name, record)
+        this.deferredRecords.set(name, record)
       }
       return Effect.void
     }
     return Effect.gen({ self: this }, function* () {
       const term = this.termOf(records)
       if (term > this.own.term) yield* this.leadOn(term)
-      // A log that has just been moved here may forget what no snapshot has yet: then the database keeps it.
-      const isKept = remove === undefined || remove.until <= this.keptIndex + 1
-      for (const [at, portion] of isKept ? portionsOf(changes).entries() : []) {
-        yield* this.append(operation, portion, at === 0 ? records : [])
+      // Just after a move, compaction may remove entries that no saved snapshot covers. Keep those rows.
+      const isCoveredBySnapshot = remove === undefined || remove.until <= this.keptIndex + 1
+      for (const [at, batch] of isCoveredBySnapshot ? batchesOf(changes).entries() : []) {
+        yield* this.append(operation, batch, at === 0 ? records : [])
       }
       if (remove === undefined) return
       for (let index = remove.from; index < remove.until; index++) this.forget(index)
-      if (!isKept) return
+      if (!isCoveredBySnapshot) return
       yield* this.asLeader(operation, this.shared.trim(this.own, (remove.until - 1) as LogIndex))
     })
   }
 
-  /** The core has campaigned once more. */
+  /** Moves the lead to a later term, after the core has campaigned again. */
   private leadOn(term: Term): Effect.Effect<void, LogWriteFailure> {
     const next: Lead = { ...this.own, term }
     return Effect.map(this.asLeader("lead", this.shared.lead(next)), () => {
@@ -275,44 +278,44 @@ export class LedLog {
   }
 
   private termOf(records: LogChanges["records"]): Term {
-    const found = records.find(({ name }) => name === "hardState")
-    if (found === undefined) return this.own.term
-    return Result.getOrThrow(HardStateRecord.decode(this.options.groupId, found.record)).term
+    const hardState = records.find(({ name }) => name === "hardState")
+    if (hardState === undefined) return this.own.term
+    return Result.getOrThrow(HardStateRecord.decode(this.options.groupId, hardState.record)).term
   }
 
   private append(
     operation: string,
-    stored: LogChanges["entries"],
+    entryRecords: LogChanges["entries"],
     records: LogChanges["records"],
     marks: ReadonlyMap<string, Uint8Array> = new Map()
   ): Effect.Effect<void, LogWriteFailure> {
-    const entries = stored.map(({ index, record }) =>
+    const entries = entryRecords.map(({ index, record }) =>
       Result.getOrThrow(EntryRecord.decode(this.options.groupId, index, record))
     )
-    const named = new Map<string, Uint8Array>([...this.held, ...marks])
+    const recordsByName = new Map<string, Uint8Array>([...this.deferredRecords, ...marks])
     for (const { name, record } of records) {
-      if (name !== "hardState" || this.isOtherVote(record)) named.set(name, record)
+      if (name !== "hardState" || this.changesTermOrVote(record)) recordsByName.set(name, record)
     }
     const { last: after, own } = this
     const commit = this.commits + 1
-    const append = this.shared.append({ lead: own, commit, after, entries, records: named })
+    const append = this.shared.append({ lead: own, commit, after, entries, records: recordsByName })
     return Effect.map(this.asLeader(operation, append), () => {
       this.commits = commit
-      this.held = new Map()
+      this.deferredRecords = new Map()
       const last = entries.at(-1)
       if (last !== undefined) this.last = { term: last.term, index: last.index }
-      for (const { index, record } of stored) this.entries.set(index, record)
-      for (const [name, record] of named) this.records.set(name, record)
-      this.bytes += bytesOf(stored)
+      for (const { index, record } of entryRecords) this.entries.set(index, record)
+      for (const [name, record] of recordsByName) this.records.set(name, record)
+      this.bytes += bytesOf(entryRecords)
     })
   }
 
-  /** What a database has is committed, so a commit index alone is not worth a row. */
-  private isOtherVote(record: Buffer): boolean {
-    const known = this.records.get("hardState")
-    if (known === undefined) return true
-    const [before, now] = [known, record].map((each) =>
-      Result.getOrThrow(HardStateRecord.decode(this.options.groupId, each))
+  /** Everything in the database is committed, so a hard state with only a new commit index is not written. */
+  private changesTermOrVote(record: Buffer): boolean {
+    const storedRecord = this.records.get("hardState")
+    if (storedRecord === undefined) return true
+    const [before, now] = [storedRecord, record].map((bytes) =>
+      Result.getOrThrow(HardStateRecord.decode(this.options.groupId, bytes))
     )
     return before?.term !== now?.term || before?.vote !== now?.vote
   }
@@ -324,38 +327,38 @@ export class LedLog {
 }
 
 /**
- * What a node knows of itself binds it by what it writes then, and nobody hears of that before the commit
- * that has both. So an opening costs fewer commits.
+ * Whether a record can wait for the next commit. These records matter only once the node writes something
+ * else, and that commit includes them. Deferring them saves commits when the log is opened.
  */
-const isHeld = (name: RecordName): boolean => name === "local" || name === "formatVersion"
+const isDeferred = (name: RecordName): boolean => name === "local" || name === "formatVersion"
 
-const bytesOf = (stored: ReadonlyArray<{ readonly record: Buffer }>): number =>
-  stored.reduce((bytes, { record }) => bytes + record.length, 0)
+const bytesOf = (entryRecords: ReadonlyArray<{ readonly record: Buffer }>): number =>
+  entryRecords.reduce((bytes, { record }) => bytes + record.length, 0)
 
 /**
- * As much of a write as one commit of the database may have. The records go with the first: a term that is
- * stored without all of its entries is that of a leader that had proposed less.
+ * Splits a write into batches that each fit in one commit. The records go with the first batch. That is
+ * safe: a term stored without all its entries looks like a leader that proposed fewer entries.
  */
-function portionsOf({ entries, records }: LogChanges): ReadonlyArray<LogChanges["entries"]> {
+function batchesOf({ entries, records }: LogChanges): ReadonlyArray<LogChanges["entries"]> {
   const bytesMax = Limits.sharedCommitBytesMax - bytesOf(records)
-  const portions: Array<LogChanges["entries"]> = []
+  const batches: Array<LogChanges["entries"]> = []
   let from = 0
   let bytes = 0
   for (const [at, { record }] of entries.entries()) {
     bytes += Entry.overheadBytes + record.length
     if (bytes <= bytesMax || at === from) continue
-    portions.push(entries.slice(from, at))
+    batches.push(entries.slice(from, at))
     from = at
     bytes = Entry.overheadBytes + record.length
   }
-  return [...portions, entries.slice(from)]
+  return [...batches, entries.slice(from)]
 }
 
 const copyOf = (bytes: Buffer | undefined): Buffer | undefined => bytes && Buffer.from(bytes)
 
 /**
- * Leads a log that is to begin after that position, and has nothing yet. It is not opened by anybody before
- * it is finished, and begins anew as often as it takes.
+ * Takes over a log as the target of a move, and empties it to begin after `after`. No process can open the
+ * log until the move is finished. An unfinished move can be restarted any number of times.
  */
 export const beginAfter = Effect.fnUntraced(function* (options: Options, after: Position.Position) {
   const shared = yield* SharedLog
@@ -364,7 +367,7 @@ export const beginAfter = Effect.fnUntraced(function* (options: Options, after: 
   return new LedLog(options, { shared, own, last: after, entries: new Map(), records: new Map() })
 })
 
-/** Leads the log, and reads all of it. */
+/** Takes over the log and reads all of it. */
 export const open = Effect.fnUntraced(function* (options: Options) {
   const shared = yield* SharedLog
   const { head, own } = yield* begin()
@@ -372,7 +375,7 @@ export const open = Effect.fnUntraced(function* (options: Options) {
   const records = yield* patiently(shared, shared.records)
   const log = new LedLog(options, { shared, own, last: head.last, entries, records })
   if ((records.get(moving)?.length ?? 0) === 0) return log
-  // Whoever has moved it here had copied all of it before the log of the directory was given up.
+  // The mover copied everything before its directory gave up the log, so that directory may finish the move.
   if (!options.isOfDirectory(records.get("local")))
     return yield* new SharedLogMoving({ leader: own.leader })
   yield* log.finish

@@ -1,10 +1,9 @@
 /**
- * Moves the log of a running node from its directory to a database, as a cutover changes how it is written:
- * from one entry to the next (SPEC §25).
+ * Moves the log of a running node from its directory to a database, between two entries (SPEC §25).
  *
- * Everything is copied while the node goes on; then, between two rounds of the engine, what has come since.
- * Only then the directory gives its log up, durably, and after that others may open the one in the database.
- * What must never happen: two logs that both go on. Proof: `test/layers/node/MovableNode.test.ts`.
+ * The log is copied while the node keeps running, and the remainder is copied between two rounds of the
+ * engine. The directory then durably gives up its log. Only after that may other processes open the log in
+ * the database, so the two copies never both accept writes. Proof: `test/layers/node/MovableNode.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -42,13 +41,13 @@ interface Options {
   readonly movable: MovableLog
 }
 
-/** Copied at once, while the node goes on. */
+/** The number of entries copied per commit while the node keeps running. */
 const portionCount = 500
-/** With so few left, writes wait for them. */
+/** Once at most this many entries remain, writes pause while they are copied. */
 const restCount = 100
-/** The log may forget its beginning while that is copied: then all begins anew. */
+/** If compaction removes entries before they are copied, the move restarts, up to this many times. */
 const attemptsMax = 10
-/** For so long at most; then the log stays where it is. */
+/** The longest pause of writes. If the final copy takes longer, the log stays in the directory. */
 const restMillisMax = 5_000
 
 const recordNames: ReadonlyArray<RecordName> = [
@@ -59,38 +58,42 @@ const recordNames: ReadonlyArray<RecordName> = [
   "local"
 ]
 
-const refused = (reason: LogMoveRefused["reason"]) => Effect.fail(new LogMoveRefused({ reason }))
+const refuse = (reason: LogMoveRefused["reason"]) => Effect.fail(new LogMoveRefused({ reason }))
 
-/** Copies what the directory has up to that entry. */
-const copy = (own: LogTables, log: LedLog.LedLog, through: LogIndex) =>
+/** Copies the directory's entries up to and including `through`. */
+const copy = (source: LogTables, log: LedLog.LedLog, through: LogIndex) =>
   Effect.gen(function* () {
     while (log.lastIndex < through) {
       const from = Position.after(log.lastIndex)
       const count = Math.min(portionCount, through - log.lastIndex)
       const entries = Array.from({ length: count }, (_, at) => {
         const index = Position.plus(from, at)
-        return { index, record: own.entry(index) }
+        return { index, record: source.entry(index) }
       })
-      const found = entries.flatMap(({ index, record }) =>
+      const copies = entries.flatMap(({ index, record }) =>
         record === undefined ? [] : [{ index, record: Buffer.from(record) }]
       )
-      if (found.length < count) return yield* refused("overtaken")
+      if (copies.length < count) return yield* refuse("overtaken")
       const changes = LogBeginning.changesOf("copy the log", undefined, [])
-      yield* log.tables.commit({ ...changes, entries: found })
+      yield* log.tables.commit({ ...changes, entries: copies })
     }
   })
 
-/** Copies what has come since, and the small records: between two rounds and two commits. */
-const copyRest = Effect.fnUntraced(function* (own: LogTables, log: LedLog.LedLog, last: LogIndex) {
-  yield* copy(own, log, last)
+/** Copies the remaining entries and the small records. Runs between two rounds and between two commits. */
+const copyRest = Effect.fnUntraced(function* (
+  source: LogTables,
+  log: LedLog.LedLog,
+  last: LogIndex
+) {
+  yield* copy(source, log, last)
   const records = recordNames.flatMap((name) => {
-    const record = own.record(name)
+    const record = source.record(name)
     return record === undefined ? [] : [{ name, record: Buffer.from(record) }]
   })
   yield* log.tables.commit(LogBeginning.changesOf("copy the log", undefined, records))
 })
 
-const format = (groupId: GroupId) =>
+const movedFormatChanges = (groupId: GroupId) =>
   LogBeginning.changesOf("give the log up", undefined, [
     {
       name: "formatVersion",
@@ -104,7 +107,7 @@ const dropPlaintext = Effect.gen(function* () {
   if (mode === undefined) return
   const bug = yield* PlantedBug
   const cutover = (yield* Sidecar).state().raftEnvelopeCutoverIndex
-  if (cutover === 0 && bug !== "movesPlaintextLog") return yield* refused("notSealed")
+  if (cutover === 0 && bug !== "movesPlaintextLog") return yield* refuse("notSealed")
   accepted.openUnsafe()
   yield* (yield* StateStore).flush
   if (bug !== "movesPlaintextEntries") yield* (yield* LogCompaction).forget(cutover)
@@ -115,27 +118,27 @@ const make = Effect.fnUntraced(function* ({ groupId, movable }: Options) {
   const store = yield* RaftLogStore
   const context = yield* Effect.context<Needs>()
   const scope = yield* Effect.scope
-  const alone = Semaphore.makeUnsafe(1).withPermits(1)
+  const oneAtATime = Semaphore.makeUnsafe(1).withPermits(1)
   const lastIndex = () => store.reader.lastIndex()
 
-  const ready = Effect.suspend(() => {
+  const checkReady = Effect.suspend(() => {
     const { id, membership, role } = engine.status()
     const isAlone = Membership.isAlone(membership, id) && membership.learners.length === 0
-    if (!isAlone) return refused("notAlone")
-    return role === "Leader" ? Effect.void : refused("notReady")
+    if (!isAlone) return refuse("notAlone")
+    return role === "Leader" ? Effect.void : refuse("notReady")
   })
 
-  /** Nothing is lost yet if this fails. */
-  const copied = Effect.fnUntraced(function* (log: LedLog.LedLog) {
+  /** Copies a snapshot and most of the entries. A failure here leaves the directory's log intact. */
+  const copyBulk = Effect.fnUntraced(function* (log: LedLog.LedLog) {
     const snapshot = yield* Snapshot.take(groupId)
     yield* copy(movable.own, log, snapshot.at.index)
     yield* log.keep(snapshot)
     while (lastIndex() - log.lastIndex > restCount) yield* copy(movable.own, log, lastIndex())
   }, Effect.scoped)
 
-  /** Whatever fails here stops the node: its next start goes on in the database. */
-  const left = Effect.fnUntraced(function* (log: LedLog.LedLog) {
-    const giveUp = movable.own.commit(format(groupId))
+  /** Switches to the database. A failure here stops the node, and its next start completes the move. */
+  const switchToDatabase = Effect.fnUntraced(function* (log: LedLog.LedLog) {
+    const giveUp = movable.own.commit(movedFormatChanges(groupId))
     yield* Effect.mapError(
       giveUp,
       (cause) => new LogWriteFailure({ operation: "give the log up", cause })
@@ -148,23 +151,23 @@ const make = Effect.fnUntraced(function* ({ groupId, movable }: Options) {
 
   const move = Effect.gen(function* () {
     if (movable.leftAfter !== undefined) return movable.leftAfter
-    yield* Effect.andThen(ready, dropPlaintext)
+    yield* Effect.andThen(checkReady, dropPlaintext)
     const { index, term } = store.snapshotPointer()
     const options = { groupId, generation: movable.generation, isOfDirectory: () => false }
     const log = yield* LedLog.beginAfter(options, { index, term })
     yield* Scope.addFinalizer(scope, log.giveUp)
-    yield* copied(log)
-    const end = Effect.gen(function* (): Effect.fn.Return<
+    yield* copyBulk(log)
+    const finishMove = Effect.gen(function* (): Effect.fn.Return<
       Result.Result<LogIndex, unknown>,
       LogWriteFailure
     > {
       const rest = copyRest(movable.own, log, lastIndex())
-      const copied = yield* Effect.result(Effect.timeout(rest, restMillisMax))
-      if (Result.isFailure(copied)) return Result.fail(copied.failure)
-      return Result.succeed(yield* left(log))
+      const copyResult = yield* Effect.result(Effect.timeout(rest, restMillisMax))
+      if (Result.isFailure(copyResult)) return Result.fail(copyResult.failure)
+      return Result.succeed(yield* switchToDatabase(log))
     })
-    const done = yield* engine.betweenRounds(movable.betweenCommits(end))
-    return yield* Effect.fromResult(done)
+    const outcome = yield* engine.betweenRounds(movable.betweenCommits(finishMove))
+    return yield* Effect.fromResult(outcome)
   }).pipe(
     Effect.retry({
       times: attemptsMax,
@@ -179,7 +182,7 @@ const make = Effect.fnUntraced(function* ({ groupId, movable }: Options) {
   )
   return LogMove.of({
     isDone: () => movable.leftAfter !== undefined,
-    move: Effect.flatMap(Effect.forkIn(alone(move), scope), Fiber.join)
+    move: Effect.flatMap(Effect.forkIn(oneAtATime(move), scope), Fiber.join)
   })
 })
 

@@ -1,10 +1,10 @@
 /**
- * The database of `SharedLogMemory`: the logs in it, and what a test does to it.
+ * The in-memory database behind `SharedLogMemory`, with fault injection for tests.
  *
- * It outlives the layers over it, so that the processes of one test share it. A test loses one of their
- * writes or its answer (`nextWriteFault`), lets the database be silent (`fallSilent`, `answerAgain`), and
- * takes it back to an earlier moment (`moment`, `returnTo`), as a backup or a standby that was behind does.
- * Deterministic: no time and no chance of its own. The other methods are the layer's.
+ * It outlives the layers that use it, so the processes of one test can share it. A test can lose a write or
+ * its response (`nextWriteFault`), cause an outage (`fallSilent`, `answerAgain`), and roll the database back
+ * (`moment`, `returnTo`), as a restore or a lagging standby would. The other methods are for the layer.
+ * The database is deterministic: it uses neither time nor randomness.
  * Proof: `test/layers/database-log/SharedLogMemory.test.ts`.
  */
 import type { LogIndex } from "../../domain/Ids.ts"
@@ -13,12 +13,12 @@ import type * as Position from "../../domain/raft/Position.ts"
 import type { Head } from "../../services/database-log/SharedLog.ts"
 import { newHead } from "./Rules.ts"
 
-/** One log as it is between two commits; none of it ever changes. */
+/** The immutable state of one log between two commits. */
 export interface StoredLog {
   readonly head: Head
-  /** Appends of the lead. */
+  /** The number of appends under the current lead. */
   readonly commits: number
-  /** From the first one after `head.trimmed` on; see {@link StoredEntries}. */
+  /** The entries after `head.trimmed`. */
   readonly entries: StoredEntries
   readonly records: ReadonlyMap<string, Uint8Array>
   readonly snapshot: StoredSnapshot | undefined
@@ -29,7 +29,7 @@ export interface StoredSnapshot {
   readonly pieces: ReadonlyArray<Uint8Array>
 }
 
-/** A stretch of a list that only grows, so that an append copies nothing and a moment keeps what it had. */
+/** A view of an append-only list. An append copies nothing, and earlier views stay valid. */
 export class StoredEntries {
   private readonly list: Array<Entry>
   private readonly from: number
@@ -44,27 +44,27 @@ export class StoredEntries {
   at(index: LogIndex): Entry | undefined {
     const first = this.list[this.from]
     if (first === undefined || this.from === this.until || index < first.index) return undefined
-    const place = this.from + index - first.index
-    return place < this.until ? this.list[place] : undefined
+    const offset = this.from + index - first.index
+    return offset < this.until ? this.list[offset] : undefined
   }
 
-  /** Up to `count` of them, from that index on. */
+  /** Returns up to `count` entries, starting at `index`. */
   slice(index: LogIndex, count: number): ReadonlyArray<Entry> {
     const first = this.list[this.from]
     if (first === undefined || this.from === this.until) return []
-    const place = this.from + index - first.index
-    return this.list.slice(place, Math.min(place + count, this.until))
+    const offset = this.from + index - first.index
+    return this.list.slice(offset, Math.min(offset + count, this.until))
   }
 
   with(entries: ReadonlyArray<Entry>): StoredEntries {
-    // After a return to an earlier moment the list goes on otherwise: then this is another list.
+    // After a rollback, the shared list continues with other entries, so this view needs its own copy.
     const isOwn = this.until === this.list.length
     const list = isOwn ? this.list : this.list.slice(this.from, this.until)
     for (const entry of entries) list.push(entry)
     return new StoredEntries(list, isOwn ? this.from : 0)
   }
 
-  /** What is trimmed is forgotten with the list, once nothing else is in it. */
+  /** Returns the view after `index`. Copies the list once more than half of it is trimmed, to free memory. */
   after(index: LogIndex): StoredEntries {
     const first = this.list[this.from]
     if (first === undefined || index < first.index) return this
@@ -83,19 +83,19 @@ const newLog: StoredLog = {
   snapshot: undefined
 }
 
-/** All logs as they were once. */
+/** The state of all logs at one point in time. */
 export type Moment = ReadonlyMap<string, StoredLog>
 
 export class MemoryDatabase {
   private logs = new Map<string, StoredLog>()
   private waiting: Array<() => void> = []
   private isSilent = false
-  /** Goes up whenever a reader may find something new. */
+  /** Increases whenever a reader may find something new. */
   private changes = 0
-  /** What happens to the next write: it counts and is not answered, or it does not even count. */
+  /** Makes the next write fail, either after it commits (`answerLost`) or before (`writeLost`). */
   nextWriteFault: "answerLost" | "writeLost" | undefined = undefined
 
-  /** Nothing is answered, and nothing written, until {@link answerAgain}. */
+  /** Makes all reads and writes fail until {@link answerAgain}. */
   fallSilent(): void {
     this.isSilent = true
   }
@@ -114,18 +114,18 @@ export class MemoryDatabase {
     this.changed()
   }
 
-  /** Throws if it does not answer. */
+  /** Throws during an outage. */
   read(log: string): StoredLog {
     if (this.isSilent) throw new Error("the database is silent")
     return this.logs.get(log) ?? newLog
   }
 
-  /** One commit; throws if there is no answer, whether it counts or not. */
-  write(log: string, changed: StoredLog): void {
+  /** Commits the new state. Throws on an injected fault, whether or not the write committed. */
+  write(log: string, newState: StoredLog): void {
     const fault = this.nextWriteFault
     this.nextWriteFault = undefined
     if (fault === "writeLost") throw new Error("the write was lost")
-    this.logs.set(log, changed)
+    this.logs.set(log, newState)
     this.changed()
     if (fault === "answerLost") throw new Error("the answer was lost")
   }
@@ -134,7 +134,7 @@ export class MemoryDatabase {
     return this.changes
   }
 
-  /** Calls back as soon as something has changed since that version; returns how to wait no longer. */
+  /** Calls `callback` once anything has changed since `version`. Returns a function that cancels the wait. */
   onChange(version: number, callback: () => void): () => void {
     if (version !== this.changes) {
       callback()

@@ -1,8 +1,7 @@
 /**
- * The log of a directory that goes on in a database from one commit to the next, under a running node
- * (SPEC §25).
+ * A log that can switch from its directory to a database between two commits, while the node runs (SPEC §25).
  *
- * What must never happen: a commit in the directory after the log has left it; a commit that is in neither.
+ * Every commit goes to the current location, and no entry is written to the directory after the switch.
  * Proof: `test/layers/node/MovableNode.test.ts`.
  */
 import * as Deferred from "effect/Deferred"
@@ -16,20 +15,20 @@ import * as LogBeginning from "../storage/LogBeginning.ts"
 import type { LogChanges, LogTables } from "../storage/LogEnvironment.ts"
 import * as LogReading from "../storage/LogReading.ts"
 
-interface Left {
+interface Destination {
   readonly tables: LogTables
   readonly lead: SharedLead["Service"]
   /** The last entry that was written to the directory. */
   readonly lastIndex: LogIndex
 }
 
-/** Mutable: one for each opening of a directory. */
+/** Each opening of a directory has one mutable instance. */
 export class MovableLog {
   private readonly groupId: GroupId
-  private readonly alone = Semaphore.makeUnsafe(1).withPermits(1)
-  private readonly hasLeft = Deferred.makeUnsafe<Left>()
+  private readonly oneAtATime = Semaphore.makeUnsafe(1).withPermits(1)
+  private readonly whenMoved = Deferred.makeUnsafe<Destination>()
   private file: LogTables | undefined
-  private left: Left | undefined
+  private destination: Destination | undefined
 
   constructor(groupId: GroupId) {
     this.groupId = groupId
@@ -41,19 +40,19 @@ export class MovableLog {
     return this.file
   }
 
-  /** The last entry that was written here; `undefined` while the log is here. */
+  /** The last index written to the directory, or `undefined` if the log has not moved. */
   get leftAfter(): LogIndex | undefined {
-    return this.left?.lastIndex
+    return this.destination?.lastIndex
   }
 
-  /** Which state in the directory counts: that stays there. */
+  /** Returns the current state generation. The state stays in the directory after the move. */
   readonly generation = (): StateGeneration =>
     LogReading.pointerOf(this.groupId, this.own).generation
 
-  /** Stands between the log environment and its file. */
+  /** Wraps the directory's tables, and routes each call to the current location of the log. */
   readonly over = (tables: LogTables): LogTables => {
     this.file = tables
-    const current = () => this.left?.tables ?? tables
+    const current = () => this.destination?.tables ?? tables
     return {
       entry: (index) => current().entry(index),
       extent: () => current().extent(),
@@ -64,32 +63,34 @@ export class MovableLog {
     }
   }
 
-  /** Nothing is written meanwhile. */
+  /** Runs `work` while no commit is in progress. */
   readonly betweenCommits = <A, E, R>(work: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
-    this.alone(work)
+    this.oneAtATime(work)
 
-  /** From here on everything is written there. */
-  leave(left: Left): void {
-    this.left = left
-    Deferred.doneUnsafe(this.hasLeft, Effect.succeed(left))
+  /** Switches to the database. All later commits go there. */
+  leave(destination: Destination): void {
+    this.destination = destination
+    Deferred.doneUnsafe(this.whenMoved, Effect.succeed(destination))
   }
 
-  /** That of a lone voter while the log is in its directory. */
+  /** Behaves like a sole voter until the log moves, and then delegates to the database's lead. */
   readonly lead: SharedLead["Service"] = {
-    confirmed: Effect.suspend(() => this.left?.lead.confirmed ?? Effect.void),
-    keep: (snapshot) => Effect.suspend(() => this.left?.lead.keep(snapshot) ?? Effect.void),
+    confirmed: Effect.suspend(() => this.destination?.lead.confirmed ?? Effect.void),
+    keep: (snapshot) => Effect.suspend(() => this.destination?.lead.keep(snapshot) ?? Effect.void),
     failed: Effect.flatMap(
-      Deferred.await(this.hasLeft),
+      Deferred.await(this.whenMoved),
       ({ lead }): Effect.Effect<never, LogWriteFailure> => lead.failed
     ),
-    giveUp: Effect.suspend(() => this.left?.lead.giveUp ?? Effect.void)
+    giveUp: Effect.suspend(() => this.destination?.lead.giveUp ?? Effect.void)
   }
 
   private commit(changes: LogChanges): Effect.Effect<void, unknown> {
-    if (this.left === undefined) return this.own.commit(changes)
+    if (this.destination === undefined) return this.own.commit(changes)
     const pointer = changes.records.filter(({ name }) => name === "snapshotPointer")
-    const here = LogBeginning.changesOf(changes.operation, undefined, pointer)
-    const there = this.left.tables.commit(changes)
-    return pointer.length === 0 ? there : Effect.andThen(this.own.commit(here), there)
+    const directoryChanges = LogBeginning.changesOf(changes.operation, undefined, pointer)
+    const databaseCommit = this.destination.tables.commit(changes)
+    return pointer.length === 0
+      ? databaseCommit
+      : Effect.andThen(this.own.commit(directoryChanges), databaseCommit)
   }
 }

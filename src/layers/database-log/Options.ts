@@ -24,8 +24,8 @@ export interface Options {
    */
   readonly patience?: Duration.Input | undefined
   /**
-   * The size of the pool that the logs of one `SqlClient` share, beside the pool of the application.
-   * Default: 4. With 0, each statement borrows a connection of the application.
+   * The size of the pool that the logs of one `SqlClient` share, separate from the application's pool.
+   * Default: 4. With 0, each statement borrows one of the application's connections.
    */
   readonly connections?: number | undefined
   /**
@@ -37,7 +37,7 @@ export interface Options {
 
 const connectionsMax = 1_000
 
-/** Unknown options are only logged: a program may pass an object that has options of its own too. */
+/** Unknown options only cause a warning, because a program may pass an object with its own options too. */
 export const check = Effect.fnUntraced(function* ({
   answerWithin = "5 seconds",
   connections = 4,
@@ -54,7 +54,7 @@ export const check = Effect.fnUntraced(function* ({
     )
   }
   if (typeof tablePrefix !== "string" || !/^[a-z_][a-z0-9_]{0,40}$/.test(tablePrefix)) {
-    const expected = "1 to 41 lowercase letters, digits or underscores, without a digit in front"
+    const expected = "1 to 41 lowercase letters, digits or underscores, not starting with a digit"
     return yield* invalid("tablePrefix", expected)
   }
   if (!Number.isInteger(connections) || connections < 0 || connections > connectionsMax) {

@@ -15,10 +15,10 @@ const closingMillisMax = 1_000
 
 class SharedLogAbandoned extends Data.TaggedError("SharedLogAbandoned") {
   override readonly message =
-    "it was closed before the database answered; the last write may still commit"
+    "the log was closed before the database answered; the last write may still commit"
 }
 
-/** Every call of `SharedLog` may be repeated. */
+/** Retries a call while the database is unavailable. Every call of `SharedLog` is safe to retry. */
 export const patiently = <A, E>(
   { patienceMillis = defaultPatienceMillis }: SharedLog["Service"],
   call: Effect.Effect<A, E>,

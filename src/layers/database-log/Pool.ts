@@ -19,9 +19,9 @@ export type Problem = "outage" | "driver" | "privilege"
 export interface Pool {
   /** An exclusive connection, outside of any transaction that the caller has open. */
   readonly reserve: SqlClient["reserve"]
-  /** Why a statement may get no connection, and what to do. */
+  /** Error text that explains why no connection may be available, and what to do. */
   readonly shortage: string
-  /** The problems that are logged already, so that a thousand logs report each once. */
+  /** Problems that have been logged, so that a thousand logs on one pool report each problem only once. */
   readonly loggedProblems: Set<Problem>
 }
 
@@ -31,10 +31,10 @@ interface Usage {
   readonly pool: Effect.Effect<Pool>
 }
 
-/** By client and pool size. */
+/** The open pools, by client and pool size. */
 const usages = new WeakMap<SqlClient, Map<number, Usage>>()
 
-/** A silent server delays the close of its connections, which then goes on in the background. */
+/** How long to wait for the pool to close. With an unresponsive server, it finishes in the background. */
 const closeMillisMax = 250
 
 /** The pool stays open until the scope of its last log closes. */
@@ -50,8 +50,8 @@ export const acquire = Effect.fnUntraced(function* (size: number) {
     usage.logCount -= 1
     if (usage.logCount > 0) return Effect.void
     bySize.delete(size)
-    return Effect.flatMap(Effect.forkDetach(Scope.close(usage.scope, Exit.void)), (closing) =>
-      RunningClock.timeoutOption(Fiber.await(closing), closeMillisMax)
+    return Effect.flatMap(Effect.forkDetach(Scope.close(usage.scope, Exit.void)), (fiber) =>
+      RunningClock.timeoutOption(Fiber.await(fiber), closeMillisMax)
     )
   })
   return yield* usage.pool
@@ -60,7 +60,7 @@ export const acquire = Effect.fnUntraced(function* (size: number) {
 const isPgClient = (client: SqlClient): client is SqlClient & PgClient =>
   Predicate.hasProperty(client, "~@effect/sql-pg/PgClient")
 
-/** Connects to nothing yet. */
+/** Creates the pool. Connections are opened on first use. */
 const open = Effect.fnUntraced(function* (
   client: SqlClient,
   size: number

@@ -1,4 +1,4 @@
-/** Rows of `SharedLogSql` and what they mean (SPEC §25). */
+/** Decodes the rows that the statements of `SharedLogSql` return (SPEC §25). */
 import type { LogIndex, Term } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import type { Entry, EntryKind } from "../../domain/raft/Entry.ts"
@@ -11,7 +11,7 @@ const kinds: ReadonlyArray<EntryKind> = ["normal", "noop", "membership", "regist
 
 export const codeOf = (kind: EntryKind): number => kinds.indexOf(kind) + 1
 
-/** The row of a log, with what comes with it. */
+/** The decoded row of a log, with its commit count and snapshot. */
 export interface Stored extends Found {
   readonly commits: number
   readonly snapshot: StoredSnapshot | undefined
@@ -23,13 +23,13 @@ export interface StoredSnapshot {
   readonly pieces: number
 }
 
-/** Drivers give large integers as they like. */
+/** Drivers may return large integers as numbers, strings or bigints. */
 const positionOf = (term: unknown, index: unknown): Position => ({
   term: Number(term) as Term,
   index: Number(index) as LogIndex
 })
 
-/** A log has no row before it is led. */
+/** Decodes the row of a log. A log that has never had a leader has no row. */
 export function storedOf(row: Row | undefined): Stored {
   if (row === undefined) {
     return { head: newHead, commits: 0, termThere: undefined, snapshot: undefined }
@@ -39,7 +39,7 @@ export function storedOf(row: Row | undefined): Stored {
     last: positionOf(row.last_term, row.last_index),
     trimmed: positionOf(row.trimmed_term, row.trimmed_index)
   }
-  const there = row.term_there ?? undefined
+  const termThere = row.term_there ?? undefined
   const snapshot = {
     id: String(row.snapshot),
     at: positionOf(row.snapshot_term, row.snapshot_index),
@@ -48,16 +48,16 @@ export function storedOf(row: Row | undefined): Stored {
   return {
     head,
     commits: Number(row.commits),
-    termThere: there === undefined ? undefined : (Number(there) as Term),
+    termThere: termThere === undefined ? undefined : (Number(termThere) as Term),
     snapshot: snapshot.at.index === 0 ? undefined : snapshot
   }
 }
 
-/** Those of a page that follows `after`. A gap is damage of the database, and nobody may read over it. */
+/** Decodes the page of entries after `after`. A gap means a damaged database, and must not be skipped. */
 export function entriesOf(rows: ReadonlyArray<Row>, after: LogIndex): ReadonlyArray<Entry> {
   const entries: Array<Entry> = []
   for (const row of rows) {
-    // The only row of an empty page is that of the log.
+    // An empty page has a single row, with only the log's columns.
     if ((row.index ?? undefined) === undefined) break
     const kind = kinds[Number(row.kind) - 1]
     const position = positionOf(row.entry_term, row.index)

@@ -1,9 +1,9 @@
 /**
- * What every layer of `SharedLog` decides alike: what an append is, and why one is refused (SPEC §25).
+ * The rules that all layers of `SharedLog` share: which appends are valid, and when a call is refused
+ * (SPEC §25).
  *
- * Pure functions of the head that the database has now, so that the layers cannot disagree. What must
- * never happen here: somebody taken for the leader who is not, or for a reader of this history who has
- * seen another.
+ * They are pure functions of the database's current head, so the layers cannot disagree. They never accept a
+ * process that has lost the lead, or a reader that has seen a different history.
  * Proof: `test/contracts/SharedLog.ts`.
  */
 
@@ -19,18 +19,18 @@ import * as Entry from "../../domain/raft/Entry.ts"
 import * as Position from "../../domain/raft/Position.ts"
 import type { Append, Head, Lead } from "../../services/database-log/SharedLog.ts"
 
-/** Of a log that nobody has led yet. */
+/** The head of a log that has never had a leader. */
 export const newHead: Head = {
   lead: { term: Position.noTerm, leader: "" },
   last: { term: Position.noTerm, index: Position.noIndex },
   trimmed: { term: Position.noTerm, index: Position.noIndex }
 }
 
-export const isSameLead = (one: Lead, other: Lead): boolean =>
-  one.term === other.term && one.leader === other.leader
+export const isSameLead = (left: Lead, right: Lead): boolean =>
+  left.term === right.term && left.leader === right.leader
 
-export const isSamePosition = (one: Position.Position, other: Position.Position): boolean =>
-  one.term === other.term && one.index === other.index
+export const isSamePosition = (left: Position.Position, right: Position.Position): boolean =>
+  left.term === right.term && left.index === right.index
 
 export const isName = (log: string): boolean =>
   log.length > 0 && log.length <= sharedLogNameMax && !log.includes("\0") && log.isWellFormed()
@@ -40,10 +40,10 @@ export function checkName(log: string): void {
 }
 
 export function checkLead({ leader, term }: Lead): void {
-  invariant(term > 0 && leader.length > 0 && leader.length <= 64, "who leads has a term and a name")
+  invariant(term > 0 && leader.length > 0 && leader.length <= 64, "a lead has a term and a name")
 }
 
-/** Returns the last entry by then. A wrong append is a bug of whoever leads. */
+/** Returns the last position after the append. An invalid append is a bug in the leader. */
 export function checkAppend({ after, commit, entries, lead, records }: Append): Position.Position {
   invariant(commit >= 1, "the appends of a lead are counted from 1")
   let last = after
@@ -62,21 +62,21 @@ export function checkAppend({ after, commit, entries, lead, records }: Append): 
   return last
 }
 
-/** The record of a log that is not whole yet. */
+/** The value of the `moving` record while a move is unfinished. */
 export const isMoving: Uint8Array = Buffer.from([1])
 
-/** May a log be emptied, to begin anew? `moving`: the record of that name. */
+/** Whether the log may be emptied to start a move. `moving` is the value of its `moving` record. */
 export const mayBegin = ({ last }: Head, moving: Uint8Array | undefined): boolean =>
   last.index === 0 || (moving?.length ?? 0) > 0
 
-/** What the database has now. */
+/** The current state of the log in the database. */
 export interface Found {
   readonly head: Head
-  /** The term of the entry at the index that somebody has seen; `undefined` if there is none. */
+  /** The term of the entry at the index that the caller has seen, or `undefined` if there is no entry. */
   readonly termThere: Term | undefined
 }
 
-/** Is an entry that somebody has seen gone, as far as that can still be told? */
+/** Whether the database has lost the entry `seen`. This cannot be detected below the trimmed position. */
 function isGone({ head, termThere }: Found, seen: Position.Position): boolean {
   if (seen.index > head.last.index) return true
   if (seen.index < head.trimmed.index) return false
@@ -86,14 +86,14 @@ function isGone({ head, termThere }: Found, seen: Position.Position): boolean {
 export const rolledBack = (log: string, head: Head, seen: Position.Position): SharedLogRolledBack =>
   new SharedLogRolledBack({ log, seen, last: head.last })
 
-/** Why nothing is read after `seen`; `undefined` if there is no reason. */
+/** Returns the error for a read after `seen`, or `undefined` if the read may proceed. */
 export function refusalToReader(
   log: string,
-  found: Found,
+  current: Found,
   seen: Position.Position
 ): SharedLogTrimmed | SharedLogRolledBack | undefined {
-  const { head } = found
-  if (isGone(found, seen)) return rolledBack(log, head, seen)
+  const { head } = current
+  if (isGone(current, seen)) return rolledBack(log, head, seen)
   if (seen.index >= head.trimmed.index) return undefined
   return new SharedLogTrimmed({ log, after: seen, trimmed: head.trimmed })
 }
@@ -101,26 +101,26 @@ export function refusalToReader(
 export const fenced = (log: string, { lead }: Head): SharedLogFenced =>
   new SharedLogFenced({ log, leader: lead.leader, term: lead.term })
 
-/** Why somebody who has led, and has seen that entry, writes no more; `undefined` if it leads still. */
+/** Returns the error for a leader that has seen the entry `seen`, or `undefined` if it may still write. */
 export function refusalToLeader(
   log: string,
-  found: Found,
+  current: Found,
   { lead, seen }: { readonly lead: Lead; readonly seen: Position.Position }
 ): SharedLogFenced | SharedLogRolledBack | undefined {
-  const { head } = found
-  const isLost = isGone(found, seen) || head.lead.term < lead.term
+  const { head } = current
+  const isLost = isGone(current, seen) || head.lead.term < lead.term
   if (isLost) return rolledBack(log, head, seen)
   return isSameLead(head.lead, lead) ? undefined : fenced(log, head)
 }
 
-/** What becomes of an append: it is written now, was before, or is refused. `commits`: of who leads now. */
+/** Decides whether an append is new, already written, or refused. `commits` counts the lead's appends. */
 export function fateOf(
   log: string,
-  found: Found & { readonly commits: number },
+  current: Found & { readonly commits: number },
   { after, commit, lead }: Append
 ): "write" | "written" | SharedLogFenced | SharedLogRolledBack {
-  const { commits, head } = found
-  const refusal = refusalToLeader(log, found, { lead, seen: after })
+  const { commits, head } = current
+  const refusal = refusalToLeader(log, current, { lead, seen: after })
   if (refusal !== undefined) return refusal
   if (commits >= commit) return "written"
   const isNext = commits === commit - 1 && isSamePosition(head.last, after)

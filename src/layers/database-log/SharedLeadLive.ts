@@ -2,8 +2,8 @@
  * Confirms the lead with the database, once for all waiting readers. It also watches an idle log, so that a
  * replaced process stops without a request.
  *
- * What must never happen: a reader accepts a confirmation that began before it asked, or a plain read of the
- * head. Proof: `test/layers/node/SharedNode.test.ts`, `test/layers/database-log/Patience.test.ts`.
+ * A reader accepts only a confirmation that began after its request, and never a plain read of the head.
+ * Proof: `test/layers/node/SharedNode.test.ts`, `test/layers/database-log/Patience.test.ts`.
  */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -13,12 +13,12 @@ import { SharedLead } from "../../services/database-log/SharedLead.ts"
 import type { LedLog } from "./LedLog.ts"
 
 export const make = Effect.fnUntraced(function* (log: LedLog) {
-  const wanted = Latch.makeUnsafe(false)
+  const demand = Latch.makeUnsafe(false)
   let next = Deferred.makeUnsafe<void, NodeStopped>()
   let current = next
   const confirm = Effect.gen(function* () {
-    yield* wanted.await
-    wanted.closeUnsafe()
+    yield* demand.await
+    demand.closeUnsafe()
     current = next
     next = Deferred.makeUnsafe()
     yield* log.check
@@ -26,10 +26,10 @@ export const make = Effect.fnUntraced(function* (log: LedLog) {
   })
   /** Rejects the waiting readers and all later ones. */
   const stop = (reason: string) =>
-    Effect.forEach([current, next], (each) => Deferred.fail(each, new NodeStopped({ reason })))
+    Effect.forEach([current, next], (round) => Deferred.fail(round, new NodeStopped({ reason })))
   const confirmed = Effect.suspend(() => {
     const answer = Deferred.await(next)
-    wanted.openUnsafe()
+    demand.openUnsafe()
     return answer
   })
   yield* Effect.raceFirst(Effect.forever(confirm), Deferred.await(log.failure)).pipe(
@@ -41,7 +41,7 @@ export const make = Effect.fnUntraced(function* (log: LedLog) {
   yield* Effect.forkScoped(Effect.ignore(Effect.forever(watch)))
   return SharedLead.of({
     confirmed,
-    keep: (snapshot) => Effect.flatMap(snapshot, (of) => log.keep(of)),
+    keep: (snapshot) => Effect.flatMap(snapshot, (value) => log.keep(value)),
     failed: Deferred.await(log.failure),
     giveUp: log.giveUp
   })

@@ -1,7 +1,7 @@
 /**
- * `SharedLog` in memory, for tests: of embedders too.
+ * An in-memory `SharedLog` for tests, including the tests of programs that embed Sealog.
  *
- * It tries nothing again by itself: whoever is not answered learns it at once, and has to repeat.
+ * It never retries. An unanswered call fails at once, and the caller must retry it.
  * Proof: `test/layers/database-log/SharedLogMemory.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -36,7 +36,7 @@ import * as Rules from "./Rules.ts"
 export interface Options {
   /** Shared by all processes of a test. */
   readonly database: MemoryDatabase
-  /** Its name in the database. */
+  /** The name of the log in the database. */
   readonly log: string
 }
 
@@ -45,22 +45,22 @@ type Log = SharedLog["Service"]
 export const layer = (options: Options): Layer.Layer<SharedLog> =>
   Layer.fresh(Layer.sync(SharedLog, () => SharedLog.of(make(options))))
 
-/** Entries that a page has at most, whatever their size. */
+/** The most entries in a page, however small they are. */
 const pageEntriesMax = 1_000
 
 function make({ database, log }: Options): Log {
   Rules.checkName(log)
-  const { commit, look } = makeAsking(database, log)
+  const { commit, look: readLog } = makeOperations(database, log)
   const read: Log["read"] = ({ after, bytesMax }) =>
-    Effect.flatMap(look("read"), ({ entries, head }) => {
+    Effect.flatMap(readLog("read"), ({ entries, head }) => {
       const termThere = entries.at(after.index)?.term
       const refusal = Rules.refusalToReader(log, { head, termThere }, after)
       if (refusal !== undefined) return Effect.fail(refusal)
-      const following = entries.slice(Position.after(after.index), pageEntriesMax)
-      return Effect.succeed({ head, entries: Entry.prefixWithin(following, bytesMax) })
+      const nextEntries = entries.slice(Position.after(after.index), pageEntriesMax)
+      return Effect.succeed({ head, entries: Entry.prefixWithin(nextEntries, bytesMax) })
     })
 
-  const head = Effect.map(look("head"), (stored) => stored.head)
+  const head = Effect.map(readLog("head"), (stored) => stored.head)
 
   return {
     head,
@@ -69,85 +69,87 @@ function make({ database, log }: Options): Log {
       Effect.suspend(() => {
         Rules.checkLead(lead)
         return Effect.map(
-          commit("lead", (stored) => led(log, stored, lead)),
+          commit("lead", (stored) => applyLead(log, stored, lead)),
           ({ head }) => head
         )
       }),
     begin: (lead, after) =>
-      Effect.asVoid(commit("begin", (stored) => begun(log, stored, lead, after))),
-    confirm: (...who) =>
-      Effect.asVoid(commit("confirm", (stored) => ofLeader(log, stored, who, stored))),
-    records: Effect.map(look("records"), ({ records }) => records),
+      Effect.asVoid(commit("begin", (stored) => applyBegin(log, stored, lead, after))),
+    confirm: (...leadAndPosition) =>
+      Effect.asVoid(
+        commit("confirm", (stored) => checkLeader(log, stored, leadAndPosition, stored))
+      ),
+    records: Effect.map(readLog("records"), ({ records }) => records),
     append: (append) =>
       Effect.suspend(() => {
         const last = Rules.checkAppend(append)
-        return Effect.asVoid(commit("append", (stored) => appended(log, stored, append, last)))
+        return Effect.asVoid(commit("append", (stored) => applyAppend(log, stored, append, last)))
       }),
     read,
     follow: (after) => Stream.suspend(() => followFrom(database, read)(after)),
     saveSnapshot: (lead, { at, bytes }) =>
       Effect.gen(function* () {
         const { snapshot } = yield* commit("save a snapshot", (stored) =>
-          ofLeader(log, stored, [lead, at], stored)
+          checkLeader(log, stored, [lead, at], stored)
         )
         if (snapshot !== undefined && snapshot.at.index >= at.index) return
         const pieces = yield* Stream.runCollect(Stream.map(bytes, (piece) => piece.slice()))
         yield* commit("save a snapshot", (stored) =>
-          ofLeader(log, stored, [lead, at], withSnapshot(stored, { at, pieces }))
+          checkLeader(log, stored, [lead, at], withSnapshot(stored, { at, pieces }))
         )
       }),
-    snapshot: Effect.map(look("read the snapshot"), ({ snapshot }) =>
+    snapshot: Effect.map(readLog("read the snapshot"), ({ snapshot }) =>
       snapshot === undefined
         ? undefined
-        : { at: snapshot.at, bytes: bytesOf(log, look("read the snapshot"), snapshot) }
+        : { at: snapshot.at, bytes: bytesOf(log, readLog("read the snapshot"), snapshot) }
     ),
     trim: (lead, through) =>
       Effect.asVoid(
         commit("trim", (stored) =>
-          ofLeader(log, stored, [lead, stored.head.last], trimmed(stored, through))
+          checkLeader(log, stored, [lead, stored.head.last], applyTrim(stored, through))
         )
       )
   }
 }
 
-/** How the database is asked, and told; whoever is not answered has to repeat. */
-function makeAsking(database: MemoryDatabase, log: string) {
+/** Builds the read and commit operations. Injected faults become `SharedLogUnavailable`. */
+function makeOperations(database: MemoryDatabase, log: string) {
   const attempt = <A>(operation: string, body: () => A) =>
     Effect.mapError(
       Effect.try({ try: body, catch: (cause) => cause }),
       (cause) => new SharedLogUnavailable({ log, operation, cause })
     )
-  const look = (operation: string) => attempt(operation, () => database.read(log))
-  /** `change` answers what the log becomes, itself if nothing does; nothing comes between. */
+  const readLog = (operation: string) => attempt(operation, () => database.read(log))
+  /** Applies `change` to the log. It returns the new state, the same state for no change, or an error. */
   const commit = <E extends SharedLogFenced | SharedLogInUse | SharedLogRolledBack>(
     operation: string,
     change: (stored: StoredLog) => StoredLog | E
   ): Effect.Effect<StoredLog, E | SharedLogUnavailable> =>
     Effect.flatMap(
-      look(operation),
+      readLog(operation),
       (stored): Effect.Effect<StoredLog, E | SharedLogUnavailable> => {
-        const changed = change(stored)
-        if (changed instanceof Error) return Effect.fail(changed)
-        if (changed === stored) return Effect.succeed(stored)
+        const newState = change(stored)
+        if (newState instanceof Error) return Effect.fail(newState)
+        if (newState === stored) return Effect.succeed(stored)
         return attempt(operation, () => {
-          database.write(log, changed)
-          return changed
+          database.write(log, newState)
+          return newState
         })
       }
     )
-  return { commit, look }
+  return { commit, look: readLog }
 }
 
-function led(log: string, stored: StoredLog, lead: Lead) {
+function applyLead(log: string, stored: StoredLog, lead: Lead) {
   const { head } = stored
   if (Rules.isSameLead(head.lead, lead)) return stored
   if (head.lead.term >= lead.term) return Rules.fenced(log, head)
   return { ...stored, head: { ...head, lead }, commits: 0 }
 }
 
-function begun(log: string, stored: StoredLog, lead: Lead, after: Position.Position) {
+function applyBegin(log: string, stored: StoredLog, lead: Lead, after: Position.Position) {
   const { head, records } = stored
-  const refusal = ofLeader(log, stored, [lead, head.last], stored)
+  const refusal = checkLeader(log, stored, [lead, head.last], stored)
   if (refusal !== stored) return refusal
   if (!Rules.mayBegin(head, records.get(moving))) return new SharedLogInUse({ log })
   return {
@@ -159,7 +161,7 @@ function begun(log: string, stored: StoredLog, lead: Lead, after: Position.Posit
   }
 }
 
-function appended(log: string, stored: StoredLog, append: Append, last: Position.Position) {
+function applyAppend(log: string, stored: StoredLog, append: Append, last: Position.Position) {
   const termThere = stored.entries.at(append.after.index)?.term
   const fate = Rules.fateOf(log, { ...stored, termThere }, append)
   if (fate === "written") return stored
@@ -175,15 +177,15 @@ function appended(log: string, stored: StoredLog, append: Append, last: Position
   }
 }
 
-/** `changed`, if that one leads. */
-function ofLeader(
+/** Returns `newState` if `lead` still leads and the entry `seen` still exists, and otherwise the refusal. */
+function checkLeader(
   log: string,
   stored: StoredLog,
   [lead, seen]: readonly [Lead, Position.Position],
-  changed: StoredLog
+  newState: StoredLog
 ) {
   const termThere = stored.entries.at(seen.index)?.term
-  return Rules.refusalToLeader(log, { head: stored.head, termThere }, { lead, seen }) ?? changed
+  return Rules.refusalToLeader(log, { head: stored.head, termThere }, { lead, seen }) ?? newState
 }
 
 const withSnapshot = (stored: StoredLog, snapshot: StoredSnapshot): StoredLog =>
@@ -191,7 +193,7 @@ const withSnapshot = (stored: StoredLog, snapshot: StoredSnapshot): StoredLog =>
     ? stored
     : { ...stored, snapshot }
 
-function trimmed(stored: StoredLog, through: number): StoredLog {
+function applyTrim(stored: StoredLog, through: number): StoredLog {
   const index = Math.min(through, stored.snapshot?.at.index ?? 0) as Position.Position["index"]
   const last = stored.entries.at(index)
   if (last === undefined) return stored
@@ -199,14 +201,14 @@ function trimmed(stored: StoredLog, through: number): StoredLog {
   return { ...stored, head, entries: stored.entries.after(index) }
 }
 
-/** Each piece is looked for anew, as a database would. */
+/** Streams a snapshot. Like a real database, it checks for each piece that the snapshot still exists. */
 const bytesOf = <E>(
   log: string,
-  look: Effect.Effect<StoredLog, E>,
+  readLog: Effect.Effect<StoredLog, E>,
   { at, pieces }: StoredSnapshot
 ) =>
   Stream.mapEffect(Stream.fromIterable(pieces), (piece) =>
-    Effect.flatMap(look, ({ snapshot }) =>
+    Effect.flatMap(readLog, ({ snapshot }) =>
       snapshot?.pieces === pieces
         ? Effect.succeed(piece)
         : Effect.fail(
@@ -215,18 +217,18 @@ const bytesOf = <E>(
     )
   )
 
-/** Looks again when something has changed since the last look. */
+/** Reads again whenever the database has changed since the last read. */
 function followFrom(database: MemoryDatabase, read: Log["read"]): Log["follow"] {
-  let seen = database.version
-  const look: Log["read"] = (options) =>
+  let lastVersion = database.version
+  const readAndRecordVersion: Log["read"] = (options) =>
     Effect.suspend(() => {
-      seen = database.version
+      lastVersion = database.version
       return read(options)
     })
   const pause = () =>
     Effect.callback<void>((resume) => {
-      const stop = database.onChange(seen, () => resume(Effect.void))
+      const stop = database.onChange(lastVersion, () => resume(Effect.void))
       return Effect.sync(stop)
     })
-  return Following.follow(look, pause)
+  return Following.follow(readAndRecordVersion, pause)
 }

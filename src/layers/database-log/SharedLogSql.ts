@@ -1,9 +1,9 @@
 /**
- * `SharedLog` on PostgreSQL, with the `SqlClient` of the application.
+ * `SharedLog` on PostgreSQL, using the application's `SqlClient`.
  *
- * What must never happen here: an append answered that the database may still lose although it keeps its
- * promises; a statement that writes without asking who leads.
- * Proof: `test/layers/database-log/SharedLogSql.test.ts`, and `Failover.test.ts` beside it.
+ * An append is acknowledged only once the database guarantees its durability, and every statement that
+ * changes a log checks the lead. Proof: `test/layers/database-log/SharedLogSql.test.ts`,
+ * `test/layers/database-log/Failover.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -30,8 +30,8 @@ import * as Tables from "./Tables.ts"
 export type { Options }
 
 /**
- * Creates missing tables. No statement is part of a transaction of the application. An invalid
- * option is a defect: a `SettingRefused` that names the option.
+ * Creates any missing tables. Statements never join a transaction of the application. An invalid option is a
+ * defect: a `SettingRefused` that names the option.
  */
 export const layer = (
   options: Options
@@ -52,8 +52,8 @@ const make = Effect.fnUntraced(function* (options: Options) {
   yield* Tables.prepare(ask, statements, { patienceMillis, prefix: tablePrefix })
 
   const read = makeRead(log, ask, statements)
-  const pause = (idleLooks: number) =>
-    Effect.sleep(Math.min(pollMillisMin * 2 ** (idleLooks - 1), pollMillisMax))
+  const pause = (idlePolls: number) =>
+    Effect.sleep(Math.min(pollMillisMin * 2 ** (idlePolls - 1), pollMillisMax))
   return SharedLog.of({
     patienceMillis: Math.max(patienceMillis, nodePatienceMillisMin),
     nextHead: Heads.next(access),
@@ -64,16 +64,16 @@ const make = Effect.fnUntraced(function* (options: Options) {
     lead: makeLead(log, ask, statements),
     begin: (lead, after) =>
       Effect.gen(function* () {
-        const given = [log, lead.term, lead.leader, after.term, after.index, Rules.isMoving]
-        const begun = yield* ask("begin", statements.begin, given)
-        if (begun.length > 0) return
+        const parameters = [log, lead.term, lead.leader, after.term, after.index, Rules.isMoving]
+        const rows = yield* ask("begin", statements.begin, parameters)
+        if (rows.length > 0) return
         const [row] = yield* ask("confirm the lead", statements.confirm, [log, 0])
-        const found = Rows.storedOf(row)
-        const seen = found.head.last
+        const storedLog = Rows.storedOf(row)
+        const lastPosition = storedLog.head.last
         const refusal = Rules.refusalToLeader(
           log,
-          { ...found, termThere: seen.term },
-          { lead, seen }
+          { ...storedLog, termThere: lastPosition.term },
+          { lead, seen: lastPosition }
         )
         return yield* refusal ?? new SharedLogInUse({ log })
       }),
@@ -99,8 +99,8 @@ const makeLead =
   (lead: Lead) =>
     Effect.gen(function* () {
       Rules.checkLead(lead)
-      const led = yield* ask("lead", statements.lead, [log, lead.term, lead.leader])
-      if (led.length > 0) return Rows.storedOf(led[0]).head
+      const rows = yield* ask("lead", statements.lead, [log, lead.term, lead.leader])
+      if (rows.length > 0) return Rows.storedOf(rows[0]).head
       const [row] = yield* ask("lead", statements.head, [log])
       return yield* Rules.fenced(log, Rows.storedOf(row).head)
     })
@@ -112,20 +112,20 @@ const makeAppend = (
 ): Log["append"] => {
   const send = (append: Append, last: Position.Position): ReturnType<Log["append"]> =>
     Effect.gen(function* () {
-      const written = yield* ask("append", statements.append, parametersOf(log, append, last))
-      if (written.length > 0) return
+      const rows = yield* ask("append", statements.append, parametersOf(log, append, last))
+      if (rows.length > 0) return
       const { index } = append.after
       const [row] = yield* ask("confirm an append", statements.confirm, [log, index])
       const fate = Rules.fateOf(log, Rows.storedOf(row), append)
       if (fate === "written") return
-      // The database went back between the two statements, to where the append is the next one.
+      // The database was rolled back between the two statements, and this append is the next one again.
       if (fate === "write") return yield* send(append, last)
       return yield* fate
     })
   return (append) => Effect.suspend(() => send(append, Rules.checkAppend(append)))
 }
 
-/** In the order of the statement. */
+/** Returns the parameters of the `append` statement, in order. */
 function parametersOf(
   log: string,
   { after, commit, entries, lead, records }: Append,
@@ -148,8 +148,8 @@ const makeRead =
     Effect.gen(function* () {
       const parameters = [log, after.index, bytesMax, Entry.overheadBytes]
       const rows = yield* ask("read", statements.read, parameters)
-      const found = Rows.storedOf(rows[0])
-      const refusal = Rules.refusalToReader(log, found, after)
+      const storedLog = Rows.storedOf(rows[0])
+      const refusal = Rules.refusalToReader(log, storedLog, after)
       if (refusal !== undefined) return yield* refusal
-      return { head: found.head, entries: Rows.entriesOf(rows, after.index) }
+      return { head: storedLog.head, entries: Rows.entriesOf(rows, after.index) }
     })

@@ -1,7 +1,7 @@
 /**
  * Enforces the option `sealing` of a log in a database (SPEC §25).
  *
- * What must never happen: with the option, a program that gets a node which writes plaintext to the database.
+ * With the option set, a program never gets a node that writes plaintext to the database.
  * Proof: `test/layers/node/SharedSealing.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -17,7 +17,7 @@ import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { Sidecar } from "../../services/engine/Sidecar.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 
-/** A log that begins sealed has its voter, its keys, the storage envelope and the marker: no write fits. */
+/** A log that is founded sealed starts with its voter, keys, storage envelope and marker, and no user data. */
 const foundingEntryCount = 4
 
 const make = Effect.fnUntraced(function* (mode: Mode | undefined) {
@@ -63,7 +63,7 @@ export const guard = Layer.effectDiscard(
       return yield* new SharedLogNotSealed({ reason: "plaintextEntries" })
     }
     accepted.openUnsafe()
-    // Also if nothing was found: an interrupted conversion can leave pieces of the old snapshot.
+    // Compact even if no plaintext was found: an interrupted conversion can leave pieces of the old snapshot.
     if (mode === "convert" && bug !== "keepsPlaintext") yield* compactAll
   })
 )

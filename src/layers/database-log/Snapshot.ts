@@ -1,8 +1,8 @@
 /**
- * The bytes of a snapshot in a database: the plaintext stream, or a sealed file of it (SPEC §16, §25).
+ * Encodes snapshots for a database, either as the plaintext stream or as a sealed file (SPEC §16, §25).
  *
- * A file has its own key, so retiring a DEK never affects it. What must never happen: a file that does not
- * open with the KEKs of the state in it. Proof: `test/layers/node/SharedSealing.test.ts`.
+ * A sealed file has its own key, so retiring a DEK never affects it. The file always opens with the KEKs of
+ * the state that it contains. Proof: `test/layers/node/SharedSealing.test.ts`.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -22,7 +22,7 @@ import * as SnapshotSource from "../engine/SnapshotSource.ts"
 
 export type Needs = Keystore | SharedSealing | StateStore
 
-/** A snapshot of the durable state. A sealed snapshot is followed by sealed ones, also without the option. */
+/** Takes a snapshot of the durable state. Once one is sealed, later ones are too, even without the option. */
 export const take = Effect.fnUntraced(function* (groupId: GroupId) {
   const { accepted, mode, stored } = yield* SharedSealing
   const bug = yield* PlantedBug
@@ -40,9 +40,9 @@ export const take = Effect.fnUntraced(function* (groupId: GroupId) {
 
 const seal = Effect.fnUntraced(function* (source: SnapshotSource.SnapshotSource) {
   const { clusterId, keys } = source.sidecar
-  const beside = (yield* PlantedBug) === "ignoresSlots" ? undefined : keys[0]?.wrapped
+  const wrappedDek = (yield* PlantedBug) === "ignoresSlots" ? undefined : keys[0]?.wrapped
   // A sealed log does not open without a KEK.
-  const { key, wrapped } = yield* Effect.orDie((yield* Keystore).drawFileKey(clusterId, beside))
+  const { key, wrapped } = yield* Effect.orDie((yield* Keystore).drawFileKey(clusterId, wrappedDek))
   const head: SnapshotFile.Head = {
     level: source.level,
     clusterId,
@@ -62,7 +62,7 @@ const seal = Effect.fnUntraced(function* (source: SnapshotSource.SnapshotSource)
   })
 })
 
-/** Reads the first bytes only. {@link unseal} verifies the rest. */
+/** Whether the bytes start like a sealed file. {@link unseal} verifies the rest. */
 export const isFile = <E>(bytes: Stream.Stream<Uint8Array, E>): Effect.Effect<boolean, E> =>
   Effect.suspend(() => {
     const { magic } = SnapshotFile
@@ -77,7 +77,7 @@ export const isFile = <E>(bytes: Stream.Stream<Uint8Array, E>): Effect.Effect<bo
     )
   })
 
-/** The stream in a sealed file. Fails for any other bytes. Run it before the keystore holds DEKs. */
+/** Decrypts a sealed file, and fails for any other bytes. Run it before the keystore holds DEKs. */
 export const unseal = Effect.fnUntraced(function* <E>(bytes: Stream.Stream<Uint8Array, E>) {
   const keystore = yield* Keystore
   const bug = yield* PlantedBug

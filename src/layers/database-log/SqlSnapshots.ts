@@ -1,8 +1,8 @@
 /**
- * Snapshots of `SharedLogSql`, and what is trimmed behind them (SPEC §25).
+ * Saves and reads the snapshots of `SharedLogSql`, and trims the entries that they cover (SPEC §25).
  *
- * A snapshot comes in pieces under an id of its own, and counts with one statement once all are there. Pieces
- * that never came to count are removed by the next one.
+ * A snapshot is written in pieces under its own id, and one statement activates it once all pieces are
+ * stored. The next save removes the pieces of snapshots that were never activated.
  */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -26,17 +26,17 @@ export const make = Effect.fnUntraced(function* (
   ask: Ask,
   statements: Statements
 ): Effect.fn.Return<Pick<Log, "saveSnapshot" | "snapshot" | "trim">> {
-  const alone = yield* Semaphore.make(1)
-  let saves = 0
+  const oneAtATime = yield* Semaphore.make(1)
+  let saveCount = 0
 
-  /** What there is, if that one leads still and the entry that it has seen is there. */
-  const leading = Effect.fnUntraced(function* (lead: Lead, seen?: Position.Position) {
+  /** Returns the log's row, after checking that `lead` still leads and that the entry `seen` still exists. */
+  const confirmLead = Effect.fnUntraced(function* (lead: Lead, seen?: Position.Position) {
     const [row] = yield* ask("confirm the lead", statements.confirm, [log, seen?.index ?? 0])
-    const stored = Rows.storedOf(row)
-    const { last } = stored.head
-    const found = seen === undefined ? { head: stored.head, termThere: last.term } : stored
-    const refusal = Rules.refusalToLeader(log, found, { lead, seen: seen ?? last })
-    return refusal === undefined ? stored : yield* refusal
+    const storedLog = Rows.storedOf(row)
+    const { last } = storedLog.head
+    const view = seen === undefined ? { head: storedLog.head, termThere: last.term } : storedLog
+    const refusal = Rules.refusalToLeader(log, view, { lead, seen: seen ?? last })
+    return refusal === undefined ? storedLog : yield* refusal
   })
 
   const removePieces = (lead: Lead) =>
@@ -46,7 +46,7 @@ export const make = Effect.fnUntraced(function* (
         lead.term,
         lead.leader
       ]),
-      { while: (removed) => removed.length > 0 }
+      { while: (rows) => rows.length > 0 }
     )
 
   const savePieces = Effect.fnUntraced(function* <E>(
@@ -58,8 +58,8 @@ export const make = Effect.fnUntraced(function* (
     yield* Stream.runForEach(inPieces(bytes), (piece) =>
       Effect.gen(function* () {
         const parameters = [log, lead.term, lead.leader, id, count, piece]
-        const saved = yield* ask("save a piece of a snapshot", statements.savePiece, parameters)
-        if (saved.length === 0) yield* leading(lead, at)
+        const rows = yield* ask("save a piece of a snapshot", statements.savePiece, parameters)
+        if (rows.length === 0) yield* confirmLead(lead, at)
         count += 1
       })
     )
@@ -69,26 +69,26 @@ export const make = Effect.fnUntraced(function* (
   const saveSnapshot: Log["saveSnapshot"] = (lead, snapshot) =>
     Effect.gen(function* () {
       const { at } = snapshot
-      const before = yield* leading(lead, at)
-      if (before.snapshot !== undefined && before.snapshot.at.index >= at.index) return
+      const storedLog = yield* confirmLead(lead, at)
+      if (storedLog.snapshot !== undefined && storedLog.snapshot.at.index >= at.index) return
       yield* removePieces(lead)
-      // Never the same again: a piece of a save that has failed may still be on its way.
-      const id = `${lead.leader}/${at.index}/${saves++}`
+      // Never reuse an id, because a piece from a failed save may still be in flight.
+      const id = `${lead.leader}/${at.index}/${saveCount++}`
       const count = yield* savePieces(lead, id, snapshot)
       const parameters = [log, lead.term, lead.leader, id, at.term, at.index, count]
-      const counts = yield* ask("finish a snapshot", statements.countSnapshot, parameters)
-      if (counts.length === 0) {
-        const { head, snapshot: newest } = yield* leading(lead, at)
-        // The leader is alone, so nobody but the database can have taken pieces away.
+      const rows = yield* ask("finish a snapshot", statements.countSnapshot, parameters)
+      if (rows.length === 0) {
+        const { head, snapshot: newest } = yield* confirmLead(lead, at)
+        // This process is the only writer, so missing pieces mean that the database has lost them.
         if (newest?.id !== id) return yield* Rules.rolledBack(log, head, at)
       }
       yield* removePieces(lead)
-    }).pipe(alone.withPermits(1))
+    }).pipe(oneAtATime.withPermits(1))
 
   const trim: Log["trim"] = (lead, through) =>
     Effect.gen(function* () {
       for (;;) {
-        const { head, snapshot } = yield* leading(lead)
+        const { head, snapshot } = yield* confirmLead(lead)
         const from = head.trimmed.index
         const until = Math.min(through, snapshot?.at.index ?? 0, from + entriesAtOnce)
         if (until <= from) return
@@ -100,17 +100,17 @@ export const make = Effect.fnUntraced(function* (
 })
 
 const makeSnapshot = (log: string, ask: Ask, statements: Statements): Log["snapshot"] => {
-  const stored = Effect.map(ask("read the head", statements.head, [log]), ([row]) =>
+  const readStoredLog = Effect.map(ask("read the head", statements.head, [log]), ([row]) =>
     Rows.storedOf(row)
   )
   const pieceOf = ({ at, id }: Rows.StoredSnapshot, number: number) =>
     Effect.gen(function* () {
       const [row] = yield* ask("read a snapshot", statements.readPiece, [log, id, number])
       if (row !== undefined) return Rows.bytesOf(row.body)
-      const trimmed = (yield* stored).snapshot?.at ?? Rules.newHead.trimmed
+      const trimmed = (yield* readStoredLog).snapshot?.at ?? Rules.newHead.trimmed
       return yield* new SharedLogTrimmed({ log, after: at, trimmed })
     })
-  return Effect.map(stored, ({ snapshot }) =>
+  return Effect.map(readStoredLog, ({ snapshot }) =>
     snapshot === undefined
       ? undefined
       : {
@@ -127,26 +127,26 @@ const makeSnapshot = (log: string, ask: Ask, statements: Statements): Log["snaps
   )
 }
 
-/** The same bytes, cut anew. */
+/** Rechunks the stream into pieces of `pieceBytes`. */
 const inPieces = <E>(bytes: Stream.Stream<Uint8Array, E>): Stream.Stream<Uint8Array, E> =>
   Stream.suspend(() => {
-    let waiting: Array<Uint8Array> = []
+    let chunks: Array<Uint8Array> = []
     let size = 0
     const take = (chunk: Uint8Array): ReadonlyArray<Uint8Array> => {
-      waiting.push(chunk)
+      chunks.push(chunk)
       size += chunk.length
       if (size < pieceBytes) return []
-      const all = Buffer.concat(waiting)
-      const whole = size - (size % pieceBytes)
-      const rest = Buffer.from(all.subarray(whole))
-      waiting = [rest]
+      const buffer = Buffer.concat(chunks)
+      const wholePiecesBytes = size - (size % pieceBytes)
+      const rest = Buffer.from(buffer.subarray(wholePiecesBytes))
+      chunks = [rest]
       size = rest.length
-      return Array.from({ length: whole / pieceBytes }, (_, nth) =>
-        all.subarray(nth * pieceBytes, (nth + 1) * pieceBytes)
+      return Array.from({ length: wholePiecesBytes / pieceBytes }, (_, nth) =>
+        buffer.subarray(nth * pieceBytes, (nth + 1) * pieceBytes)
       )
     }
     const last = Stream.suspend(() =>
-      size === 0 ? Stream.empty : Stream.make(Buffer.concat(waiting))
+      size === 0 ? Stream.empty : Stream.make(Buffer.concat(chunks))
     )
     return Stream.concat(
       Stream.flatMap(bytes, (chunk) => Stream.fromIterable(take(chunk))),

@@ -1,44 +1,44 @@
 /**
- * The SQL of `SharedLogSql` (SPEC §25), for PostgreSQL.
+ * The PostgreSQL statements of `SharedLogSql` (SPEC §25).
  *
- * Every write is one statement, and so one commit and one round trip; no process holds a lock while it
- * thinks. What decides changes the row of the log, under conditions on that row: so the database puts such
- * writes in order, and looks at the conditions anew for one that had to wait.
- * Proof: `test/layers/database-log/SharedLogSql.test.ts`, where each condition is taken away once.
+ * Every write is a single statement, so it takes one commit and one round trip, and no lock is held between
+ * statements. Each decisive write is a conditional update of the log's row. The database therefore
+ * serializes these writes, and checks the conditions again for a write that had to wait.
+ * Proof: `test/layers/database-log/SharedLogSql.test.ts`, which removes each condition in turn.
  */
 
 import { moving } from "../../services/database-log/SharedLog.ts"
 
-/** The newest format of the tables that this release knows. */
+/** The newest table format that this release supports. */
 export const format = 1
 
-/** Of entries, in a page or a trim: a log with small ones is not read or removed as a whole. */
+/** The most entries that one statement reads or trims, however small they are. */
 export const entriesAtOnce = 1_000
-/** Pieces of snapshots that are removed in one commit. */
+/** The most snapshot pieces that one commit removes. */
 export const piecesAtOnce = 64
 
 const headColumns = `head.term, head.leader, head.commits, head.last_term, head.last_index,
   head.trimmed_term, head.trimmed_index,
   head.snapshot, head.snapshot_term, head.snapshot_index, head.snapshot_pieces`
 
-/** Of the row of a log: $1 is its name, $2 and $3 who leads. */
+/** The fencing condition on a log's row. $1 is the log's name, $2 the term, and $3 the leader. */
 const isLed = "head.name = $1 AND head.term = $2 AND head.leader = $3"
 
 /** A role or a session may suppress warnings. This setting lasts until the commit has ended. */
 const showWarnings = "set_config('client_min_messages', 'warning', true)"
 
-/** True if the rows of this statement count only once the synchronous standby has its commit. */
+/** Whether the statement's result is valid only once the synchronous standby has its commit. */
 export const needsStandby = (statement: string): boolean => statement.includes(showWarnings)
 
 export type Statements = ReturnType<typeof make>
 
-/** `prefix`: what the names of the tables begin with. */
+/** `prefix` is the prefix of the table names. */
 export function make(prefix: string) {
   const [log, entry, record, piece, formats] = ["log", "entry", "record", "piece", "format"].map(
     (name) => `${prefix}_${name}`
   )
   return {
-    /** One after the other; repeated, they change nothing. */
+    /** Run these in order. They are idempotent. */
     create: [
       `CREATE TABLE IF NOT EXISTS ${log} (
         name text PRIMARY KEY, term int8 NOT NULL, leader text NOT NULL, commits int8 NOT NULL,
@@ -56,22 +56,22 @@ export function make(prefix: string) {
         PRIMARY KEY (log, snapshot, number))`,
       `CREATE TABLE IF NOT EXISTS ${formats} (id int8 PRIMARY KEY, format int8 NOT NULL)`
     ],
-    /** For PostgreSQL: sealed bytes do not shrink, and a row that changes often stays on its page. */
+    /** Skips compression, which is useless on sealed bytes, and leaves room to update a row in its page. */
     tune: [
       `ALTER TABLE ${entry} ALTER COLUMN body SET STORAGE EXTERNAL`,
       `ALTER TABLE ${piece} ALTER COLUMN body SET STORAGE EXTERNAL`,
       `ALTER TABLE ${log} SET (fillfactor = 50)`
     ],
-    /** Last of all: whoever finds a format finds everything. $1: the format. */
+    /** Runs last, so that a stored format implies that all tables exist. $1 is the format. */
     setFormat: `INSERT INTO ${formats} (id, format) VALUES (1, $1) ON CONFLICT (id) DO NOTHING`,
-    /** No row: the tables do not exist yet. */
+    /** Returns no row if the tables do not exist yet. */
     findFormat: `SELECT 1 WHERE to_regclass('${formats}') IS NOT NULL`,
     format: `SELECT format FROM ${formats} WHERE id = 1`,
 
     head: `SELECT ${headColumns} FROM ${log} AS head WHERE head.name = $1`,
     heads: `SELECT head.name, ${headColumns} FROM ${log} AS head WHERE head.name = ANY($1::text[])`,
 
-    /** $2 and $3: the term and the name of who wants to lead. No row: another one does. */
+    /** $2 and $3 are the new leader's term and name. Returns no row if another process leads. */
     lead: `INSERT INTO ${log} AS head VALUES ($1, $2, $3, 0, 0, 0, 0, 0, '', 0, 0, 0)
       ON CONFLICT (name) DO UPDATE SET
         commits = CASE WHEN head.term = excluded.term THEN head.commits ELSE 0 END,
@@ -81,8 +81,8 @@ export function make(prefix: string) {
       RETURNING ${headColumns}, ${showWarnings}`,
 
     /**
-     * $4: which append of the lead. $5, $6: the last entry before it, $7, $8: after it. $9 to $12: entries,
-     * by column. $13, $14: records. No row: nothing is written.
+     * $4 is the append's number within the lead. $5, $6 are the last entry before it, and $7, $8 after it.
+     * $9 to $12 are the entries by column, and $13, $14 the records. Returns no row if nothing was written.
      */
     append: `WITH written AS (
         UPDATE ${log} AS head SET commits = $4::int8, last_term = $7::int8, last_index = $8::int8
@@ -103,9 +103,9 @@ export function make(prefix: string) {
       SELECT name, ${showWarnings} FROM written`,
 
     /**
-     * The head, and the term of the entry at index $2. The row lock goes into the WAL, so the commit waits
-     * until the standby has it and everything before it. An old primary would answer a plain read. An update
-     * would leave a row version behind, and a shared lock a multixact.
+     * Returns the head, and the term of the entry at index $2. The row lock is written to the WAL, so the
+     * commit waits until the standby has it and everything before it. An old primary would still answer a
+     * plain read. An update would leave a dead row version, and a shared lock would leave a multixact.
      */
     confirm: `WITH head AS (
         SELECT head.name, ${headColumns} FROM ${log} AS head WHERE head.name = $1 FOR NO KEY UPDATE
@@ -114,8 +114,8 @@ export function make(prefix: string) {
       FROM head LEFT JOIN ${entry} AS there ON there.log = head.name AND there."index" = $2`,
 
     /**
-     * What follows index $2, up to $3 bytes, and the term of the entry there; one row if nothing does. The
-     * bound is on the index, not a LIMIT: for that, a planner may sort all that follows.
+     * Returns the entries after index $2, up to $3 bytes, and the term at $2; one row if there are none. The
+     * query bounds the index instead of using LIMIT, for which the planner might sort all later entries.
      */
     read: `SELECT ${headColumns}, there.term AS term_there,
         page."index", page.term AS entry_term, page.kind, page.body
@@ -132,7 +132,7 @@ export function make(prefix: string) {
 
     records: `SELECT name, body FROM ${record} WHERE log = $1`,
 
-    /** $4, $5: the position after which it begins; $6: the body of the record. No row: it stays as it is. */
+    /** The log begins after position $4, $5. $6 is the `moving` record. Returns no row if it is refused. */
     begin: `WITH emptied AS (
         UPDATE ${log} AS head SET commits = 0,
           last_term = $4, last_index = $5, trimmed_term = $4, trimmed_index = $5,
@@ -152,20 +152,20 @@ export function make(prefix: string) {
       )
       SELECT name, ${showWarnings} FROM emptied`,
 
-    /** $4: the id of the snapshot, $5: the number of the piece. No row: another one leads. */
+    /** $4 is the snapshot's id, and $5 the piece's number. Returns no row if another process leads. */
     savePiece: `INSERT INTO ${piece} AS piece (log, snapshot, number, body)
       SELECT head.name, $4, $5::int8, $6::bytea FROM ${log} AS head WHERE ${isLed}
       ON CONFLICT (log, snapshot, number) DO UPDATE SET body = excluded.body
       RETURNING piece.number`,
 
-    /** $5, $6: the entry that it has last; $7: how many pieces. No row: it does not count. */
+    /** Activates snapshot $4, with last entry $5, $6 and $7 pieces. Returns no row if it is refused. */
     countSnapshot: `UPDATE ${log} AS head SET
         snapshot = $4, snapshot_term = $5, snapshot_index = $6, snapshot_pieces = $7
       WHERE ${isLed} AND head.snapshot_index < $6 AND head.last_index >= $6
         AND $7 = (SELECT count(*) FROM ${piece} WHERE log = $1 AND snapshot = $4)
       RETURNING head.name, ${showWarnings}`,
 
-    /** Some pieces of snapshots that do not count. No row: none are left, or another one leads. */
+    /** Removes some pieces of inactive snapshots. Returns no row if none remain or another process leads. */
     removePieces: `DELETE FROM ${piece} WHERE log = $1 AND (snapshot, number) IN (
         SELECT old.snapshot, old.number FROM ${piece} AS old
         JOIN ${log} AS head ON head.name = old.log AND head.snapshot <> old.snapshot
@@ -174,7 +174,7 @@ export function make(prefix: string) {
 
     readPiece: `SELECT body FROM ${piece} WHERE log = $1 AND snapshot = $2 AND number = $3`,
 
-    /** Up to and including index $4. No row: nothing is removed. */
+    /** Removes the entries up to and including index $4. Returns no row if nothing was removed. */
     trim: `WITH trimmed AS (
         UPDATE ${log} AS head SET trimmed_term = last.term, trimmed_index = last."index"
         FROM ${entry} AS last

@@ -1,9 +1,9 @@
 /**
- * The log of a node in a database, over a state that is on this machine (SPEC §25).
+ * Combines a log in a database with a state on this machine (SPEC §25).
  *
- * That state may be of an earlier opening, of which the log still has all that follows; otherwise it is put
- * in place from the newest snapshot beside the log. What must never happen: a node without what its log has
- * forgotten; one that goes on from what the database has lost. Proof: `test/layers/node/SharedNode.test.ts`.
+ * A state from an earlier opening is reused if the log still has every later entry. Otherwise the state is
+ * restored from the newest snapshot. So a node never misses trimmed entries, and never continues from entries
+ * that the database has lost. Proof: `test/layers/node/SharedNode.test.ts`.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -47,7 +47,7 @@ const inspect = Effect.fnUntraced(function* (log: LedLog.LedLog) {
 })
 
 /** Replaces the state on this machine with the snapshot. */
-const restored = Effect.fnUntraced(function* <E>(
+const restoreState = Effect.fnUntraced(function* <E>(
   groupId: GroupId,
   { tables }: LedLog.LedLog,
   snapshot: Snapshot<E> | undefined
@@ -59,12 +59,12 @@ const restored = Effect.fnUntraced(function* <E>(
   const { clusterId } = admitted
   const { hasSealedSnapshot } = (yield* SharedSealing).stored
   const bytes = hasSealedSnapshot ? yield* SharedSnapshot.unseal(snapshot.bytes) : snapshot.bytes
-  const received = yield* SnapshotInstall.receive({ groupId, clusterId }, bytes)
-  yield* SnapshotInstall.install(received)
+  const stagedState = yield* SnapshotInstall.receive({ groupId, clusterId }, bytes)
+  yield* SnapshotInstall.install(stagedState)
 })
 
-/** The log goes on after what the state has; what the state has seen is still there. */
-const reconciled = Effect.fnUntraced(function* (groupId: GroupId, log: LedLog.LedLog) {
+/** Checks that the database still has the state's last entry. Restores the snapshot if the log is trimmed. */
+const reconcileState = Effect.fnUntraced(function* (groupId: GroupId, log: LedLog.LedLog) {
   const snapshot = yield* inspect(log)
   const { durable } = yield* StateStore
   const applied = yield* Effect.fromResult(ReplicatedState.appliedOf(durable, groupId))
@@ -73,7 +73,7 @@ const reconciled = Effect.fnUntraced(function* (groupId: GroupId, log: LedLog.Le
     index: applied?.index ?? Position.noIndex
   }
   yield* Effect.catchTag(log.confirm(after), "SharedLogTrimmed", () =>
-    Effect.scoped(restored(groupId, log, snapshot))
+    Effect.scoped(restoreState(groupId, log, snapshot))
   )
 })
 
@@ -84,10 +84,10 @@ const makeIsOfDirectory = (groupId: GroupId, local: RaftLogStore["Service"]) =>
     return incarnation === read()?.incarnation
   })
 
-const opened = Effect.fnUntraced(function* (groupId: GroupId) {
-  /** Has no entries: it says which state on this machine counts. */
+const open = Effect.fnUntraced(function* (groupId: GroupId) {
+  /** The local log has no entries. It only records which state generation is current. */
   const local = yield* RaftLogStore
-  // A snapshot from the database would replace the only state of that other log.
+  // The directory has its own log, whose only state a snapshot from the database would overwrite.
   if (local.format() !== movedFormat && (yield* attempt((yield* LocalStore).read)) !== undefined) {
     const expected =
       "a directory without a log of its own; choose an empty one, or open this one with MovableNode"
@@ -96,21 +96,21 @@ const opened = Effect.fnUntraced(function* (groupId: GroupId) {
   const generation = () => local.snapshotPointer().generation
   const isOfDirectory = yield* makeIsOfDirectory(groupId, local)
   const log = yield* LedLog.open({ groupId, generation, isOfDirectory })
-  yield* reconciled(groupId, log)
+  yield* reconcileState(groupId, log)
   const lead = yield* SharedLeadLive.make(log)
   const context = yield* LogEnvironment.make(groupId, log.tables)
   const store = Context.get(context, RaftLogStore)
-  const ofBoth = RaftLogStore.of({
+  const combinedStore = RaftLogStore.of({
     ...store,
     replaceState: (generation) =>
       Effect.andThen(local.replaceState(generation), store.replaceState(generation))
   })
   return Context.make(SharedLead, lead).pipe(
     Context.merge(context),
-    Context.add(RaftLogStore, ofBoth)
+    Context.add(RaftLogStore, combinedStore)
   )
 })
 
-/** Leads the log from when it is built. Requires the stores of this machine, and stands in for their log. */
+/** Takes over the log when built. Requires the local stores, and replaces their log. */
 export const layer = ({ groupId }: { readonly groupId: GroupId }) =>
-  Layer.effectContext(opened(groupId))
+  Layer.effectContext(open(groupId))

@@ -1,6 +1,6 @@
 /**
- * Creates the tables of `SharedLogSql`, also from several processes at once, and rejects the tables of a
- * later release (SPEC §25).
+ * Creates the tables of `SharedLogSql`, and rejects tables from a later release (SPEC §25). Several processes
+ * may do this concurrently.
  */
 import * as Effect from "effect/Effect"
 import {
@@ -11,7 +11,7 @@ import type { Ask } from "./Asking.ts"
 import { retry } from "./Retry.ts"
 import * as Statements from "./Statements.ts"
 
-/** Processes that create the same table at once can fail each other; one of them advances each time. */
+/** Concurrent attempts to create a table can fail, but one process makes progress each time. */
 const contentionMillisMax = 10_000
 
 export const prepare = Effect.fnUntraced(function* (

@@ -1,8 +1,8 @@
 /**
- * Checks a directory that has a log of its own against the database to which that log may move (SPEC §25).
+ * Checks a directory that has its own log against the database to which that log may move (SPEC §25).
  *
- * Such a node does not depend on the database yet, so it starts without an answer too. Proof:
- * `test/layers/node/SharedMistakes.test.ts`.
+ * Such a node does not depend on the database yet, so it starts even if the database does not answer.
+ * Proof: `test/layers/node/SharedMistakes.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -26,12 +26,15 @@ const check = Effect.fnUntraced(function* (groupId: GroupId) {
       "cannot check whether this log has moved: the database does not answer; using the log in the directory"
     )
   }
-  const stored = records.value.get("local")
+  const storedRecord = records.value.get("local")
   const isUnfinished = (records.value.get(moving)?.length ?? 0) > 0
-  if (stored === undefined || isUnfinished) return
-  const own = yield* attempt((yield* LocalStore).read)
-  const other = Result.getOrUndefined(LocalRecord.decode(groupId, stored))
-  if (own !== undefined && own.incarnation === other?.incarnation) {
+  if (storedRecord === undefined || isUnfinished) return
+  const directoryRecord = yield* attempt((yield* LocalStore).read)
+  const databaseRecord = Result.getOrUndefined(LocalRecord.decode(groupId, storedRecord))
+  if (
+    directoryRecord !== undefined &&
+    directoryRecord.incarnation === databaseRecord?.incarnation
+  ) {
     const expected =
       "the directory from which the log has moved, and not an earlier copy; or open the log with SharedNode and an empty directory"
     return yield* new SettingRefused({ setting: "directory", reason: "invalid", expected })

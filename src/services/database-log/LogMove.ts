@@ -1,5 +1,5 @@
 /**
- * Moves the log of a lone node to a database, while it is used (SPEC §25).
+ * Moves the log of a single-node cluster to a database while the node keeps serving (SPEC §25).
  *
  * Proof: `test/layers/node/MovableNode.test.ts`.
  */
@@ -12,13 +12,15 @@ import type { LogIndex } from "../../domain/Ids.ts"
 export class LogMove extends Context.Service<
   LogMove,
   {
-    /** Is it in the database by now? */
+    /** Whether the log is in the database. */
     readonly isDone: () => boolean
     /**
-     * Returns the last entry that was written to the directory: all later ones are in the database alone.
-     * Writes wait for a moment at the end. After a failure the log is where it was; only `NodeStopped` leaves
-     * that open, and the next start goes on from there. Done already, it changes nothing, and returns the
-     * same entry; 0 if that was before this start. It goes on if the one who has asked is interrupted.
+     * Moves the log, and returns the last index written to the directory. Later entries exist only in the
+     * database. Writes pause briefly at the end, and interrupting the caller does not stop the move.
+     *
+     * After a failure, the log stays where it was. Only with `NodeStopped` is the outcome unknown, and the
+     * next start resolves it. If the log has already moved, the call changes nothing and returns the same
+     * index, or 0 if the move happened before this start.
      */
     readonly move: Effect.Effect<LogIndex, LogMoveRefused | NodeStopped>
   }

@@ -1,9 +1,9 @@
 /**
- * That this process leads a log in a database (SPEC §25): what a node is sure of by itself where the log is
- * its own.
+ * This process's leadership of a log in a database (SPEC §25). A node with a local log knows that it is the
+ * only writer, but with a shared log it has to ask the database.
  *
- * What must never happen: a read answered after another process has led. Proof:
- * `test/layers/node/SharedNode.test.ts`.
+ * A read that starts after another process has taken over is never answered.
+ * Proof: `test/layers/node/SharedNode.test.ts`.
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
@@ -14,18 +14,18 @@ import type { Snapshot } from "./SharedLog.ts"
 export class SharedLead extends Context.Service<
   SharedLead,
   {
-    /** Returns when the database has said, after it was asked, that nobody else leads. */
+    /** Completes once a database query that began after this call confirms that this process still leads. */
     readonly confirmed: Effect.Effect<void, NodeStopped>
     /**
-     * Keeps a snapshot beside the log, which may forget what is in it when this returns. Asks for none while
-     * the log is in a directory.
+     * Saves a snapshot next to the log. Once this returns, the entries in the snapshot may be trimmed. While
+     * the log is still in a directory, `snapshot` is not run.
      */
     readonly keep: <R>(
       snapshot: Effect.Effect<Snapshot<never>, never, R>
     ) => Effect.Effect<void, LogWriteFailure, R>
-    /** Fails when another process leads, or the database has lost a part of the log: the node stops. */
+    /** Fails when another process takes over or the database loses part of the log. The node then stops. */
     readonly failed: Effect.Effect<never, LogWriteFailure>
-    /** Waits for a silent database no more: the node closes, and waits for its last write. */
+    /** Stops waiting for an unresponsive database. Run it on shutdown, which waits for the last write. */
     readonly giveUp: Effect.Effect<void>
   }
 >()("sealog/SharedLead") {}

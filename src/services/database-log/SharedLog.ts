@@ -1,10 +1,14 @@
 /**
- * One log that a database keeps, for processes that come and go (SPEC §25).
+ * A log stored in a database, which outlives the processes that use it (SPEC §25).
  *
- * One of them leads it in a term, and appends at exactly the next index; whoever led before is fenced from
- * then on, and learns it with whatever it writes next. What must never happen: two entries at one index; a
- * gap; an entry that counts although its leader was fenced; a reader that goes on after an entry that the
- * database has lost. Proof: `test/contracts/SharedLog.ts`, against every layer.
+ * One process leads the log in each term, and appends at exactly the next index. The previous leader is
+ * fenced from then on, and finds out on its next write. Every layer guarantees:
+ *
+ * - Each index has one entry, and there are no gaps.
+ * - A fenced leader cannot add an entry.
+ * - A reader never continues after an entry that the database has lost.
+ *
+ * Proof: `test/contracts/SharedLog.ts`, against every layer.
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
@@ -20,62 +24,62 @@ import type { LogIndex, Term } from "../../domain/Ids.ts"
 import type { Entry } from "../../domain/raft/Entry.ts"
 import type { Position } from "../../domain/raft/Position.ts"
 
-/** Who leads: one opening of the log, in one term. */
+/** Identifies a leader: one opening of the log, in one term. */
 export interface Lead {
   /**
-   * Of `nextTerm`: an entry is told from another by its term and index alone, also from one that the database
-   * has lost, together with whoever led then.
+   * Chosen by `nextTerm`, so that term and index identify an entry. This must hold even if the database has
+   * lost entries along with the record of their leader.
    */
   readonly term: Term
-  /** Drawn anew for each opening, so that two that were given one term are told apart. */
+  /** A random name for each opening, which distinguishes two openings that chose the same term. */
   readonly leader: string
 }
 
-/** What the database has of the log. */
+/** The current extent and leader of the log in the database. */
 export interface Head {
-  /** The newest one; term 0 and no name before the first. */
+  /** The newest lead. Before the first lead, its term is 0 and its name is empty. */
   readonly lead: Lead
-  /** The last entry: the last one that was trimmed, if none is left; term and index 0 of a new log. */
+  /** The last entry, even if it has been trimmed. A new log has term 0 and index 0. */
   readonly last: Position
-  /** Up to here there are no entries any more. */
+  /** Entries up to and including this position have been removed. */
   readonly trimmed: Position
 }
 
 /**
- * One commit, all or nothing, and once: whoever was not answered repeats it as it was, and nothing else
- * before that is answered.
+ * One atomic commit, applied at most once. A caller that gets no response must retry the identical append,
+ * and send no other append until it gets one.
  */
 export interface Append {
   readonly lead: Lead
   /**
-   * 1 for the first append of this lead, and one more for each after it. Records leave no other trace by
-   * which a repeat could be told from what is new.
+   * The sequence number of the append within its lead, from 1. Without it, a retried append that has only
+   * records could not be distinguished from a new one.
    */
   readonly commit: number
-  /** The last entry by now. */
+  /** The last entry of the log before this append. */
   readonly after: Position
   /**
-   * Contiguous, of terms up to that of the lead. May be empty: then only the records are written. With the
-   * records they have `sharedCommitBytesMax` at most.
+   * Contiguous entries with terms up to the lead's term. If empty, only the records are written. Entries and
+   * records together must not exceed `sharedCommitBytesMax`.
    */
   readonly entries: ReadonlyArray<Entry>
-  /** Small records of whoever leads, by name; each takes the place of the one before. */
+  /** Small records of the leader, by name. Each replaces the previous record of that name. */
   readonly records: ReadonlyMap<string, Uint8Array>
 }
 
 export interface Page {
   readonly head: Head
-  /** What follows, as far as it fits; at least one entry if there is any. */
+  /** The next entries, up to the size limit. Contains at least one entry if there is any. */
   readonly entries: ReadonlyArray<Entry>
 }
 
-/** A state as it is after one entry, in whatever form its reader knows. */
+/** The state after the entry `at`. The log treats the bytes as opaque. */
 export interface Snapshot<E> {
   readonly at: Position
   readonly bytes: Stream.Stream<Uint8Array, E>
 }
 
-/** The record that a log has while it is moved here; without bytes once it is whole. */
+/** The name of the record that marks an unfinished move. The record is empty once the move is complete. */
 export const moving = "moving"
 
 /** How often a node checks that it still leads an idle log. */
@@ -93,13 +97,13 @@ export class SharedLog extends Context.Service<
     /** How long a node retries `SharedLogUnavailable` before it stops. Default: five minutes. */
     readonly patienceMillis?: number | undefined
     /**
-     * Leads from now on, in a term above that of every leader and entry before; repeated by the same one, it
-     * is the same lead. `SharedLogFenced`: another one was first with that term, or a later one.
+     * Takes over the log in a term above that of every earlier leader and entry. Repeating the same lead is
+     * harmless. Fails with `SharedLogFenced` if another process has taken this term or a later one.
      */
     readonly lead: (lead: Lead) => Effect.Effect<Head, SharedLogFenced | SharedLogUnavailable>
     /**
-     * Lets the log begin after that position, for one that is moved here: it is empty then, and marked as
-     * {@link moving}. `SharedLogInUse`: it has entries, and not of a move that has not ended.
+     * Starts a move: empties the log, makes it begin after `after`, and marks it as {@link moving}. Fails
+     * with `SharedLogInUse` if the log has entries that do not come from an unfinished move.
      */
     readonly begin: (
       lead: Lead,
@@ -109,48 +113,48 @@ export class SharedLog extends Context.Service<
       SharedLogFenced | SharedLogInUse | SharedLogRolledBack | SharedLogUnavailable
     >
     /**
-     * Returns when the database has said, after it was asked, that this one leads and that it has that entry:
-     * in a way that an old primary, whose standby has taken over, cannot say any more.
+     * Checks that `lead` still leads and that the database still has the entry `seen`. The check is made
+     * after the call begins, and an old primary cannot pass it once its standby has taken over.
      */
     readonly confirm: (
       lead: Lead,
       seen: Position
     ) => Effect.Effect<void, SharedLogFenced | SharedLogRolledBack | SharedLogUnavailable>
-    /** What the leaders have written under their names. */
+    /** The latest record of each name. */
     readonly records: Effect.Effect<ReadonlyMap<string, Uint8Array>, SharedLogUnavailable>
     /**
-     * Durable when it returns, by whatever durability the database has. `SharedLogFenced`: an append that was
-     * not answered before may count nevertheless. `SharedLogRolledBack`: what the leader was answered before
-     * is not there any more, whoever leads now.
+     * The append is as durable as the database when this returns. After `SharedLogFenced`, an earlier
+     * unanswered attempt may still have committed. `SharedLogRolledBack` means that the database has lost a
+     * write that it acknowledged to this leader, regardless of which process leads now.
      */
     readonly append: (
       append: Append
     ) => Effect.Effect<void, SharedLogFenced | SharedLogRolledBack | SharedLogUnavailable>
-    /** What follows `after`, which the reader has seen: the database must have it, or have trimmed it. */
+    /** Reads the entries after `after`, which the reader has seen. Fails if that entry was lost. */
     readonly read: (options: {
       readonly after: Position
       readonly bytesMax: number
     }) => Effect.Effect<Page, SharedLogTrimmed | SharedLogRolledBack | SharedLogUnavailable>
-    /** The same, without an end: waits for what comes, and for a database that does not answer. */
+    /** Like `read`, but endless: waits for new entries, and waits through database outages. */
     readonly follow: (
       after: Position
     ) => Stream.Stream<ReadonlyArray<Entry>, SharedLogTrimmed | SharedLogRolledBack>
     /**
-     * Keeps a snapshot in the place of the one before, once all of it is there; one that is not later than
-     * that changes nothing. One at a time.
+     * Saves a snapshot, which replaces the previous one once it is complete. A snapshot that is not newer
+     * than the previous one is ignored. Saves run one at a time.
      */
     readonly saveSnapshot: <E>(
       lead: Lead,
       snapshot: Snapshot<E>
     ) => Effect.Effect<void, E | SharedLogFenced | SharedLogRolledBack | SharedLogUnavailable>
-    /** The newest whole one; its bytes fail with `SharedLogTrimmed` if another takes its place meanwhile. */
+    /** The newest complete snapshot. Its stream fails with `SharedLogTrimmed` if it is replaced meanwhile. */
     readonly snapshot: Effect.Effect<
       Snapshot<SharedLogTrimmed | SharedLogUnavailable> | undefined,
       SharedLogUnavailable
     >
     /**
-     * Forgets the entries up to and including `through`, of which the last one's term stays known; never one
-     * that the newest snapshot has not. In small commits.
+     * Removes the entries up to and including `through`, in small commits, but never beyond the newest
+     * snapshot. The term of the last removed entry is kept.
      */
     readonly trim: (
       lead: Lead,

@@ -1,19 +1,19 @@
 /**
- * How one opening of a log in a database treats plaintext there (SPEC §25).
+ * Decides how one opening of a log in a database treats plaintext in that database (SPEC §25).
  *
  * Proof: `test/layers/node/SharedSealing.test.ts`.
  */
 import * as Context from "effect/Context"
 import type * as Latch from "effect/Latch"
 
-/** `required` rejects plaintext in the database. `convert` replaces it, if the log is cut over. */
+/** `required` rejects plaintext in the database. `convert` replaces it, provided that the log is cut over. */
 export type Mode = "required" | "convert"
 
 export class SharedSealing extends Context.Service<
   SharedSealing,
   {
     readonly mode: Mode | undefined
-    /** Snapshots wait for this, or they would seal rejected rows for the next opening to accept. */
+    /** Snapshots wait for this latch. Otherwise they could seal rejected rows, making them look valid. */
     readonly accepted: Latch.Latch
     /** The state of the database at the opening. `database-log/Stores` sets both fields. */
     readonly stored: { hasSealedSnapshot: boolean; firstIndex: number }
