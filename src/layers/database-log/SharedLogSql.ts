@@ -9,7 +9,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { SqlClient } from "effect/sql/SqlClient"
 import {
-  type SharedLogFormatUnknown,
+  SharedLogFormatUnknown,
   SharedLogInUse,
   type SharedLogUnavailable
 } from "../../domain/database-log/Errors.ts"
@@ -21,11 +21,11 @@ import * as Following from "./Following.ts"
 import * as Heads from "./Heads.ts"
 import { check, type Options } from "./Options.ts"
 import * as Pool from "./Pool.ts"
+import { retry } from "./Retry.ts"
 import * as Rows from "./Rows.ts"
 import * as Rules from "./Rules.ts"
 import * as Snapshots from "./SqlSnapshots.ts"
 import * as Statements from "./Statements.ts"
-import * as Tables from "./Tables.ts"
 
 export type { Options }
 
@@ -49,7 +49,7 @@ const make = Effect.fnUntraced(function* (options: Options) {
   const statements = Statements.make(tablePrefix)
   const access = { ...settings, statements, pool: yield* Pool.acquire(connections) }
   const ask = Asking.make(access)
-  yield* Tables.prepare(ask, statements, { patienceMillis, prefix: tablePrefix })
+  yield* prepareTables(ask, statements, { patienceMillis, prefix: tablePrefix })
 
   const read = makeRead(log, ask, statements)
   const pause = (idlePolls: number) =>
@@ -153,3 +153,39 @@ const makeRead =
       if (refusal !== undefined) return yield* refusal
       return { head: storedLog.head, entries: Rows.entriesOf(rows, after.index) }
     })
+
+/** Concurrent attempts to create a table can fail, but one process makes progress each time. */
+const contentionMillisMax = 10_000
+
+/** Creates missing tables, and rejects tables from a later release. Processes may do this concurrently. */
+const prepareTables = Effect.fnUntraced(function* (
+  ask: Asking.Ask,
+  statements: Statements.Statements,
+  { patienceMillis, prefix }: { readonly patienceMillis: number; readonly prefix: string }
+): Effect.fn.Return<void, SharedLogFormatUnknown | SharedLogUnavailable> {
+  const read = Effect.map(ask("read the format", statements.format), ([row]) => row?.format)
+  // A role that may not create tables can still use existing ones.
+  const tables = yield* ask("find the tables", statements.findFormat)
+  const storedFormat = tables.length > 0 ? yield* read : undefined
+  if (storedFormat === undefined) {
+    yield* retry(
+      createTables(ask, statements),
+      Math.min(patienceMillis, contentionMillisMax),
+      () => true
+    )
+  }
+  const format = Number(storedFormat ?? (yield* read))
+  if (format > Statements.format) {
+    return yield* new SharedLogFormatUnknown({ prefix, format, known: Statements.format })
+  }
+})
+
+const createTables = Effect.fnUntraced(function* (
+  ask: Asking.Ask,
+  statements: Statements.Statements
+) {
+  for (const statement of statements.create) yield* ask("make the tables", statement)
+  // The log is correct without these settings.
+  for (const statement of statements.tune) yield* Effect.ignore(ask("tune the tables", statement))
+  yield* ask("set the format", statements.setFormat, [Statements.format])
+})

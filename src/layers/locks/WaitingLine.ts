@@ -24,7 +24,6 @@ import type { Held, LockFailure } from "../../services/locks/Locks.ts"
 import { KvStore } from "../../services/requests/KvStore.ts"
 import { Watch, type WatchFailure } from "../../services/requests/Watch.ts"
 import * as Outage from "../Outage.ts"
-import * as DoubtfulPlaces from "./DoubtfulPlaces.ts"
 import * as HeldLease from "./HeldLease.ts"
 
 type Lease = HeldLease.HeldLease
@@ -143,7 +142,7 @@ const makePlaces = Effect.fnUntraced(function* (drawId: () => LeaseId) {
   /** This program's places by fencing number, until their keys are deleted. */
   const localPlaces = new Map<Revision, Place>()
   const ahead = yield* makeAhead(localPlaces)
-  const addDoubtful = yield* DoubtfulPlaces.make((lease) =>
+  const addDoubtful = yield* makeDoubtfulPlaces((lease) =>
     [...localPlaces.values()].some((place) => place.lease === lease)
   )
   /** Ids are reused, because a range read has to skip over every recently deleted key. */
@@ -205,6 +204,38 @@ const makePlaces = Effect.fnUntraced(function* (drawId: () => LeaseId) {
     })
 
   return { enter, moveUp, leave }
+})
+
+/** With more doubtful places than this, the lease is given up even if it is in use. */
+const doubtfulPlacesMax = 64
+const pollMillis = 1_000
+
+/**
+ * Cleans up places whose put has an unknown outcome. Such a put may be applied at any later time, and its key
+ * would then block the line for as long as its lease lives. Giving up the lease would solve this, but would
+ * also lose the program's other locks. So the key is deleted whenever it appears, until the lease is unused.
+ *
+ * Returns the function that adds a place. The key of that place must never be used again.
+ * Proof: `test/layers/locks/LockEntry.test.ts`.
+ */
+const makeDoubtfulPlaces = Effect.fnUntraced(function* (isInUse: (lease: Lease) => boolean) {
+  const store = yield* KvStore
+  const scope = yield* Effect.scope
+  let count = 0
+  const keepRemoved = Effect.fnUntraced(function* (key: Uint8Array, lease: Lease) {
+    count += 1
+    const remove = Effect.flatMap(store.get(key), (entry) =>
+      entry === undefined ? Effect.void : store.delete(key)
+    )
+    while (count <= doubtfulPlacesMax && isInUse(lease) && !lease.isLost()) {
+      yield* Effect.ignore(remove)
+      yield* Effect.sleep(pollMillis)
+    }
+    count -= 1
+    yield* lease.giveUp
+  })
+  return (key: Uint8Array, lease: Lease): Effect.Effect<void> =>
+    Effect.asVoid(Effect.forkIn(keepRemoved(key, lease), scope, { startImmediately: true }))
 })
 
 /** Builds the lookups for the predecessors of a place. `localPlaces` holds all places of this program. */

@@ -10,8 +10,9 @@
  */
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
+import type * as SchemaAST from "effect/SchemaAST"
+import type * as SchemaIssue from "effect/SchemaIssue"
 import { Malformed } from "../../domain/bytes/Errors.ts"
-import * as SchemaPath from "./SchemaPath.ts"
 import * as Text from "./Text.ts"
 
 /** A schema whose values can be stored. It requires no services, and can decode what it encodes. */
@@ -39,7 +40,7 @@ export function make<A>(schema: StorableSchema<A>, format: string): SchemaBytes<
     Text.decode(bytes, format).pipe(
       Result.flatMap(decodeText),
       Result.mapError((error) => {
-        const path = error instanceof Malformed ? "$" : SchemaPath.of(error.issue)
+        const path = error instanceof Malformed ? "$" : pathOf(error.issue)
         const location = key === undefined ? { path } : { key, path }
         return new Malformed({ format, reason: "unknownTag", offset: 0, ...location })
       })
@@ -53,4 +54,32 @@ export function make<A>(schema: StorableSchema<A>, format: string): SchemaBytes<
     decode,
     decodeOrThrow: (bytes, key) => Result.getOrThrowWith(decode(bytes, key), (error) => error)
   }
+}
+
+/**
+ * Formats the position of the first issue, for example `$.lines[2].amount`. The path never contains any part
+ * of the value: the keys of a record are data, so they appear as `*`.
+ */
+function pathOf(root: SchemaIssue.Issue): string {
+  let path = "$"
+  let parent: SchemaAST.AST | undefined
+  let issue: SchemaIssue.Issue | undefined = root
+  while (issue !== undefined) {
+    if (issue._tag === "Composite") parent = issue.ast
+    if (issue._tag === "Pointer") path += issue.path.map((key) => stepOf(parent, key)).join("")
+    issue = innerOf(issue)
+  }
+  return path
+}
+
+function innerOf(issue: SchemaIssue.Issue): SchemaIssue.Issue | undefined {
+  if ("issues" in issue) return issue.issues[0]
+  return "issue" in issue ? issue.issue : undefined
+}
+
+function stepOf(parent: SchemaAST.AST | undefined, key: PropertyKey): string {
+  if (parent?._tag === "Arrays" && typeof key === "number") return `[${key}]`
+  const isDeclared =
+    parent?._tag === "Objects" && parent.propertySignatures.some(({ name }) => name === key)
+  return isDeclared ? `.${String(key)}` : ".*"
 }

@@ -2,16 +2,17 @@
  * The minimum log level of `sealog serve`. To change it while the node runs, edit the `--config` file and
  * send SIGHUP. Proof: `test/e2e/Config.test.ts`.
  */
+import { closeSync, openSync } from "node:fs"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as LogLevel from "effect/LogLevel"
 import * as References from "effect/References"
+import type * as Scope from "effect/Scope"
 import * as Arguments from "../Arguments.ts"
 import * as Flags from "../Flags.ts"
 import * as Output from "../Output.ts"
 import { CommandProcess } from "../Process.ts"
 import * as ConfigFile from "./ConfigFile.ts"
-import * as Hangup from "./Hangup.ts"
 
 /** A starting node fails before it opens anything. A running node keeps its previous level. */
 export class LogLevelUnknown extends Data.TaggedError("LogLevelUnknown")<{
@@ -46,6 +47,34 @@ export const watched = Effect.gen(function* () {
   const reportNoConfig = Output.complain(
     "nothing to reload: the node was started without --config, and only the log level in that file can change without a restart"
   )
-  yield* Hangup.handled((yield* ConfigFile.hasFile) ? reload : reportNoConfig)
+  yield* handleHangup((yield* ConfigFile.hasFile) ? reload : reportNoConfig)
   return (level: LogLevel.LogLevel) => LogLevel.isGreaterThanOrEqualTo(level, minimum)
 })
+
+/** Whether the controlling terminal of this process is still open. */
+const hasTerminal = (): boolean => {
+  try {
+    closeSync(openSync("/dev/tty", "r"))
+    return true
+  } catch {
+    return false
+  }
+}
+
+/**
+ * Handles SIGHUP until the scope closes. A service reloads its settings, and a node that was started in a
+ * terminal stops when the terminal closes. Without a handler, `systemctl reload` would end the process, and
+ * systemd would not restart it.
+ */
+const handleHangup = (reload: Effect.Effect<void>): Effect.Effect<void, never, Scope.Scope> =>
+  Effect.gen(function* () {
+    const { stderr, stdout } = yield* CommandProcess
+    const writesToTerminal = stdout.isTTY === true || stderr.isTTY === true
+    const run = Effect.runForkWith(yield* Effect.context())
+    const onSignal = () => {
+      if (writesToTerminal && !hasTerminal()) process.kill(process.pid, "SIGTERM")
+      else run(reload)
+    }
+    process.on("SIGHUP", onSignal)
+    yield* Effect.addFinalizer(() => Effect.sync(() => process.off("SIGHUP", onSignal)))
+  })
