@@ -17,7 +17,7 @@ import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { Sidecar } from "../../services/engine/Sidecar.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 
-/** A log that is founded sealed starts with its voter, keys, storage envelope and marker, and no user data. */
+/** A log that is founded sealed starts with its voter, keys, storage envelope and marker: no user data. */
 const foundingEntryCount = 4
 
 const make = Effect.fnUntraced(function* (mode: Mode | undefined) {
