@@ -16,7 +16,7 @@ describe("NodeGarbage", () => {
   it("asks V8 for what this version of it knows", async () => {
     const program = `
       import * as Effect from "effect/Effect"
-      import * as NodeGarbage from "./src/layers/command/NodeGarbage.ts"
+      import * as NodeGarbage from "./src/layers/command/serve/NodeGarbage.ts"
       await Effect.runPromise(Effect.scoped(NodeGarbage.ofProcess))`
     const options = ["--input-type=module", "-e", program]
     // V8 says so on stderr, and goes on, if it knows no such flag.
