@@ -5,7 +5,7 @@
  * `Judgement.test.ts`.
  */
 import { isPin } from "../Ids.ts"
-import type { Caller } from "./Judgement.ts"
+import type { Caller } from "./Caller.ts"
 
 export const name = "sealog-caller"
 

@@ -8,20 +8,13 @@
 import * as Operations from "../api/Operations.ts"
 import { type Access, type Grant, grantOf, includes } from "../grants/Access.ts"
 import { AccessDenied } from "../grants/Errors.ts"
-import type { LeaseId, Pin } from "../Ids.ts"
+import type { LeaseId } from "../Ids.ts"
 import * as Span from "../kv/Span.ts"
 import * as Txn from "../kv/Txn.ts"
+import type { Caller } from "./Caller.ts"
 import * as OwnedLease from "./OwnedLease.ts"
 
-/** Who asks, as its connection has proven. */
-export type Caller =
-  /** A local user, by an unencrypted connection. Accepted until the cluster has access control. */
-  | { readonly _tag: "Anybody" }
-  /** The same, in a cluster that stays closed without any grant. */
-  | { readonly _tag: "Stranger" }
-  /** By the socket in the data directory, which only the user of the node can open. */
-  | { readonly _tag: "Operator" }
-  | { readonly _tag: "Client"; readonly pin: Pin }
+export type { Caller }
 
 interface Transaction {
   readonly compares: ReadonlyArray<Txn.Compare>

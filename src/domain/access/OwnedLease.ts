@@ -4,7 +4,7 @@
  */
 import * as Owner from "../grants/Owner.ts"
 import { LeaseId } from "../Ids.ts"
-import type { Caller } from "./Judgement.ts"
+import type { Caller } from "./Caller.ts"
 
 export const of = (caller: Caller, drawn: LeaseId): LeaseId =>
   caller._tag === "Client" ? LeaseId.make(Owner.idOf(caller.pin, "sealog/lease", drawn)) : drawn

@@ -6,7 +6,7 @@
  */
 import * as Owner from "../grants/Owner.ts"
 import { SessionId } from "../log/Request.ts"
-import type { Caller } from "./Judgement.ts"
+import type { Caller } from "./Caller.ts"
 
 export const of = (caller: Caller, sessionId: SessionId): SessionId =>
   caller._tag === "Client"
