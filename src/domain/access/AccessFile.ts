@@ -1,9 +1,9 @@
 /**
- * What a client is given: where the cluster is, by what it is known, and the key by which the client is
- * known (SPEC §21).
+ * The file that a client needs to connect: the cluster's addresses, the cluster's fingerprint, and the
+ * client's private key (SPEC §21).
  *
- * JSON, so that addresses can be changed by hand. What must never happen: the key of a client printed.
- * Proof: `AccessFile.test.ts`.
+ * The file is JSON, so you can edit the addresses by hand. The client's key is never printed. Proof:
+ * `AccessFile.test.ts`.
  */
 import * as Option from "effect/Option"
 import * as Result from "effect/Result"
@@ -14,7 +14,7 @@ import { Pin } from "../Ids.ts"
 import * as JoinSecret from "../peer/JoinSecret.ts"
 import type { PrivateKey } from "../peer/NodeKey.ts"
 
-/** How a client shows itself, and by what it knows the cluster. */
+/** The key that authenticates a client, and the fingerprint with which it verifies the cluster. */
 export interface Credentials {
   readonly key: PrivateKey
   readonly fingerprint: Pin
@@ -26,7 +26,7 @@ export interface AccessFile extends Credentials {
 
 const Content = Schema.Struct({
   version: Schema.Literal(1),
-  /** Of the client; for people. */
+  /** The client's name. It is informational only. */
   name: Schema.String,
   endpoints: Schema.NonEmptyArray(Schema.String),
   fingerprint: Pin,
@@ -34,7 +34,7 @@ const Content = Schema.Struct({
 })
 export type Content = typeof Content.Type
 
-/** Longer than a file with the addresses of every member that there can be. */
+/** The size limit. It leaves room for the addresses of the largest possible cluster. */
 export const bytesMax = 64 * 1024
 
 export const format = (content: Omit<Content, "version">): string =>
@@ -42,14 +42,14 @@ export const format = (content: Omit<Content, "version">): string =>
 
 const decode = Schema.decodeUnknownOption(Schema.fromJsonString(Content))
 
-/** As people save it; `undefined` if it is none, or not whole. */
+/** Parses an access file, in any encoding that `SavedText` accepts. Returns `undefined` if it is invalid. */
 export function parse(bytes: Uint8Array): AccessFile | undefined {
   const text = Result.getOrUndefined(SavedText.decode(bytes))
   const content = text === undefined ? undefined : Option.getOrUndefined(decode(text))
   if (content === undefined) return undefined
   const key = JoinSecret.parse(content.secret)
   const endpoints = content.endpoints.flatMap((endpoint) => Endpoint.parse(endpoint) ?? [])
-  const isWhole = endpoints.length === content.endpoints.length
+  const areEndpointsValid = endpoints.length === content.endpoints.length
   const { fingerprint } = content
-  return isWhole && key !== undefined ? { endpoints, fingerprint, key } : undefined
+  return areEndpointsValid && key !== undefined ? { endpoints, fingerprint, key } : undefined
 }

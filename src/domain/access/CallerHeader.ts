@@ -1,8 +1,8 @@
 /**
- * The header by which one member tells another who has asked for what it hands on (SPEC §21).
+ * The header in which a forwarding member names the original caller of a request (SPEC §21).
  *
- * Believed of members only. A member of a release that sends none serves whoever uses its machine. Proof:
- * `Judgement.test.ts`.
+ * A node trusts the header only on a connection from a member. Members of earlier releases send no header;
+ * they serve any local user of their machine. Proof: `Judgement.test.ts`.
  */
 import { isPin } from "../Ids.ts"
 import type { Caller } from "./Caller.ts"
@@ -17,7 +17,7 @@ export const encode = (caller: Caller): string => {
   return caller._tag === "Operator" ? operator : anybody
 }
 
-/** What cannot be read is nobody in particular. */
+/** Treats a missing or unreadable header as an anonymous local user. */
 export const decode = (text: string | undefined): Caller => {
   if (text === operator) return { _tag: "Operator" }
   return isPin(text) ? { _tag: "Client", pin: text } : { _tag: "Anybody" }

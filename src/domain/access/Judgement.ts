@@ -1,8 +1,8 @@
 /**
- * May this caller do that (SPEC §21)? `Operations` says what each request needs.
+ * Decides whether a caller may make a request (SPEC §21). `Operations` lists what each request needs.
  *
- * What must never happen: a key outside of its prefix read, compared or written by a client; a request of a
- * client taken for one of this machine. Proof: `Judgement.test.ts`.
+ * A client never reads, compares or writes a key outside its prefix. A client's request is never treated as
+ * that of a local user. Proof: `Judgement.test.ts`.
  */
 
 import * as Operations from "../api/Operations.ts"
@@ -22,28 +22,32 @@ interface Transaction {
   readonly onFailure: ReadonlyArray<Txn.Operation>
 }
 
-/** Does it only read keys, once? Then it can be refused after it was done. */
+/** Returns true for a one-time read of keys. Such a request can still be refused after it has run. */
 export const isRead = (tag: string, payload: unknown): boolean =>
   (Operations.roleOf(tag) === "read" && Operations.find(tag)?.repeat === "always") ||
   (tag === "KvTxn" && Txn.isReadOnly({ _tag: "Txn", ...(payload as Transaction) }))
 
-/** For the log. */
+/** Returns the caller's name for the log. */
 export const nameOf = (access: Access, caller: Caller): string => {
   if (caller._tag === "Operator") return "the operator of a node"
   if (caller._tag !== "Client") return "somebody on the machine of a node"
   return grantOf(access, caller.pin)?.name ?? `key ${caller.pin}`
 }
 
-/** Does the prefix cover all keys of the span? */
+/** Returns true if every key of the span begins with the prefix. */
 function covers(prefix: Uint8Array, span: Span.Span): boolean {
-  const own = Span.boundsOf({ _tag: "Prefix", prefix }, undefined)
-  const asked = Span.boundsOf(span, undefined)
-  const isFromWithin = Buffer.compare(asked.from, own.from) >= 0
-  if (own.until === undefined) return isFromWithin
-  return isFromWithin && asked.until !== undefined && Buffer.compare(asked.until, own.until) <= 0
+  const ownBounds = Span.boundsOf({ _tag: "Prefix", prefix }, undefined)
+  const spanBounds = Span.boundsOf(span, undefined)
+  const isFromWithin = Buffer.compare(spanBounds.from, ownBounds.from) >= 0
+  if (ownBounds.until === undefined) return isFromWithin
+  return (
+    isFromWithin &&
+    spanBounds.until !== undefined &&
+    Buffer.compare(spanBounds.until, ownBounds.until) <= 0
+  )
 }
 
-/** `undefined` if it may. `tag` and `payload` are those of the request. */
+/** Returns why the caller may not make the request with this tag and payload, or `undefined` if it may. */
 export function refusalOf(
   access: Access,
   caller: Caller,
@@ -53,10 +57,10 @@ export function refusalOf(
   return judgeOf(access, caller)(tag, payload)
 }
 
-/** Why a request is not allowed, by its tag and its payload; `undefined` if it is. */
+/** Returns why the request with this tag and payload is denied, or `undefined` if it is allowed. */
 export type Judge = (tag: string, payload: unknown) => AccessDenied | undefined
 
-/** For many requests of one caller at one moment. */
+/** Returns a judge that checks many requests of one caller against the same grants. */
 export function judgeOf(access: Access, caller: Caller): Judge {
   if (caller._tag === "Operator") return () => undefined
   const judge = judgeOfOthers(access, caller)
@@ -74,8 +78,8 @@ function judgeOfOthers(access: Access, caller: Exclude<Caller, { _tag: "Operator
   }
   const grant = grantOf(access, caller.pin)
   if (grant === undefined) {
-    const unknown = new AccessDenied({ reason: "unknown" })
-    return () => unknown
+    const refusal = new AccessDenied({ reason: "unknown" })
+    return () => refusal
   }
   return (tag, payload) => {
     const isOwn =
@@ -86,7 +90,7 @@ function judgeOfOthers(access: Access, caller: Exclude<Caller, { _tag: "Operator
   }
 }
 
-/** Those that a request names. One that is to be granted is not there yet. */
+/** Returns the existing leases that a request names. A grant request names none: its lease is new. */
 function leasesIn(payload: unknown): ReadonlyArray<LeaseId> {
   const { lease, leaseId, onFailure, onSuccess, ttlMillis } = (payload ?? {}) as Partial<
     Transaction & {
@@ -96,17 +100,17 @@ function leasesIn(payload: unknown): ReadonlyArray<LeaseId> {
     }
   >
   if (ttlMillis !== undefined) return []
-  const named = lease ?? leaseId
-  if (onSuccess === undefined) return named === undefined ? [] : [named]
+  const namedLease = lease ?? leaseId
+  if (onSuccess === undefined) return namedLease === undefined ? [] : [namedLease]
   return [...onSuccess, ...(onFailure ?? [])].flatMap((operation) =>
     operation._tag === "Put" && operation.lease !== undefined ? [operation.lease] : []
   )
 }
 
-/** Each call in a frame is judged for itself, as it would be alone. */
+/** Returns true for a frame of calls. Each call in a frame is authorized as if it had been sent alone. */
 export const isFrame = (tag: string): boolean => Operations.roleOf(tag) === "call"
 
-/** How a write in a frame would be asked for alone. */
+/** Returns the tag that a write in a frame would have as a request of its own. */
 export const tagOf = ({ _tag }: { readonly _tag: "Put" | "Delete" | "Txn" }): string => `Kv${_tag}`
 
 function grantRefusalOf(grant: Grant, tag: string, payload: unknown): AccessDenied | undefined {

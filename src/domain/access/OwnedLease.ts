@@ -1,14 +1,16 @@
 /**
- * Maps the lease id that a client draws to an id that only this client can use: nobody else can renew the
- * lease, revoke it, or put keys under it (SPEC §21, §23). Proof: `Judgement.test.ts`.
+ * Maps the lease id that a client generates to an id that belongs to this client (SPEC §21, §23). Other
+ * clients, except administrators, cannot renew the lease, revoke it, or attach keys to it.
+ *
+ * Proof: `Judgement.test.ts`.
  */
 import * as Owner from "../grants/Owner.ts"
 import { LeaseId } from "../Ids.ts"
 import type { Caller } from "./Caller.ts"
 
-export const of = (caller: Caller, drawn: LeaseId): LeaseId =>
-  caller._tag === "Client" ? LeaseId.make(Owner.idOf(caller.pin, "sealog/lease", drawn)) : drawn
+export const of = (caller: Caller, leaseId: LeaseId): LeaseId =>
+  caller._tag === "Client" ? LeaseId.make(Owner.idOf(caller.pin, "sealog/lease", leaseId)) : leaseId
 
-/** Callers that are not clients with a key may use all leases. */
+/** Returns true if the caller may use the lease. Callers other than clients with a key may use all leases. */
 export const isOf = (caller: Caller, leaseId: LeaseId): boolean =>
   caller._tag !== "Client" || Owner.ownerIn(leaseId) === Owner.of(caller.pin)

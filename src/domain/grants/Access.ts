@@ -1,19 +1,19 @@
 /**
- * Who may use the cluster from elsewhere, and for what (SPEC §21).
+ * The table of clients that may use the cluster, with the permissions of each (SPEC §21).
  *
- * A part of the replicated state. A client is known by its key; what it may do is looked up for each
- * request, so that a row that is gone counts at once. What must never happen: two rows of one name or one
- * key. Proof: `Access.test.ts`.
+ * The table is part of the replicated state. A client is identified by its key. Its grant is looked up for
+ * every request, so a removal takes effect at once. No two grants have the same name or the same key. Proof:
+ * `Access.test.ts`.
  */
 import type { KeyId, Pin } from "../Ids.ts"
 import * as Limits from "../Limits.ts"
 import { type SeenKey, type SeenKeys, withUse } from "./SeenKeys.ts"
 
-/** In the order of their bytes. */
+/** A role is encoded as its position in this list, so the order must not change. */
 export const roles = ["metrics", "read", "write", "admin", "backup"] as const
 export type Role = (typeof roles)[number]
 
-/** What each may do beside its own. */
+/** The other roles that each role includes. */
 const included: Readonly<Record<Role, ReadonlyArray<Role>>> = {
   metrics: [],
   read: ["metrics"],
@@ -26,14 +26,17 @@ export const includes = (role: Role, needed: Role): boolean =>
   role === needed || included[role].includes(needed)
 
 export interface Grant {
-  /** As `namePattern` has it. */
+  /** The client's name, which matches `namePattern`. */
   readonly name: string
   readonly role: Role
-  /** Of the keys of the store that it may read or write; empty: of all. */
+  /** The client may read or write only keys with this prefix. An empty prefix allows all keys. */
   readonly prefix: Uint8Array
-  /** Of its key. */
+  /** The pin of the client's key. */
   readonly pin: Pin
-  /** By which keys it knows the cluster. Absent until it is known, and below the level that records it. */
+  /**
+   * The cluster keys that the client relies on. Absent until first recorded, and below the level that records
+   * them.
+   */
   readonly seen?: SeenKeys
 }
 
@@ -45,21 +48,19 @@ export type GrantCommand =
   | { readonly _tag: "GrantAccess"; readonly grant: Grant }
   | { readonly _tag: "RevokeAccess"; readonly name: string }
 
-/** A client has connected, and knows the cluster by the key that is made of that storage DEK. */
+/** Records that a client has connected and verified the cluster key derived from this storage DEK. */
 export interface ClusterKeySeen extends SeenKey {
   readonly _tag: "ClusterKeySeen"
-  /** Of the client. */
+  /** The pin of the client's key. */
   readonly pin: Pin
 }
 
-/**
- * Ends access control in a cluster without grants: every local user of a node's machine may do everything.
- */
+/** Ends access control in a cluster without grants: every local user of a node's machine gets full access. */
 export interface OpenAccess {
   readonly _tag: "OpenAccess"
 }
 
-/** `RenewClusterKey` makes the key by which clients know the cluster of another storage DEK. */
+/** `RenewClusterKey` derives the cluster key, which clients verify, from another storage DEK. */
 export type AccessCommand =
   | GrantCommand
   | ClusterKeySeen
@@ -67,15 +68,18 @@ export type AccessCommand =
   | { readonly _tag: "RenewClusterKey"; readonly keyId: KeyId }
 
 /**
- * `AlreadySo`: nothing has changed. `NameTaken`: the name is another client's. `TooMany`: there is no room.
- * `KeyUnknown`: there is no such storage DEK. `Refused`: not every member of the cluster could read it, or a
- * client still has access.
+ * The result of an access command:
+ * - `AlreadySo`: nothing changed.
+ * - `NameTaken`: another grant has the same name or the same key.
+ * - `TooMany`: the table is full.
+ * - `KeyUnknown`: the storage DEK does not exist.
+ * - `Refused`: not every member could read the result, or a client still has access.
  */
 export type AccessOutcome = {
   readonly _tag: "Applied" | "AlreadySo" | "NameTaken" | "TooMany" | "KeyUnknown" | "Refused"
 }
 
-/** Is it the same access? How its client knows the cluster makes no difference. */
+/** Returns true if both grants give the same access. It ignores `seen`. */
 export const equals = (a: Grant, b: Grant): boolean =>
   a.name === b.name &&
   a.role === b.role &&
@@ -93,14 +97,14 @@ export function apply(
     return { access: next, outcome: { _tag: "Applied" } }
   }
   const { grant } = command
-  const known = access.get(grant.name)
-  if (known !== undefined) return unchanged(equals(known, grant) ? "AlreadySo" : "NameTaken")
+  const existing = access.get(grant.name)
+  if (existing !== undefined) return unchanged(equals(existing, grant) ? "AlreadySo" : "NameTaken")
   if (grantOf(access, grant.pin) !== undefined) return unchanged("NameTaken")
   if (access.size >= Limits.grantsMax) return unchanged("TooMany")
   return { access: next.set(grant.name, grant), outcome: { _tag: "Applied" } }
 }
 
-/** Records by which key a client knows the cluster; `current` is the present one. */
+/** Records which cluster key a client has used. `current` is the DEK behind the current cluster key. */
 export function seen(
   access: Access,
   { day, keyId, pin }: Omit<ClusterKeySeen, "_tag">,
@@ -113,7 +117,7 @@ export function seen(
   return { access: next, outcome: { _tag: "Applied" } }
 }
 
-/** Asked for every request: of at most `Limits.grantsMax` rows, none is copied. */
+/** Runs for every request, so it scans the grants (at most `Limits.grantsMax`) without copying them. */
 export function grantOf(access: Access, pin: Pin): Grant | undefined {
   for (const grant of access.values()) if (grant.pin === pin) return grant
   return undefined

@@ -1,15 +1,17 @@
 /**
- * The bytes of who may use the cluster: as a command of the log, and as a row of the state (SPEC §7, §8).
+ * The encoding of access control: commands in the log, and grants as rows of the state (SPEC §7, §8).
  *
  * Proof: `Access.test.ts`.
  *
- * Shapes:
- * - grant: `nameLength(1) ‖ name ‖ role(1: 0 metrics, 1 read, 2 write, 3 admin, 4 backup) ‖
- *   prefixLength(2) ‖ prefix ‖ pin(32)`
- * - seen keys, behind the grant in its row: `count(2)`, then `keyId(4) ‖ day(4)` each, ascending
- * - command: `0x08 ‖ 0x01` ‖ grant, `0x08 ‖ 0x02 ‖ nameLength(1) ‖ name` to revoke it, `0x08 ‖ 0x03 ‖
- *   keyId(4)` to make the key of the cluster of that DEK, or `0x08 ‖ 0x04 ‖ pin(32) ‖ keyId(4) ‖ day(4)`
- *   when the client with that pin has used a key of the cluster, or `0x08 ‖ 0x05` to end access control
+ * Layouts:
+ * - grant: `nameLength(1) ‖ name ‖ role(1: 0 metrics, 1 read, 2 write, 3 admin, 4 backup) ‖ prefixLength(2)
+ *   ‖ prefix ‖ pin(32)`
+ * - seen keys, after the grant in its row: `count(2)`, then `keyId(4) ‖ day(4)` for each key, ascending
+ * - command that grants access: `0x08 ‖ 0x01 ‖ grant`
+ * - command that revokes access: `0x08 ‖ 0x02 ‖ nameLength(1) ‖ name`
+ * - command that derives the cluster key from a DEK: `0x08 ‖ 0x03 ‖ keyId(4)`
+ * - command that records a client's use of a cluster key: `0x08 ‖ 0x04 ‖ pin(32) ‖ keyId(4) ‖ day(4)`
+ * - command that ends access control: `0x08 ‖ 0x05`
  */
 import { ByteReader, type Decoded } from "../bytes/ByteReader.ts"
 import { ByteWriter } from "../bytes/ByteWriter.ts"
@@ -22,7 +24,7 @@ export const opcode = 0x08
 const subTags = { grant: 1, revoke: 2, renew: 3, seen: 4, open: 5 } as const
 const nameBytesMax = 64
 
-/** Any other is of a later release. */
+/** Returns false for a sub-tag that only a later release knows. */
 export const isKnown = (subTag: number): boolean =>
   subTag >= subTags.grant && subTag <= subTags.open
 
@@ -44,7 +46,7 @@ const readName = (reader: ByteReader): string => {
   return name
 }
 
-/** In memory of its own. */
+/** Copies the prefix, so the grant does not keep the reader's buffer alive. */
 export function readGrant(reader: ByteReader): Grant {
   const name = readName(reader)
   const role = roles[reader.choice(0, roles.length - 1, "outOfRange")]!

@@ -1,4 +1,4 @@
-/** Why somebody may not do what he asks for, and why nobody can be let in. */
+/** The errors of access control: a caller may not make a request, or a change of access was refused. */
 import * as Schema from "effect/Schema"
 
 interface Denial {
@@ -24,7 +24,7 @@ const denials = {
     "this cluster runs the state machine of a program, and no key-value store; ask that program"
 } as const
 
-/** Nothing was done. */
+/** The caller may not make this request. Nothing was done. */
 export class AccessDenied extends Schema.TaggedError<AccessDenied>()("AccessDenied", {
   reason: Schema.Literals([
     "notProven",
@@ -36,9 +36,9 @@ export class AccessDenied extends Schema.TaggedError<AccessDenied>()("AccessDeni
     "noStore",
     "operator"
   ]),
-  /** Of the client. */
+  /** The client's name. */
   name: Schema.optionalKey(Schema.String),
-  /** The role that it takes, or the prefix that all its keys must have. */
+  /** The role that the request needs, or the prefix that all of the client's keys must have. */
   missing: Schema.optionalKey(Schema.String)
 }) {
   override get message() {
@@ -58,7 +58,7 @@ const sentences = {
     "clients on other machines know the cluster by a key that is made of its data keys; run `sealog encryption enable-storage-envelope` first"
 } as const
 
-/** Nobody was given access. */
+/** The cluster refused a change of access, and nothing changed. */
 export class AccessRefused extends Schema.TaggedError<AccessRefused>()("AccessRefused", {
   reason: Schema.Literals(Object.keys(sentences) as ReadonlyArray<keyof typeof sentences>)
 }) {

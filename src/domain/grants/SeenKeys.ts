@@ -1,22 +1,24 @@
 /**
- * By which keys a client knows the cluster, as a part of its grant: so that no data key is retired behind a
- * fingerprint that an access file still names (SPEC §21).
+ * The cluster keys that a client relies on, stored in its grant. They prevent the retirement of a data key
+ * while an access file still names the fingerprint derived from it (SPEC §21).
  *
- * Written only when it changes: a client that keeps its file costs one entry, and one that still uses an old
- * file besides a new one costs one entry a day. What must never happen: a client whose only file names a key
- * that counts as unused. Proof: `SeenKeys.test.ts`.
+ * The list is written only when it changes. A client that keeps its file costs one log entry. A client that
+ * uses both an old and a new file costs one entry a day. The key that a client's only file names never counts
+ * as unused. Proof: `SeenKeys.test.ts`.
  */
 import type { KeyId } from "../Ids.ts"
 
-/** A storage DEK, and the key of the cluster that is derived from it. */
+/** A client's use of the cluster key that is derived from one storage DEK. */
 export interface SeenKey {
-  /** {@link certificate} if the client trusts the certificate of the operator instead. */
+  /** The DEK's id, or {@link certificate} if the client trusts the operator's certificate instead. */
   readonly keyId: KeyId
-  /** Days since 1970, by the clock of the leader. 0: the access file names it, and was not used yet. */
+  /**
+   * The day of use, in days since 1970 by the leader's clock. 0 means that the access file is still unused.
+   */
   readonly day: number
 }
 
-/** Ascending by id, each once. */
+/** The keys are sorted by ascending id, without duplicates. */
 export type SeenKeys = ReadonlyArray<SeenKey>
 
 export const certificate = 0 as KeyId
@@ -24,22 +26,23 @@ export const certificate = 0 as KeyId
 /** A client that used an old key within this time may still need it, although it has a new one too. */
 const quietDaysMin = 7
 
-/** Each node notes by which keys its open connections know the cluster, this often. */
+/** The interval at which each node notes the cluster keys that its open connections use. */
 export const notedEachMillis = 2_000
-/** All connections that are open now have been noted by then, and the state has what is new. */
+/** After this time, every connection that is open now has been noted, and any change is in the state. */
 export const notedWithinMillis = 3 * notedEachMillis
 const dayMillis = 86_400_000
 
 export const dayOf = (atMillis: number): number => Math.max(1, Math.floor(atMillis / dayMillis))
 
-/** Of a new grant: its access file names the present key of the cluster. */
+/** Returns the list for a new grant, whose access file names the current cluster key. */
 export const given = (current: KeyId): SeenKeys => [{ keyId: current, day: 0 }]
 
-/** What is known once the client has used that key; the same object if that is nothing new. */
+/** Adds a use of a key to the list. Returns the same object if the use adds no information. */
 export function withUse(seen: SeenKeys | undefined, use: SeenKey, current: KeyId): SeenKeys {
-  const before = seen?.find(({ keyId }) => keyId === use.keyId)
+  const previous = seen?.find(({ keyId }) => keyId === use.keyId)
   const isLasting = use.keyId === current || use.keyId === certificate
-  const isKnown = before !== undefined && before.day > 0 && (isLasting || before.day >= use.day)
+  const isKnown =
+    previous !== undefined && previous.day > 0 && (isLasting || previous.day >= use.day)
   if (seen !== undefined && isKnown) return seen
   const others = (seen ?? []).filter(({ keyId }) => keyId !== use.keyId)
   return [...others.filter((other) => !isReplaced(other, use.keyId, current)), use].toSorted(
@@ -48,19 +51,21 @@ export function withUse(seen: SeenKeys | undefined, use: SeenKey, current: KeyId
 }
 
 /**
- * A client that uses the present key for the first time has a new file, which replaced the old one. If the
- * old file is used again, its key comes back. A client that turns out to trust the certificate needs no key
- * that it never used.
+ * Returns true if the use of `usedKeyId` makes `other` obsolete.
+ *
+ * A client that uses the current key for the first time has a new file, which replaced the old file. If the
+ * old file is used again, its key is added again. A client that trusts the certificate does not need a key
+ * that it has never used.
  */
-const isReplaced = (other: SeenKey, used: KeyId, current: KeyId): boolean =>
-  used === current ? other.keyId !== certificate : used === certificate && other.day === 0
+const isReplaced = (other: SeenKey, usedKeyId: KeyId, current: KeyId): boolean =>
+  usedKeyId === current ? other.keyId !== certificate : usedKeyId === certificate && other.day === 0
 
 interface Moment {
   readonly current: KeyId
   readonly today: number
 }
 
-/** Would the client be locked out without that older key? */
+/** Returns true if retiring this older key would lock the client out. */
 export function needs(seen: SeenKeys, keyId: KeyId, { current, today }: Moment): boolean {
   const use = seen.find((each) => each.keyId === keyId)
   if (use === undefined) return false
@@ -69,8 +74,11 @@ export function needs(seen: SeenKeys, keyId: KeyId, { current, today }: Moment):
 }
 
 /**
- * `current`: it names the present key, or the client needs none. `outdated`: it names an older one. `both`:
- * there are two files. `unknown`: the client has not connected since the cluster records this.
+ * The state of a client's access file:
+ * - `current`: the file names the current key, or the client needs no key.
+ * - `outdated`: the file names an older key.
+ * - `both`: an old file and a new file are in use.
+ * - `unknown`: the client has not connected since the cluster began to record keys.
  */
 export const fileStates = ["current", "outdated", "both", "unknown"] as const
 export type FileState = (typeof fileStates)[number]

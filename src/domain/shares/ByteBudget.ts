@@ -1,31 +1,31 @@
 /**
- * Bounds the bytes that a node buffers for clients: for all of them, for each client and for each connection
- * (SPEC §9). Answers and incomplete requests have a budget each.
+ * Limits the bytes that a node buffers for clients: in total, per client and per connection (SPEC §9).
+ * Responses and incomplete requests have separate budgets.
  *
- * A request for bytes waits until there is room. Connections take turns, and none overtakes the connection
- * that has waited longest for room of the node. What must never happen: more bytes than the limit, room that
- * is never returned, a connection that waits for ever. Proof: `ByteBudget.test.ts`.
+ * A reservation waits until there is room. Connections take turns, and none overtakes the connection that has
+ * waited longest for the node-wide limit. The limits are never exceeded, every reservation is released, and
+ * no connection waits forever. Proof: `ByteBudget.test.ts`.
  */
 import type { Pin } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
 import { shareOf } from "./Shares.ts"
 
-/** In bytes. */
+/** Both limits are in bytes. */
 export interface Limits {
   readonly connection: number
   readonly node: number
 }
 
-interface Waiting {
+interface Reservation {
   readonly bytes: number
   readonly granted: () => void
 }
 
-/** Mutable: the bytes that one connection uses, and its requests for more. */
+/** The bytes that one connection has reserved, and its pending reservations. Mutable. */
 export class ConnectionBudget {
   bytes = 0
-  readonly waiting: Array<Waiting> = []
-  /** `undefined` if it has shown no key. */
+  readonly waiting: Array<Reservation> = []
+  /** The client's pin, or `undefined` if the connection presented no key. */
   readonly client: Pin | undefined
 
   constructor(client?: Pin) {
@@ -33,14 +33,14 @@ export class ConnectionBudget {
   }
 }
 
-/** Mutable: one per node. */
+/** One budget, shared by all connections of a node. Mutable. */
 export class ByteBudget {
   private readonly limits: Limits
   private readonly clientBytesMax: number
   private bytes = 0
-  /** Clients that use no bytes are absent. */
+  /** The reserved bytes of each client. Clients without any are absent. */
   private readonly ofClients = new Map<Pin, number>()
-  /** Connections that wait, in turn. */
+  /** The connections with pending reservations, in the order in which they are served. */
   private readonly turns: Array<ConnectionBudget> = []
   private isGranting = false
 
@@ -50,35 +50,35 @@ export class ByteBudget {
     this.clientBytesMax = Math.max(limits.connection, shareOf(limits.node))
   }
 
-  /** The bytes that all connections use. */
+  /** The bytes that all connections have reserved. */
   get bytesTaken(): number {
     return this.bytes
   }
 
-  /** Takes the bytes and returns true, or calls `granted` once it has. */
-  take(connection: ConnectionBudget, waiting: Waiting): boolean {
-    const { bytes } = waiting
+  /** Reserves the bytes and returns true, or returns false and calls `granted` once they are reserved. */
+  take(connection: ConnectionBudget, reservation: Reservation): boolean {
+    const { bytes } = reservation
     invariant(bytes <= this.limits.connection, "the largest answer fits")
     if (this.turns.length === 0 && this.fits(connection, bytes) && this.fitsNode(bytes)) {
       this.add(connection, bytes)
       return true
     }
-    connection.waiting.push(waiting)
+    connection.waiting.push(reservation)
     if (connection.waiting.length === 1) this.turns.push(connection)
     this.grant()
     return false
   }
 
-  /** Ends the wait of a request. */
-  withdraw(connection: ConnectionBudget, waiting: Waiting): void {
-    const at = connection.waiting.indexOf(waiting)
+  /** Cancels a pending reservation. */
+  withdraw(connection: ConnectionBudget, reservation: Reservation): void {
+    const at = connection.waiting.indexOf(reservation)
     if (at < 0) return
     connection.waiting.splice(at, 1)
     if (connection.waiting.length === 0) this.turns.splice(this.turns.indexOf(connection), 1)
     this.grant()
   }
 
-  /** Does a connection wait? */
+  /** True while any connection has a pending reservation. */
   get isWaitedFor(): boolean {
     return this.turns.length > 0
   }
@@ -88,9 +88,12 @@ export class ByteBudget {
     this.grant()
   }
 
-  private fits({ bytes: taken, client }: ConnectionBudget, bytes: number): boolean {
-    const ofClient = client === undefined ? 0 : (this.ofClients.get(client) ?? 0)
-    return taken + bytes <= this.limits.connection && ofClient + bytes <= this.clientBytesMax
+  private fits({ bytes: connectionBytes, client }: ConnectionBudget, bytes: number): boolean {
+    const clientBytes = client === undefined ? 0 : (this.ofClients.get(client) ?? 0)
+    return (
+      connectionBytes + bytes <= this.limits.connection &&
+      clientBytes + bytes <= this.clientBytesMax
+    )
   }
 
   private fitsNode(bytes: number): boolean {
@@ -102,14 +105,16 @@ export class ByteBudget {
     this.bytes += bytes
     const { client } = connection
     if (client !== undefined) {
-      const ofClient = (this.ofClients.get(client) ?? 0) + bytes
-      if (ofClient === 0) this.ofClients.delete(client)
-      else this.ofClients.set(client, ofClient)
+      const clientBytes = (this.ofClients.get(client) ?? 0) + bytes
+      if (clientBytes === 0) this.ofClients.delete(client)
+      else this.ofClients.set(client, clientBytes)
     }
     invariant(connection.bytes >= 0 && this.bytes >= 0, "what is given back was taken")
   }
 
-  /** `granted` may return the bytes before this method ends. */
+  /**
+   * Grants the reservations that fit. A `granted` callback may release bytes, and so re-enter this method.
+   */
   private grant(): void {
     if (this.isGranting) return
     this.isGranting = true
@@ -117,8 +122,8 @@ export class ByteBudget {
     this.isGranting = false
   }
 
-  /** The next request that fits. */
-  private next(): Waiting | undefined {
+  /** Reserves the bytes of the next pending reservation that fits, and returns that reservation. */
+  private next(): Reservation | undefined {
     const at = this.turns.findIndex((each) => this.fits(each, each.waiting[0]!.bytes))
     const connection = this.turns[at]
     const next = connection?.waiting[0]

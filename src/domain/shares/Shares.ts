@@ -1,28 +1,28 @@
 /**
- * Limits what clients hold of a node: each kind has a limit for all clients, and a share of it for each
- * (SPEC §9).
+ * Limits the resources that clients hold on a node. Each kind of resource has a total limit, and each client
+ * gets a share of that limit (SPEC §9).
  *
- * What must never happen: one client uses up what the others need; something stays counted after it ended.
- * Proof: `Shares.test.ts`, `test/security/OneClient.test.ts`.
+ * One client cannot use up what the others need, and nothing stays counted after it has ended. Proof:
+ * `Shares.test.ts`, `test/security/OneClient.test.ts`.
  */
 import type { Pin } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
 
 const kinds = ["connections", "requests", "bytes", "watches", "audits", "snapshots"] as const
-/** `bytes`: the size of unanswered writes. */
+/** A kind of resource. `bytes` is the size of unanswered writes. */
 export type Held = (typeof kinds)[number]
 export type Load = Readonly<Partial<Record<Held, number>>>
 
-/** A client with access, by its key. All clients without access are one holder. */
+/** A client with access, identified by its pin. All clients without access count as one holder. */
 export type Holder = Pin | "strangers"
 
 /** A client may hold a quarter of a limit. Strangers together may hold a 64th. */
 const clientParts = 4
 const strangerParts = 64
 
-/** The share of one client. */
+/** Returns one client's share of a limit. */
 export const shareOf = (max: number): number => Math.ceil(max / clientParts)
-/** The share of all clients without access. */
+/** Returns the share that all clients without access have together. */
 export const strangersShareOf = (max: number): number => Math.ceil(max / strangerParts)
 const partOf = (max: number, holder: Holder): number =>
   holder === "strangers" ? strangersShareOf(max) : shareOf(max)
@@ -31,11 +31,11 @@ const partOf = (max: number, holder: Holder): number =>
 export interface Full {
   readonly held: Held
   readonly max: number
-  /** What this client holds; if the limit is that of all clients, what they hold. */
+  /** What this client holds or, if the total limit was reached, what all clients hold. */
   readonly taken: Load
 }
 
-/** Mutable: one per node. */
+/** The resources in use on one node. Mutable. */
 export class Shares {
   private readonly max: Readonly<Record<Held, number>>
   private all: Load = {}
@@ -45,25 +45,26 @@ export class Shares {
     this.max = max
   }
 
-  /** Counts a load, or returns the limit that it exceeds. The first of a kind always fits. */
+  /** Counts a load, or returns the limit that it would exceed. The first load of a kind always fits. */
   take(load: Load, holder: Holder | undefined): Full | undefined {
-    const own = holder === undefined ? undefined : (this.ofHolders.get(holder) ?? {})
+    const holderLoad = holder === undefined ? undefined : (this.ofHolders.get(holder) ?? {})
     for (const held of kinds) {
-      const more = load[held]
-      if (more === undefined) continue
+      const amount = load[held]
+      if (amount === undefined) continue
       const max = this.max[held]
-      if (holder !== undefined && own !== undefined) {
+      if (holder !== undefined && holderLoad !== undefined) {
         const part = partOf(max, holder)
-        if (!fits(own[held], more, part)) return { held, max: part, taken: own }
+        if (!fits(holderLoad[held], amount, part)) return { held, max: part, taken: holderLoad }
       }
-      if (!fits(this.all[held], more, max)) return { held, max, taken: this.all }
+      if (!fits(this.all[held], amount, max)) return { held, max, taken: this.all }
     }
     this.all = sum(this.all, load, 1)
-    if (holder !== undefined && own !== undefined) this.ofHolders.set(holder, sum(own, load, 1))
+    if (holder !== undefined && holderLoad !== undefined)
+      this.ofHolders.set(holder, sum(holderLoad, load, 1))
     return undefined
   }
 
-  /** Ends what {@link take} has counted. */
+  /** Releases a load that {@link take} has counted. */
   give(load: Load, holder: Holder | undefined): void {
     this.all = sum(this.all, load, -1)
     if (holder === undefined) return
@@ -73,16 +74,16 @@ export class Shares {
   }
 }
 
-const fits = (taken: number | undefined, more: number, max: number): boolean =>
-  taken === undefined || taken + more <= max
+const fits = (inUse: number | undefined, amount: number, max: number): boolean =>
+  inUse === undefined || inUse + amount <= max
 
-/** Kinds of which nothing is left are absent. */
-function sum(taken: Load, load: Load, sign: 1 | -1): Load {
-  const all: Partial<Record<Held, number>> = { ...taken }
+/** Adds or subtracts a load. Kinds that drop to zero are left out of the result. */
+function sum(inUse: Load, load: Load, sign: 1 | -1): Load {
+  const all: Partial<Record<Held, number>> = { ...inUse }
   for (const held of kinds) {
-    const more = load[held]
-    if (more === undefined || more === 0) continue
-    const rest = (taken[held] ?? 0) + sign * more
+    const amount = load[held]
+    if (amount === undefined || amount === 0) continue
+    const rest = (inUse[held] ?? 0) + sign * amount
     invariant(rest >= 0, "what ends has begun")
     if (rest === 0) delete all[held]
     else all[held] = rest
