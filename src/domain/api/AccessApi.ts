@@ -1,4 +1,4 @@
-/** Who may use the cluster, on the wire, and that every request is judged by it (SPEC §21). */
+/** The RPC contract for access control, and the middleware that authorizes every request (SPEC §21). */
 import * as Rpc from "effect/rpc/Rpc"
 import * as RpcGroup from "effect/rpc/RpcGroup"
 import * as RpcMiddleware from "effect/rpc/RpcMiddleware"
@@ -14,7 +14,7 @@ import * as Limits from "../Limits.ts"
 import { MembershipChangeInProgress } from "../members/Errors.ts"
 import { proposeFailures } from "./ProposeFailures.ts"
 
-/** Runs in front of every handler. */
+/** The authorization middleware. It runs before every handler. */
 export class Judged extends RpcMiddleware.Service<Judged>()("sealog/Judged", {
   error: AccessDenied
 }) {}
@@ -29,9 +29,9 @@ const Grant = Schema.Struct({
 
 const ListedGrant = Schema.Struct({
   ...Grant.fields,
-  /** Absent in answers of earlier releases, as is the next one. */
+  /** Earlier releases omit this field and the next. */
   accessFile: Schema.optionalKey(Schema.Literals(fileStates)),
-  /** Of the cluster, which its access file should name. */
+  /** The cluster's current fingerprint, which the client's access file should name. */
   fingerprint: Schema.optionalKey(Pin)
 })
 
@@ -48,7 +48,7 @@ export class AccessApi extends RpcGroup.make(
       MembershipChangeInProgress
     ])
   }),
-  /** Unknown to members of earlier releases. */
+  /** Earlier releases do not support this request. */
   Rpc.make("AccessRenewKey", {
     payload: { keyId: KeyId },
     success: Schema.Struct({ fingerprint: Pin }),
@@ -60,7 +60,7 @@ export class AccessApi extends RpcGroup.make(
       MembershipChangeInProgress
     ])
   }),
-  /** Of members: a client has used that key of the cluster. Unknown to members of earlier releases. */
+  /** A member reports that a client has used this cluster key. Earlier releases do not support it. */
   Rpc.make("AccessSeen", {
     payload: { pin: Pin, keyId: KeyId },
     error: Schema.Union([...proposeFailures, LeaderLost])
@@ -70,14 +70,14 @@ export class AccessApi extends RpcGroup.make(
     success: Schema.Struct({
       wasAlready: Schema.Boolean,
       clientCount: Schema.Int,
-      /** Absent in answers of earlier releases, as are the next ones. */
+      /** Earlier releases omit this field and the following ones. */
       isClosed: Schema.optionalKey(Schema.Boolean),
       leaseCount: Schema.optionalKey(Schema.Int),
       leasedKeyCount: Schema.optionalKey(Schema.Int)
     }),
     error: Schema.Union([...proposeFailures, LeaderLost])
   }),
-  /** Lets local users in again. Unknown to members of earlier releases. */
+  /** Gives local users access again. Earlier releases do not support this request. */
   Rpc.make("AccessOpen", {
     success: Schema.Struct({ wasAlready: Schema.Boolean }),
     error: Schema.Union([...proposeFailures, LeaderLost, AccessRefused])

@@ -16,10 +16,10 @@ import * as Ids from "../Ids.ts"
 import { MembershipChangeInProgress } from "../members/Errors.ts"
 import { proposeFailures, rejections } from "./ProposeFailures.ts"
 
-/** Of something that goes through all that a node keeps. */
+/** The progress of a pass over all data of a node. */
 const Pass = Schema.Struct({
   seenCount: Schema.Int,
-  /** About how many there are. */
+  /** The approximate total. */
   rowCount: Schema.Int
 })
 
@@ -29,7 +29,7 @@ export const NodeStatus = Schema.Struct({
   incarnation: Ids.Incarnation,
   clusterId: Ids.ClusterId,
   bootCount: Schema.Int,
-  /** A node that has halted is a `Follower` of nobody. */
+  /** A halted node reports `Follower`, without a leader. */
   role: Schema.Literals(["Follower", "PreCandidate", "Candidate", "Leader"]),
   term: Ids.Term,
   leader: Schema.optionalKey(Ids.MemberId),
@@ -38,29 +38,31 @@ export const NodeStatus = Schema.Struct({
   appliedIndex: Ids.LogIndex,
   revision: Ids.Revision,
   phase: Schema.Literals([0, 1, 2]),
-  /** Of the cluster; absent in answers of earlier releases. */
+  /** The cluster's level. Earlier releases omit it. */
   level: Schema.optionalKey(Schema.Int),
-  /** Why this node does not campaign; absent if it may. */
+  /** Why this node does not campaign. Absent if it may campaign. */
   candidacyRenounced: Schema.optionalKey(RenouncedReason),
-  /** What has stopped this node for good; absent while it works. */
+  /** Why this node has halted. Absent while it runs. */
   halted: Schema.optionalKey(Halt),
-  /** Why requests had better go to another node; absent if they are welcome here. */
+  /** Why requests should go to another node. Absent if this node is ready. */
   unready: Schema.optionalKey(Unready),
-  /** Nodes that have introduced themselves here lately and are no members yet. */
+  /** Nodes that have recently introduced themselves to this node and are not members yet. */
   waiting: Schema.optionalKey(
     Schema.Array(Schema.Struct({ nodeName: Ids.NodeName, address: Schema.String }))
   ),
-  /** Nodes that say to be members, and that no member known here confirms; absent if there are none. */
+  /** Nodes that claim to be members but that no known member confirms. Absent if there are none. */
   unconfirmed: Schema.optionalKey(
     Schema.Array(Schema.Struct({ nodeName: Ids.NodeName, memberId: Ids.MemberId }))
   ),
-  /** Keys that it has stored, about; absent, as all below, in answers of earlier releases. */
+  /** The approximate number of stored keys. Earlier releases omit this field and the following ones. */
   keyCount: Schema.optionalKey(Schema.Int),
-  /** What its state takes on its disk, without old values for watchers: a snapshot file is no larger. */
+  /** The size of the state on disk, without the watch history. A snapshot file is no larger. */
   stateBytes: Schema.optionalKey(Schema.Int),
-  /** An audit that is under way here. */
+  /** The progress of an audit that is running on this node. */
   audit: Schema.optionalKey(Pass),
-  /** A scrub that is under way here: the copy of the state, which takes most of its time. */
+  /**
+   * The progress of a scrub that is running on this node. It covers the slowest step, the copy of the state.
+   */
   scrub: Schema.optionalKey(Pass)
 })
 export type NodeStatus = typeof NodeStatus.Type
@@ -71,22 +73,22 @@ export const KeyStatus = Schema.Struct({
   isActive: Schema.Boolean,
   createdIndex: Ids.LogIndex,
   /**
-   * By the clock of the leader, in milliseconds since 1970; of a key from before the cluster kept dates, when
-   * it was first seen. Absent if nobody knows.
+   * The creation time by the leader's clock, in milliseconds since 1970. For a key created before the cluster
+   * recorded dates, it is the time at which the key was first seen. Absent if unknown.
    */
   createdMillis: Schema.optionalKey(Schema.Finite),
-  /** Entries applied since: the replicated state has no clock. */
+  /** The entries applied since the key was created. The replicated state has no clock. */
   ageEntries: Schema.Int,
-  /** Things sealed under it, of an active one; absent where nobody counts. */
+  /** How many items were sealed under this key. Present only for an active key whose use is counted. */
   sealCount: Schema.optionalKey(Schema.Int),
-  /** Somebody who has a KEK that was removed, and an old copy, knows this one; absent if nobody does. */
+  /** Present if a removed KEK, together with an old copy of the data, reveals this key. */
   isExposed: Schema.optionalKey(Schema.Literal(true))
 })
 
-/** The last cutover that a node has run since it was opened, or the one that it runs. */
+/** The cutover that a node is running, or the last one that it ran since it was opened. */
 export const LastCutover = Schema.Struct({
   term: Ids.Term,
-  /** Of each step that is over; of a run that went wrong, its last one until then. */
+  /** The duration of each finished step. In a failed run, the last step counts up to the failure. */
   stepMillis: Schema.Struct({
     gate: Schema.Finite,
     registration: Schema.Finite,
@@ -94,7 +96,7 @@ export const LastCutover = Schema.Struct({
     append: Schema.optionalKey(Schema.Finite),
     apply: Schema.optionalKey(Schema.Finite)
   }),
-  /** Absent while it runs. */
+  /** Absent while the cutover runs. */
   ended: Schema.optionalKey(
     Schema.Struct({
       end: Schema.Literals([
@@ -110,35 +112,35 @@ export const LastCutover = Schema.Struct({
   )
 })
 
-/** Of sealing anew what the state had in clear, or under an old key. */
+/** The progress of a rewrite, which seals again whatever is in plaintext or under an old key. */
 export const RewriteStatus = Schema.Struct({
-  /** The storage DEK that everything is to be under. */
+  /** The storage DEK under which everything is being sealed. */
   keyId: Ids.KeyId,
   begunIndex: Ids.LogIndex,
-  /** Of the entry after which nothing was left; 0 while it goes on. */
+  /** The index of the entry that completed the rewrite, or 0 while it runs. */
   endedIndex: Ids.LogIndex,
-  /** Values and recorded results that it has come by, and about how many there are. */
+  /** The values and recorded results visited so far. `rowCount` is the approximate total. */
   seenCount: Schema.Int,
   rowCount: Schema.Int,
-  /** Absent until they are known, and once it is over. */
+  /** Both estimates are absent until they are known, and after the rewrite has ended. */
   rowsPerSecond: Schema.optionalKey(Schema.Finite),
   secondsLeft: Schema.optionalKey(Schema.Finite)
 })
 export type RewriteStatus = typeof RewriteStatus.Type
 
-/** Which KEKs open the data keys. */
+/** The KEKs that can unwrap the data keys. */
 export const SlotsStatus = Schema.Struct({
   slots: Schema.Array(KeySlot),
-  /** Of the KEK that this node has read last; absent if that slot was removed since. */
+  /** The slot of the KEK that this node read last. Absent if that slot has since been removed. */
   own: Schema.optionalKey(SlotName),
-  /** Of the entry that has changed them last; 0 if none has. */
+  /** The index of the entry that last changed the slots, or 0 if they never changed. */
   index: Ids.LogIndex,
-  /** Nothing from before that entry is left in the log of this node, nor in what a restart may bring back. */
+  /** True if nothing older than that entry remains in this node's log, or could return after a restart. */
   isPast: Schema.Boolean
 })
 export type SlotsStatus = typeof SlotsStatus.Type
 
-/** Of one node. What is replicated is as it has applied it. */
+/** The encryption status of one node. Replicated fields are as of its applied index. */
 export const EncryptionStatus = Schema.Struct({
   nodeName: Ids.NodeName,
   memberId: Ids.MemberId,
@@ -147,37 +149,37 @@ export const EncryptionStatus = Schema.Struct({
   phase: Schema.Literals([0, 1, 2]),
   hasKek: Schema.Boolean,
   keys: Schema.Array(KeyStatus),
-  /** 0 = not enabled. */
+  /** 0 means that the storage envelope is not enabled. */
   storageEnvelopeIndex: Ids.LogIndex,
-  /** 0 = not cut over. */
+  /** 0 means that the cutover has not happened. */
   cutoverIndex: Ids.LogIndex,
   isBarrierClosed: Schema.Boolean,
-  /** Of the last time it was closed, in this opening. */
+  /** How long the barrier stayed closed the last time, in this opening of the node. */
   barrierClosedMillis: Schema.optionalKey(Schema.Finite),
   isWrapFlagSet: Schema.Boolean,
-  /** This incarnation as a writer. */
+  /** The writer id of this incarnation. */
   writerId: Schema.optionalKey(Ids.WriterId),
-  /** What this opening has taken under the active raft DEK: once it has led. */
+  /** The epoch that this opening has taken under the active raft DEK. Present once the node has led. */
   localEpoch: Schema.optionalKey(Ids.LocalEpoch),
-  /** The newest that the registry has of this writer under the active raft DEK. */
+  /** This writer's newest epoch in the registry, under the active raft DEK. */
   registeredEpoch: Schema.optionalKey(Ids.LocalEpoch),
   lastCutover: Schema.optionalKey(LastCutover),
-  /** Absent if nobody has asked for it, and in answers of earlier releases. */
+  /** Absent if no rewrite was ever requested. Earlier releases omit it. */
   rewrite: Schema.optionalKey(RewriteStatus),
-  /** Absent without data keys, and in answers of earlier releases. */
+  /** Absent without data keys. Earlier releases omit it. */
   kek: Schema.optionalKey(SlotsStatus),
-  /** By which clients know the cluster, and which has signed its backups; absent as above. */
+  /** The fingerprint of the cluster key, which clients verify and which signs backups. Absent like `kek`. */
   fingerprint: Schema.optionalKey(Ids.Pin)
 })
 export type EncryptionStatus = typeof EncryptionStatus.Type
 
-/** A member, and its own status; else why there is none. */
+/** A member with the status that it reported, or with the reason why it did not answer. */
 export const SurveyedNode = Schema.Struct({
   id: Ids.MemberId,
   nodeName: Ids.NodeName,
   role: Schema.Literals(["voter", "learner"]),
   isLeader: Schema.Boolean,
-  /** `HOST:PORT` for clients, if the node that was asked knows it. */
+  /** The member's `HOST:PORT` for clients, if the responding node knows it. */
   endpoint: Schema.optionalKey(Schema.String),
   status: Schema.optionalKey(EncryptionStatus),
   unanswered: Schema.optionalKey(
@@ -196,9 +198,9 @@ export const SurveyedNode = Schema.Struct({
 })
 export type SurveyedNode = typeof SurveyedNode.Type
 
-/** What a cutover would have met: every member, and why it could not take part, if so. */
+/** The result of a cutover dry run: every member, with the reason if it could not take part. */
 export const CutoverRehearsal = Schema.Struct({
-  /** Of a cutover that has happened already. */
+  /** Present if the cutover has already happened. */
   cutoverIndex: Schema.optionalKey(Ids.LogIndex),
   nodes: Schema.Array(
     Schema.Struct({
@@ -209,7 +211,7 @@ export const CutoverRehearsal = Schema.Struct({
   )
 })
 
-/** Where the cutover is that a node runs, and how long its steps took. */
+/** The state of the cutover that a node runs, and the durations of its steps. */
 export const CutoverProgress = Schema.Struct({
   state: Schema.Union([
     Schema.TaggedStruct("Idle", {}),
@@ -221,7 +223,7 @@ export const CutoverProgress = Schema.Struct({
       isAwaited: Schema.Boolean
     })
   ]),
-  /** Absent if this opening of the node has run none. */
+  /** Absent if the node has run no cutover since it was opened. */
   timings: Schema.optionalKey(Schema.Struct({ ...LastCutover.fields, stepBeganAt: Schema.Finite }))
 })
 
@@ -244,13 +246,13 @@ const SlotFailure = Schema.Union([
   SlotRefused
 ])
 
-/** For who looks into a fault. */
+/** Diagnostic data for investigating a fault. */
 export const NodeReport = Schema.Struct({
   softwareVersion: Schema.String,
   runtime: Schema.String,
-  /** As Prometheus reads them. */
+  /** The metrics in the Prometheus text format. */
   metrics: Schema.String,
-  /** The last ones, each as a line of JSON. */
+  /** The most recent events, each as a line of JSON. */
   events: Schema.Array(Schema.String),
   files: Schema.Array(
     Schema.Struct({ path: Schema.String, bytes: Schema.Finite, mode: Schema.String })
@@ -259,11 +261,11 @@ export const NodeReport = Schema.Struct({
 
 export class AdminApi extends RpcGroup.make(
   Rpc.make("AdminStatus", { success: NodeStatus }),
-  /** Of the other members that answer the node that is asked. */
+  /** Returns the status of the other members that the responding node can reach. */
   Rpc.make("StatusSurvey", { success: Schema.Array(NodeStatus) }),
-  /** Of the node that is asked. */
+  /** Returns the status of the responding node. */
   Rpc.make("EncryptionStatus", { success: EncryptionStatus }),
-  /** Of every member that it knows; it asks the others. */
+  /** Returns the status of every known member. The responding node queries the others. */
   Rpc.make("EncryptionSurvey", { success: Schema.Array(SurveyedNode) }),
   Rpc.make("EnableStorageEnvelope", {
     success: Schema.Struct({ index: Ids.LogIndex, wasAlreadyActive: Schema.Boolean }),
@@ -303,7 +305,7 @@ export class AdminApi extends RpcGroup.make(
     }),
     error: CutoverFailure
   }),
-  /** Unknown to members of earlier releases, as is the next one. */
+  /** Earlier releases support neither this request nor the next. */
   Rpc.make("SlotAdd", {
     payload: { slot: KeySlot },
     success: Schema.Struct({ index: Ids.LogIndex, wasAlreadyThere: Schema.Boolean }),
@@ -325,7 +327,7 @@ export class AdminApi extends RpcGroup.make(
       Encryption.TooManyDeks
     ])
   }),
-  /** Begins it; it goes on by itself. Unknown to members of earlier releases. */
+  /** Starts a rewrite, which continues in the background. Earlier releases do not support it. */
   Rpc.make("Rewrite", {
     success: Schema.Struct({
       keyId: Ids.KeyId,
@@ -339,15 +341,15 @@ export class AdminApi extends RpcGroup.make(
       MembershipChangeInProgress
     ])
   }),
-  /** Unknown to members of earlier releases. */
+  /** Earlier releases do not support this request. */
   Rpc.make("UpgradeFinish", {
     success: Schema.Struct({ level: Schema.Int, wasAlreadyActive: Schema.Boolean }),
     error: Schema.Union([...proposeFailures, CapabilityCheckFailed, MembershipChangeInProgress])
   }),
-  /** Of the node that is asked. Unknown to members of earlier releases. */
+  /** Returns the report of the responding node. Earlier releases do not support it. */
   Rpc.make("NodeReport", { success: NodeReport }),
-  /** Of the node that is asked. Unknown to members of earlier releases. */
+  /** Returns the progress on the responding node. Earlier releases do not support it. */
   Rpc.make("CutoverProgress", { success: CutoverProgress }),
-  /** Proposes nothing. */
+  /** Runs the checks of a cutover and proposes nothing. */
   Rpc.make("CutoverDryRun", { success: CutoverRehearsal, error: CutoverFailure })
 ) {}

@@ -1,7 +1,7 @@
 /**
- * The audit of what is in clear, on the wire (SPEC §18). Unknown to members of earlier releases.
+ * The RPC contract of the audit, which finds plaintext data (SPEC §18). Earlier releases do not support it.
  *
- * Both calls take as long as it takes to look at everything, so nobody waits for them by a time.
+ * An audit reads all data of a node, so callers set no time-out on these requests.
  */
 import * as Rpc from "effect/rpc/Rpc"
 import * as RpcGroup from "effect/rpc/RpcGroup"
@@ -12,7 +12,7 @@ import { NodeStopped, NotLeader, TooManyProposals } from "../engine/Errors.ts"
 import * as Ids from "../Ids.ts"
 import { proposeFailures } from "./ProposeFailures.ts"
 
-/** A member, and what it has found; else why nobody knows. */
+/** A member with the result of its audit, or with the reason why it did not answer. */
 export const AuditedMember = Schema.Struct({
   id: Ids.MemberId,
   nodeName: Ids.NodeName,
@@ -37,23 +37,23 @@ export type AuditedMember = typeof AuditedMember.Type
 
 export const ClusterAudit = Schema.Struct({
   clusterId: Ids.ClusterId,
-  /** Did a leader confirm that these are all members? */
+  /** True if a leader confirmed that the list of members is complete. */
   isConfirmed: Schema.Boolean,
   members: Schema.Array(AuditedMember)
 })
 export type ClusterAudit = typeof ClusterAudit.Type
 
-/** `NotLeader`: the request was meant for another node. */
+/** `NotLeader` means here that the request was meant for another node. */
 const error = Schema.Union([NodeStopped, NotLeader, TooManyProposals])
 
 export class AuditApi extends RpcGroup.make(
-  /** Of the node that is asked. */
+  /** Audits the responding node. */
   Rpc.make("MemberAudit", { success: MemberAudit, error }),
-  /** Once no member needs it: looks at everything that they have. */
+  /** Audits every member, and retires the DEK if no member needs it. */
   Rpc.make("RetireDek", {
     payload: { keyId: Ids.KeyId, locksOutClients: Schema.optionalKey(Schema.Boolean) },
     error: Schema.Union([...proposeFailures, DekNeeded, DekUnknown])
   }),
-  /** Of every member; the node that is asked asks the others. */
+  /** Audits every member. The responding node queries the others. */
   Rpc.make("ClusterAudit", { success: ClusterAudit, error })
 ) {}

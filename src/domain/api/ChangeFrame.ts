@@ -1,10 +1,10 @@
 /**
- * Changes on their way to one who watches, as one message (SPEC §22).
+ * Encodes a batch of changes as one message to a watcher (SPEC §22).
  *
  * Proof: `ChangeFrame.test.ts`, and the fuzz test of every decoder.
  *
- * Shape: `version(1) = 1`, then of each request `revision(8) ‖ count(4)`, and of each of its keys
- * `tag(1: 1 put, 2 delete) ‖ keyLength(2) ‖ key`, and of a put `createRevision(8) ‖ length(4) ‖ value`.
+ * Layout: `version(1) = 1`, then for each request `revision(8) ‖ count(4)`. Each key of the request follows
+ * as `tag(1: 1 put, 2 delete) ‖ keyLength(2) ‖ key`, and a put adds `createRevision(8) ‖ length(4) ‖ value`.
  */
 import { ByteReader, type Decoded } from "../bytes/ByteReader.ts"
 import { ByteWriter } from "../bytes/ByteWriter.ts"
@@ -38,7 +38,7 @@ export function encode(sets: ReadonlyArray<ChangeSet>): Buffer {
   return writer.done()
 }
 
-/** In memory of their own: a watcher may keep a value for long, and not its message. */
+/** Copies keys and values, so a watcher that keeps a value does not keep the whole message alive. */
 export function decode(bytes: Uint8Array): Decoded<ReadonlyArray<ChangeSet>> {
   const reader = new ByteReader("frame of changes", bytes)
   reader.version(version)

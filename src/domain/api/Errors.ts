@@ -1,15 +1,15 @@
 /**
- * What can go wrong between a client and a node, before and beside the answers of the node itself.
+ * The transport errors between a client and a node, as opposed to the errors that the node returns.
  *
- * Never confuse "was not sent" (`EndpointUnreachable`) with "no answer came" (`ConnectionLost`): only
- * after the first is it certain that a write is not applied.
+ * Keep "not sent" (`EndpointUnreachable`) apart from "no response" (`ConnectionLost`). Only the first
+ * guarantees that a write was not applied.
  */
 import * as Schema from "effect/Schema"
 
-/** The cause if nodes answer, and show another key than the one that the access file of the client names. */
+/** The cause reported when a node presents a key other than the one in the client's access file. */
 export const otherFingerprint = "it does not have the fingerprint in this access file"
 
-/** No connection could be made, or nobody answers on it; nothing was sent that changes anything. */
+/** The connection failed, or the node does not respond on it. No request that changes anything was sent. */
 export class EndpointUnreachable extends Schema.TaggedError<EndpointUnreachable>()(
   "EndpointUnreachable",
   { endpoint: Schema.String, cause: Schema.String }
@@ -22,14 +22,14 @@ export class EndpointUnreachable extends Schema.TaggedError<EndpointUnreachable>
   }
 }
 
-/** Nobody has said yet where that member serves clients; nothing was sent. */
+/** The member's client address is not known yet. Nothing was sent. */
 export class EndpointUnknown extends Schema.TaggedError<EndpointUnknown>()("EndpointUnknown", {}) {
   override get message() {
     return "the node that was asked has had no connection with it since it was started, so it does not know where it serves clients; ask that node itself"
   }
 }
 
-/** The connection ended before the answer came; a write may or may not be applied. */
+/** The connection ended before the response arrived. A write may or may not have been applied. */
 export class ConnectionLost extends Schema.TaggedError<ConnectionLost>()("ConnectionLost", {
   endpoint: Schema.String,
   cause: Schema.String
@@ -39,7 +39,7 @@ export class ConnectionLost extends Schema.TaggedError<ConnectionLost>()("Connec
   }
 }
 
-/** The node, or the conversation with it, met a bug; a write may or may not be applied. */
+/** The request hit a bug in the node or in the protocol. A write may or may not have been applied. */
 export class RequestDied extends Schema.TaggedError<RequestDied>()("RequestDied", {
   endpoint: Schema.String,
   cause: Schema.String
@@ -49,7 +49,7 @@ export class RequestDied extends Schema.TaggedError<RequestDied>()("RequestDied"
   }
 }
 
-/** The write was repeated as long as it may be, and whether it is applied is still not known. */
+/** The write was retried until its deadline, and it is still unknown whether it was applied. */
 export class WriteOutcomeUnknown extends Schema.TaggedError<WriteOutcomeUnknown>()(
   "WriteOutcomeUnknown",
   { afterMillis: Schema.Int, cause: Schema.String }
@@ -70,7 +70,7 @@ const listenRefusals = {
     "that is every address of this machine; say with --advertise HOST:PORT at which of them clients reach it"
 } as const
 
-/** Nobody is to be served at this address so. */
+/** The node refuses to serve at this address with its current configuration. */
 export class ListenRefused extends Schema.TaggedError<ListenRefused>()("ListenRefused", {
   listen: Schema.String,
   reason: Schema.optionalKey(Schema.Literals(["local", "noKek", "noKeys", "everywhere"]))
@@ -80,7 +80,7 @@ export class ListenRefused extends Schema.TaggedError<ListenRefused>()("ListenRe
   }
 }
 
-/** The address could not be bound: in use, or not of this machine. */
+/** The address could not be bound, for example because it is in use or belongs to another machine. */
 export class ListenFailure extends Schema.TaggedError<ListenFailure>()("ListenFailure", {
   listen: Schema.String,
   cause: Schema.String

@@ -1,27 +1,27 @@
 /**
- * Families of failures: one predicate in the place of a list of tags, over the table of `FailureMeaning`.
+ * Predicates for families of failures, to use instead of lists of tags. They read the `FailureMeaning` table.
  *
- * Of a write each failure is in exactly one of {@link isOpen}, {@link mayRepeat} and {@link isRefused}.
- * Each narrows the type: `Effect.catchIf(Failure.isOpen, …)` leaves the other tags, and the compiler knows
- * which. An error that is not in the table, as one of your own, is in no family. What must never happen: a
- * predicate that answers otherwise than its type says. Proof: `test/domain/api/Failure.test.ts`.
+ * Each failure of a write matches exactly one of {@link isOpen}, {@link mayRepeat} and {@link isRefused}.
+ * Each predicate narrows the type: after `Effect.catchIf(Failure.isOpen, …)` the compiler knows which tags
+ * remain. An error that is not in the table, such as one of your own, belongs to no family. A predicate's
+ * result always agrees with its type. Proof: `test/domain/api/Failure.test.ts`.
  */
 import { type Meaning, meanings, type Tag } from "./FailureMeaning.ts"
 
 type Meanings = typeof meanings
 
-/** Tags whose row in the table is like this one. */
+/** The tags whose row in the table matches `Row`. */
 type TagsLike<Row> = { [T in Tag]: Meanings[T] extends Row ? T : never }[Tag]
 type PassingTag = TagsLike<{ readonly passes: string }>
 
-/** Tags after which a write may be applied. */
+/** The tags after which a write may have been applied. */
 export type OpenTag = TagsLike<{ readonly write: "open" | "earlier" }>
-/** Tags after which a write is certainly not applied, and another attempt may do better. */
+/** The tags after which a write was certainly not applied, and a retry may succeed. */
 export type RepeatableTag = Extract<PassingTag, TagsLike<{ readonly write: "none" }>>
-/** Tags after which a write is certainly not applied, and another attempt is no help. */
+/** The tags after which a write was certainly not applied, and a retry does not help. */
 export type RefusedTag = Exclude<Tag, OpenTag | PassingTag>
 
-/** Those of some errors that have one of these tags. */
+/** The errors in `E` that have one of the tags `T`. */
 export type Tagged<E, T extends string> = Extract<E, { readonly _tag: T }>
 
 const meaningOf = (failure: unknown): Meaning | undefined => {
@@ -31,30 +31,30 @@ const meaningOf = (failure: unknown): Meaning | undefined => {
 }
 
 /**
- * The write may be applied, or come to be: read before you repeat it, or repeat it in its session. Of
- * `SessionUnknown` and `SequenceForgotten` it is an earlier attempt that may be applied.
+ * The write may have been applied, or may still be. Read before you retry it, or retry it in its session.
+ * After `SessionUnknown` and `SequenceForgotten`, it is an earlier attempt that may have been applied.
  */
 export const isOpen = <E>(failure: E): failure is Tagged<E, OpenTag> => {
   const meaning = meaningOf(failure)
   return meaning !== undefined && meaning.write !== "none"
 }
 
-/** The write is not applied, and another attempt may do better: `Effect.retry({ while: mayRepeat })`. */
+/** The write was not applied, and a retry may succeed: `Effect.retry({ while: mayRepeat })`. */
 export const mayRepeat = <E>(failure: E): failure is Tagged<E, RepeatableTag> => {
   const meaning = meaningOf(failure)
   return meaning?.write === "none" && meaning.passes !== undefined
 }
 
-/** The write is not applied, and will not be until the request, the cluster or the disk is mended. */
+/** The write was not applied, and will fail again until you fix the request, the cluster or the disk. */
 export const isRefused = <E>(failure: E): failure is Tagged<E, RefusedTag> => {
   const meaning = meaningOf(failure)
   return meaning?.write === "none" && meaning.passes === undefined
 }
 
 /**
- * Another attempt may do better, of what does no harm twice: a read, a write of a session under the same
- * number, an enable. A plain write may be applied twice so. Give the attempts an end: an embedded node that
- * has stopped does not come back by itself.
+ * A retry may succeed. Use this only for idempotent requests: a read, a session write with the same sequence,
+ * or enabling an envelope. A plain write could be applied twice. Limit the retries, because an embedded node
+ * that has stopped does not restart by itself.
  */
 export const mayRepeatIdempotent = <E>(failure: E): failure is Tagged<E, PassingTag> =>
   meaningOf(failure)?.passes !== undefined

@@ -1,9 +1,9 @@
 /**
- * What each failure of a request means for the write that it asked for, and what makes another attempt
- * better: the one table that patience, clients and harnesses decide by (SPEC §7, §9).
+ * States for each failure whether the write may have been applied, and whether a retry can help. The retries
+ * of nodes, clients and test harnesses all follow this table (SPEC §7, §9).
  *
- * A failure that the API can answer does not compile before it stands here. What must never happen: `none`
- * of a write that may be applied. Proof: `test/layers/rpc/FailureMeaning.test.ts`.
+ * A new API failure does not compile until it has a row here. A failure after which the write may have been
+ * applied must never be marked `none`. Proof: `test/layers/rpc/FailureMeaning.test.ts`.
  */
 import type * as Rpc from "effect/rpc/Rpc"
 import type * as RpcGroup from "effect/rpc/RpcGroup"
@@ -11,7 +11,7 @@ import type { Compacted } from "../watch/Errors.ts"
 import type * as Api from "./Errors.ts"
 import type { SealogApi } from "./SealogApi.ts"
 
-/** What a node answers, and what a client finds out by itself. */
+/** The failures that a node returns, and those that a client detects itself. */
 export type Tag =
   | Rpc.Error<RpcGroup.Rpcs<typeof SealogApi>>["_tag"]
   | Compacted["_tag"]
@@ -23,24 +23,26 @@ export type Tag =
 
 export interface Meaning {
   /**
-   * `none`: it is not applied, and never will be. `open`: it may be, or come to be. `earlier`: this attempt
-   * did nothing, and one before it, under the same sequence, may have.
+   * What happened to the write:
+   * - `none`: it was not applied, and never will be.
+   * - `open`: it may have been applied, or may still be.
+   * - `earlier`: this attempt did nothing, but an earlier attempt with the same sequence may have been
+   *   applied.
    */
   readonly write: "none" | "open" | "earlier"
   /**
-   * What ends by itself, so that another attempt may do better: an election, a cutover, a load that is too
-   * high; `node`: the silence of that node, and another one may answer at once. Absent if repeating is no
-   * help.
+   * The temporary condition behind the failure: a cutover, an election, an overload, or an unresponsive node
+   * (in which case another node may answer at once). Absent if a retry does not help.
    */
   readonly passes?: "cutover" | "election" | "load" | "node"
 }
 
-/** The request, the cluster or the world has to be mended first. */
+/** A retry does not help until the request, the cluster or its environment is fixed. */
 const refused = { write: "none" } as const
 
-/** The compiler knows each row, so that `Failure` can tell which tags a family has. */
+/** The rows keep their literal types, so that `Failure` can derive the tags of each family. */
 export const meanings = {
-  // Where the request went, and who leads.
+  // Routing and leadership.
   EndpointUnknown: refused,
   EndpointUnreachable: { write: "none", passes: "node" },
   ConnectionLost: { write: "open", passes: "node" },
@@ -73,7 +75,7 @@ export const meanings = {
   SessionUnknown: { write: "earlier" },
   TooManySessions: refused,
 
-  // Watching, and leases.
+  // Watches and leases.
   Compacted: refused,
   HistoryBytesOutOfRange: refused,
   LeaseFull: refused,
@@ -92,14 +94,14 @@ export const meanings = {
   EncryptionNotBootstrapped: refused,
   KekUnavailable: refused,
   RaftDekChanged: refused,
-  /** Only who names the key that is to be replaced may ask again: else another one is rotated too. */
+  /** A retry is safe only if it names the key to replace. Otherwise it could rotate a second key. */
   RotationOutcomeUnknown: { write: "open" },
   SlotNeeded: refused,
   SlotRefused: refused,
   StorageEnvelopeNotEnabled: refused,
   TooManyDeks: refused,
 
-  // Scrubbing. One that was begun can be given again, whatever became of it.
+  // Scrubbing. A scrub that has started can be requested again, whatever its outcome.
   ScrubHeldUp: refused,
   ScrubNotDone: refused,
   ScrubSpaceLow: refused,
@@ -112,7 +114,7 @@ export const meanings = {
   // Members.
   InvitationRefused: refused,
   LastVoter: refused,
-  /** Once its time is over it may still be handed over. */
+  /** The transfer may still complete after its time-out. */
   LeadershipTransferFailed: { write: "open" },
   LearnerLagging: refused,
   MemberAddressTaken: refused,
@@ -130,15 +132,15 @@ export const meanings = {
   QuorumWouldBeLost: refused
 } as const satisfies Readonly<Record<Tag, Meaning>>
 
-/** Of one that a newer release may have added, the worst is assumed. */
+/** A tag that a newer release may have added is treated as the worst case. */
 const unknown: Meaning = { write: "open" }
 
 export const of = ({ _tag }: { readonly _tag: string }): Meaning =>
   Object.hasOwn(meanings, _tag) ? meanings[_tag as Tag] : unknown
 
-/** May another attempt do better by itself? */
+/** Returns true if the failure is temporary, so that a retry may succeed. */
 export const passes = (failure: { readonly _tag: string }): boolean =>
   of(failure).passes !== undefined
 
-/** May the write be applied, as far as this attempt tells? */
+/** Returns true if this attempt may have applied the write. */
 export const isOpen = (failure: { readonly _tag: string }): boolean => of(failure).write === "open"

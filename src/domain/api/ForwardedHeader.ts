@@ -1,22 +1,22 @@
 /**
- * The header of a request that one node hands to another, and whom it is meant for (SPEC §9).
+ * The header that marks a forwarded request and names the member that it is meant for (SPEC §9).
  *
- * What must never happen: a request for one member served by another node, which has its endpoint by now.
- * Proof: `test/layers/front/ForwardingAddressee.test.ts`.
+ * Another node that has since taken over the member's endpoint never serves the request. Proof:
+ * `test/layers/front/ForwardingAddressee.test.ts`.
  */
 import type { ClusterId, MemberId } from "../Ids.ts"
 
-/** With whatever value it comes, a request that bears it is not forwarded again. */
+/** A request with this header is never forwarded again, whatever the header's value. */
 export const name = "sealog-forwarded"
 
-/** One member of one cluster; a member's number is never given again there. */
+/** One member of one cluster. Member ids are never reused within a cluster. */
 export interface Addressee {
   readonly clusterId: ClusterId
   readonly memberId: MemberId
 }
 
 /**
- * The one value for this addressee. A node compares what it receives with its own and does not parse
- * it, so that there is no second spelling.
+ * Returns the header's value for this addressee. A node compares the received value with its own instead of
+ * parsing it, so each addressee has exactly one spelling.
  */
 export const valueFor = ({ clusterId, memberId }: Addressee): string => `${clusterId}/${memberId}`

@@ -1,17 +1,17 @@
 /**
  * Collects the bytes of one connection until its next frame is complete (SPEC §7). A frame is its length as
- * LEB128, and so many bytes.
+ * LEB128, followed by that many bytes.
  *
- * The RPC parser keeps the largest buffer that it ever needed. So it receives whole frames alone, which it
- * parses in place. What must never happen: bytes lost, doubled or reordered. Proof: `FrameCollector.test.ts`.
+ * The RPC parser keeps the largest buffer that it ever needed. It is therefore given only whole frames, which
+ * it parses in place. No byte is lost, duplicated or reordered. Proof: `FrameCollector.test.ts`.
  */
 
-/** No frame of this length fits: longer lengths are not read. */
+/** A longer length prefix is not read, because such a frame would exceed every limit. */
 const headerBytesMax = 6
 
 const none = new Uint8Array(0)
 
-/** Returns the bytes of the first frame with its header; `undefined` if the header is incomplete. */
+/** Returns the size of the frame at `from`, header included, or `undefined` if the header is incomplete. */
 function frameBytesOf(bytes: Uint8Array, from: number): number | undefined {
   let length = 0
   let scale = 1
@@ -25,24 +25,26 @@ function frameBytesOf(bytes: Uint8Array, from: number): number | undefined {
   return until - from === headerBytesMax ? Number.POSITIVE_INFINITY : undefined
 }
 
-/** Mutable: one for each connection. */
+/** The incomplete frame of one connection. Mutable. */
 export class FrameCollector {
-  /** The beginning of the next frame. */
+  /** The bytes of the next frame that have arrived so far. */
   private pieces: Array<Uint8Array> = []
   private collected = 0
   private needed: number | undefined
 
-  /** Bytes of the incomplete frame with its header; 0 if there is none, or its header is incomplete. */
+  /**
+   * The full size of the incomplete frame, header included. 0 if there is no frame or no whole header yet.
+   */
   get frameBytes(): number {
     return this.needed ?? 0
   }
 
-  /** Returns all frames that are complete now, in one piece. */
+  /** Adds a chunk, and returns all frames that are now complete as one array. */
   add(chunk: Uint8Array): Uint8Array {
     if (this.collected === 0) return this.split(chunk)
     this.pieces.push(chunk)
     this.collected += chunk.length
-    // A header of a few bytes is complete after a few chunks, so this joins little.
+    // The header has only a few bytes, so this joins only a few chunks.
     if (this.needed === undefined) this.needed = frameBytesOf(this.joined(), 0)
     if (this.needed === undefined || this.collected < this.needed) return none
     return this.split(this.takeRest())
@@ -65,7 +67,7 @@ export class FrameCollector {
       next = frameBytesOf(bytes, end)
     }
     if (end === bytes.length) return bytes
-    // A copy: the chunk may be a small part of a large buffer.
+    // Copy the rest, because the chunk may be a small part of a large buffer.
     this.pieces = [bytes.slice(end)]
     this.collected = bytes.length - end
     this.needed = next

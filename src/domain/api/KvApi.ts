@@ -1,4 +1,4 @@
-/** The KV store's RPC contract: what clients import (SPEC §7). Binary keys and values. */
+/** The RPC contract of the KV store, which clients import (SPEC §7). Keys and values are binary. */
 
 import * as Exit from "effect/Exit"
 import * as Result from "effect/Result"
@@ -24,7 +24,7 @@ import { proposeFailures } from "./ProposeFailures.ts"
 
 const keyRefusals = [Kv.KeyEmpty, Kv.KeyTooLarge] as const
 
-/** Which write of which session it is, if it may be repeated (SPEC §7). */
+/** The session and sequence of a write. They make it safe to retry (SPEC §7). */
 const session = Schema.optionalKey(
   Schema.Struct({
     sessionId: SessionId,
@@ -32,10 +32,10 @@ const session = Schema.optionalKey(
   })
 )
 
-/** With which the key goes. Unknown to members of earlier releases, which grant none. */
+/** The key is deleted when this lease ends. Earlier releases grant no leases and do not know the field. */
 const lease = Schema.optional(LeaseId)
 
-/** Why a deletion is refused or its outcome is not known. */
+/** Why a deletion was refused, or why its outcome is unknown. */
 export const DeleteFailure = Schema.Union([
   ...proposeFailures,
   ...keyRefusals,
@@ -46,7 +46,7 @@ export const DeleteFailure = Schema.Union([
   LeaseFull
 ])
 
-/** The same, of what brings a value. */
+/** The failures of a write that carries a value. */
 export const WriteFailure = Schema.Union([DeleteFailure, Kv.ValueTooLarge])
 
 export const ReadFailure = Schema.Union([...proposeFailures, ...keyRefusals, Kv.ValueCorrupted])
@@ -72,7 +72,7 @@ export const FoundValue = Schema.Struct({
 /** One entry of a range. */
 export const FoundEntry = Schema.Struct({ key: Schema.Uint8Array, ...FoundValue.fields })
 
-/** Without `until`: to the end of all keys. */
+/** Without `until`, the span reaches to the end of the key space. */
 export const Span = Schema.Union([
   Schema.TaggedStruct("Between", {
     from: Schema.Uint8Array,
@@ -103,7 +103,7 @@ export const Operation = Schema.Union([
   Schema.TaggedStruct("Get", { key: Schema.Uint8Array })
 ])
 
-/** What became of one operation of a transaction. */
+/** The result of one operation of a transaction. */
 export const OperationResult = Schema.Union([
   Schema.TaggedStruct("Written", { revision: Revision }),
   Schema.TaggedStruct("Deleted", { revision: Revision, deleted: Schema.Boolean }),
@@ -116,7 +116,7 @@ interface Codec<A> {
   readonly decode: (bytes: Uint8Array) => Decoded<ReadonlyArray<A>>
 }
 
-/** Bytes on the wire, decoded once: whoever judges, counts or serves the calls sees the same ones. */
+/** A schema that decodes a frame once, so authorization, limits and the handler all see the same calls. */
 export const framed = <A>({ decode, encode }: Codec<A>) =>
   Schema.Uint8Array.pipe(
     Schema.decodeTo(
@@ -137,7 +137,7 @@ const Writes = framed({ encode: KvFrame.encodeWrites, decode: KvFrame.decodeWrit
 const Keys = framed({ encode: KvFrame.encodeKeys, decode: KvFrame.decodeKeys })
 const Answers = framed({ encode: KvFrame.encodeAnswers, decode: KvFrame.decodeAnswers })
 
-/** Of a frame as a whole: none of its calls was begun. */
+/** The failures of a whole frame. None of its calls was started. */
 const FrameFailure = Schema.Union([NotLeader, NodeStopped, TooManyProposals])
 
 export class KvApi extends RpcGroup.make(
@@ -164,7 +164,7 @@ export class KvApi extends RpcGroup.make(
       continuation: Schema.optionalKey(Schema.Uint8Array),
       stale: Schema.Boolean
     },
-    /** `continuation` is absent if that was all. */
+    /** `continuation` is absent on the last page. */
     success: Schema.Struct({
       entries: Schema.Array(FoundEntry),
       revision: Revision,
@@ -190,18 +190,18 @@ export class KvApi extends RpcGroup.make(
     payload: { sessionId: SessionId },
     error: Schema.Union([...proposeFailures, TooManySessions])
   }),
-  /** Unknown to members of earlier releases. */
+  /** Earlier releases do not support this request. */
   Rpc.make("KvCloseSession", {
     payload: { sessionId: SessionId },
     error: Schema.Union(proposeFailures)
   }),
-  /** Each is answered for itself, in their order. Unknown to members of earlier releases. */
+  /** Returns one answer for each write, in order. Earlier releases do not support this request. */
   Rpc.make("KvWriteAll", {
     payload: { writes: Writes },
     success: Schema.Struct({ answers: Answers }),
     error: FrameFailure
   }),
-  /** The same, after one read index for all of them unless `stale`. */
+  /** Returns one answer for each key, in order. Unless `stale` is set, all keys share one read index. */
   Rpc.make("KvGetAll", {
     payload: { keys: Keys, stale: Schema.Boolean },
     success: Schema.Struct({ answers: Answers }),

@@ -1,17 +1,17 @@
 /**
- * The small calls of one turn of a client as one message: writes, or gets, and what each was answered
- * (SPEC §9).
+ * Encodes the small calls that a client makes in one event-loop turn as one message: its writes, its gets, or
+ * the answers to them (SPEC §9).
  *
- * A write travels as the bytes that are proposed, and is answered with those of the state machine, so that
- * nobody on the way encodes it again. What must never happen: more in a frame than an RPC message takes; an
- * answer given to another call than its own. Proof: `KvFrame.test.ts`, and the fuzz test of every decoder.
+ * A write travels as the bytes that are proposed, and its answer as the bytes that the state machine returns,
+ * so nothing on the way encodes them again. A frame always fits in an RPC message, and an answer always
+ * reaches its own call. Proof: `KvFrame.test.ts`, and the fuzz test of every decoder.
  *
- * Shapes, each behind `version(1)` = 1:
- * - writes: `count(2)`, then `length(4) ‖ request` each, a request as in a payload (`log/Request`): a put, a
- *   delete or a transaction without gets
- * - gets: `count(2)`, then `keyLength(2) ‖ key` each
- * - answers: `count(2)`, then `kind(1) ‖ length(4) ‖ body` each: 0 the result, 1 the failure as JSON, 2 not
- *   read yet, because the answers before it fill the message
+ * Layouts, each after `version(1)` = 1:
+ * - writes: `count(2)`, then `length(4) ‖ request` for each write. The request is encoded as in a payload
+ *   (`log/Request`), and is a put, a delete or a transaction without gets.
+ * - gets: `count(2)`, then `keyLength(2) ‖ key` for each get.
+ * - answers: `count(2)`, then `kind(1) ‖ length(4) ‖ body` for each call. Kind 0 is a result, and kind 1 is
+ *   a failure as JSON. Kind 2 is a get that was not read, because the earlier answers fill the message.
  */
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
@@ -28,12 +28,15 @@ import { SequenceForgotten, SequenceOutOfRange, SessionUnknown } from "../sessio
 import { RequestDied } from "./Errors.ts"
 import { proposeFailures } from "./ProposeFailures.ts"
 
-/** One write, as it was asked for and as it is proposed: both say the same. */
+/** One write. `command` is the decoded form of `content`, the bytes that are proposed. */
 export interface Write extends Request.Request {
   readonly command: Command.Put | Command.Delete | Txn.Txn
 }
 
-/** Beside refusals for what is beyond the limits: who sends has looked, and such bytes are no frame. */
+/**
+ * The failures of one call. Size errors are absent: the sender checks sizes, and the decoder rejects
+ * violations.
+ */
 export const CallFailure = Schema.Union([
   ...proposeFailures,
   SessionUnknown,
@@ -45,34 +48,35 @@ export const CallFailure = Schema.Union([
 ])
 export type CallFailure = typeof CallFailure.Type
 
-/** The result of the state machine, or why there is none. `undefined`: not read yet, to be asked again. */
+/** The state machine's result, or a failure. `undefined` means that the key was not read: send it again. */
 export type Answer = Uint8Array | CallFailure | undefined
 
-/** Calls in one frame. */
+/** The maximum number of calls in one frame. */
 export const countMax = 1_024
-/** Bytes of the requests or keys in one frame; one that is alone may always be the largest. */
+/** The maximum size of the requests or keys in one frame. The largest request always fits on its own. */
 export const contentBytesMax = Limits.requestBytesMax
-/** Bytes of the results in one answer to gets. */
+/** The maximum size of the results in one response to gets. */
 export const resultBytesMax = Limits.answerBytesMax
 
 const headerBytes = 3
-/** Of `kv/Result`. */
+/** These tags mirror those of `kv/Result`. */
 const resultTags = {
   ...{ written: 1, deleted: 2, txnDone: 6, txnReadTooLarge: 7 },
   ...{ leaseUnknown: 8, leaseFull: 9 }
 } as const
 const kinds = { result: 0, failure: 1, later: 2 } as const
 
-/** What a frame may hold: it answers a few bytes, and is no read. */
+/** Returns true if a frame may hold the command: it is a write, and its result has only a few bytes. */
 export const isSmall = (command: Write["command"]): boolean =>
   command._tag !== "Txn" || (Txn.answerBytesMax(command) === 0 && !Txn.isReadOnly(command))
 
-/** Bytes of a transaction that is done, and of the result of a put or a deletion in it with its length. */
+/** The largest `TxnDone` without gets: its header, plus a length and a result for each put or deletion. */
 const txnDoneBytes = 11 + 14 * Limits.transactionOperationsMax
 
 /**
- * Is this what that write answers? The result of a sequence is that of its first write: whoever gives one
- * sequence to two writes could fill messages with large results of another.
+ * Returns true if this kind of write can have this result. A repeated sequence returns the result of its
+ * first write. Without this check, a client that reuses a sequence could fill messages with the large results
+ * of another write.
  */
 export function isAnswerTo({ _tag }: Write["command"], result: Uint8Array): boolean {
   const isOfLease = result[0] === resultTags.leaseUnknown || result[0] === resultTags.leaseFull
@@ -86,7 +90,7 @@ export function isAnswerTo({ _tag }: Write["command"], result: Uint8Array): bool
 export function encodeWrites(writes: ReadonlyArray<Write>): Buffer {
   let size = headerBytes
   for (const write of writes) size += 4 + Request.bytesOf(write)
-  const writer = begun(size, writes.length)
+  const writer = startFrame(size, writes.length)
   for (const write of writes) {
     writer.u32(Request.bytesOf(write))
     Request.write(writer, write)
@@ -119,7 +123,7 @@ export function decodeWrites(bytes: Uint8Array): Decoded<ReadonlyArray<Write>> {
 export function encodeKeys(keys: ReadonlyArray<Uint8Array>): Buffer {
   let size = headerBytes
   for (const key of keys) size += 2 + key.length
-  const writer = begun(size, keys.length)
+  const writer = startFrame(size, keys.length)
   for (const key of keys) writer.u16(key.length).bytes(key)
   return writer.done()
 }
@@ -136,17 +140,17 @@ export function decodeKeys(bytes: Uint8Array): Decoded<ReadonlyArray<Uint8Array>
 }
 
 export function encodeAnswers(answers: ReadonlyArray<Answer>): Buffer {
-  /** One refusal is often that of many. */
+  /** Many calls often share one failure, so each failure is encoded once. */
   const failures = new Map<CallFailure, Buffer>()
   const bodies = answers.map((answer) => {
     if (answer === undefined || answer instanceof Uint8Array) return answer
-    const known = failures.get(answer) ?? encodeFailure(answer)
-    failures.set(answer, known)
-    return known
+    const body = failures.get(answer) ?? encodeFailure(answer)
+    failures.set(answer, body)
+    return body
   })
   let size = headerBytes
   for (const body of bodies) size += 5 + (body?.length ?? 0)
-  const writer = begun(size, answers.length)
+  const writer = startFrame(size, answers.length)
   for (const [at, body] of bodies.entries()) {
     if (body === undefined) writer.u8(kinds.later).u32(0)
     else {
@@ -171,7 +175,7 @@ export function decodeAnswers(bytes: Uint8Array): Decoded<ReadonlyArray<Answer>>
   return reader.end(answers)
 }
 
-function begun(size: number, count: number): ByteWriter {
+function startFrame(size: number, count: number): ByteWriter {
   invariant(count <= countMax, "a frame has no more calls than it may have")
   return ByteWriter.allocate(size).u8(1).u16(count)
 }
@@ -189,12 +193,12 @@ const decodeJson = Schema.decodeUnknownResult(failureCodec)
 const encodeFailure = (failure: CallFailure): Buffer =>
   Buffer.from(JSON.stringify(encodeJson(failure)))
 
-/** One that only a later release knows leaves open what became of the call. */
+/** A failure that only a later release knows becomes `RequestDied`, so the call's outcome is unknown. */
 function decodeFailure(body: Buffer): CallFailure {
-  const failure = Result.flatMap(parsed(body), decodeJson)
+  const failure = Result.flatMap(parseJson(body), decodeJson)
   if (Result.isSuccess(failure)) return failure.success
   return new RequestDied({ endpoint: "", cause: "it answers what this release does not know" })
 }
 
-const parsed = (body: Buffer): Result.Result<unknown, unknown> =>
+const parseJson = (body: Buffer): Result.Result<unknown, unknown> =>
   Result.try((): unknown => JSON.parse(body.toString()))

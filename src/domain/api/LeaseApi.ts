@@ -1,4 +1,4 @@
-/** Leases, on the wire (SPEC §23). Unknown to members of earlier releases. */
+/** The RPC contract for leases (SPEC §23). Earlier releases do not support it. */
 import * as Rpc from "effect/rpc/Rpc"
 import * as RpcGroup from "effect/rpc/RpcGroup"
 import * as Schema from "effect/Schema"
@@ -8,7 +8,7 @@ import { UpgradeUnfinished } from "../watch/Errors.ts"
 import { proposeFailures } from "./ProposeFailures.ts"
 
 export class LeaseApi extends RpcGroup.make(
-  /** The id is drawn by whoever asks; the answer has the one by which the lease is known. */
+  /** The caller generates an id. The response has the id to use in later requests, which may differ. */
   Rpc.make("LeaseGrant", {
     payload: { leaseId: LeaseId, ttlMillis: Schema.Finite },
     success: Schema.Struct({ leaseId: LeaseId }),

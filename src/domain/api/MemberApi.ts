@@ -1,4 +1,4 @@
-/** The members of the cluster on the wire: who they are, and changing that (SPEC §15). */
+/** The RPC contract for listing and changing the members of the cluster (SPEC §15). */
 import * as Rpc from "effect/rpc/Rpc"
 import * as RpcGroup from "effect/rpc/RpcGroup"
 import * as Schema from "effect/Schema"
@@ -9,14 +9,14 @@ import * as Members from "../members/Errors.ts"
 
 const MembershipRole = Schema.Literals(["voter", "learner"])
 
-/** As the node that is asked sees it. What it does not know is absent. */
+/** A member as the responding node sees it. Fields that the node does not know are absent. */
 export const MemberStatus = Schema.Struct({
   id: Ids.MemberId,
   nodeName: Ids.NodeName,
   incarnation: Ids.Incarnation,
-  /** `HOST:PORT` for its peers. */
+  /** The member's `HOST:PORT` for peers. */
   address: Schema.optionalKey(Schema.String),
-  /** `HOST:PORT` for clients. */
+  /** The member's `HOST:PORT` for clients. */
   endpoint: Schema.optionalKey(Schema.String),
   role: MembershipRole,
   isLeader: Schema.Boolean,
@@ -52,7 +52,7 @@ const MemberChanged = Schema.Struct({
   wasAlready: Schema.Boolean
 })
 
-/** What a node that was invited has proven to the member that invited it, and says to the leader. */
+/** What an invited node has proven to the member that invited it. That member passes it to the leader. */
 const Introduced = Schema.Struct({
   incarnation: Ids.Incarnation,
   pin: Ids.Pin,
@@ -60,17 +60,17 @@ const Introduced = Schema.Struct({
   softwareVersion: Schema.String
 })
 
-const named = { nodeName: Ids.NodeName }
+const byName = { nodeName: Ids.NodeName }
 const MemberId = Schema.Struct({ id: Ids.MemberId })
 
 export class MemberApi extends RpcGroup.make(
   Rpc.make("MemberList", { success: Schema.Array(MemberStatus) }),
-  /** Asked by the leader: is there room for users' writes on the disk of this member? */
+  /** The leader asks whether this member could lead: it has disk space for writes, and may campaign. */
   Rpc.make("MemberRoom", {
     success: Schema.Struct({ canLead: Schema.Boolean }),
     error: Schema.Union([Engine.NotLeader, Engine.NodeStopped])
   }),
-  /** Asked by a member that was away: is this node still a member? Earlier releases do not know it. */
+  /** A member that was offline asks whether a node is still a member. Earlier releases do not support it. */
   Rpc.make("MemberStanding", {
     payload: { id: Ids.MemberId, incarnation: Ids.Incarnation, pin: Ids.Pin },
     success: Schema.Struct({ standing: Schema.Literals(["member", "removed", "unknown"]) }),
@@ -78,17 +78,17 @@ export class MemberApi extends RpcGroup.make(
   }),
   /**
    * The operator of this node vouches for a newcomer that no known member confirms. Names are not signed, so
-   * `id` tells two nodes of one name apart.
+   * `id` distinguishes two nodes with the same name.
    */
   Rpc.make("MemberAccept", {
-    payload: { ...named, id: Schema.optionalKey(Ids.MemberId) },
+    payload: { ...byName, id: Schema.optionalKey(Ids.MemberId) },
     success: MemberId,
     error: Members.NewcomerUnknown
   }),
   Rpc.make("MemberAdd", {
-    /** `address`: `HOST:PORT` for its peers. */
+    /** `address` is the node's `HOST:PORT` for peers. */
     payload: {
-      ...named,
+      ...byName,
       address: Schema.String,
       learner: Schema.Boolean,
       introduced: Schema.optionalKey(Introduced)
@@ -104,18 +104,18 @@ export class MemberApi extends RpcGroup.make(
       ...capabilityRefusals
     ])
   }),
-  /** For one node, at the member that is asked. `join`: what that node is started with. */
+  /** Creates an invitation for one node, valid at the responding member. Start that node with `join`. */
   Rpc.make("MemberInvite", {
     success: Schema.Struct({ join: Schema.String, validMillis: Schema.Int }),
     error: Members.InvitationRefused
   }),
   Rpc.make("MemberPromote", {
-    payload: named,
+    payload: byName,
     success: MemberChanged,
     error: Schema.Union([...changeFailures, ...promoteRefusals, ...capabilityRefusals])
   }),
   Rpc.make("MemberRemove", {
-    payload: named,
+    payload: byName,
     success: MemberId,
     error: Schema.Union([
       ...changeFailures,
@@ -125,7 +125,7 @@ export class MemberApi extends RpcGroup.make(
     ])
   }),
   Rpc.make("LeaderTransfer", {
-    payload: named,
+    payload: byName,
     success: MemberId,
     error: Schema.Union([
       ...changeFailures,

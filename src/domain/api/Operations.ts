@@ -1,6 +1,6 @@
 /**
- * The table of API operations (SPEC §9, §21): the role that each needs, where it runs, what it waits for,
- * whether it may be repeated, and what its client holds meanwhile.
+ * The table of API operations (SPEC §9, §21). Each row states the required role, where the operation runs,
+ * what it waits for, whether it may be retried, and which resources its client holds meanwhile.
  *
  * Role checks, limits, forwarding, retries and clients read this table, so every way into a node applies the
  * same rules. An operation without a row does not compile. Proof: `Judgement.test.ts`,
@@ -20,45 +20,50 @@ export type Tag = Rpcs["_tag"]
 export type RpcOf<T extends Tag> = Extract<Rpcs, { readonly _tag: T }>
 export type PayloadOf<T extends Tag> = Rpc.Payload<RpcOf<T>>
 export type SuccessOf<T extends Tag> = Rpc.Success<RpcOf<T>>
-/** Also how a stream of answers can end. */
+/** The failures of an operation, including those that end a stream of responses. */
 export type FailureOf<T extends Tag> = Rpc.ErrorExit<RpcOf<T>>
-/** The arguments of a call: none without a payload. */
+/** The arguments of a call. An operation without a payload takes none. */
 export type Given<T extends Tag> = PayloadOf<T> extends void ? [] : [payload: PayloadOf<T>]
 
 /**
- * May a client repeat a request that got no answer? `always`: a repetition changes nothing. `untilKnown`: it
- * changes nothing either, but its answer may say that the change was there already. `ifNotProposed`: only if
- * the request was certainly not proposed. `never`: the caller decides.
+ * Whether a client may retry a request that got no response:
+ * - `always`: a retry changes nothing.
+ * - `untilKnown`: a retry changes nothing either, but may report that the change had already been made.
+ * - `ifNotProposed`: only if the request was certainly not proposed.
+ * - `never`: the caller decides.
  */
 export type Repeat = "always" | "untilKnown" | "ifNotProposed" | "never"
 
 export interface Operation<in Payload = never> {
   /** `call`: each call in the frame needs its own role. `operator`: only the node's `SOCKET` accepts it. */
   readonly role: Role | "call" | "operator"
-  /** The keys that it reads or writes. The client's prefix must cover them. */
+  /** The keys that the operation reads or writes. The client's prefix must cover them. */
   readonly keys?: (payload: Payload) => ReadonlyArray<Span.Span>
-  /** Members send it to each other. Clients do not offer it. */
+  /** Only members send this operation to each other. The client libraries do not offer it. */
   readonly isBetweenMembers?: true
-  /** It changes members, keys, access or the leader, so the node logs who sent it. */
+  /** The operation changes members, keys, access or the leader, so the node logs its caller. */
   readonly isReported?: true
-  /** `member`: at the member that the request names. */
+  /** Where the operation runs. `member` is the member that the request names. */
   readonly runs: "here" | "leader" | "member"
   /**
-   * What the node waits for instead of returning an error. `cutover`: a cutover or an election. `leader`: an
-   * election, and a repetition if the leader was lost. `outcome`: until the outcome is known.
+   * What the node waits for instead of returning an error:
+   * - `election`: an election.
+   * - `cutover`: a cutover or an election.
+   * - `leader`: an election. The node also retries if the leader was lost.
+   * - `outcome`: a known outcome.
    */
   readonly waitsFor: "nothing" | "election" | "leader" | "cutover" | "outcome"
-  /** How long a member waits for the leader's answer; `layers/front/Routes` has the times. */
+  /** How long a member waits for the leader's response. `layers/front/Routes` defines the durations. */
   readonly takes?: "proposal" | "change" | "admission" | "cutover" | "survey" | "audit"
   readonly repeat: Repeat
-  /** What the client holds until the answer. A request that holds nothing is answered under any load. */
+  /** What the client holds until the response. A request that holds nothing is answered under any load. */
   readonly holds: Load | ((payload: Payload) => Load)
 }
 
 const nothing = {} as const
 const request = { requests: 1 } as const
 
-/** Answered at once, by the node that receives it. */
+/** The receiving node answers at once. */
 const status = {
   role: "metrics",
   runs: "here",
@@ -66,7 +71,7 @@ const status = {
   repeat: "always",
   holds: nothing
 } as const
-/** The answer takes some work, or asks other members. */
+/** The node does some work, or queries other members, before it answers. */
 const question = { ...status, holds: request } as const
 const adminQuestion = { ...question, role: "admin" } as const
 
@@ -80,7 +85,7 @@ const write = {
   holds: request
 } as const
 const lease = { ...write, waitsFor: "outcome", repeat: "always" } as const
-/** From an embedding program. Bytes that its state machine does not know would halt every node. */
+/** A request of an embedding program. Bytes that its state machine does not know would halt every node. */
 const replica = { ...write, role: "admin", isBetweenMembers: true } as const
 
 const administration = {
@@ -91,7 +96,7 @@ const administration = {
   takes: "change",
   repeat: "untilKnown"
 } as const
-/** Not repeated after a lost leader, which may have made the change. */
+/** A membership change is not retried after a lost leader, which may have made the change. */
 const membership = {
   ...administration,
   waitsFor: "election",
@@ -113,7 +118,7 @@ interface Keyed {
 const keyOf = ({ key }: Keyed) => [Span.only(key)]
 const spanOf = ({ span }: { readonly span: Span.Span }) => [span]
 
-/** About what a write costs beside its keys and values. */
+/** The approximate memory cost of a write, in addition to its keys and values. */
 const overheadBytes = Limits.kibibyte
 const bytesOfTxn = (txn: Omit<Txn.Txn, "_tag">) => Txn.bytesOf({ _tag: "Txn", ...txn })
 
@@ -151,7 +156,7 @@ export const operations = {
     holds: ({ keys }) => ({ requests: keys.length })
   },
 
-  // Changes, and leases.
+  // Watches and leases.
   Watch: { ...read, keys: spanOf, repeat: "never", holds: { watches: 1 } },
   WatchKeep: { ...write, role: "read", waitsFor: "leader", repeat: "untilKnown" },
   WatchLimit: { ...administration, takes: "proposal" },
@@ -176,7 +181,7 @@ export const operations = {
   EnableRaftEnvelope: { ...administration, waitsFor: "election", takes: "cutover" },
   CutoverDryRun: { ...adminQuestion, runs: "leader", waitsFor: "election", takes: "cutover" },
   RotateDek: { ...administration, waitsFor: "outcome", takes: "proposal" },
-  // A repetition would answer that there is no such key.
+  // A retry after a success would report that the key does not exist.
   RetireDek: {
     ...administration,
     waitsFor: "nothing",
@@ -208,7 +213,7 @@ export const operations = {
   MemberRemove: membership,
   LeaderTransfer: membership,
   UpgradeFinish: administration,
-  /** It changes which members this one node trusts, so no role of the cluster allows it. */
+  /** This changes which members one node trusts, so no cluster-wide role allows it. */
   MemberAccept: { ...ofOneNode, role: "operator" },
   MemberRoom: { ...adminQuestion, isBetweenMembers: true },
   MemberStanding: { ...adminQuestion, isBetweenMembers: true },
@@ -217,7 +222,7 @@ export const operations = {
   AccessList: adminQuestion,
   AccessAdd: { ...administration, takes: "proposal" },
   AccessRemove: { ...administration, takes: "proposal" },
-  /** It removes protection, so only an operator of a node may do it. */
+  /** This removes protection, so only the operator of a node may do it. */
   AccessOpen: { ...administration, role: "operator", takes: "proposal" },
   AccessRenewKey: { ...administration, takes: "proposal" },
   AccessSeen: { ...write, role: "admin", isBetweenMembers: true, waitsFor: "nothing" },
@@ -235,7 +240,7 @@ export type ClientTag = {
   [T in Tag]: Operations[T] extends { readonly isBetweenMembers: true } ? never : T
 }[Tag]
 
-/** Tags of the operations that clients offer. */
+/** The tags of the operations that clients offer. */
 export const clientTags = (Object.keys(operations) as ReadonlyArray<Tag>).filter(
   (tag): tag is ClientTag => !("isBetweenMembers" in operations[tag])
 )
@@ -244,14 +249,14 @@ export const clientTags = (Object.keys(operations) as ReadonlyArray<Tag>).filter
 export const find = (tag: string): Operation | undefined =>
   Object.hasOwn(operations, tag) ? (operations[tag as Tag] as Operation) : undefined
 
-/** The one request that comes by HTTP alone. */
+/** The only request that arrives over HTTP instead of RPC. */
 export const metrics = "GET /metrics"
 
-/** A request that this release does not know is for administrators. */
+/** Returns the role in the table. A request that this release does not know needs `admin`. */
 export const roleOf = (tag: string): Operation["role"] =>
   tag === metrics ? "metrics" : (find(tag)?.role ?? "admin")
 
-/** The role that a client must have. A frame that is asked for as a whole is for administrators. */
+/** Returns the role that a client needs. A frame that is authorized as a whole needs `admin`. */
 export function clientRoleOf(tag: string): Role {
   const role = roleOf(tag)
   return role === "call" || role === "operator" ? "admin" : role
@@ -262,7 +267,9 @@ export const isReported = (tag: string): boolean => {
   return operation === undefined || operation.isReported === true
 }
 
-/** Of a write with a session, the writer decides. */
+/**
+ * Returns the retry rule of a request. A write with a session gets `never`, because its caller retries it.
+ */
 export const repeatOf = <T extends Tag>(tag: T, payload: PayloadOf<T>): Repeat => {
   const { session } = (payload ?? {}) as { readonly session?: unknown }
   if (session !== undefined) return "never"
@@ -271,7 +278,7 @@ export const repeatOf = <T extends Tag>(tag: T, payload: PayloadOf<T>): Repeat =
   return isRead ? "always" : operations[tag].repeat
 }
 
-/** What the client holds until the answer. */
+/** Returns the resources that the client holds until the response. */
 export const loadOf = (tag: string, payload: unknown): Load => {
   const holds = find(tag)?.holds ?? request
   return typeof holds === "function" ? holds(payload as never) : holds

@@ -1,13 +1,13 @@
 /**
- * What every request that proposes something can fail with, on the wire: one list for both contracts.
+ * The failures that every proposing request can return over RPC. All contracts share these lists.
  *
- * The failures of `ProposeFailure` of the coordinator, and that of forwarding; a handler does not
- * compile if it can fail with another one.
+ * They cover the coordinator's `ProposeFailure` and the failure of forwarding. A handler that can fail with
+ * an unlisted error does not compile.
  */
 import { CutoverInFlight } from "../encryption/Errors.ts"
 import * as Engine from "../engine/Errors.ts"
 
-/** Of what is not proposed here and now, and of a request whose leader was lost. */
+/** The request cannot be proposed on this node now, or its leader was lost. */
 export const rejections = [
   Engine.NotLeader,
   Engine.LeaderNotReady,

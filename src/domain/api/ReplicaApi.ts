@@ -1,9 +1,9 @@
 /**
- * What a member hands on to the leader for the program that it is in: requests to a state machine of that
- * program's own, as bytes (SPEC §9).
+ * The RPC contract by which a member forwards the requests of its embedding program to the leader. The
+ * requests are opaque bytes for the program's own state machine (SPEC §9).
  *
- * For members alone: bytes that the machine does not know halt every node that applies them. Unknown to
- * members of earlier releases.
+ * Only members may send them, because bytes that the machine does not know halt every node that applies them.
+ * Earlier releases do not support this contract.
  */
 import * as Rpc from "effect/rpc/Rpc"
 import * as RpcGroup from "effect/rpc/RpcGroup"

@@ -1,4 +1,4 @@
-/** Members write their files anew, on the wire (SPEC §18). Unknown to members of earlier releases. */
+/** The RPC contract for scrubbing the files of members (SPEC §18). Earlier releases do not support it. */
 import * as Rpc from "effect/rpc/Rpc"
 import * as RpcGroup from "effect/rpc/RpcGroup"
 import * as Schema from "effect/Schema"
@@ -9,7 +9,7 @@ import { ScrubHeldUp, ScrubNotDone, ScrubSpaceLow, ScrubTooEarly } from "../scru
 const again = Schema.Boolean
 
 export class ScrubApi extends RpcGroup.make(
-  /** Of the node that is asked. */
+  /** Reports on the responding node. */
   Rpc.make("ScrubReadiness", {
     success: Schema.Struct({
       isClean: Schema.Boolean,
@@ -19,12 +19,12 @@ export class ScrubApi extends RpcGroup.make(
     }),
     error: Schema.Union([NodeStopped, NotLeader])
   }),
-  /** Of all members, in the order in which they are to be asked. */
+  /** Lists all members, in the order in which to scrub them. */
   Rpc.make("ScrubPlan", {
     payload: { again },
     success: Schema.Struct({
       cutoverIndex: Ids.LogIndex,
-      /** Of the last snapshot file that a member knows of. */
+      /** When the most recent snapshot file that any member knows of was saved. */
       savedAtMillis: Schema.optionalKey(Schema.Finite),
       members: Schema.Array(
         Schema.Struct({
@@ -44,14 +44,14 @@ export class ScrubApi extends RpcGroup.make(
       ScrubTooEarly
     ])
   }),
-  /** At any member, which hands it on. Once it is done it is done: a repeat does nothing. */
+  /** Scrubs one member. Any member accepts and forwards the request. A retry after a success does nothing. */
   Rpc.make("ScrubMember", {
     payload: { memberId: Ids.MemberId, again },
     success: Schema.Struct({
       wasClean: Schema.Boolean,
-      /** The first entry that the file of the log has held. */
+      /** The index of the first entry that the log file has ever held. */
       logIndex: Ids.LogIndex,
-      /** The applied index that the file of the state was begun with. */
+      /** The applied index at which the state file was created. */
       stateIndex: Ids.LogIndex
     }),
     error: Schema.Union([

@@ -1,9 +1,8 @@
 /**
- * The one contract that a node serves on its socket: KV, administration and members together (SPEC §7, §12,
- * §15).
+ * The whole RPC contract that a node serves: KV, administration and membership (SPEC §7, §12, §15).
  *
- * Client and server must agree on the group and on the frame limit: a frame above the server's limit
- * spoils the connection for every call on it, so clients check sizes before they send. Proof:
+ * Client and server must agree on the group and on the frame limit. A frame above the server's limit breaks
+ * the connection for every call on it, so clients check sizes before they send. Proof:
  * `test/layers/rpc/RpcSocket.test.ts`.
  */
 import { invariant } from "../Invariant.ts"
@@ -31,10 +30,10 @@ export const SealogApi = KvApi.merge(
   LeaseApi
 ).middleware(Judged)
 
-/** Bytes of one RPC message, on both sides: the largest request or answer, and room for its envelope. */
+/** The size limit of an RPC message, on both sides: the largest request or response, plus its envelope. */
 export const frameBytesMax = 8 * Limits.mebibyte
 
-/** What an entry, compare or operation takes beside its key and value, generously. */
+/** A generous bound on the size of an entry, compare or operation, without its key and value. */
 const itemOverheadBytes = 64
 
 invariant(

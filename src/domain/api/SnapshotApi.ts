@@ -1,4 +1,4 @@
-/** Snapshot files of the cluster, on the wire (SPEC §16). Members of earlier releases do not know them. */
+/** The RPC contract for snapshot files (SPEC §16). Earlier releases do not support it. */
 import * as Rpc from "effect/rpc/Rpc"
 import * as RpcGroup from "effect/rpc/RpcGroup"
 import * as Schema from "effect/Schema"
@@ -11,7 +11,7 @@ export class SnapshotApi extends RpcGroup.make(
     error: Schema.Union([...proposeFailures, KekUnavailable]),
     stream: true
   }),
-  /** Proves and signs a file that `snapshot rewrap` writes. `begin`: what that file begins with. */
+  /** Returns proofs and a signature for a file that `snapshot rewrap` writes. `begin` is the file's start. */
   Rpc.make("SnapshotProve", {
     payload: { begin: Schema.Uint8Array },
     success: Schema.Struct({

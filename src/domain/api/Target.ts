@@ -1,5 +1,5 @@
 /**
- * Where a client asks a node: at its address, or on its own machine by the socket in its data directory.
+ * Where a client connects to a node: a network address, or the Unix socket in the node's data directory.
  *
  * Proof: `Target.test.ts`.
  */
@@ -16,7 +16,7 @@ export const isLocalSocket = (target: Target): target is LocalSocket => "path" i
 export const format = (target: Target): string =>
   isLocalSocket(target) ? target.path : Endpoint.format(target)
 
-/** `HOST:PORT`, or a path with a slash in it; `undefined` if it is neither. */
+/** Parses `HOST:PORT`, or a path that contains a slash. Returns `undefined` for anything else. */
 export function parse(text: string): Target | undefined {
   if (text.includes("/")) return { path: text }
   const endpoint = Endpoint.parse(text)

@@ -1,4 +1,4 @@
-/** The changes of the store, on the wire (SPEC §22). Unknown to members of earlier releases. */
+/** The RPC contract for watching changes (SPEC §22). Earlier releases do not support it. */
 import * as Rpc from "effect/rpc/Rpc"
 import * as RpcGroup from "effect/rpc/RpcGroup"
 import * as Schema from "effect/Schema"
@@ -10,10 +10,10 @@ import { framed, Span } from "./KvApi.ts"
 import { proposeFailures } from "./ProposeFailures.ts"
 
 const KeepFailure = Schema.Union([...proposeFailures, HistoryBytesOutOfRange, UpgradeUnfinished])
-const Kept = Schema.Struct({ since: Revision, bytes: Schema.Int })
+const HistoryStatus = Schema.Struct({ since: Revision, bytes: Schema.Int })
 
 export class WatchApi extends RpcGroup.make(
-  /** Each answer has what was changed meanwhile; one without changes says how far everything was told. */
+  /** Each response has the changes since the last. An empty change set marks the revision reached so far. */
   Rpc.make("Watch", {
     payload: { span: Span, from: Schema.optionalKey(Revision) },
     success: framed({ encode: ChangeFrame.encode, decode: ChangeFrame.decode }),
@@ -28,16 +28,16 @@ export class WatchApi extends RpcGroup.make(
     ]),
     stream: true
   }),
-  /** Has changes kept, unless they are. */
+  /** Makes the cluster keep a history of changes, if it does not already. */
   Rpc.make("WatchKeep", {
     payload: { isRenewed: Schema.Boolean },
-    success: Kept,
+    success: HistoryStatus,
     error: KeepFailure
   }),
-  /** Says how much of them is kept. */
+  /** Sets the size limit of the history. */
   Rpc.make("WatchLimit", {
     payload: { bytes: Schema.Number },
-    success: Kept,
+    success: HistoryStatus,
     error: KeepFailure
   })
 ) {}
