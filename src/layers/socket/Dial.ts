@@ -1,9 +1,8 @@
 /**
- * One connection as a socket of the RPC protocol. It is dialled once.
+ * Provides one outgoing connection as a `Socket` for the RPC protocol. It connects once and never reconnects.
  *
- * What must never happen here: a call that waits for a connection that has ended, or a program kept alive
- * by one that nobody reads. Proof: `test/layers/socket/Writer.test.ts`,
- * `test/layers/rpc/RpcSocket.test.ts`.
+ * No call waits on a connection that has ended, and a connection whose peer does not read never keeps the
+ * process alive. Proof: `test/layers/socket/Writer.test.ts`, `test/layers/rpc/RpcSocket.test.ts`.
  */
 import { createConnection, type NetConnectOpts, type Socket as NetSocket } from "node:net"
 import * as NodeSocket from "@effect/platform-node/NodeSocket"
@@ -16,14 +15,14 @@ import * as RunningClock from "../RunningClock.ts"
 import * as Silence from "./Silence.ts"
 import * as SocketWriter from "./Writer.ts"
 
-/** Returns what is connected, which belongs to whoever has asked; leaves nothing behind if it fails. */
+/** Returns a connected socket, which the caller then owns. A failed attempt leaves nothing open. */
 export type Connect = Effect.Effect<NetSocket, unknown, Scope.Scope>
 
 export interface Options {
   readonly connect: Connect
-  /** How long it may take to open. */
+  /** The time-out for connecting. */
   readonly openMillisMax: number
-  /** It is given up when not a byte has come for this long: for who asks, or pings, all the time. */
+  /** The connection is closed when no byte has arrived for this long, so keep sending requests or pings. */
   readonly silenceMillisMax: number
 }
 
@@ -37,22 +36,22 @@ export const layer = ({
     Effect.gen(function* () {
       const now = yield* MonotonicClock.now
       let writer: SocketWriter.SocketWriter | undefined
-      const written = (socket: NetSocket) =>
+      const acquireWriter = (socket: NetSocket) =>
         Effect.acquireRelease(
           Effect.sync(() => new SocketWriter.SocketWriter(socket, now)),
-          (opened) => Effect.sync(() => opened.endSoon())
+          (newWriter) => Effect.sync(() => newWriter.endSoon())
         )
-      const connected = connect.pipe(
+      const connectInTime = connect.pipe(
         RunningClock.timeout(openMillisMax),
-        Effect.mapError(notOpened)
+        Effect.mapError(openError)
       )
       const connection = Effect.uninterruptibleMask((restore) =>
-        Effect.flatMap(restore(connected), written)
+        Effect.flatMap(restore(connectInTime), acquireWriter)
       ).pipe(
-        Effect.flatMap((opened) => {
-          writer = opened
-          const { socket } = opened
-          return Effect.as(Effect.forkScoped(endedBySilence(socket, silenceMillisMax)), socket)
+        Effect.flatMap((newWriter) => {
+          writer = newWriter
+          const { socket } = newWriter
+          return Effect.as(Effect.forkScoped(destroyWhenSilent(socket, silenceMillisMax)), socket)
         })
       )
       const { reader } = yield* NodeSocket.fromDuplex(connection, {
@@ -66,14 +65,14 @@ export const layer = ({
     })
   )
 
-const notOpened = (cause: unknown): Socket.SocketError =>
+const openError = (cause: unknown): Socket.SocketError =>
   new Socket.SocketError({ reason: new Socket.SocketOpenError({ kind: "Unknown", cause }) })
 
-/** In clear, by TCP or by a socket of the file system. */
+/** Connects without TLS, over TCP or a Unix socket. */
 export const inClear = (at: NetConnectOpts): Connect =>
   opening(() => createConnection({ ...at, noDelay: true }), "connect")
 
-/** Waits for `event`, which says that the connection is ready. */
+/** Opens a socket and waits for `event`, which signals that the connection is ready. */
 export const opening = <A extends NetSocket>(open: () => A, event: string) =>
   Effect.callback<A, Error>((resume) => {
     const socket = open()
@@ -83,8 +82,8 @@ export const opening = <A extends NetSocket>(open: () => A, event: string) =>
     return Effect.sync(() => socket.destroy())
   })
 
-/** By bytes: a large answer that takes its time is no silence. */
-const endedBySilence = (socket: NetSocket, silenceMillisMax: number): Effect.Effect<void> =>
+/** Destroys the socket when it falls silent. It counts bytes, so a large, slow response is not silence. */
+const destroyWhenSilent = (socket: NetSocket, silenceMillisMax: number): Effect.Effect<void> =>
   Effect.andThen(
     Silence.of(() => socket.bytesRead, silenceMillisMax),
     Effect.sync(() => socket.destroy(new Error("it is silent")))

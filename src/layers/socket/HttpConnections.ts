@@ -1,17 +1,18 @@
 /**
- * Limits on the connections of an HTTP server, so that nobody locks the others out by holding them.
+ * Limits the connections of an HTTP server, so that one client cannot lock others out by holding them open.
  *
- * Node would refuse the newest connection. Here it takes the place of the one that has been idle for longest,
- * so a probe is answered however many connections somebody holds. Proof: `HttpConnections.test.ts`.
+ * At its limit, Node.js would refuse the newest connection. Here the newest connection replaces the
+ * longest-idle one, so a health probe is answered however many connections another client holds. Proof:
+ * `HttpConnections.test.ts`.
  */
 import type { IncomingMessage, Server, ServerOptions, ServerResponse } from "node:http"
 import type { Socket } from "node:net"
 
-/** Longer than a body of 8 MiB takes from a proxy. */
+/** This is more than a proxy needs to send a body of 8 MiB. */
 const bodyMillisMax = 60_000
 const headMillisMax = 10_000
 
-/** Options of the server: after that time without a whole head, or request, it closes a connection. */
+/** Returns server options that close a connection whose headers or whole request do not arrive in time. */
 export const timeoutsOf = (headMillis: number, requestMillis: number) =>
   ({
     headersTimeout: headMillis,
@@ -24,25 +25,25 @@ export const timeouts = timeoutsOf(headMillisMax, bodyMillisMax)
 export interface Limits {
   readonly countMax: number
   /**
-   * Where every request is answered at once, a client with a request under way does not read its answer, and
-   * its connection can be closed as well. Elsewhere the newest is closed if all others have requests under
-   * way.
+   * Set this if the server answers every request at once. A pending request then means that the client is not
+   * reading its response, so its connection may be evicted too. Otherwise the newest connection is closed
+   * when all others have pending requests.
    */
   readonly answersAtOnce: boolean
 }
 
 interface Connection {
   readonly socket: Socket
-  /** Requests that are not answered yet. */
+  /** The number of requests that are not answered yet. */
   requestCount: number
 }
 
-/** The same for a TCP socket and the TLS socket that wraps it. */
+/** Returns a name that is the same for a TCP socket and the TLS socket that wraps it. */
 const nameOf = ({ remoteAddress, remotePort }: Socket): string => `${remoteAddress} ${remotePort}`
 
-/** For a server that does not listen yet. */
+/** Installs the limit. Call it before the server starts to listen. */
 export function limit(server: Server, { answersAtOnce, countMax }: Limits): void {
-  /** The one that has been idle for longest first. */
+  /** The connections are ordered by idle time, longest first. */
   const connections = new Map<string, Connection>()
 
   const makeRoom = () => {
@@ -67,12 +68,12 @@ export function limit(server: Server, { answersAtOnce, countMax }: Limits): void
       if (connections.get(name) === connection) connections.delete(name)
     })
   })
-  server.prependListener("request", ({ socket }: IncomingMessage, answer: ServerResponse) => {
+  server.prependListener("request", ({ socket }: IncomingMessage, response: ServerResponse) => {
     const name = nameOf(socket)
     const connection = connections.get(name)
     if (connection === undefined) return
     connection.requestCount += 1
-    answer.once("close", () => {
+    response.once("close", () => {
       connection.requestCount -= 1
       if (connections.get(name) !== connection) return
       connections.delete(name)

@@ -1,15 +1,15 @@
 /**
- * By which name a request has come, as its `Host` header says.
+ * Checks the `Host` header of a request, to prevent DNS rebinding.
  *
- * The owner of a web page can give its name the address of this machine, and the page then reads what is
- * answered to that name. A request by address comes from no such page. Proof: `HttpHost.test.ts`.
+ * The owner of a web page can point its domain at this machine, and the page can then read the responses for
+ * that domain. A request that names an IP address cannot come from such a page. Proof: `HttpHost.test.ts`.
  */
 import { isIP } from "node:net"
 import * as Endpoint from "../../domain/Endpoint.ts"
 
 /**
- * Neither an address, nor `localhost`, nor one of the known names. Browsers always send the header; a request
- * without it is accepted.
+ * Returns true unless the host is an IP address, `localhost`, or one of `hostNames`. A request without the
+ * header is accepted, because browsers always send it.
  */
 export function isForeignName(
   host: string | undefined,
@@ -22,5 +22,5 @@ export function isForeignName(
     .toLowerCase()
   if (name === undefined) return true
   const isLocal = isIP(name) !== 0 || Endpoint.isLoopback({ host: name, port: 0 })
-  return !isLocal && !hostNames.some((known) => known.toLowerCase() === name)
+  return !isLocal && !hostNames.some((hostName) => hostName.toLowerCase() === name)
 }

@@ -14,18 +14,18 @@ export interface Route {
   readonly path: string
 }
 
-/** All methods that none of the routes has for its path. */
+/** Adds a 405 route for each method that a path does not support. */
 export function others(routes: ReadonlyArray<Route>) {
   const byPath = Map.groupBy(routes, ({ path }) => path)
-  const added = [...byPath].flatMap(([path, known]) => {
-    const allowed = known.map(({ method }) => method)
-    const answer = HttpServerResponse.empty({
+  const refusals = [...byPath].flatMap(([path, pathRoutes]) => {
+    const allowed = pathRoutes.map(({ method }) => method)
+    const response = HttpServerResponse.empty({
       status: 405,
       headers: { allow: allowed.join(", ") }
     })
     return methods
       .filter((method) => !allowed.includes(method))
-      .map((method) => HttpRouter.add(method, path as "/", answer))
+      .map((method) => HttpRouter.add(method, path as "/", response))
   })
-  return Layer.mergeAll(Layer.empty, ...added)
+  return Layer.mergeAll(Layer.empty, ...refusals)
 }

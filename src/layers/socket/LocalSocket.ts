@@ -1,9 +1,8 @@
 /**
- * A socket in a directory: whoever may write to it is let in, and the file system says who that is.
+ * A Unix socket in a directory. File permissions decide which users may connect.
  *
- * A path of a socket has 107 bytes at most, so a longer one is reached by a handle of its directory. What
- * must never happen: a socket that others than the owner of the node can use. Proof:
- * `test/layers/socket/LocalSocket.test.ts`.
+ * A socket path has at most 107 bytes, so a longer path is reached through a descriptor of its directory.
+ * Only the user that owns the node can ever use the socket. Proof: `test/layers/socket/LocalSocket.test.ts`.
  */
 import { chmodSync, closeSync, mkdirSync, openSync, renameSync, rmSync } from "node:fs"
 import { basename, dirname, join } from "node:path"
@@ -13,12 +12,12 @@ import { ListenFailure } from "../../domain/api/Errors.ts"
 import * as Dial from "./Dial.ts"
 
 export const fileName = "SOCKET"
-/** Less than the 107 that there may be: it is made at a longer one. */
+/** This is below the limit of 107, because the socket is first created at a longer, temporary path. */
 const pathBytesMax = 100
 const ownerOnly = 0o600
 
-/** A path that is short enough, until the scope closes. */
-const reached = (path: string): Effect.Effect<string, Error, Scope.Scope> =>
+/** Returns an equivalent path that is short enough. It is valid until the scope closes. */
+const shortPathOf = (path: string): Effect.Effect<string, Error, Scope.Scope> =>
   Buffer.byteLength(path) <= pathBytesMax
     ? Effect.succeed(path)
     : Effect.map(
@@ -33,32 +32,33 @@ const attempt = <A>(work: () => A): Effect.Effect<A, Error> =>
   Effect.try({ try: work, catch: (cause) => cause as Error })
 
 /**
- * In a directory that this process has locked: what a killed one has left there is removed. It is made
- * where nobody else comes, and shown when only its owner can use it.
+ * Listens at `path`. The process must hold the lock on the directory, because this removes any socket that a
+ * killed process left behind. The socket is created in a private directory, and moved into place once only
+ * its owner can use it.
  */
 export const listening = Effect.fnUntraced(function* <A, R>(
   path: string,
   listen: (path: string) => Effect.Effect<A, ListenFailure, R>
 ) {
-  const failed = ({ message: cause }: Error) => new ListenFailure({ listen: path, cause })
-  const done = (work: () => void) => Effect.mapError(attempt(work), failed)
-  const short = yield* Effect.mapError(reached(path), failed)
-  const making = `${short}.new`
-  const hidden = join(making, "S")
-  const remove = (one: string) => rmSync(one, { force: true, recursive: true })
-  yield* done(() => {
-    for (const left of [short, making]) remove(left)
-    mkdirSync(making, { mode: 0o700 })
+  const toFailure = ({ message: cause }: Error) => new ListenFailure({ listen: path, cause })
+  const run = (work: () => void) => Effect.mapError(attempt(work), toFailure)
+  const shortPath = yield* Effect.mapError(shortPathOf(path), toFailure)
+  const privateDirectory = `${shortPath}.new`
+  const privatePath = join(privateDirectory, "S")
+  const remove = (target: string) => rmSync(target, { force: true, recursive: true })
+  yield* run(() => {
+    for (const leftover of [shortPath, privateDirectory]) remove(leftover)
+    mkdirSync(privateDirectory, { mode: 0o700 })
   })
-  yield* Effect.addFinalizer(() => Effect.ignore(attempt(() => remove(short))))
-  const server = yield* listen(hidden)
-  yield* done(() => {
-    chmodSync(hidden, ownerOnly)
-    renameSync(hidden, short)
-    remove(making)
+  yield* Effect.addFinalizer(() => Effect.ignore(attempt(() => remove(shortPath))))
+  const server = yield* listen(privatePath)
+  yield* run(() => {
+    chmodSync(privatePath, ownerOnly)
+    renameSync(privatePath, shortPath)
+    remove(privateDirectory)
   })
   return server
 })
 
 export const dialled = (path: string): Dial.Connect =>
-  Effect.flatMap(reached(path), (short) => Dial.inClear({ path: short }))
+  Effect.flatMap(shortPathOf(path), (shortPath) => Dial.inClear({ path: shortPath }))

@@ -1,8 +1,8 @@
 /**
- * To listen by a name while names cannot be looked up: after a power cut a machine may be up before its
- * resolver.
+ * Retries listening on a host name while name resolution is unavailable. After a power cut, a machine may be
+ * up before its resolver.
  *
- * What must never happen: a service that stays down because of that, or a wait without a bound. Proof:
+ * Such an outage must not keep the service down, and the wait is bounded. Proof:
  * `test/layers/socket/NameLookup.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -10,20 +10,20 @@ import * as Schedule from "effect/Schedule"
 import type { ListenFailure } from "../../domain/api/Errors.ts"
 
 const pauseMillis = 1_000
-/** Then the process ends, with an exit code after which a service manager starts it again. */
+/** After this time the process exits, with a code that makes a service manager restart it. */
 const waitMillisMax = 60_000
 
-/** The resolver says that it may know the name later. */
+/** Returns true if the resolver reported a temporary failure. */
 export const isForNow = ({ cause }: ListenFailure): boolean => cause.includes("EAI_AGAIN")
 
-/** Tries again while names cannot be looked up, for a minute, and says so. */
+/** Retries for a minute while name resolution fails temporarily, and logs each failure. */
 export const awaited = <A, R>(
   listening: Effect.Effect<A, ListenFailure, R>
 ): Effect.Effect<A, ListenFailure, R> => {
-  const told = (failure: ListenFailure) =>
+  const logRetry = (failure: ListenFailure) =>
     isForNow(failure) ? Effect.logWarning(`${failure.message}; tries again`) : Effect.void
   return listening.pipe(
-    Effect.tapError(told),
+    Effect.tapError(logRetry),
     Effect.retry({
       while: isForNow,
       schedule: Schedule.spaced(pauseMillis),

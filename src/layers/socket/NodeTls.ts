@@ -1,10 +1,10 @@
 /**
- * TLS 1.3 by keys alone, as members and clients use it (SPEC §9, §21).
+ * TLS 1.3 with pinned keys, as members and clients use it (SPEC §9, §21).
  *
- * Both ends show a certificate and neither asks an authority: what a connection is worth is judged by the
- * pin of the key that it has proven. Sessions are not resumed, since a resumed one shows no certificate;
- * the protocol (ALPN) keeps ports apart. What must never happen: a connection taken for secret that is not.
- * Proof: `test/layers/peer/Tls.test.ts`, `test/layers/wire/ClientTls.test.ts`.
+ * Both ends present a certificate, and neither consults a certificate authority. The pin of the proven key
+ * decides what a connection may do. Sessions are not resumed, because a resumed session presents no
+ * certificate. ALPN keeps the protocols of different ports apart. An unencrypted connection is never treated
+ * as encrypted. Proof: `test/layers/peer/Tls.test.ts`, `test/layers/wire/ClientTls.test.ts`.
  */
 import { constants, type X509Certificate } from "node:crypto"
 import type { Socket } from "node:net"
@@ -14,18 +14,18 @@ import type { Pin } from "../../domain/Ids.ts"
 import * as NodeKey from "../../domain/peer/NodeKey.ts"
 import type { Certificate } from "../../services/encryption/ServerCertificate.ts"
 
-/** How one end shows itself, whichever it is. */
+/** The TLS options of one end of a connection, client or server. */
 export type Keys = tls.CommonConnectionOptions &
   Pick<tls.TlsOptions, "SNICallback"> &
   Pick<tls.ConnectionOptions, "servername">
 
-/** A key, and the certificates that go with it: its own first. */
+/** A private key and its certificate chain, leaf first. */
 export type Shown = Pick<Certificate, "key" | "chain">
 
-/** The first byte of a handshake; neither a frame of members nor one of clients begins so. */
+/** The first byte of a TLS handshake. No plaintext frame of a member or a client begins with it. */
 const handshakeByte = 0x16
 
-/** Of a key that is known by its pin. */
+/** Pairs a key with a self-signed certificate, for peers that verify it by its pin. */
 export const shownOf = (key: NodeKey.PrivateKey): Shown => ({
   key,
   chain: NodeKey.pemOf(NodeKey.certificateOf(key))
@@ -44,78 +44,81 @@ export const keysOf = (key: NodeKey.PrivateKey, protocols: ReadonlyArray<string>
   rejectUnauthorized: false
 })
 
-/** Of the other end, if it speaks one of these protocols. */
+/** Returns the peer's certificate, or `undefined` if the peer did not negotiate one of these protocols. */
 export const certificateOf = (
   socket: tls.TLSSocket,
   protocols: ReadonlyArray<string>
 ): X509Certificate | undefined =>
   protocols.includes(`${socket.alpnProtocol}`) ? socket.getPeerX509Certificate() : undefined
 
-/** `undefined` if it has shown no key of ours, or speaks something else. */
+/** Returns the peer's pin, or `undefined` if it presented no supported key or uses another protocol. */
 export const pinOf = (socket: tls.TLSSocket, protocols: ReadonlyArray<string>): Pin | undefined => {
   const certificate = certificateOf(socket, protocols)
   return certificate === undefined ? undefined : NodeKey.pinOfCertificate(certificate)
 }
 
-/** What has come in: as it is, or behind a handshake if that is how it begins. */
+/** An incoming connection: a TLS socket with the peer's pin, or the plaintext socket without a pin. */
 export interface Accepted {
   readonly socket: Socket
   readonly pin: Pin | undefined
 }
 
 export interface Accepting {
-  /** Asked for when somebody begins a handshake. `undefined`: nobody can be answered behind one. */
+  /** Runs when a peer begins a handshake. If it returns `undefined`, the connection is refused. */
   readonly keys: Effect.Effect<Keys | undefined>
   readonly protocols: ReadonlyArray<string>
-  /** Nobody beyond this machine can have dialled, and what is in clear is heard. */
+  /** True if only this machine can reach the listener. Plaintext connections are then accepted too. */
   readonly isLocal: boolean
 }
 
-/** Fails with nothing to say if it closes before that is known; who waits has a bound. */
+/**
+ * Accepts a TLS or plaintext connection. Fails without a reason if the connection is refused or closes first.
+ * The caller must add a time-out.
+ */
 export const accepted = (
   socket: Socket,
   { isLocal, keys, protocols }: Accepting
 ): Effect.Effect<Accepted, void> =>
   Effect.flatMap(beginsHandshake(socket), (isHandshake): Effect.Effect<Accepted, void> => {
-    if (!isHandshake) return isLocal ? Effect.succeed({ socket, pin: undefined }) : hungUp
-    return Effect.flatMap(keys, (shown) =>
-      shown === undefined ? hungUp : shaken(socket, shown, protocols)
+    if (!isHandshake) return isLocal ? Effect.succeed({ socket, pin: undefined }) : rejection
+    return Effect.flatMap(keys, (tlsKeys) =>
+      tlsKeys === undefined ? rejection : handshake(socket, tlsKeys, protocols)
     )
   })
 
-const hungUp: Effect.Effect<never, void> = Effect.fail(undefined)
+const rejection: Effect.Effect<never, void> = Effect.fail(undefined)
 
-/** By its first byte, which stays there to be read. */
+/** Peeks at the first byte, and leaves it in the socket to be read. */
 const beginsHandshake = (socket: Socket): Effect.Effect<boolean, void> =>
   Effect.callback((resume) => {
-    const fail = () => resume(hungUp)
+    const fail = () => resume(rejection)
     socket.once("close", fail).on("error", fail)
-    const look = () => {
+    const peek = () => {
       const first: Buffer | null = socket.read(1)
       if (first === null) return
-      socket.off("readable", look)
+      socket.off("readable", peek)
       socket.unshift(first)
       resume(Effect.succeed(first[0] === handshakeByte))
     }
-    socket.on("readable", look)
+    socket.on("readable", peek)
   })
 
-const shaken = (
+const handshake = (
   socket: Socket,
   keys: Keys,
   protocols: ReadonlyArray<string>
 ): Effect.Effect<Accepted, void> =>
   Effect.callback((resume) => {
-    const fail = () => resume(hungUp)
+    const fail = () => resume(rejection)
     if (socket.destroyed) return fail()
-    const secret = new tls.TLSSocket(socket, { ...keys, isServer: true, requestCert: true })
-    secret.once("close", fail).on("error", fail)
-    const entered = () => {
-      const pin = pinOf(secret, protocols)
-      if (pin === undefined) secret.destroy()
-      resume(pin === undefined ? hungUp : Effect.succeed({ socket: secret, pin }))
+    const tlsSocket = new tls.TLSSocket(socket, { ...keys, isServer: true, requestCert: true })
+    tlsSocket.once("close", fail).on("error", fail)
+    const finish = () => {
+      const pin = pinOf(tlsSocket, protocols)
+      if (pin === undefined) tlsSocket.destroy()
+      resume(pin === undefined ? rejection : Effect.succeed({ socket: tlsSocket, pin }))
     }
-    // Later: within this event Node is in the middle of the handshake, and who hangs up then ends the
-    // process.
-    secret.once("secure", () => setImmediate(entered))
+    // Continue on the next turn. During this event Node.js is still inside the handshake, and destroying the
+    // socket there crashes the process.
+    tlsSocket.once("secure", () => setImmediate(finish))
   })

@@ -1,9 +1,9 @@
 /**
- * Requests between members on their peer ports, behind the keys of both (SPEC §9). Whoever listens and
- * dials there has the connections; whoever serves requests, or has some, has nothing else to do with peers.
+ * Carries requests between members over their peer ports, authenticated by the keys of both (SPEC §9). The
+ * peer transport owns the connections. This service joins it to the RPC server and to forwarding, so that
+ * they need not know about peers.
  *
- * What must never happen: a connection that outlives who serves it. Proof:
- * `test/layers/front/PeerRequests.test.ts`.
+ * A connection never outlives the server that handles it. Proof: `test/layers/front/PeerRequests.test.ts`.
  */
 import type { Socket } from "node:net"
 import * as Context from "effect/Context"
@@ -15,15 +15,15 @@ import * as Endpoint from "../../domain/Endpoint.ts"
 import type { MemberId, Pin } from "../../domain/Ids.ts"
 import type * as Dial from "./Dial.ts"
 
-/** A way to the services of another member; the connection closes with the scope. */
+/** How to connect to another member's services. The connection closes with the scope. */
 export interface Way {
   readonly at: Endpoint.Endpoint
   readonly connect: Dial.Connect
-  /** What this node shows there, the same object as long as it is the same, and whom it expects. */
+  /** `own` is the key that this node presents, compared by identity. `expected` is the peer's pin. */
   readonly keys?: { readonly own: object | undefined; readonly expected: Pin }
 }
 
-/** May a connection of the one way go on where the other one leads? */
+/** Returns true if a connection opened by `one` can be reused for `other`. */
 export const isSame = (one: Way, other: Way): boolean =>
   Endpoint.format(one.at) === Endpoint.format(other.at) &&
   one.keys?.own === other.keys?.own &&
@@ -35,36 +35,36 @@ type WayTo = (member: MemberId) => Way | undefined
 export class PeerRequests extends Context.Service<
   PeerRequests,
   {
-    /** Returns when it is served; at once while nobody serves. */
+    /** Serves a connection and returns when it ends. Returns at once if no handler is registered. */
     readonly accept: Handle
-    /** Takes each connection from here on, until the scope closes. */
+    /** Registers the handler for new connections, until the scope closes. */
     readonly serve: (handle: Handle) => Effect.Effect<void, never, Scope.Scope>
-    /** `undefined` of a member without a pin. */
+    /** Returns `undefined` for a member without a pin. */
     readonly wayTo: WayTo
-    /** Called once, by who dials. */
+    /** Sets the implementation of `wayTo`. The peer transport calls it once. */
     readonly dialledBy: (wayTo: WayTo) => void
   }
 >()("sealog/PeerRequests") {}
 
-const nobody: Handle = () => Effect.void
+const noHandler: Handle = () => Effect.void
 
 export const layer: Layer.Layer<PeerRequests> = Layer.sync(PeerRequests, () => {
-  let handle = nobody
+  let handle = noHandler
   let wayTo: WayTo = () => undefined
   return {
     accept: (socket) => Effect.suspend(() => handle(socket)),
-    serve: (serving) =>
+    serve: (handler) =>
       Effect.gen(function* () {
-        const over = yield* Deferred.make<void>()
-        handle = (socket) => Effect.raceFirst(serving(socket), Deferred.await(over))
+        const closed = yield* Deferred.make<void>()
+        handle = (socket) => Effect.raceFirst(handler(socket), Deferred.await(closed))
         yield* Effect.addFinalizer(() => {
-          handle = nobody
-          return Deferred.succeed(over, undefined)
+          handle = noHandler
+          return Deferred.succeed(closed, undefined)
         })
       }),
     wayTo: (member) => wayTo(member),
-    dialledBy: (dials) => {
-      wayTo = dials
+    dialledBy: (lookUp) => {
+      wayTo = lookUp
     }
   }
 })

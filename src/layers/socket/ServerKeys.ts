@@ -1,6 +1,6 @@
 /**
- * What a node shows to those who come in behind a handshake (SPEC §21): the key of the cluster to whoever
- * asks for it by its name, and to anybody else the certificate of its operator, if there is one.
+ * Chooses the certificate that a node presents in a TLS handshake (SPEC §21). A client that names a cluster
+ * key by SNI gets that key. Any other client gets the operator's certificate, if there is one.
  *
  * Proof: `test/layers/wire/ClientTls.test.ts`, `test/e2e/Certificate.test.ts`.
  */
@@ -15,28 +15,28 @@ export interface Sources {
   readonly certificate: ServerCertificate["Service"] | undefined
 }
 
-interface Known {
+interface NamedKey {
   readonly hostName: string
   readonly shown: NodeTls.Shown
 }
 
-/** Mutable: both sources may change between two handshakes. */
+/** Reads both sources on every call, because they may change between two handshakes. */
 export class ServerKeys {
   private readonly sources: Sources
   private readonly contexts = new WeakMap<NodeTls.Shown, tls.SecureContext>()
-  private readonly ofKeys = new WeakMap<NodeKey.PrivateKey, Known>()
+  private readonly ofKeys = new WeakMap<NodeKey.PrivateKey, NamedKey>()
 
   constructor(sources: Sources) {
     this.sources = sources
   }
 
-  /** To who asks for nobody; the same object as long as it is the same. `undefined`: there is nothing. */
+  /** The default certificate, or `undefined` if there is none. It is the same object until it changes. */
   get shown(): NodeTls.Shown | undefined {
     const key = this.sources.cluster?.current()
     return this.sources.certificate?.current() ?? (key && this.known(key).shown)
   }
 
-  /** Is that a name that the cluster had before its key was renewed? */
+  /** Returns true if the host name belongs to a cluster key that has since been renewed. */
   isOutdated(hostName: string): boolean {
     const key = this.sources.cluster?.current()
     return (
@@ -47,29 +47,32 @@ export class ServerKeys {
   }
 
   contextOf(shown: NodeTls.Shown): tls.SecureContext {
-    const known = this.contexts.get(shown)
-    if (known !== undefined) return known
+    const cached = this.contexts.get(shown)
+    if (cached !== undefined) return cached
     const context = tls.createSecureContext(NodeTls.contextOptionsOf(shown))
     this.contexts.set(shown, context)
     return context
   }
 
-  /** Of the name that somebody asks for, as Node wants to be told. */
+  /** The `SNICallback` for Node.js. It selects the cluster key that the client names. */
   readonly asked: NonNullable<tls.TlsOptions["SNICallback"]> = (hostName, done) => {
-    const found = this.named(hostName)
-    done(null, found && this.contextOf(found.shown))
+    const namedKey = this.named(hostName)
+    done(null, namedKey && this.contextOf(namedKey.shown))
   }
 
-  private named(hostName: string): Known | undefined {
+  private named(hostName: string): NamedKey | undefined {
     const keys = this.sources.cluster?.all() ?? []
     return keys.map((key) => this.known(key)).find((each) => each.hostName === hostName)
   }
 
-  private known(key: NodeKey.PrivateKey): Known {
-    const before = this.ofKeys.get(key)
-    if (before !== undefined) return before
-    const known = { hostName: NodeKey.hostNameOf(NodeKey.pinOf(key)), shown: NodeTls.shownOf(key) }
-    this.ofKeys.set(key, known)
-    return known
+  private known(key: NodeKey.PrivateKey): NamedKey {
+    const cached = this.ofKeys.get(key)
+    if (cached !== undefined) return cached
+    const namedKey = {
+      hostName: NodeKey.hostNameOf(NodeKey.pinOf(key)),
+      shown: NodeTls.shownOf(key)
+    }
+    this.ofKeys.set(key, namedKey)
+    return namedKey
   }
 }

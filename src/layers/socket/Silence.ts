@@ -1,25 +1,28 @@
 /**
- * When somebody who ought to speak has said nothing for too long, by this program's own clock.
+ * Detects that a peer has sent nothing for too long.
  *
- * Counted in beats between which sockets are read: a process that was stopped, or kept busy, finds what has
- * come meanwhile before it judges. What must never happen: a silence that is only this program's own.
- * Proof: `test/layers/socket/Silence.test.ts`.
+ * Time is counted in beats, and sockets are read between beats. A process that was suspended or busy
+ * therefore reads what has arrived before it decides, and never mistakes its own pause for the peer's
+ * silence. Proof: `test/layers/socket/Silence.test.ts`.
  */
 import * as Effect from "effect/Effect"
 
-/** Whoever says something in each beat is never taken for silent because one of them was late. */
+/** The beats per time-out. A peer that sends once per beat is not declared silent if one message is late. */
 export const beats = 5
 
 /**
- * Returns when `heard`, which counts what comes, has stood still for between four and five fifths of this
- * time. `undefined`: nothing is expected now.
+ * Returns once the counter `readCount` has not changed for between four and five fifths of `millisMax`. The
+ * counter returns `undefined` while nothing is expected.
  */
-export const of = Effect.fnUntraced(function* (heard: () => number | undefined, millisMax: number) {
-  let before = heard()
+export const of = Effect.fnUntraced(function* (
+  readCount: () => number | undefined,
+  millisMax: number
+) {
+  let previous = readCount()
   for (let silentBeats = 0; silentBeats < beats - 1; ) {
     yield* Effect.sleep(millisMax / beats)
-    const now = heard()
-    silentBeats = now !== undefined && now === before ? silentBeats + 1 : 0
-    before = now
+    const current = readCount()
+    silentBeats = current !== undefined && current === previous ? silentBeats + 1 : 0
+    previous = current
   }
 })

@@ -1,26 +1,26 @@
 /**
- * What is written to one TCP connection of the RPC protocol: in turn, as fast as the other end takes it.
+ * Writes frames to one TCP connection of the RPC protocol, in order and with backpressure.
  *
- * The writer of `NodeSocket` waits for `drain` on a connection that has closed, where no interruption
- * reaches it. What must never happen here: a wait that outlasts the connection; a frame that is dropped,
- * or that another one breaks into. Proof: `test/layers/socket/Writer.test.ts`.
+ * The writer of `NodeSocket` is not used, because it waits uninterruptibly for `drain` on a closed
+ * connection. Here no wait outlasts the connection, and frames are never dropped or interleaved. Proof:
+ * `test/layers/socket/Writer.test.ts`.
  */
 import type { Socket as NetSocket } from "node:net"
 import * as Effect from "effect/Effect"
 import * as Socket from "effect/socket/Socket"
 import * as Limits from "../../domain/Limits.ts"
 
-/** What a write fails with on a connection that is closed. */
+/** The failure of a write on a closed connection. */
 export const closed: Effect.Effect<never, Socket.SocketError> = Effect.fail(
   new Socket.SocketError({
     reason: new Socket.SocketWriteError({ cause: new Error("the connection is closed") })
   })
 )
 
-/** A frame goes out in pieces, so that others are not copied behind it into the socket's own buffer. */
+/** Frames are written in pieces of this size, so that waiting data is not copied into the socket's buffer. */
 const pieceBytes = 256 * Limits.kibibyte
 
-/** After this an end that does not take the last bytes is hung up on. */
+/** A closing socket is destroyed if the peer has not read the last bytes within this time. */
 const closingMillisMax = 1_000
 
 interface Frame {
@@ -30,13 +30,13 @@ interface Frame {
   readonly left: (exit: Effect.Effect<void, Socket.SocketError>) => void
 }
 
-/** Mutable: one per connection. */
+/** The writer of one connection. Mutable. */
 export class SocketWriter implements Socket.Writer {
   readonly socket: NetSocket
   private readonly nowMillis: () => number
   private waiting: Array<Frame> = []
 
-  /** `nowMillis` dates what waits. */
+  /** `nowMillis` provides the timestamps of queued frames. */
   constructor(socket: NetSocket, nowMillis: () => number) {
     this.socket = socket
     this.nowMillis = nowMillis
@@ -44,14 +44,14 @@ export class SocketWriter implements Socket.Writer {
     socket.on("close", () => this.close())
   }
 
-  /** Since when the oldest frame has waited for the other end; `undefined` if none does. */
+  /** The time at which the oldest waiting frame was queued, or `undefined` if no frame is waiting. */
   get waitsSince(): number | undefined {
     return this.waiting[0]?.since
   }
 
   /**
-   * Returns when the last bytes are in the buffer of the socket and that is not full, or fails when the
-   * connection closes. Who is interrupted does not wait any more; the frame is sent all the same.
+   * Returns once the last bytes are in the socket's buffer and the buffer is not full. Fails if the
+   * connection closes. Interruption ends the wait, but the frame is still sent.
    */
   readonly write = (
     chunk: Uint8Array | string | Socket.CloseEvent
@@ -78,7 +78,7 @@ export class SocketWriter implements Socket.Writer {
   ): Effect.Effect<void, Socket.SocketError> =>
     Effect.forEach(chunks, this.write, { discard: true })
 
-  /** What has been written may still leave; an end that does not take it is hung up on. */
+  /** Closes the socket after flushing its buffer, or after `closingMillisMax` if the peer does not read. */
   endSoon(): void {
     const { socket } = this
     if (socket.destroyed) return

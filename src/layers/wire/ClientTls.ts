@@ -1,6 +1,6 @@
 /**
- * The handshakes of clients: they know the cluster by its fingerprint, and are known by their keys (SPEC
- * §21).
+ * The TLS handshake between a client and a node. The client verifies the cluster's fingerprint, and the node
+ * identifies the client by its key (SPEC §21).
  *
  * Proof: `test/layers/wire/ClientTls.test.ts`.
  */
@@ -18,17 +18,17 @@ import type { ServerKeys } from "../socket/ServerKeys.ts"
 
 const protocols = ["sealog/1"]
 
-interface Met {
+interface VerifiedConnection {
   readonly socket: Socket
-  /** Of the cluster. Node hands it out once. */
+  /** The cluster's certificate. It is kept here because Node.js returns it only once. */
   readonly certificate: X509Certificate
 }
 
-/** Connected with a node of that very cluster, or fails. */
+/** Connects to a node, and fails unless the node has the expected cluster fingerprint. */
 export const met = (
   { fingerprint, key }: Credentials,
   { host, port }: Endpoint.Endpoint
-): Effect.Effect<Met, Error> =>
+): Effect.Effect<VerifiedConnection, Error> =>
   Effect.suspend(() => {
     const servername = NodeKey.hostNameOf(fingerprint)
     const options = { ...NodeTls.keysOf(key, protocols), host, port, servername }
@@ -48,14 +48,15 @@ export const dialled = (credentials: Credentials, at: Endpoint.Endpoint): Socket
   Effect.map(met(credentials, at), ({ socket }) => socket)
 
 /**
- * How a node answers handshakes, by what it has to show then. `caughtUp`: a node that has nothing to show may
- * have yet to apply what the cluster has, and the client has its access file already.
+ * Returns the server side of the handshake, which presents the node's keys as they are at that moment. A node
+ * without keys first waits for `caughtUp`: it may lag behind a cluster that has already issued the client's
+ * access file.
  */
 export const makeAccepted = (
   serverKeys: ServerKeys,
   { caughtUp, isLocal }: { readonly caughtUp: Effect.Effect<void>; readonly isLocal: boolean }
 ) => {
-  const keysNow = (): NodeTls.Keys | undefined => {
+  const currentKeys = (): NodeTls.Keys | undefined => {
     const { shown } = serverKeys
     return (
       shown && {
@@ -67,8 +68,8 @@ export const makeAccepted = (
     )
   }
   const keys = Effect.suspend(() => {
-    const now = keysNow()
-    return now === undefined ? Effect.map(caughtUp, keysNow) : Effect.succeed(now)
+    const available = currentKeys()
+    return available === undefined ? Effect.map(caughtUp, currentKeys) : Effect.succeed(available)
   })
   return (socket: Socket): Effect.Effect<NodeTls.Accepted, void> =>
     NodeTls.accepted(socket, { isLocal, protocols, keys })

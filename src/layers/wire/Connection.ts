@@ -1,10 +1,9 @@
 /**
- * One connection to the client endpoint of a node, for clients and for nodes that forward.
+ * One connection to a node's client endpoint, used by clients and by nodes that forward requests.
  *
- * It is not mended: once it has ended, whoever wants another one opens another one. Nothing is ever
- * sent twice here. That it is open does not say that anybody answers: whoever has another node to ask
- * waits for {@link RpcConnection.answers} before a request is sent. Proof:
- * `test/layers/rpc/RpcSocket.test.ts`.
+ * The connection never reconnects and never sends anything twice. Once it has ended, open a new one. An open
+ * connection does not prove that the node responds, so a caller that could use another node waits for {@link
+ * RpcConnection.answers} before it sends a request. Proof: `test/layers/rpc/RpcSocket.test.ts`.
  */
 import * as Cause from "effect/Cause"
 import * as Clock from "effect/Clock"
@@ -31,43 +30,43 @@ import { RpcPulse } from "./Pulse.ts"
 /** How long a connection may take to open. */
 const connectMillisMax = 3_000
 
-/** Somebody who asks is heard this often, if only by a ping. */
+/** The ping interval. The server receives something from a live client at least this often. */
 const pingMillisDefault = 5_000
 /**
- * A node from which not a byte has come for this long, no pong either, is given up. The ping's own time-out
- * counts whole answers, and would give it up over a large one that takes its time.
+ * The connection is closed when the node has sent no byte, not even a pong, for this long. The ping time-out
+ * of the RPC client is not used: it counts whole responses, so a large, slow response would trigger it.
  */
 const silenceMillisMax = 10_000
 
-/** What every call can fail with, beside the answers of the node. */
+/** The transport failures of any call, in addition to the errors that the node returns. */
 export type CallFailure = ConnectionLost | RequestDied
 
 export type Rpc = RpcClient.FromGroup<typeof SealogApi, RpcClientError>
 
 export interface Options {
-  /** How often the node is asked whether it is there; 5 s if not given. */
+  /** The ping interval. The default is 5 s. */
   readonly pingMillis?: number | undefined
 }
 
 export interface RpcConnection {
-  /** For people. */
+  /** The node's address, for messages. */
   readonly endpoint: string
   /** Sends one request. */
   readonly ask: <A, E, R>(
     call: (rpc: Rpc) => Effect.Effect<A, E | RpcClientError, R>
   ) => Effect.Effect<A, Exclude<E, RpcClientError> | CallFailure, R>
-  /** Has the node answered just now? */
+  /** Returns true if the node has responded within the last second. */
   readonly isAnswering: () => boolean
-  /** Returns once the node is known to answer; if it does not, nothing was sent. */
+  /** Succeeds once the node is known to respond. If it fails, the caller's request has not been sent. */
   readonly answers: Effect.Effect<void, EndpointUnreachable>
   /**
-   * Fails once nothing has come for four pings, not a byte: for what may be asked elsewhere. The connection
-   * stays, since the node may still answer what is asked nowhere else.
+   * Fails once no byte has arrived for four ping intervals. Race it against requests that can be retried on
+   * another node. The connection stays open, because the node may still answer the other requests.
    */
   readonly silence: Effect.Effect<never, ConnectionLost>
-  /** False once it has ended, for good. */
+  /** Returns false once the connection has ended. It never reopens. */
   readonly isOpen: () => boolean
-  /** Returns when it has ended. */
+  /** Completes when the connection has ended. */
   readonly ended: Effect.Effect<void>
 }
 
@@ -84,16 +83,16 @@ export const open = Effect.fnUntraced(function* (
   const pulse = new RpcPulse(yield* Clock.Clock)
   const socket = Layer.effect(
     Socket.Socket,
-    Effect.map(Socket.Socket, (dialled) => pulse.heardOn(dialled))
+    Effect.map(Socket.Socket, (rawSocket) => pulse.heardOn(rawSocket))
   )
 
   const hooks = Layer.succeed(RpcClient.ConnectionHooks, {
     onConnect: Effect.asVoid(Deferred.succeed(connected, undefined)),
-    // Also after an attempt to open it that has failed.
+    // This hook also runs after a failed attempt to connect.
     onDisconnect: Effect.asVoid(Deferred.succeed(ended, undefined))
   })
   const protocol = RpcClient.layerProtocolSocket({
-    // Only in this mode are failures to open reported with their cause.
+    // The client reports the cause of a failed connection attempt only in this mode.
     retryTransientErrors: true,
     pingInterval: pingMillis,
     pingTimeout: Duration.infinity,
@@ -109,7 +108,7 @@ export const open = Effect.fnUntraced(function* (
       RpcSerialization.layerSchemaBinary({ maxFrameSize: frameBytesMax })
     ])
   )
-  // Not shared, should somebody open two in one program.
+  // `Layer.fresh` keeps two connections in one program from sharing the protocol layer.
   const context = yield* Effect.mapError(Layer.build(Layer.fresh(protocol)), ({ message }) =>
     unreachable(message)
   )
@@ -128,7 +127,7 @@ export const open = Effect.fnUntraced(function* (
     endpoint,
     ask,
     isAnswering: () => pulse.isFresh,
-    answers: Effect.mapError(pulse.awaited(ask(isThere)), ({ cause }) =>
+    answers: Effect.mapError(pulse.awaited(ask(probe)), ({ cause }) =>
       unreachable(`no answer: ${cause}`)
     ),
     silence: Effect.andThen(
@@ -141,8 +140,8 @@ export const open = Effect.fnUntraced(function* (
   return connection
 })
 
-/** Who may not know how it is knows that it is there. */
-const isThere = (node: Rpc) =>
+/** Asks for the node's status. `AccessDenied` is a response too: the node is up. */
+const probe = (node: Rpc) =>
   Effect.catchTag(Effect.asVoid(node.AdminStatus()), "AccessDenied", () => Effect.void)
 
 /** Marks a request as forwarded: any other node than this one refuses it with `NotLeader`. */
@@ -156,7 +155,7 @@ export const marked = <A, E>(
       [CallerHeader.name]: CallerHeader.encode(caller)
     })
   ).pipe(
-    // Where callers are judged it is caught.
+    // `Authorization` catches this defect and turns it back into a failure.
     Effect.catch((failure) =>
       failure instanceof AccessDenied
         ? Effect.die(failure)
@@ -164,7 +163,7 @@ export const marked = <A, E>(
     )
   )
 
-/** Turns what the connection did to a call into typed failures. */
+/** Converts the transport errors, defects and interruptions of a call into typed failures. */
 export const answered = <A, E, R>(
   endpoint: string,
   call: Effect.Effect<A, E | RpcClientError, R>
@@ -179,7 +178,7 @@ export const answered = <A, E, R>(
       if (failure !== undefined) return Effect.fail(failure as Exclude<E, RpcClientError>)
       const defect = Cause.squash(cause)
       if (defect instanceof AccessDenied) return Effect.die(defect)
-      // A server that stops interrupts the handlers that are left, and says so.
+      // A stopping server interrupts its remaining handlers, and the client receives the interruption.
       return Effect.fail(
         Cause.hasInterruptsOnly(cause)
           ? new ConnectionLost({ endpoint, cause: "the node has stopped" })
@@ -188,19 +187,22 @@ export const answered = <A, E, R>(
     }
   )
 
-/** Is the node of an earlier release, which has begun nothing? It has no other name for that. */
+/**
+ * Returns true if the node runs an earlier release that does not know the request, and so has not started it.
+ * The RPC server has no error tag for this case, so the text is compared.
+ */
 export const isUnknownRequest = ({ cause }: RequestDied): boolean => saysUnknownRequest(cause)
 
-/** The same, in the words in which it comes. */
+/** Like {@link isUnknownRequest}, for the text of a defect. */
 export const saysUnknownRequest = (text: string): boolean => text.includes("Unknown request tag")
 
 const messageOf = (defect: unknown) => (defect instanceof Error ? defect.message : String(defect))
 
 const silent = "it is silent"
-/** Of a connection on which the other end has hung up. */
+/** The cause reported when the other end has closed the connection. */
 export const closed = "it was closed"
 
-/** What happened to the socket, in the words of the operating system where there are any. */
+/** Describes a socket failure, with the operating system's message if there is one. */
 const reasonOf = ({ reason }: RpcClientError): string => {
   if (reason._tag === "SocketCloseError") return closed
   const cause = "cause" in reason ? reason.cause : undefined

@@ -1,9 +1,9 @@
 /**
- * Many small calls of a node as one message; of a node of an earlier release, which knows no such message,
- * one by one.
+ * Sends many small calls to a node in one message. If the node runs an earlier release that does not support
+ * such frames, the calls are sent one by one.
  *
- * Such a node answers `Unknown request tag`, and has begun nothing then. What must never happen: a write sent
- * again one by one that a node has taken in. Proof: `test/layers/wire/FramedCalls.test.ts`.
+ * Such a node responds with `Unknown request tag` and has started nothing. A write that a node has accepted
+ * in a frame is never sent again on its own. Proof: `test/layers/wire/FramedCalls.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import type { RpcClientError } from "effect/rpc/RpcClientError"
@@ -11,13 +11,13 @@ import * as KvFrame from "../../domain/api/KvFrame.ts"
 import * as KvResult from "../../domain/kv/Result.ts"
 import * as RpcConnection from "./Connection.ts"
 
-/** Connections to nodes that know no frames. One that is opened later is asked again. */
+/** Connections to nodes that do not support frames. A new connection tries frames again. */
 const withoutFrames = new WeakSet<RpcConnection.Rpc>()
 
 const isUnknown = (defect: unknown): boolean =>
   RpcConnection.saysUnknownRequest(String(defect instanceof Error ? defect.message : defect))
 
-/** The answers of the frame, or of each call if the node knows no frames. */
+/** Runs `framed`, or falls back to `single` if the node does not support frames. */
 const framedOr = <E>(
   node: RpcConnection.Rpc,
   framed: Effect.Effect<{ readonly answers: ReadonlyArray<KvFrame.Answer> }, E>,
@@ -36,8 +36,8 @@ const framedOr = <E>(
         )
   )
 
-/** What a call was answered by its own route, as a frame has it. */
-const answered = <A, E>(
+/** Converts the outcome of a call that was sent on its own into the form that it has in a frame. */
+const toFrameAnswer = <A, E>(
   call: Effect.Effect<A, E>,
   resultOf: (answer: A) => KvResult.KvResult
 ): Effect.Effect<KvFrame.Answer, RpcClientError> =>
@@ -52,37 +52,45 @@ const isAnswer = (failure: unknown): failure is KvFrame.CallFailure =>
   (failure as { readonly _tag: string })._tag !== "RpcClientError"
 
 const writeOne = (node: RpcConnection.Rpc, { command, session }: KvFrame.Write) => {
-  const named = session === undefined ? {} : { session }
+  const sessionField = session === undefined ? {} : { session }
   switch (command._tag) {
     case "Put":
-      return answered(
-        node.KvPut({ key: command.key, value: command.value, lease: command.lease, ...named }),
+      return toFrameAnswer(
+        node.KvPut({
+          key: command.key,
+          value: command.value,
+          lease: command.lease,
+          ...sessionField
+        }),
         ({ revision }) => ({ _tag: "Written", revision })
       )
     case "Delete":
-      return answered(node.KvDelete({ key: command.key, ...named }), (done) => ({
+      return toFrameAnswer(node.KvDelete({ key: command.key, ...sessionField }), (result) => ({
         _tag: "Deleted",
-        ...done
+        ...result
       }))
     case "Txn": {
       const { compares, onFailure, onSuccess } = command
-      const done = node.KvTxn({ compares, onSuccess, onFailure, ...named }).pipe(
+      const txnResult = node.KvTxn({ compares, onSuccess, onFailure, ...sessionField }).pipe(
         Effect.map((answer): KvResult.KvResult => ({ _tag: "TxnDone", ...answer })),
         Effect.catchTag("TxnReadTooLarge", ({ _tag }) => Effect.succeed({ _tag } as const))
       )
-      return answered(done, (result) => result)
+      return toFrameAnswer(txnResult, (result) => result)
     }
   }
 }
 
-const each = <A>(
+const sendEach = <A>(
   calls: ReadonlyArray<A>,
   ask: (call: A) => Effect.Effect<KvFrame.Answer, RpcClientError>
 ) => Effect.forEach(calls, ask, { concurrency: "unbounded" })
 
-/** Fails if nothing is known of any of them. One whose answer may be large is given alone. */
+/**
+ * Sends the writes. Fails only if no write has a known outcome. Pass a write with a possibly large result
+ * alone.
+ */
 export const writeAll = (node: RpcConnection.Rpc, writes: ReadonlyArray<KvFrame.Write>) => {
-  const oneByOne = each(writes, (write) => writeOne(node, write))
+  const oneByOne = sendEach(writes, (write) => writeOne(node, write))
   return writes.every(({ command }) => KvFrame.isSmall(command))
     ? framedOr(node, node.KvWriteAll({ writes }), oneByOne)
     : oneByOne
@@ -92,8 +100,8 @@ export const getAll = (node: RpcConnection.Rpc, keys: ReadonlyArray<Uint8Array>,
   framedOr(
     node,
     node.KvGetAll({ keys, stale }),
-    each(keys, (key) =>
-      answered(node.KvGet({ key, stale }), ({ found }) =>
+    sendEach(keys, (key) =>
+      toFrameAnswer(node.KvGet({ key, stale }), ({ found }) =>
         found === undefined ? { _tag: "NotFound" } : { _tag: "Found", found }
       )
     )

@@ -1,10 +1,9 @@
 /**
- * Whether the node at the other end of a connection is there: what has come from it just now says so, once
- * it has answered a question; else it is asked again. The kernel of a process that is stopped takes
- * connections, and bytes.
+ * Tracks whether the node at the other end of a connection responds. Once the node has answered one probe,
+ * any recent bytes from it count as proof. Without recent bytes, it is probed again.
  *
- * What must never happen: a node taken for one that answers because it can be connected to.
- * Proof: `test/layers/client/Endpoints.test.ts`.
+ * An open connection never counts as proof, because the kernel accepts connections and bytes for a suspended
+ * process. Proof: `test/layers/client/Endpoints.test.ts`.
  */
 import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -12,12 +11,12 @@ import * as Semaphore from "effect/Semaphore"
 import * as Socket from "effect/socket/Socket"
 import * as MonotonicClock from "../MonotonicClock.ts"
 
-/** How long what has come says that the node is there. */
+/** How long received bytes count as proof that the node responds. */
 const freshMillis = 1_000
 
-/** Mutable: one per connection. */
+/** The liveness state of one connection. Mutable. */
 export class RpcPulse {
-  /** Batches of bytes. */
+  /** The number of batches of bytes received so far. */
   heardCount = 0
   private heardAt = Number.NEGATIVE_INFINITY
   private hasAnswered = false
@@ -32,9 +31,9 @@ export class RpcPulse {
     return this.hasAnswered && this.nowMillis() - this.heardAt < freshMillis
   }
 
-  /** The same socket, listened to. */
+  /** Wraps the socket so that every read is recorded. */
   heardOn({ reader, writer }: Socket.Socket): Socket.Socket {
-    const heard = Effect.sync(() => {
+    const recordRead = Effect.sync(() => {
       this.heardCount += 1
       this.heardAt = this.nowMillis()
     })
@@ -42,18 +41,18 @@ export class RpcPulse {
       writer,
       reader: Effect.map(reader, ({ pull, upgrade }) => ({
         upgrade,
-        pull: Effect.tap(pull, () => heard)
+        pull: Effect.tap(pull, () => recordRead)
       }))
     })
   }
 
-  /** Returns once the node is known to be there; `question` is asked once for all who wait. */
-  awaited<E>(question: Effect.Effect<unknown, E>): Effect.Effect<void, E> {
-    const answered = Effect.sync(() => {
+  /** Succeeds once the node is known to respond. Concurrent callers share one successful `probe`. */
+  awaited<E>(probe: Effect.Effect<unknown, E>): Effect.Effect<void, E> {
+    const recordAnswer = Effect.sync(() => {
       this.hasAnswered = true
     })
     return Effect.suspend(() =>
-      this.isFresh ? Effect.void : Effect.andThen(question, answered)
+      this.isFresh ? Effect.void : Effect.andThen(probe, recordAnswer)
     ).pipe(this.oneAtATime.withPermits(1))
   }
 }
