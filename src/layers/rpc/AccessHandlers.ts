@@ -1,4 +1,4 @@
-/** Who may use the cluster, behind RPC (SPEC §21). Proof: `test/e2e/Access.test.ts`. */
+/** The RPC handlers for access control (SPEC §21). Proof: `test/e2e/Access.test.ts`. */
 import * as Effect from "effect/Effect"
 import { AccessApi } from "../../domain/api/AccessApi.ts"
 import { AccessAdmin } from "../../services/administration/AccessAdmin.ts"
@@ -12,10 +12,10 @@ export const layer = AccessApi.toLayer(
       AccessList: () =>
         Effect.sync(() => {
           const fingerprint = admin.fingerprint()
-          const shared = fingerprint === undefined ? {} : { fingerprint }
+          const fingerprintField = fingerprint === undefined ? {} : { fingerprint }
           return [...admin.current().values()]
             .toSorted((a, b) => (a.name < b.name ? -1 : 1))
-            .map((grant) => ({ ...grant, accessFile: admin.fileOf(grant), ...shared }))
+            .map((grant) => ({ ...grant, accessFile: admin.fileOf(grant), ...fingerprintField }))
         }),
       AccessAdd: (grant, request) => serve(request, admin.add(grant)),
       AccessRenewKey: ({ keyId }, request) =>

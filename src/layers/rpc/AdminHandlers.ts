@@ -1,8 +1,8 @@
 /**
- * Status and the encryption phases behind RPC (SPEC §2, §12).
+ * The RPC handlers for node status and the encryption phases (SPEC §2, §12).
  *
- * A client that hangs up interrupts its handler; the cutover itself goes on (SPEC §12, release rule).
- * Proof: `test/layers/rpc/RpcSocket.test.ts`.
+ * A client that disconnects interrupts its handler, but a cutover continues (SPEC §12, release rule). Proof:
+ * `test/layers/rpc/RpcSocket.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import { AdminApi, type CutoverRehearsal as Answer } from "../../domain/api/AdminApi.ts"
@@ -32,7 +32,7 @@ export const layer = AdminApi.toLayer(
       EncryptionStatus: () => Effect.sync(admin.status),
       EncryptionSurvey: () => survey.read,
       EnableStorageEnvelope: (_, request) => serve(request, admin.enableStorageEnvelope),
-      RotateDek: (asked, request) => serve(request, admin.rotateDek(asked)),
+      RotateDek: (rotation, request) => serve(request, admin.rotateDek(rotation)),
       Rewrite: (_, request) => serve(request, admin.rewrite),
       SlotAdd: ({ slot }, request) => serve(request, admin.addSlot(slot)),
       SlotsRemove: ({ names }, request) => serve(request, admin.removeSlots(names)),
@@ -51,7 +51,7 @@ export const layer = AdminApi.toLayer(
 const timingsOf = ({ ended, ...timings }: CutoverTimings) =>
   ended === undefined ? timings : { ...timings, ended }
 
-/** On the wire what is not known is absent. */
+/** Omits the `undefined` fields, as the RPC schema requires. */
 const rehearsalOf = ({ cutoverIndex, nodes }: CutoverRehearsal): typeof Answer.Type => ({
   ...(cutoverIndex === undefined ? {} : { cutoverIndex }),
   nodes: nodes.map(({ nodeName, reason, softwareVersion }) => ({

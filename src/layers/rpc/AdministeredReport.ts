@@ -1,7 +1,7 @@
 /**
- * What the log says of a change that somebody has asked for: of whom or what, and what became of it.
+ * Extracts what the log records about an administrative request: its subject and its outcome.
  *
- * Of the request only names and ids are told: some requests carry keys. Proof: `AdministeredReport.test.ts`,
+ * Only names and ids are logged, because some requests carry keys. Proof: `AdministeredReport.test.ts`,
  * `test/e2e/Log.test.ts`.
  */
 import * as Exit from "effect/Exit"
@@ -10,17 +10,19 @@ import * as Result from "effect/Result"
 const isRecord = (value: unknown): value is Readonly<Record<string, unknown>> =>
   typeof value === "object" && value !== null
 
-/** In which field a request has it. */
+/** The payload fields that can name the subject of a request. */
 const subjects = ["nodeName", "name", "names", "purpose", "keyId"] as const
 
-/** A member, a client, KEK slots, or a data key; `undefined` if the request is about the whole cluster. */
+/**
+ * Returns the member, client, KEK slots or data key, or `undefined` for a request about the whole cluster.
+ */
 export function subjectOf(payload: unknown): string | undefined {
   if (!isRecord(payload)) return undefined
   const field = subjects.find((name) => payload[name] !== undefined)
   return field === undefined ? subjectOf(payload.slot) : String(payload[field])
 }
 
-/** `done`, `was so already`, or the name of an error. */
+/** Returns `done`, `was so already`, the tag of an error, or `not answered`. */
 export function outcomeOf(exit: Exit.Exit<unknown, unknown>): string {
   if (Exit.isSuccess(exit)) {
     const answer = isRecord(exit.value) ? exit.value : {}

@@ -1,8 +1,8 @@
 /**
- * Room for the answers to the requests of clients: taken before an answer is made, given back when it has
- * left or its connection is closed (SPEC §9).
+ * Reserves memory for responses to clients. A request reserves it before building its response, and releases
+ * it when the response has been sent or the connection has closed (SPEC §9).
  *
- * What must never happen: answers in memory that no budget counts, or room that is taken for ever. Proof:
+ * Every response in memory counts against a budget, and every reservation is released. Proof:
  * `test/layers/rpc/AnswerRoom.test.ts`.
  */
 import * as Context from "effect/Context"
@@ -13,7 +13,7 @@ import type { Room } from "../../services/requests/KvStore.ts"
 import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 
-/** Mutable: what one request has taken of a budget. */
+/** The bytes that one request has reserved from a budget. Mutable. */
 class RequestRoom implements Room {
   private readonly budget: ByteBudget
   private readonly connection: ConnectionBudget
@@ -30,9 +30,9 @@ class RequestRoom implements Room {
         this.bytes += bytes
         resume(Effect.void)
       }
-      const waiting = { bytes, granted }
-      if (this.budget.take(this.connection, waiting)) return granted()
-      return Effect.sync(() => this.budget.withdraw(this.connection, waiting))
+      const reservation = { bytes, granted }
+      if (this.budget.take(this.connection, reservation)) return granted()
+      return Effect.sync(() => this.budget.withdraw(this.connection, reservation))
     })
   }
 
@@ -43,57 +43,60 @@ class RequestRoom implements Room {
   }
 }
 
-/** The room of one request. */
+/** The reservations of one request. */
 export interface RequestRooms {
-  /** For what is read when there is room. */
+  /** The reservation for a read, which runs only once there is room. */
   readonly read: Room
-  /** For what a write answers: it is promised before anybody knows how much that is. */
+  /** The reservation for the result of a write. It is made before the result's size is known. */
   readonly written: Room
 }
 
-const endless: Room = { take: () => Effect.void, settle: () => {} }
-/** Of a fibre that serves no request, or whose request was given none yet. */
-export const endlessRooms: RequestRooms = { read: endless, written: endless }
+const unlimited: Room = { take: () => Effect.void, settle: () => {} }
+/** The default, for a fiber that serves no request or whose request has no reservations yet. */
+export const endlessRooms: RequestRooms = { read: unlimited, written: unlimited }
 
-/** Of the request that a fibre serves. */
+/** The reservations of the request that the current fiber serves. */
 export const AnswerRoom = Context.Reference<RequestRooms>("sealog/AnswerRoom", {
   defaultValue: () => endlessRooms
 })
 
-/** Runs a request and sends its answer: what it takes meanwhile it has given back then. */
-type Answering = <A, E, R>(answered: Effect.Effect<A, E, R>) => Effect.Effect<A, E, R>
+/** Wraps a request and the sending of its response, and then releases whatever the request reserved. */
+type Answering = <A, E, R>(request: Effect.Effect<A, E, R>) => Effect.Effect<A, E, R>
 
-/** Of the connection that a fibre serves. */
+/** The wrapper for requests on the connection that the current fiber serves. */
 const ConnectionRoom = Context.Reference<Answering>("sealog/ConnectionRoom", {
-  defaultValue: () => (answered) => answered
+  defaultValue: () => (request) => request
 })
 
-export const answering: Answering = (answered) =>
-  Effect.flatMap(ConnectionRoom, (inRoom) => inRoom(answered))
+export const answering: Answering = (request) =>
+  Effect.flatMap(ConnectionRoom, (inRoom) => inRoom(request))
 
-/** Gives a connection room of its own; for each of those of one node. */
+/** Creates the budgets of a node. Returns a wrapper that gives each connection its own share of them. */
 export const make = Effect.gen(function* () {
   const { answerBytesMax, writtenAnswerBytesMax } = yield* NodeConfig
   const { depths } = yield* Telemetry
   const reads = new ByteBudget(answerBytesMax)
   const writes = new ByteBudget(writtenAnswerBytesMax)
   depths.answerBytes = () => reads.bytesTaken + writes.bytesTaken
-  return <A, E, R>(served: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
+  return <A, E, R>(connectionHandler: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
     Effect.flatMap(RequestCaller, (caller) => {
       const client = caller._tag === "Client" ? caller.pin : undefined
-      const [ofReads, ofWrites] = [new ConnectionBudget(client), new ConnectionBudget(client)]
-      const inRoom: Answering = (answered) =>
+      const [connectionReads, connectionWrites] = [
+        new ConnectionBudget(client),
+        new ConnectionBudget(client)
+      ]
+      const inRoom: Answering = (request) =>
         Effect.suspend(() => {
           const rooms = {
-            read: new RequestRoom(reads, ofReads),
-            written: new RequestRoom(writes, ofWrites)
+            read: new RequestRoom(reads, connectionReads),
+            written: new RequestRoom(writes, connectionWrites)
           }
-          const left = Effect.sync(() => {
+          const release = Effect.sync(() => {
             rooms.read.settle(0)
             rooms.written.settle(0)
           })
-          return Effect.ensuring(Effect.provideService(answered, AnswerRoom, rooms), left)
+          return Effect.ensuring(Effect.provideService(request, AnswerRoom, rooms), release)
         })
-      return Effect.provideService(served, ConnectionRoom, inRoom)
+      return Effect.provideService(connectionHandler, ConnectionRoom, inRoom)
     })
 })

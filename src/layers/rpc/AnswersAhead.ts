@@ -1,9 +1,9 @@
 /**
- * Lets small answers of a stream follow each other before the client has confirmed them.
+ * Lets a stream send several small responses before the client has acknowledged them.
  *
- * A server waits for the confirmation of each answer, so what is told as it happens would be late by the way
- * there and back. What must never happen: a client that takes nothing and costs more than {@link aheadMax}
- * small answers and one other. Proof: `test/layers/rpc/AnswersAhead.test.ts`.
+ * The RPC server waits for an acknowledgement of each response, which would delay live changes by a round
+ * trip. A client that reads nothing costs at most {@link aheadMax} small responses and one other. Proof:
+ * `test/layers/rpc/AnswersAhead.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -11,46 +11,46 @@ import * as Queue from "effect/Queue"
 import type * as RpcMessage from "effect/rpc/RpcMessage"
 import * as RpcServer from "effect/rpc/RpcServer"
 
-/** Answers of one stream that may be under way when the next one is sent. */
+/** The maximum number of unacknowledged small responses in one stream. */
 export const aheadMax = 8
-/** As it is sent. */
+/** The size limit of a small response, in encoded bytes. */
 export const smallBytesMax = 8 * 1024
 
 type Message = RpcMessage.FromClientEncoded
 
-/** What is under way in one stream. */
-interface UnderWay {
+/** The unacknowledged responses of one stream. */
+interface InFlight {
   count: number
-  /** How many may be left of them before the next one, if the server waits to send it. */
+  /** While the server is blocked, the count at or below which it may send the next response. */
   leftMax: number | undefined
 }
 
-/** Mutable: the streams of all clients. */
+/** The streams of all clients. Mutable. */
 class Ahead {
-  private readonly streams = new Map<number, Map<string | number, UnderWay>>()
+  private readonly streams = new Map<number, Map<string | number, InFlight>>()
   private lastLeft: number | undefined
 
-  /** An answer goes out. May the next one go too? */
+  /** Records a sent response. Returns true if the next one may follow without an acknowledgement. */
   sent(clientId: number, { requestId, values }: RpcMessage.ResponseChunkEncoded): boolean {
-    const streams = this.streams.get(clientId) ?? new Map<string | number, UnderWay>()
+    const streams = this.streams.get(clientId) ?? new Map<string | number, InFlight>()
     this.streams.set(clientId, streams)
-    const underWay = streams.get(requestId) ?? { count: 0, leftMax: undefined }
-    streams.set(requestId, underWay)
-    underWay.count += 1
+    const inFlight = streams.get(requestId) ?? { count: 0, leftMax: undefined }
+    streams.set(requestId, inFlight)
+    inFlight.count += 1
     const isSmall = values instanceof Uint8Array && values.length <= smallBytesMax
     const leftMax = isSmall ? aheadMax - 1 : 0
-    if (underWay.count <= leftMax) return true
-    underWay.leftMax = leftMax
+    if (inFlight.count <= leftMax) return true
+    inFlight.leftMax = leftMax
     return false
   }
 
-  /** The client has one of them. Does the server wait for that? */
+  /** Records an acknowledgement. Returns true if the server is waiting for it. */
   confirmed(clientId: number, requestId: string | number): boolean {
-    const underWay = this.streams.get(clientId)?.get(requestId)
-    if (underWay === undefined) return true
-    underWay.count = Math.max(0, underWay.count - 1)
-    if (underWay.leftMax === undefined || underWay.count > underWay.leftMax) return false
-    underWay.leftMax = undefined
+    const inFlight = this.streams.get(clientId)?.get(requestId)
+    if (inFlight === undefined) return true
+    inFlight.count = Math.max(0, inFlight.count - 1)
+    if (inFlight.leftMax === undefined || inFlight.count > inFlight.leftMax) return false
+    inFlight.leftMax = undefined
     return true
   }
 
@@ -58,7 +58,10 @@ class Ahead {
     this.streams.get(clientId)?.delete(requestId)
   }
 
-  /** What was on its way to a client may be sent when that has left: so it is forgotten twice. */
+  /**
+   * Forgets a client that has disconnected. A response in flight can re-create the client's entry, so the
+   * entry is deleted again at the next disconnect.
+   */
   left(clientId: number): void {
     if (this.lastLeft !== undefined) this.streams.delete(this.lastLeft)
     this.streams.delete(clientId)
@@ -66,27 +69,27 @@ class Ahead {
   }
 }
 
-/** Stands in front of the protocol that it requires. */
+/** Wraps the `RpcServer.Protocol` that it requires. */
 export const layer: Layer.Layer<RpcServer.Protocol, never, RpcServer.Protocol> = Layer.effect(
   RpcServer.Protocol,
   Effect.gen(function* () {
     const protocol = yield* RpcServer.Protocol
     const ahead = new Ahead()
     const disconnects = yield* Queue.make<number>()
-    const leaving = Effect.flatMap(Queue.take(protocol.disconnects), (clientId) => {
+    const relayDisconnect = Effect.flatMap(Queue.take(protocol.disconnects), (clientId) => {
       ahead.left(clientId)
       return Queue.offer(disconnects, clientId)
     })
-    yield* Effect.forkScoped(Effect.forever(leaving))
+    yield* Effect.forkScoped(Effect.forever(relayDisconnect))
 
     let receive = (_clientId: number, _message: Message): Effect.Effect<void> => Effect.void
-    const send: typeof protocol.send = (clientId, answer, transferables) => {
-      if (answer._tag === "Exit") ahead.ended(clientId, answer.requestId)
-      const sent = protocol.send(clientId, answer, transferables)
-      if (answer._tag !== "Chunk" || !ahead.sent(clientId, answer)) return sent
-      const { requestId } = answer
+    const send: typeof protocol.send = (clientId, response, transferables) => {
+      if (response._tag === "Exit") ahead.ended(clientId, response.requestId)
+      const sending = protocol.send(clientId, response, transferables)
+      if (response._tag !== "Chunk" || !ahead.sent(clientId, response)) return sending
+      const { requestId } = response
       return Effect.andThen(
-        sent,
+        sending,
         Effect.suspend(() => receive(clientId, { _tag: "Ack", requestId }))
       )
     }
@@ -94,12 +97,12 @@ export const layer: Layer.Layer<RpcServer.Protocol, never, RpcServer.Protocol> =
       ...protocol,
       disconnects,
       send,
-      run: (received) => {
-        receive = received
+      run: (handler) => {
+        receive = handler
         return protocol.run((clientId, message) =>
           message._tag === "Ack" && !ahead.confirmed(clientId, message.requestId)
             ? Effect.void
-            : received(clientId, message)
+            : handler(clientId, message)
         )
       }
     }

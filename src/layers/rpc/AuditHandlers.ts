@@ -1,8 +1,8 @@
 /**
- * The audit behind RPC (SPEC §18).
+ * The RPC handlers for the audit (SPEC §18).
  *
- * What must never happen: a node that is to stop and waits for a look at all that it has. Proof:
- * `test/layers/rpc/AuditRequests.test.ts`, `test/e2e/Audit.test.ts`.
+ * A stopping node never waits for an audit to finish. Proof: `test/layers/rpc/AuditRequests.test.ts`,
+ * `test/e2e/Audit.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import { AuditApi } from "../../domain/api/AuditApi.ts"
@@ -13,24 +13,24 @@ import { KeyRetirement } from "../../services/cleanup/KeyRetirement.ts"
 import { RpcDrain } from "./Drain.ts"
 import * as Requests from "./Requests.ts"
 
-/** How often it is looked whether the node is to stop. */
+/** How often a running audit checks whether the node is stopping. */
 const pauseMillis = 250
 
 export const layer = AuditApi.toLayer(
   Effect.gen(function* () {
-    const own = yield* Audit
+    const localAudit = yield* Audit
     const survey = yield* AuditSurvey
     const retirement = yield* KeyRetirement
     const { isDraining } = yield* RpcDrain
     const { serve } = yield* Requests.make
 
-    const stopped = Effect.sleep(pauseMillis).pipe(
+    const failWhenStopping = Effect.sleep(pauseMillis).pipe(
       Effect.repeat({ until: isDraining }),
       Effect.andThen(Effect.fail(new NodeStopped({ reason: "it is shutting down" })))
     )
-    const untilStopped = <A>(audit: Effect.Effect<A>) => Effect.raceFirst(audit, stopped)
+    const untilStopped = <A>(audit: Effect.Effect<A>) => Effect.raceFirst(audit, failWhenStopping)
     return AuditApi.of({
-      MemberAudit: (_, request) => serve(request, untilStopped(own.read)),
+      MemberAudit: (_, request) => serve(request, untilStopped(localAudit.read)),
       RetireDek: ({ keyId, ...options }, request) =>
         serve(request, retirement.retire(keyId, options)),
       ClusterAudit: (_, request) => serve(request, untilStopped(survey.read))

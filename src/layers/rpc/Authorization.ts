@@ -1,9 +1,10 @@
 /**
- * Judges every request before its handler runs, by who has asked, and says who has changed what (SPEC §21).
+ * Authorizes every request before its handler runs, and logs the caller of each administrative change
+ * (SPEC §21).
  *
- * A request that another member hands on brings its caller with it, and is judged again by what this node
- * has applied: so a member that lags lets nobody write who was removed. What must never happen: a header
- * believed that did not come from a member. Proof: `test/layers/wire/ClientTls.test.ts`,
+ * A forwarded request carries its original caller, and this node authorizes it again against its own state. A
+ * lagging member therefore cannot let a removed client write. The caller header is trusted only on a
+ * connection from a member. Proof: `test/layers/wire/ClientTls.test.ts`,
  * `test/layers/rpc/Authorization.test.ts`, `test/e2e/Access.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -31,13 +32,13 @@ import * as RequestsUnderWay from "./RequestsUnderWay.ts"
 
 const stranger = { _tag: "Stranger" } as const
 
-type Handled<E> = Effect.Effect<SuccessValue, E>
+type Handler<E> = Effect.Effect<SuccessValue, E>
 
-/** Says in the log what was asked for, and what became of it. */
-const reportedTo =
+/** Returns a wrapper that logs an administrative request with its outcome. */
+const makeReporter =
   (report: Telemetry["Service"]["report"]) =>
-  <E>(answered: Handled<E>, { payload, request }: Asked, caller: string): Handled<E> =>
-    Effect.onExit(answered, (exit) =>
+  <E>(response: Handler<E>, { payload, request }: Asked, caller: string): Handler<E> =>
+    Effect.onExit(response, (exit) =>
       Effect.sync(() => {
         const failure = Result.getOrUndefined(Exit.findError(exit))
         if (failure instanceof AccessDenied) return
@@ -47,99 +48,103 @@ const reportedTo =
       })
     )
 
-/** What waits keeps each effect that it is wrapped in: so there are few. */
+/** A waiting request retains every effect that wraps it, so this middleware adds as few as possible. */
 const make = Effect.gen(function* () {
   const { confirmed, current, isClosed } = yield* AccessAdmin
   const { report } = yield* Telemetry
-  const begun = yield* RequestsUnderWay.make
-  const denied = yield* DeniedRequests.make
-  const frameServed = yield* makeFrameServed(denied)
+  const countRequest = yield* RequestsUnderWay.make
+  const logDenial = yield* DeniedRequests.make
+  const serveFrame = yield* makeServeFrame(logDenial)
 
-  /** Dies with its refusal, at first or whenever it goes on. */
-  const allowed = <E>(
-    handled: Handled<E>,
-    asked: Asked,
-    refused: (refusal: AccessDenied) => Handled<E>
-  ): Handled<E> =>
+  /** Runs the handler if the request is allowed. A later check that fails dies with the refusal. */
+  const runIfAllowed = <E>(
+    handler: Handler<E>,
+    incoming: Asked,
+    onRefusal: (refusal: AccessDenied) => Handler<E>
+  ): Handler<E> =>
     Effect.suspend(() => {
-      const { caller, payload, request } = asked
+      const { caller, payload, request } = incoming
       const refusal = Judgement.refusalOf(current(), caller, request, payload)
-      if (refusal !== undefined) return refused(refusal)
-      const judged = Effect.orDie(judge(current, asked))
-      // What was read is as new as what has been applied meanwhile: a read needs no judging on its way.
+      if (refusal !== undefined) return onRefusal(refusal)
+      const recheck = Effect.orDie(judge(current, incoming))
+      // A read may see state that was applied while it waited. One more check at its end is enough.
       return Judgement.isRead(request, payload)
-        ? Effect.tap(handled, () => judged)
-        : whileAllowed(judged)(handled)
+        ? Effect.tap(handler, () => recheck)
+        : whileAllowed(recheck)(handler)
     })
-  const served = <E>(handled: Handled<E>, asked: Asked): Handled<E> =>
-    allowed(handled, asked, (refusal) =>
-      // It may have been given access just now, and this node has yet to apply that.
+  const authorize = <E>(handler: Handler<E>, incoming: Asked): Handler<E> =>
+    runIfAllowed(handler, incoming, (refusal) =>
+      // The client may have been granted access just now, in an entry that this node has not applied yet.
       refusal.reason === "unknown"
-        ? Effect.andThen(confirmed, allowed(handled, asked, Effect.die))
+        ? Effect.andThen(confirmed, runIfAllowed(handler, incoming, Effect.die))
         : Effect.die(refusal)
     )
-  const reported = reportedTo(report)
+  const withReport = makeReporter(report)
 
-  return Judged.of((handled, { headers, payload, rpc }) =>
+  return Judged.of((handler, { headers, payload, rpc }) =>
     Effect.withFiber((fiber) => {
       const request = rpc._tag
-      const isOfMember = fiber.getRef(ConnectionKind) === "member"
-      const known = isOfMember
+      const isFromMember = fiber.getRef(ConnectionKind) === "member"
+      const identity = isFromMember
         ? CallerHeader.decode(headers[CallerHeader.name])
         : fiber.getRef(RequestCaller)
-      const caller = known._tag === "Anybody" && isClosed() ? stranger : known
-      const asked = { caller, request, payload }
-      const tooMany = begun(fiber, asked)
+      const caller = identity._tag === "Anybody" && isClosed() ? stranger : identity
+      const incoming = { caller, request, payload }
+      const tooMany = countRequest(fiber, incoming)
       if (tooMany !== undefined) {
         return Schema.is(rpc.errorSchema)(tooMany)
           ? Effect.fail(tooMany as never)
           : Effect.die(tooMany)
       }
       if (Judgement.isFrame(request)) {
-        const frame = frameServed(handled, asked, isOfMember)
-        return isOfMember ? Effect.provideService(frame, RequestCaller, caller) : frame
+        const frame = serveFrame(handler, incoming, isFromMember)
+        return isFromMember ? Effect.provideService(frame, RequestCaller, caller) : frame
       }
       const access = current()
-      // The member that was asked reports a refusal. What is granted, this node reports too: a stolen key of
-      // a member can speak for every client.
-      if (isOfMember) {
-        const answered = refusalFails(served(handled, asked))
-        const granted = Operations.isReported(request)
-          ? reported(answered, asked, `${Judgement.nameOf(access, caller)}, by way of a member`)
-          : answered
-        return Effect.provideService(granted, RequestCaller, caller)
+      // The forwarding member logs refusals. This node also logs the requests that it allows, because a
+      // stolen member key can act for any client.
+      if (isFromMember) {
+        const response = refusalFails(authorize(handler, incoming))
+        const reportedResponse = Operations.isReported(request)
+          ? withReport(
+              response,
+              incoming,
+              `${Judgement.nameOf(access, caller)}, by way of a member`
+            )
+          : response
+        return Effect.provideService(reportedResponse, RequestCaller, caller)
       }
-      const answered = refusalFails(served(handled, asked), (refusal) => {
-        // Every client asks so whether anybody is there, before it asks for anything.
-        if (request !== "AdminStatus") denied(request, Judgement.nameOf(access, caller), refusal)
+      const response = refusalFails(authorize(handler, incoming), (refusal) => {
+        // Every client sends `AdminStatus` as a liveness probe, so its refusal is not logged.
+        if (request !== "AdminStatus") logDenial(request, Judgement.nameOf(access, caller), refusal)
       })
       return Operations.isReported(request)
-        ? reported(answered, asked, Judgement.nameOf(access, caller))
-        : answered
+        ? withReport(response, incoming, Judgement.nameOf(access, caller))
+        : response
     })
   )
 })
 
-type Denied = Effect.Success<typeof DeniedRequests.make>
+type LogDenial = Effect.Success<typeof DeniedRequests.make>
 
-/** The handler of a frame judges each of its calls, as often as they would be judged alone. */
-const makeFrameServed = Effect.fnUntraced(function* (denied: Denied) {
+/** Gives a frame's handler a judge, with which it checks each call as often as if it were sent alone. */
+const makeServeFrame = Effect.fnUntraced(function* (logDenial: LogDenial) {
   const { confirmed, current } = yield* AccessAdmin
-  return <E>(handled: Handled<E>, { caller }: Asked, isOfMember: boolean) =>
+  return <E>(handler: Handler<E>, { caller }: Asked, isFromMember: boolean) =>
     Effect.suspend(() => {
       const access = current()
       let name: string | undefined
-      const judged = Effect.provideService(handled, CallJudge, {
+      const judgedHandler = Effect.provideService(handler, CallJudge, {
         now: () => Judgement.judgeOf(current(), caller),
-        // The member that was asked tells it.
+        // The forwarding member logs the refusal.
         refused: (request, refusal) => {
-          if (isOfMember) return
+          if (isFromMember) return
           name ??= Judgement.nameOf(access, caller)
-          denied(request, name, refusal)
+          logDenial(request, name, refusal)
         }
       })
       const isUnknown = caller._tag === "Client" && grantOf(access, caller.pin) === undefined
-      return isUnknown ? Effect.andThen(confirmed, judged) : judged
+      return isUnknown ? Effect.andThen(confirmed, judgedHandler) : judgedHandler
     })
 })
 

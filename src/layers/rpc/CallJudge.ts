@@ -1,21 +1,20 @@
 /**
- * Judges the calls of a frame for the request that a fibre serves (SPEC §21).
+ * Authorizes the individual calls of the frame that the current fiber serves (SPEC §21).
  *
- * What must never happen: a frame served without it that somebody else has sent. Proof:
- * `test/layers/rpc/KvFrames.test.ts`.
+ * A frame from a remote caller is never served without a judge. Proof: `test/layers/rpc/KvFrames.test.ts`.
  */
 import * as Context from "effect/Context"
 import type * as Judgement from "../../domain/access/Judgement.ts"
 import type { AccessDenied } from "../../domain/grants/Errors.ts"
 
 export interface CallJudging {
-  /** By what is applied at this moment. */
+  /** Returns a judge for the grants that this node has applied at this moment. */
   readonly now: () => Judgement.Judge
-  /** Tells who runs the cluster that a call was refused. */
+  /** Logs that a call was refused. */
   readonly refused: (request: string, refusal: AccessDenied) => void
 }
 
-/** Without one, which is a mistake, nothing is allowed. */
+/** A missing judge is a bug. The default throws, so that no call is allowed. */
 export const CallJudge = Context.Reference<CallJudging>("sealog/CallJudge", {
   defaultValue: () => {
     throw new Error("every frame has a judge")

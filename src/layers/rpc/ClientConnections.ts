@@ -1,8 +1,8 @@
 /**
- * Bounds the number of client connections, and closes those that are idle or do not read their answers (SPEC
- * §9).
+ * Limits the number of client connections, and closes those that are idle or do not read their responses
+ * (SPEC §9).
  *
- * What must never happen: clients that leave no file descriptor for the log or for peers. Proof:
+ * Clients can never use up the file descriptors that the log and the peers need. Proof:
  * `test/layers/rpc/ClientConnections.test.ts`.
  */
 import type { Socket as NetSocket } from "node:net"
@@ -19,10 +19,10 @@ import { SocketWriter } from "../socket/Writer.ts"
 import { ClientPlaces } from "./ClientPlaces.ts"
 import { ClientShares } from "./ClientShares.ts"
 
-/** Where a connection came in. Each door has as many places, so that no door blocks another one. */
+/** The listener that accepted a connection. Each has its own limit, so that none can block another. */
 export type Door = "client" | "member" | "operator"
 
-/** Mutable: a connection, and when it was last of any use. */
+/** A connection and the time of its last activity. Mutable. */
 class ClientConnection {
   readonly socket: NetSocket
   private readonly nowMillis: () => number
@@ -36,7 +36,7 @@ class ClientConnection {
     this.heardAt = nowMillis()
   }
 
-  /** Called once it is known how the client is written to: as it has dialled, or behind a handshake. */
+  /** Creates the writer, once it is known whether to write to the raw socket or to a TLS socket. */
   readonly writes = (to: NetSocket): SocketWriter => {
     this.writer = new SocketWriter(to, this.nowMillis)
     return this.writer
@@ -51,12 +51,15 @@ class ClientConnection {
     else this.writer.endSoon()
   }
 
-  /** How long the client has taken nothing of what waits for it; 0 if nothing does. */
+  /** Returns how long the oldest pending response has waited for the client, or 0 if there is none. */
   stalledMillis(now: number): number {
     return now - (this.waitsSince ?? now)
   }
 
-  /** How long nothing has come from the client. While it is written to, it is not read in full. */
+  /**
+   * Returns how long the client has sent nothing. Time with a pending response does not count, because the
+   * node may not be reading then.
+   */
   silentMillis(now: number): number {
     const { bytesRead } = this.socket
     if (bytesRead !== this.bytesRead || this.waitsSince !== undefined) this.heardAt = now
@@ -69,7 +72,7 @@ export class ClientConnections extends Context.Service<
   ClientConnections,
   {
     /**
-     * Runs `serve`, then closes the connection. `serve` says which socket it writes to, and calls
+     * Runs `serve`, then closes the connection. `serve` passes its output socket to `writes`, and calls
      * {@link identified} once it knows the client.
      */
     readonly accept: <A, E, R>(
@@ -83,7 +86,7 @@ export class ClientConnections extends Context.Service<
       caller: Caller,
       serve: Effect.Effect<A, E, R>
     ) => Effect.Effect<void, E, R>
-    /** Closes the connections whose clients have not read all answers. */
+    /** Closes the connections whose clients have not read all their responses. */
     readonly leaveStalled: Effect.Effect<void>
   }
 >()("sealog/ClientConnections") {}
@@ -109,7 +112,7 @@ const make = Effect.gen(function* () {
     if (unreportedCount === undefined) return
     report({ _tag: "ClientConnectionsFull", connectionsMax, unreportedCount })
   }
-  const watch = () => {
+  const closeInactive = () => {
     const now = nowMillis()
     for (const connection of open) {
       const { socket } = connection
@@ -117,10 +120,10 @@ const make = Effect.gen(function* () {
       else if (connection.silentMillis(now) >= clientSilenceMillis) hangUp(socket, "silent")
     }
   }
-  // Often enough that a bound is passed by a quarter at most.
-  const watchMillis = Math.min(clientSilenceMillis, clientStallMillis) / 4
+  // At this interval, a time-out is exceeded by a quarter at most.
+  const checkMillis = Math.min(clientSilenceMillis, clientStallMillis) / 4
   yield* Effect.forkScoped(
-    Effect.forever(Effect.andThen(Effect.sleep(watchMillis), Effect.sync(watch)))
+    Effect.forever(Effect.andThen(Effect.sleep(checkMillis), Effect.sync(closeInactive)))
   )
 
   const connectionsMax = clientConnectionsMax
@@ -140,13 +143,13 @@ const make = Effect.gen(function* () {
         } else counts[door] += 1
         const connection = new ClientConnection(socket, nowMillis)
         open.add(connection)
-        const left = Effect.sync(() => {
+        const release = Effect.sync(() => {
           open.delete(connection)
           if (door === "client") places.leave(socket)
           else counts[door] -= 1
           connection.endSoon()
         })
-        return Effect.asVoid(Effect.ensuring(serve(connection.writes), left))
+        return Effect.asVoid(Effect.ensuring(serve(connection.writes), release))
       }),
     identified: (socket, caller, serve) =>
       Effect.suspend(() => (places.identify(socket, caller) ? Effect.asVoid(serve) : Effect.void))

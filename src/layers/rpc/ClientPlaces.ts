@@ -1,10 +1,9 @@
 /**
- * Gives each connection at the port for clients a place (SPEC §9).
+ * Assigns a place to each connection on the client port (SPEC §9).
  *
- * Clients with access have a share of the places. Connections that have not identified themselves, and
- * clients without access, have few places, where the next connection replaces the oldest one. So nobody can
- * keep a client out by holding connections. Proof: `test/layers/rpc/ClientConnections.test.ts`,
- * `test/security/Strangers.test.ts`.
+ * Each client with access has a share of the places. Unidentified connections and clients without access have
+ * only a few places, in which a new connection evicts the oldest. Holding connections open therefore cannot
+ * lock a client out. Proof: `test/layers/rpc/ClientConnections.test.ts`, `test/security/Strangers.test.ts`.
  */
 import type { Socket } from "node:net"
 import type { Caller } from "../../domain/access/Judgement.ts"
@@ -14,16 +13,16 @@ export interface Options {
   readonly shares: Shares
   readonly holderOf: (caller: Caller) => Holder | undefined
   readonly connectionsMax: number
-  /** Closes a connection that has no place any more. */
+  /** Closes a connection that gets no place or has lost its place. */
   readonly refuse: (socket: Socket, connectionsMax: number) => void
 }
 
-const one = { connections: 1 } as const
+const oneConnection = { connections: 1 } as const
 
-/** Mutable: one per node. */
+/** The places of one node. Mutable. */
 export class ClientPlaces {
   private readonly options: Options
-  /** The oldest first, as in `strangers`. */
+  /** Both `newcomers` and `strangers` are ordered oldest first. */
   private readonly newcomers = new Set<Socket>()
   private readonly strangers = new Map<Socket, Caller>()
   private readonly clients = new Map<Socket, Holder | undefined>()
@@ -32,7 +31,7 @@ export class ClientPlaces {
     this.options = options
   }
 
-  /** Adds a connection whose client is unknown yet. */
+  /** Adds a connection whose client is not identified yet. */
   enter(socket: Socket): void {
     const max = shareOf(this.options.connectionsMax)
     if (this.newcomers.size >= max) this.replace(this.newcomers, max)
@@ -55,18 +54,18 @@ export class ClientPlaces {
     this.newcomers.delete(socket)
     this.strangers.delete(socket)
     if (!this.clients.has(socket)) return
-    this.options.shares.give(one, this.clients.get(socket))
+    this.options.shares.give(oneConnection, this.clients.get(socket))
     this.clients.delete(socket)
   }
 
   private count(socket: Socket, holder: Holder | undefined): boolean {
-    const full = this.options.shares.take(one, holder)
+    const full = this.options.shares.take(oneConnection, holder)
     if (full === undefined) this.clients.set(socket, holder)
     else this.options.refuse(socket, full.max)
     return full === undefined
   }
 
-  /** Some strangers may have received access since they connected. */
+  /** Moves strangers that were granted access after they connected to the clients' places. */
   private lookAgain(): void {
     for (const [socket, caller] of this.strangers) {
       const holder = this.options.holderOf(caller)

@@ -12,7 +12,7 @@ import { type Holder, Shares } from "../../domain/shares/Shares.ts"
 import { AccessAdmin } from "../../services/administration/AccessAdmin.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 
-/** An audit reads all data of a node. A snapshot keeps the disk space of everything that is replaced. */
+/** An audit reads all data of a node. A running snapshot keeps replaced data from being freed on disk. */
 const auditsMax = 8
 const snapshotsMax = 8
 
@@ -20,7 +20,9 @@ export class ClientShares extends Context.Service<
   ClientShares,
   {
     readonly shares: Shares
-    /** `undefined` for the node's operator, and for local users of a cluster without access control. */
+    /**
+     * Returns `undefined` for the node's operator, and for local users of a cluster without access control.
+     */
     readonly holderOf: (caller: Caller) => Holder | undefined
   }
 >()("sealog/ClientShares") {}

@@ -1,4 +1,4 @@
-/** Who is at the other end of the connection that a fibre serves: a member that hands on requests, or not. */
+/** Whether the connection that the current fiber serves comes from a client or from a forwarding member. */
 import * as Context from "effect/Context"
 
 export const ConnectionKind = Context.Reference<"client" | "member">("sealog/ConnectionKind", {

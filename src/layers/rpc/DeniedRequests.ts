@@ -1,5 +1,5 @@
 /**
- * Says in the log who may not do what he has asked for: seldom enough that nobody can fill it.
+ * Logs denied requests, with a rate limit so that a caller cannot flood the log.
  *
  * Proof: `test/layers/rpc/Authorization.test.ts`, `test/e2e/Certificate.test.ts`.
  */
@@ -9,12 +9,12 @@ import { Pace } from "../../domain/telemetry/Pace.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as MonotonicClock from "../MonotonicClock.ts"
 
-/** There are fewer operations. */
+/** This bound is above the number of operations. */
 const pacesMax = 100
 
 /**
- * Of one way in. Each operation has a pace of its own, or one that is asked for all the time would hide
- * others.
+ * Returns the logger for one server. Each operation has its own rate limit, so that a frequent denial does
+ * not hide the others.
  */
 export const make = Effect.gen(function* () {
   const { report } = yield* Telemetry

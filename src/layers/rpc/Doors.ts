@@ -1,8 +1,8 @@
 /**
- * The ways in for requests, and who comes by each (SPEC §9, §21): the port for clients, the socket in the
- * data directory for whoever runs the node, and the peer port for members that hand on.
+ * Opens the three ways into a node and identifies the caller on each (SPEC §9, §21): the client port, the
+ * operator's socket in the data directory, and the peer port for forwarding members.
  *
- * What must never happen: a connection that is served as somebody it has not proven to be. Proof:
+ * A connection is served only under the identity that it has proven. Proof:
  * `test/layers/wire/ClientTls.test.ts`, `test/e2e/Access.test.ts`.
  */
 import type { Socket as NetSocket } from "node:net"
@@ -39,9 +39,9 @@ import * as FrameRoom from "./FrameRoom.ts"
 import * as SeenClients from "./SeenClients.ts"
 
 export interface Options {
-  /** For clients; without it only members and operators come in. */
+  /** The address for clients. Without it, only members and operators can connect. */
   readonly listen: Endpoint.Endpoint | undefined
-  /** Where the socket of the data directory is; none if not given. */
+  /** The path of the socket in the data directory. Without it, no socket is created. */
   readonly socketPath?: string | undefined
 }
 
@@ -50,19 +50,19 @@ type Serve<E, R> = (socket: Socket.Socket) => Effect.Effect<void, E, R>
 
 type Reading = Pick<Socket.Socket, "reader">
 
-/** Who has come in, and what it is read from and written to. */
+/** An identified connection: its caller, and the socket to read from and write to. */
 interface Visitor {
   readonly caller: Caller
   readonly socket: NetSocket
-  /** Made if it is not given. */
+  /** If absent, a reader is created from `socket`. */
   readonly reading?: Reading | undefined
 }
 
-/** After this whoever has not shown a key is hung up on. */
+/** A connection that has not presented a key within this time is closed. */
 const handshakeMillisMax = 5_000
 
-/** Of a member that only the others ask. */
-const nowhere = NetAddress.inetAddressUnsafe(NetAddress.ipv4Unspecified, 0)
+/** The address reported by a member that has no listener for clients or operators. */
+const noAddress = NetAddress.inetAddressUnsafe(NetAddress.ipv4Unspecified, 0)
 
 const operator: Caller = { _tag: "Operator" }
 
@@ -73,82 +73,82 @@ export const make = Effect.fnUntraced(function* ({ listen, socketPath }: Options
   const certificate = Option.getOrUndefined(yield* Effect.serviceOption(ServerCertificate))
   const requests = Option.getOrUndefined(yield* Effect.serviceOption(PeerRequests))
   const isLocal = listen === undefined || Endpoint.isLoopback(listen)
-  // Beyond this machine nobody is answered in clear.
+  // Plaintext is never served beyond this machine.
   if (cluster === undefined && !isLocal) {
     return yield* new ListenRefused({ listen: Endpoint.format(listen), reason: "local" })
   }
-  const server = listen && (yield* openedAt(listen))
-  const local = socketPath === undefined ? undefined : yield* openedLocally(socketPath)
+  const server = listen && (yield* openTcpServer(listen))
+  const local = socketPath === undefined ? undefined : yield* openLocalServer(socketPath)
   const serverKeys = new ServerKeys({ cluster, certificate })
-  const accepted = ClientTls.makeAccepted(serverKeys, { isLocal, caughtUp: yield* makeCaughtUp })
-  const knowsOldKey = yield* makeKnowsOldKey
-  const seen = yield* SeenClients.make
-  /** Somebody on this machine may take his time. */
-  const inTime = isLocal
-    ? accepted
+  const accept = ClientTls.makeAccepted(serverKeys, { isLocal, caughtUp: yield* makeCaughtUp })
+  const reportOldKey = yield* makeReportOldKey
+  const noteClient = yield* SeenClients.make
+  /** A loopback listener sets no time-out on the handshake. */
+  const acceptInTime = isLocal
+    ? accept
     : (netSocket: NetSocket) =>
-        RunningClock.timeoutOrElse(accepted(netSocket), {
+        RunningClock.timeoutOrElse(accept(netSocket), {
           duration: handshakeMillisMax,
           orElse: () => Effect.fail(undefined)
         })
-  const entered = (netSocket: NetSocket, reading: Reading) =>
-    Effect.map(inTime(netSocket), ({ pin, socket }): Visitor => {
-      const isAsDialled = socket === netSocket
+  const identify = (netSocket: NetSocket, reading: Reading) =>
+    Effect.map(acceptInTime(netSocket), ({ pin, socket }): Visitor => {
+      const isPlaintext = socket === netSocket
       if (pin !== undefined) {
         const hostName = serverNameOf(socket)
-        seen(socket, { pin, hostName })
-        if (serverKeys.isOutdated(hostName)) knowsOldKey(pin)
+        noteClient(socket, { pin, hostName })
+        if (serverKeys.isOutdated(hostName)) reportOldKey(pin)
       }
-      return { socket, caller: callerOf(pin), reading: isAsDialled ? reading : undefined }
+      return { socket, caller: callerOf(pin), reading: isPlaintext ? reading : undefined }
     })
-  /** Who hangs up before it is known who that is, is served nothing. */
-  const taken =
+  /** Serves a connection once it is identified. If it closes before that, nothing is served. */
+  const makeTake =
     <E, R>(serve: Serve<E, R>) =>
-    (door: Door, netSocket: NetSocket, entering: Effect.Effect<Visitor, void>) =>
+    (door: Door, netSocket: NetSocket, identification: Effect.Effect<Visitor, void>) =>
       connections.accept(netSocket, door, (writes) =>
         Effect.gen(function* () {
-          const visitor = Option.getOrUndefined(yield* Effect.option(entering))
+          const visitor = Option.getOrUndefined(yield* Effect.option(identification))
           if (visitor === undefined) return
           const { caller, reading, socket } = visitor
           const reader = read(reading ?? (yield* duplexOf(socket)), { caller, socket })
-          const served = serve(
+          const session = serve(
             Socket.make({ reader, writer: Effect.succeed(writes(socket)) })
           ).pipe(Effect.provideService(RequestCaller, caller))
-          yield* door === "client" ? connections.identified(netSocket, caller, served) : served
+          yield* door === "client" ? connections.identified(netSocket, caller, session) : session
         })
       )
   return {
-    address: (server ?? local)?.address ?? nowhere,
+    address: (server ?? local)?.address ?? noAddress,
     run: <E, R>(serve: Serve<E, R>) => {
-      const take = taken(serve)
-      const ofClients =
+      const take = makeTake(serve)
+      const clientLoop =
         server?.run((reading) =>
-          Effect.flatMap(netSocketOf, (socket) => take("client", socket, entered(socket, reading)))
+          Effect.flatMap(netSocketOf, (socket) => take("client", socket, identify(socket, reading)))
         ) ?? Effect.never
-      const ofOperators =
+      const operatorLoop =
         local?.run((reading) =>
           Effect.flatMap(netSocketOf, (socket) =>
             take("operator", socket, Effect.succeed({ socket, caller: operator, reading }))
           )
         ) ?? Effect.never
-      const all = Effect.raceFirst(ofClients, ofOperators)
+      const all = Effect.raceFirst(clientLoop, operatorLoop)
       if (requests === undefined) return all
-      return Effect.scoped(Effect.andThen(ofMembers(requests, take), all))
+      return Effect.scoped(Effect.andThen(serveMembers(requests, take), all))
     }
   }
 })
 
-/** For no longer than a handshake may take. */
+/** Waits for the node to catch up, but for only half of the handshake's time-out. */
 const makeCaughtUp = Effect.map(Replica, ({ caughtUp }) =>
   Effect.ignore(Effect.timeout(caughtUp, handshakeMillisMax / 2))
 )
 
-/** The one that a client has asked for. */
+/** Returns the host name that the client sent by SNI, or an empty string. */
 const serverNameOf = (socket: NetSocket): string =>
   (socket instanceof TLSSocket && socket.servername) || ""
 
-/** Says so in the log, by its name, so that somebody gives it another file. */
-const makeKnowsOldKey = Effect.gen(function* () {
+/** Logs the name of a client that uses an old cluster key, so the operator can replace its access file. */
+const makeReportOldKey = Effect.gen(function* () {
   const { current } = yield* AccessAdmin
   const { report } = yield* Telemetry
   const nowMillis = yield* MonotonicClock.now
@@ -161,14 +161,18 @@ const makeKnowsOldKey = Effect.gen(function* () {
   }
 })
 
-/** In clear on this machine it is anybody who uses it. */
+/** A connection without a key is an anonymous local user. */
 const callerOf = (pin: Pin | undefined): Caller =>
   pin === undefined ? { _tag: "Anybody" } : { _tag: "Client", pin }
 
-/** A node serves without it too, where its file system has no sockets. */
-const openedLocally = Effect.fnUntraced(function* (path: string) {
+/**
+ * Opens the operator's socket. If that fails, as on a file system without sockets, the node runs without it.
+ */
+const openLocalServer = Effect.fnUntraced(function* (path: string) {
   const { report } = yield* Telemetry
-  return yield* LocalSocket.listening(path, (short) => opened({ path: short }, path)).pipe(
+  return yield* LocalSocket.listening(path, (shortPath) =>
+    openServer({ path: shortPath }, path)
+  ).pipe(
     Effect.catch(({ cause }) => {
       report({ _tag: "LocalSocketMissing", cause })
       return Effect.undefined
@@ -176,12 +180,12 @@ const openedLocally = Effect.fnUntraced(function* (path: string) {
   )
 })
 
-const openedAt = (listen: Endpoint.Endpoint) => {
+const openTcpServer = (listen: Endpoint.Endpoint) => {
   const { host, port } = Endpoint.toBind(listen)
-  return NameLookup.awaited(opened({ host, port, noDelay: true }, Endpoint.format(listen)))
+  return NameLookup.awaited(openServer({ host, port, noDelay: true }, Endpoint.format(listen)))
 }
 
-const opened = (options: Parameters<typeof NodeSocketServer.make>[0], name: string) =>
+const openServer = (options: Parameters<typeof NodeSocketServer.make>[0], name: string) =>
   Effect.mapError(NodeSocketServer.make(options), ({ cause }) => {
     const reason = cause instanceof Error ? cause.message : String(cause)
     return new ListenFailure({ listen: name, cause: reason })
@@ -195,13 +199,13 @@ const netSocketOf = Effect.map(Effect.serviceOption(NodeSocket.NetSocket), (netS
 const duplexOf = (netSocket: NetSocket) =>
   NodeSocket.fromDuplex(Effect.succeed(netSocket), { disableReconnects: true })
 
-/** Members have a way of their own, and say in each request who has asked for it. */
-const ofMembers = Effect.fnUntraced(function* <E, R>(
+/** Serves members' connections from the peer port. Each of their requests names its caller in a header. */
+const serveMembers = Effect.fnUntraced(function* <E, R>(
   requests: PeerRequests["Service"],
   take: (
     door: Door,
     socket: NetSocket,
-    entering: Effect.Effect<Visitor>
+    identification: Effect.Effect<Visitor>
   ) => Effect.Effect<void, E, R>
 ) {
   const context = yield* Effect.context<R>()

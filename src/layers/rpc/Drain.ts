@@ -1,9 +1,9 @@
 /**
- * Counts the requests a node is answering, so that a stop can let them finish.
+ * Counts the requests that a node is answering, so that a shutdown can let them finish.
  *
- * A request counts until its answer has left. Once draining has begun no request is begun any more:
- * `NodeStopped`, and nothing was proposed. The wait is bounded by `NodeConfig.proposalTimeoutMillis`.
- * Proof: `test/layers/rpc/RpcSocket.test.ts`, `test/e2e/ServeStopping.test.ts`.
+ * A request counts until its response has been sent. Once draining has begun, new requests fail with
+ * `NodeStopped` and are not proposed. `NodeConfig.proposalTimeoutMillis` bounds the wait. Proof:
+ * `test/layers/rpc/RpcSocket.test.ts`, `test/e2e/ServeStopping.test.ts`.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -15,17 +15,17 @@ import { NodeConfig } from "../../services/node/NodeConfig.ts"
 export class RpcDrain extends Context.Service<
   RpcDrain,
   {
-    /** Counts a request and its answer until both have ended in whatever way. */
-    readonly count: <A, E, R>(answered: Effect.Effect<A, E, R>) => Effect.Effect<A, E, R>
-    /** Runs a request, if any is begun. */
+    /** Counts a request until it has ended and its response has been sent, whatever the outcome. */
+    readonly count: <A, E, R>(exchange: Effect.Effect<A, E, R>) => Effect.Effect<A, E, R>
+    /** Runs a request, or fails with `NodeStopped` if draining has begun. */
     readonly serve: <A, E, R>(
       request: Effect.Effect<A, E, R>
     ) => Effect.Effect<A, E | NodeStopped, R>
-    /** Is no request begun any more? */
+    /** Returns true once draining has begun. */
     readonly isDraining: () => boolean
-    /** Fails when no request is begun any more: for what would never end by itself. */
+    /** Fails when draining begins. Race it against requests that never end by themselves. */
     readonly draining: Effect.Effect<never, NodeStopped>
-    /** Begins no further request; returns when those begun are answered, or after the time-out. */
+    /** Begins draining. Returns when the running requests are answered, or after the time-out. */
     readonly drain: Effect.Effect<void>
   }
 >()("sealog/RpcDrain") {}
@@ -33,7 +33,7 @@ export class RpcDrain extends Context.Service<
 const make = Effect.gen(function* () {
   const { proposalTimeoutMillis } = yield* NodeConfig
   const idle = yield* Latch.make(true)
-  const begun = yield* Latch.make(false)
+  const drainStarted = yield* Latch.make(false)
   const stopping = new NodeStopped({ reason: "it is shutting down" })
   let count = 0
   let isDraining = false
@@ -43,23 +43,24 @@ const make = Effect.gen(function* () {
     if (count === 0) idle.openUnsafe()
   })
   return RpcDrain.of({
-    count: (answered) =>
+    count: (exchange) =>
       Effect.suspend(() => {
-        // It is refused: a client that goes on asking must not hold up the stop.
-        if (isDraining) return answered
+        // This request will be refused, so it is not counted. A client that keeps sending must not delay the
+        // stop.
+        if (isDraining) return exchange
         count += 1
         idle.closeUnsafe()
-        return Effect.ensuring(answered, end)
+        return Effect.ensuring(exchange, end)
       }),
     serve: <A, E, R>(request: Effect.Effect<A, E, R>) =>
       Effect.suspend(
         (): Effect.Effect<A, E | NodeStopped, R> => (isDraining ? Effect.fail(stopping) : request)
       ),
     isDraining: () => isDraining,
-    draining: Effect.andThen(begun.await, Effect.fail(stopping)),
+    draining: Effect.andThen(drainStarted.await, Effect.fail(stopping)),
     drain: Effect.suspend(() => {
       isDraining = true
-      begun.openUnsafe()
+      drainStarted.openUnsafe()
       return Effect.asVoid(Effect.timeoutOption(idle.await, proposalTimeoutMillis))
     })
   })

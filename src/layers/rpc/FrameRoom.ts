@@ -1,8 +1,8 @@
 /**
- * Reads requests from clients, and bounds the memory that incomplete ones use (SPEC §9).
+ * Reads requests from clients, and bounds the memory that incomplete requests use (SPEC §9).
  *
- * A large request is read once there is room for all of it. A client without access has no such room. What
- * must never happen: clients that fill the memory with requests that never end; a slow client that keeps
+ * A large request is read only after memory is reserved for all of it. A client without access cannot reserve
+ * any. Clients therefore cannot fill the memory with unfinished requests, and a slow client cannot keep
  * others waiting. Proof: `test/layers/rpc/FrameRoom.test.ts`, `test/security/Strangers.test.ts`.
  */
 import type { Socket as NetSocket } from "node:net"
@@ -19,20 +19,20 @@ import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import * as RunningClock from "../RunningClock.ts"
 import { ClientShares } from "./ClientShares.ts"
 
-/** Any client may send requests of this size, several at once. */
+/** Requests up to this size need no reservation. Any client may send several at once. */
 const smallBytesMax = 64 * Limits.kibibyte
-/** A frame of the largest size, with its header. */
+/** The size of the largest frame, with its header. */
 const largestBytes = frameBytesMax + 8
 const nodeBytesMax = 16 * largestBytes
 
-/** Closes the connection like any other that breaks the protocol. */
-const refused = Effect.fail(
+/** This failure closes the connection, as any protocol violation does. */
+const noAccess = Effect.fail(
   new Socket.SocketError({
     reason: new Socket.SocketReadError({ cause: new Error("the client has no access") })
   })
 )
 
-/** Mutable: a large request that is arriving. */
+/** A large request that is still arriving. */
 interface Arriving {
   readonly socket: NetSocket
   readonly since: number
@@ -48,14 +48,14 @@ export const make = Effect.gen(function* () {
   const budget = new ByteBudget({ connection: largestBytes, node: nodeBytesMax })
   const arriving = new Set<Arriving>()
 
-  const leaveOverdue = Effect.sync(() => {
+  const closeOverdue = Effect.sync(() => {
     for (const { since, socket } of arriving) {
       if (nowMillis() - since >= clientStallMillis) socket.destroy()
     }
   })
-  const whileWaiting = Effect.repeat(leaveOverdue, Schedule.spaced(clientStallMillis / 4))
+  const whileWaiting = Effect.repeat(closeOverdue, Schedule.spaced(clientStallMillis / 4))
 
-  /** The same reader, for one connection; it delivers complete requests only. */
+  /** Wraps the reader of one connection, so that it delivers only complete requests. */
   return (
     { reader }: Pick<Socket.Socket, "reader">,
     { caller, socket }: { readonly caller: Caller; readonly socket: NetSocket }
@@ -67,49 +67,49 @@ export const make = Effect.gen(function* () {
       let current: Arriving | undefined
       let isTooLarge = false
 
-      const arrived = () => {
+      const release = () => {
         if (current === undefined) return
         arriving.delete(current)
         budget.giveBack(connection, current.bytes)
         current = undefined
       }
-      yield* Effect.addFinalizer(() => Effect.sync(arrived))
+      yield* Effect.addFinalizer(() => Effect.sync(release))
 
       const hasAccess = () => holderOf(caller) !== "strangers"
       const roomFor = (bytes: number) => {
-        const taken = Effect.callback<void>((resume) => {
+        const reserve = Effect.callback<void>((resume) => {
           const granted = () => {
             current = { socket, since: nowMillis(), bytes }
             arriving.add(current)
             resume(Effect.void)
           }
-          const waiting = { bytes, granted }
-          if (budget.take(connection, waiting)) return granted()
-          return Effect.sync(() => budget.withdraw(connection, waiting))
+          const reservation = { bytes, granted }
+          if (budget.take(connection, reservation)) return granted()
+          return Effect.sync(() => budget.withdraw(connection, reservation))
         })
-        const room = Effect.raceFirst(taken, Effect.andThen(whileWaiting, Effect.never))
+        const room = Effect.raceFirst(reserve, Effect.andThen(whileWaiting, Effect.never))
         if (hasAccess()) return room
-        // The client may have received access just now, which this node has yet to apply.
+        // The client may have been granted access just now, in an entry that this node has not applied yet.
         return Effect.andThen(
           confirmed,
-          Effect.suspend(() => (hasAccess() ? room : refused))
+          Effect.suspend(() => (hasAccess() ? room : noAccess))
         )
       }
-      const received: typeof pull = Effect.flatMap(pull, (chunks) => {
+      const receive: typeof pull = Effect.flatMap(pull, (chunks) => {
         const complete: Array<Uint8Array> = []
         for (const chunk of chunks) {
           const frames = collector.add(typeof chunk === "string" ? Buffer.from(chunk) : chunk)
           if (frames.length > 0) complete.push(frames)
         }
-        if (complete.length > 0) arrived()
+        if (complete.length > 0) release()
         const [first, ...others] = complete
         return first === undefined ? requests : Effect.succeed([first, ...others])
       })
       const requests: typeof pull = Effect.suspend(() => {
         const bytes = collector.frameBytes
         if (isTooLarge) return pull
-        if (bytes <= smallBytesMax || current !== undefined) return received
-        if (bytes <= largestBytes) return Effect.andThen(roomFor(bytes), received)
+        if (bytes <= smallBytesMax || current !== undefined) return receive
+        if (bytes <= largestBytes) return Effect.andThen(roomFor(bytes), receive)
         // The parser rejects the request.
         isTooLarge = true
         return Effect.succeed([collector.takeRest()])

@@ -1,9 +1,9 @@
 /**
- * The calls of a frame, as a node serves them: judged one by one by the rules of their own routes, and
- * answered as one message (SPEC §9, §21).
+ * Serves the calls of a frame. Each call is authorized by the rules of its own route, and all answers are
+ * returned in one message (SPEC §9, §21).
  *
- * What must never happen: a call done in a frame that would be refused alone; one refusal that keeps the
- * other calls from being done. Proof: `test/layers/rpc/KvFrames.test.ts`, `test/e2e/Access.test.ts`.
+ * A call that would be refused alone is refused in a frame too, and one refusal never blocks the other calls.
+ * Proof: `test/layers/rpc/KvFrames.test.ts`, `test/e2e/Access.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Judgement from "../../domain/access/Judgement.ts"
@@ -20,11 +20,11 @@ import { ConnectionKind } from "./ConnectionKind.ts"
 type Answers = ReadonlyArray<KvFrame.Answer>
 type Served = Effect.Effect<{ readonly answers: Answers }>
 
-/** What a node of an earlier release says, so that whoever asks goes on without frames. */
-const unknown = (tag: string): Served => Effect.die(`Unknown request tag: ${tag}`)
+/** Responds as a node of an earlier release would, so that the caller continues without frames. */
+const unknownRequest = (tag: string): Served => Effect.die(`Unknown request tag: ${tag}`)
 
-/** What was refused is told, each by the name of its own route. */
-const told = (
+/** Logs each refused call under the name of its own route, and returns the answers. */
+const reportRefusals = (
   { refused }: CallJudging,
   answers: Answers,
   tagAt: (place: number) => string
@@ -40,32 +40,32 @@ export const write = (
   writes: ReadonlyArray<KvFrame.Write>
 ): Served =>
   Effect.withFiber((fiber) => {
-    if (together === undefined) return unknown("KvWriteAll")
+    if (together === undefined) return unknownRequest("KvWriteAll")
     if (writes.length === 0) return Effect.succeed({ answers: [] })
     const judging = fiber.getRef(CallJudge)
-    const isOfMember = fiber.getRef(ConnectionKind) === "member"
-    const owned = isOfMember ? writes : ownedBy(fiber.getRef(RequestCaller), writes)
+    const isFromMember = fiber.getRef(ConnectionKind) === "member"
+    const ownedWrites = isFromMember ? writes : ownedBy(fiber.getRef(RequestCaller), writes)
     const judge = () => {
       const refusalOf = judging.now()
       return ({ command }: KvFrame.Write) => refusalOf(Judgement.tagOf(command), command)
     }
-    return Effect.map(together.writeAll(owned, judge), (answers) =>
-      told(judging, answers, (place) => Judgement.tagOf(writes[place]!.command))
+    return Effect.map(together.writeAll(ownedWrites, judge), (answers) =>
+      reportRefusals(judging, answers, (place) => Judgement.tagOf(writes[place]!.command))
     )
   })
 
-/** With the sessions that this caller means by their ids. What a member hands on has named them so. */
+/** Maps the caller's session ids to the ids that it owns. A forwarding member has already done so. */
 function ownedBy(
   caller: Judgement.Caller,
   writes: ReadonlyArray<KvFrame.Write>
 ): ReadonlyArray<KvFrame.Write> {
   if (caller._tag !== "Client") return writes
-  const owned = new Map<SessionId, SessionId>()
+  const ownedIds = new Map<SessionId, SessionId>()
   return writes.map((write) => {
     const { session } = write
     if (session === undefined) return write
-    const sessionId = owned.get(session.sessionId) ?? OwnedSession.of(caller, session.sessionId)
-    owned.set(session.sessionId, sessionId)
+    const sessionId = ownedIds.get(session.sessionId) ?? OwnedSession.of(caller, session.sessionId)
+    ownedIds.set(session.sessionId, sessionId)
     return { ...write, session: { ...session, sessionId } }
   })
 }
@@ -75,20 +75,22 @@ export const get = (
   { keys, stale }: { readonly keys: ReadonlyArray<Uint8Array>; readonly stale: boolean }
 ): Served =>
   Effect.withFiber((fiber) => {
-    if (together === undefined) return unknown("KvGetAll")
+    if (together === undefined) return unknownRequest("KvGetAll")
     const judging = fiber.getRef(CallJudge)
     const answers: Array<KvFrame.Answer> = refusalsOf(judging, keys)
-    const allowed = [...keys.keys()].filter((place) => answers[place] === undefined)
-    const asked = allowed.map((place) => keys[place]!)
+    const allowedPlaces = [...keys.keys()].filter((place) => answers[place] === undefined)
+    const allowedKeys = allowedPlaces.map((place) => keys[place]!)
     const { read: room } = fiber.getRef(AnswerRoom)
-    const read = asked.length === 0 ? Effect.succeed([]) : together.getAll(asked, { stale, room })
+    const read =
+      allowedKeys.length === 0 ? Effect.succeed([]) : together.getAll(allowedKeys, { stale, room })
     return read.pipe(
-      Effect.catch((failure) => Effect.succeed(asked.map(() => failure))),
-      Effect.map((found) => {
-        // What was read is as new as what has been applied meanwhile.
+      Effect.catch((failure) => Effect.succeed(allowedKeys.map(() => failure))),
+      Effect.map((results) => {
+        // Authorize again, because the read may have seen state that was applied while it waited.
         const refusals = refusalsOf(judging, keys)
-        for (const [at, place] of allowed.entries()) answers[place] = refusals[place] ?? found[at]
-        return told(judging, answers, () => "KvGet")
+        for (const [at, place] of allowedPlaces.entries())
+          answers[place] = refusals[place] ?? results[at]
+        return reportRefusals(judging, answers, () => "KvGet")
       })
     )
   })

@@ -1,8 +1,7 @@
 /**
- * The KV store behind RPC: each handler calls one method of `KvStore`, with room for its
- * answer.
+ * The RPC handlers of the KV store. Each calls one method of `KvStore`, and reserves memory for its response.
  *
- * No decision is made here, and the source of a proposal is never taken from the wire. Proof:
+ * The handlers make no decisions, and the source of a proposal never comes from the request. Proof:
  * `test/layers/rpc/RpcSocket.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -25,13 +24,13 @@ export const layer = KvApi.toLayer(
     const { serve } = yield* Requests.make
 
     return KvApi.of({
-      KvPut: ({ key, lease, session: named, value }, request) =>
-        Effect.flatMap(ownSession(named), (session) =>
-          serve(request, ofNode(store.put(key, value, { lease, session })))
+      KvPut: ({ key, lease, session: requestSession, value }, request) =>
+        Effect.flatMap(ownSession(requestSession), (session) =>
+          serve(request, withoutSessionLimit(store.put(key, value, { lease, session })))
         ),
-      KvDelete: ({ key, session: named }, request) =>
-        Effect.flatMap(ownSession(named), (session) =>
-          serve(request, ofNode(store.delete(key, { session })))
+      KvDelete: ({ key, session: requestSession }, request) =>
+        Effect.flatMap(ownSession(requestSession), (session) =>
+          serve(request, withoutSessionLimit(store.delete(key, { session })))
         ),
       KvGet: ({ key, stale }, request) =>
         Effect.flatMap(AnswerRoom, ({ read: room }) =>
@@ -43,39 +42,39 @@ export const layer = KvApi.toLayer(
         Effect.flatMap(AnswerRoom, ({ read: room }) =>
           serve(request, store.range({ ...range, room }))
         ),
-      KvTxn: ({ session: named, ...txn }, request) => {
-        const asked = { _tag: "Txn", ...txn } as const
-        const bytesMax = Txn.answerBytesMax(asked)
-        const done = Effect.flatMap(ownSession(named), (session) =>
-          serve(request, ofNode(store.txn({ ...txn, session })))
+      KvTxn: ({ session: requestSession, ...txn }, request) => {
+        const command = { _tag: "Txn", ...txn } as const
+        const bytesMax = Txn.answerBytesMax(command)
+        const result = Effect.flatMap(ownSession(requestSession), (session) =>
+          serve(request, withoutSessionLimit(store.txn({ ...txn, session })))
         )
         return bytesMax === 0
-          ? done
+          ? result
           : Effect.flatMap(AnswerRoom, ({ written }) =>
-              Effect.andThen(written.take(bytesMax), done)
+              Effect.andThen(written.take(bytesMax), result)
             )
       },
       KvOpenSession: ({ sessionId }, request) =>
-        Effect.flatMap(own(sessionId), (id) => serve(request, store.openSession(id))),
+        Effect.flatMap(ownSessionId(sessionId), (id) => serve(request, store.openSession(id))),
       KvCloseSession: ({ sessionId }, request) =>
-        Effect.flatMap(own(sessionId), (id) => serve(request, store.closeSession(id))),
+        Effect.flatMap(ownSessionId(sessionId), (id) => serve(request, store.closeSession(id))),
       KvWriteAll: ({ writes }, request) => serve(request, KvFrames.write(store, writes)),
-      KvGetAll: (asked, request) => serve(request, KvFrames.get(store, asked))
+      KvGetAll: (query, request) => serve(request, KvFrames.get(store, query))
     })
   })
 )
 
-const ofNode = <A, E>(written: Effect.Effect<A, E>) =>
-  Effect.mapError(written, (failure) => {
+const withoutSessionLimit = <A, E>(write: Effect.Effect<A, E>) =>
+  Effect.mapError(write, (failure) => {
     invariant(!(failure instanceof TooManySessions), "a node opens no sessions for its writes")
     return failure as Exclude<E, TooManySessions>
   })
 
-/** What a member hands on it has named so already. */
-const own = (sessionId: SessionId) =>
+/** Maps a session id to the id that the caller owns. A forwarding member has already done so. */
+const ownSessionId = (sessionId: SessionId) =>
   Effect.gen(function* () {
-    const isOfMember = (yield* ConnectionKind) === "member"
-    return isOfMember ? sessionId : OwnedSession.of(yield* RequestCaller, sessionId)
+    const isFromMember = (yield* ConnectionKind) === "member"
+    return isFromMember ? sessionId : OwnedSession.of(yield* RequestCaller, sessionId)
   })
 
 const ownSession = (
@@ -83,4 +82,4 @@ const ownSession = (
 ): Effect.Effect<SessionSequence | undefined> =>
   session === undefined
     ? Effect.undefined
-    : Effect.map(own(session.sessionId), (sessionId) => ({ ...session, sessionId }))
+    : Effect.map(ownSessionId(session.sessionId), (sessionId) => ({ ...session, sessionId }))

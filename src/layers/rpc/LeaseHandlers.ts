@@ -1,8 +1,9 @@
 /**
- * Leases behind RPC: a client has those that it was granted, and sees no others unless it is an administrator
- * (SPEC §21, §23).
+ * The RPC handlers for leases. A client sees only its own leases, unless it is an administrator (SPEC §21,
+ * §23).
  *
- * Proof: `test/e2e/Leases.test.ts`, `test/security/OneClient.test.ts`, `test/domain/access/Judgement.test.ts`.
+ * Proof: `test/e2e/Leases.test.ts`, `test/security/OneClient.test.ts`,
+ * `test/domain/access/Judgement.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import type { Caller } from "../../domain/access/Judgement.ts"
@@ -23,11 +24,13 @@ export const layer = LeaseApi.toLayer(
     const isAdministrator = (caller: Caller) =>
       caller._tag === "Client" && Access.grantOf(access.current(), caller.pin)?.role === "admin"
     return LeaseApi.of({
-      LeaseGrant: ({ leaseId: drawn, ttlMillis }, request) =>
+      LeaseGrant: ({ leaseId: requestedId, ttlMillis }, request) =>
         Effect.gen(function* () {
-          // What a member hands on it has named so already.
-          const isOfMember = (yield* ConnectionKind) === "member"
-          const leaseId = isOfMember ? drawn : OwnedLease.of(yield* RequestCaller, drawn)
+          // A forwarding member has already mapped the id to its owner.
+          const isFromMember = (yield* ConnectionKind) === "member"
+          const leaseId = isFromMember
+            ? requestedId
+            : OwnedLease.of(yield* RequestCaller, requestedId)
           return yield* serve(request, grant({ leaseId, ttlMillis }))
         }),
       LeaseKeepAlive: ({ leaseId }, request) => serve(request, keepAlive(leaseId)),

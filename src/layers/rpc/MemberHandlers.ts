@@ -1,6 +1,7 @@
 /**
- * The administration of the cluster behind RPC: each handler calls one method of `ClusterAdmin`
- * (SPEC §15). Proof: `test/e2e/Members.test.ts`.
+ * The RPC handlers for cluster membership. Changes are delegated to `ClusterAdmin` (SPEC §15).
+ *
+ * Proof: `test/e2e/Members.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -36,7 +37,7 @@ export const layer = MemberApi.toLayer(
     const newcomers = Option.getOrUndefined(yield* Effect.serviceOption(Newcomers))
     const { serve } = yield* Requests.make
     const standingOf = yield* makeStandingOf
-    /** There is room for writes on its disk, and it campaigns when it is asked to. */
+    /** Returns true if this node has disk space for writes and would campaign when asked to. */
     const canLead = () => {
       const { candidacyRenounced, halted } = node.read()
       const mayCampaign = candidacyRenounced === undefined && halted === undefined
@@ -53,7 +54,7 @@ export const layer = MemberApi.toLayer(
       MemberStanding: (newcomer, request) => serve(request, standingOf(newcomer)),
       MemberAccept: ({ id: memberId, nodeName }) =>
         Effect.gen(function* () {
-          // The operator of another node is not that of this one.
+          // Only this node's own operator may accept a member, not the operator of another node.
           if ((yield* ConnectionKind) === "member") {
             return yield* Effect.die(new AccessDenied({ reason: "operator" }))
           }
@@ -66,13 +67,13 @@ export const layer = MemberApi.toLayer(
       MemberAdd: ({ address, introduced, learner, nodeName }, request) =>
         Effect.flatMap(ConnectionKind, (kind) => {
           const endpoint = Endpoint.parse(address)
-          // Only the member that has invited the node has seen what it proved.
+          // Only the member that invited the node has seen its proof, so a client's claim is ignored.
           const isProven = kind === "member" && introduced !== undefined
           const introduction =
             isProven && endpoint !== undefined
               ? { ...introduced, nodeName, address: endpoint, listDigest: undefined }
               : undefined
-          // Clients check it; no node is at what is no address.
+          // Clients validate the address. No node can have introduced itself from an invalid one.
           return endpoint === undefined
             ? Effect.fail(new NodeNotIntroduced({ nodeName, address }))
             : serve(request, admin.add({ nodeName, learner, address: endpoint, introduction }))
@@ -85,8 +86,8 @@ export const layer = MemberApi.toLayer(
 )
 
 /**
- * By the newest rows that this node can have: it catches up first if there is a leader. A removal is final,
- * and needs no newer rows.
+ * Looks up whether a node is a member. This node first catches up with the leader, if there is one. A removal
+ * is final, so it is reported without catching up.
  */
 const makeStandingOf = Effect.gen(function* () {
   const applied = Option.getOrUndefined(yield* Effect.serviceOption(AppliedState))
@@ -94,18 +95,18 @@ const makeStandingOf = Effect.gen(function* () {
   const { capabilityTimeoutMillis } = yield* NodeConfig
   return (newcomer: Parameters<typeof Standing.standingOf>[1]) =>
     Effect.gen(function* () {
-      const look = () => Standing.standingOf(applied?.members ?? Members.empty, newcomer)
-      if (look() !== "removed") {
+      const readStanding = () => Standing.standingOf(applied?.members ?? Members.empty, newcomer)
+      if (readStanding() !== "removed") {
         yield* Effect.ignore(Effect.timeout(replica.caughtUp, capabilityTimeoutMillis))
       }
-      return { standing: look() }
+      return { standing: readStanding() }
     })
 })
 
-/** On the wire what is not known is absent. */
-function answerOf({ address, endpoint, lag, match, ...known }: MemberStatus): Answer {
+/** Omits the `undefined` fields, as the RPC schema requires. */
+function answerOf({ address, endpoint, lag, match, ...requiredFields }: MemberStatus): Answer {
   return {
-    ...known,
+    ...requiredFields,
     ...(address === undefined ? {} : { address }),
     ...(endpoint === undefined ? {} : { endpoint }),
     ...(match === undefined ? {} : { match }),

@@ -1,7 +1,7 @@
 /**
- * Does what somebody has asked for as long as that may be done for it (SPEC §21).
+ * Runs work on behalf of a caller, for as long as the caller is allowed to request it (SPEC §21).
  *
- * What must never happen: work that waits and goes on for somebody whose access has ended meanwhile. Proof:
+ * Work that has waited never continues for a caller whose access ended in the meantime. Proof:
  * `test/layers/rpc/Authorization.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -12,12 +12,12 @@ import { stillAllowed } from "../../services/rpc/RequestCaller.ts"
 
 export interface Asked {
   readonly caller: Judgement.Caller
-  /** The tag of the request, and its payload. */
+  /** The tag of the request. */
   readonly request: string
   readonly payload: unknown
 }
 
-/** By what this node has applied whenever it runs. */
+/** Returns an effect that authorizes the request against the current grants each time it runs. */
 export const judge = (
   current: () => Access,
   { caller, payload, request }: Asked
@@ -27,19 +27,22 @@ export const judge = (
     return refusal === undefined ? Effect.void : Effect.fail(refusal)
   })
 
-/** Judges again before whatever begins after a wait, which then dies: {@link refusalFails}. */
+/** Makes `work` run `check` again after each wait. A refusal is a defect: see {@link refusalFails}. */
 export const whileAllowed =
-  (judged: Effect.Effect<void, AccessDenied>) =>
+  (check: Effect.Effect<void, AccessDenied>) =>
   <A, E, R>(work: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
-    Effect.provideService(work, stillAllowed, Effect.orDie(judged))
+    Effect.provideService(work, stillAllowed, Effect.orDie(check))
 
-/** Of this node, or of the leader, which knew more. `told` hears of it. */
+/**
+ * Turns an `AccessDenied` defect into a failure, and passes it to `onRefusal`. The defect comes from this
+ * node, or from a leader with newer grants.
+ */
 export const refusalFails = <A, E, R>(
   work: Effect.Effect<A, E, R>,
-  told?: (refusal: AccessDenied) => void
+  onRefusal?: (refusal: AccessDenied) => void
 ): Effect.Effect<A, E | AccessDenied, R> =>
   Effect.catchDefect(work, (defect) => {
     if (!(defect instanceof AccessDenied)) return Effect.die(defect)
-    told?.(defect)
+    onRefusal?.(defect)
     return Effect.fail(defect)
   })

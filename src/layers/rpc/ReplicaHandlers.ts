@@ -1,11 +1,11 @@
 /**
- * The state machine of a program, behind RPC, for the other members of its cluster (SPEC §9).
+ * The RPC handlers through which other members reach an embedding program's state machine (SPEC §9).
  *
- * Members with pins ask over their own connections. Members without pins have none, and ask where clients do:
- * such a request is tried before it is proposed, because anyone on the machine can send one.
+ * Members with pins use their own authenticated connections. Members without pins use the client port, where
+ * any local user can send a request. Such a request is tried out before it is proposed.
  *
- * What must never happen: a request from a client proposed that the machine cannot apply, which halts every
- * node. Proof: `test/security/ForgedMember.test.ts`, `test/layers/node/MemberMemory.test.ts`,
+ * A client's request that the machine cannot apply is never proposed, because it would halt every node.
+ * Proof: `test/security/ForgedMember.test.ts`, `test/layers/node/MemberMemory.test.ts`,
  * `test/e2e/EmbeddedCluster.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -21,12 +21,12 @@ import { UnprovenRequest } from "../../services/rpc/UnprovenRequest.ts"
 import { ConnectionKind } from "./ConnectionKind.ts"
 import * as Requests from "./Requests.ts"
 
-/** `Authorization` turns it into a failure. */
+/** `Authorization` turns this defect into a failure. */
 const clientsRefused = Effect.die(new AccessDenied({ reason: "members" }))
-/** A member that has yet to apply the pins asks again, and has them by then. */
+/** A member that has not applied the pins yet retries after this failure, and has them by then. */
 const onlyBetweenMembers = Effect.fail(new NotLeader({ leader: undefined }))
 
-/** A frame that is too large would spoil the connection for every other request. */
+/** An oversized frame would break the connection for every other request. */
 const unlessTooLarge = (result: Uint8Array): Effect.Effect<Uint8Array> =>
   result.length > Limits.answerBytesMax
     ? Effect.die(
@@ -41,23 +41,23 @@ export const layer = ReplicaApi.toLayer(
     const replica = yield* Replica
     const { serve } = yield* Requests.make
     const node = yield* NodeStatus
-    const served: typeof serve = (received, request) =>
+    const serveMember: typeof serve = (metadata, request) =>
       Effect.withFiber((fiber) => {
-        if (fiber.getRef(ConnectionKind) === "member") return serve(received, request)
-        if (received.headers[ForwardedHeader.name] === undefined) return clientsRefused
+        if (fiber.getRef(ConnectionKind) === "member") return serve(metadata, request)
+        if (metadata.headers[ForwardedHeader.name] === undefined) return clientsRefused
         if ((node.read().level ?? Level.first) >= Level.pinned) return onlyBetweenMembers
-        return serve(received, Effect.provideService(request, UnprovenRequest, true))
+        return serve(metadata, Effect.provideService(request, UnprovenRequest, true))
       })
 
     return ReplicaApi.of({
-      ReplicaPropose: ({ request }, received) =>
-        Effect.flatMap(served(received, replica.propose(request)), unlessTooLarge),
-      ReplicaProposeOnce: ({ request, ...write }, received) =>
-        Effect.flatMap(served(received, replica.proposeOnce(request, write)), unlessTooLarge),
-      ReplicaOpenSession: ({ sessionId }, received) =>
-        served(received, replica.openSession(sessionId)),
-      ReplicaCloseSession: ({ sessionId }, received) =>
-        served(received, replica.closeSession(sessionId))
+      ReplicaPropose: ({ request }, metadata) =>
+        Effect.flatMap(serveMember(metadata, replica.propose(request)), unlessTooLarge),
+      ReplicaProposeOnce: ({ request, ...write }, metadata) =>
+        Effect.flatMap(serveMember(metadata, replica.proposeOnce(request, write)), unlessTooLarge),
+      ReplicaOpenSession: ({ sessionId }, metadata) =>
+        serveMember(metadata, replica.openSession(sessionId)),
+      ReplicaCloseSession: ({ sessionId }, metadata) =>
+        serveMember(metadata, replica.closeSession(sessionId))
     })
   })
 )

@@ -1,9 +1,9 @@
 /**
- * What every handler does with a request before it is one of a service: it is counted, so that a stop
- * lets it finish, and one that another node has handed on is known as such (SPEC §9).
+ * The steps that every handler takes before it calls a service: it refuses new requests during a shutdown,
+ * and recognizes forwarded requests (SPEC §9).
  *
- * What must never happen: a request begun that was handed on to another member, or to one of another
- * cluster. Proof: `test/layers/front/ForwardingAddressee.test.ts`, `test/layers/front/Forwarding.test.ts`,
+ * A node never starts a request that was forwarded to another member or to another cluster. Proof:
+ * `test/layers/front/ForwardingAddressee.test.ts`, `test/layers/front/Forwarding.test.ts`,
  * `test/layers/rpc/RpcSocket.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -18,25 +18,25 @@ import * as MonotonicClock from "../MonotonicClock.ts"
 import { ConnectionKind } from "./ConnectionKind.ts"
 import { RpcDrain } from "./Drain.ts"
 
-interface Received {
+interface RequestMetadata {
   readonly headers: Headers.Headers
 }
 
-/** How long a node relies on what it last knew of its removal. */
-const lookMillis = 250
+/** How long a node caches whether it has been removed. */
+const cacheMillis = 250
 
 /**
- * Rejects clients at a node that was removed: it does not hear any more whose access is removed. Its operator
- * can still read what it has.
+ * Rejects clients on a node that was removed, because the node no longer learns of revoked access. Its
+ * operator can still read its data.
  */
-const makeUnlessOutdated = Effect.gen(function* () {
+const makeUnlessRemoved = Effect.gen(function* () {
   const { read } = yield* NodeStatus
   const nowMillis = yield* MonotonicClock.now
-  let lookedAt = Number.NEGATIVE_INFINITY
+  let checkedAt = Number.NEGATIVE_INFINITY
   let removal: NotLeader | undefined
-  const look = () => {
-    if (nowMillis() - lookedAt < lookMillis) return
-    lookedAt = nowMillis()
+  const refresh = () => {
+    if (nowMillis() - checkedAt < cacheMillis) return
+    checkedAt = nowMillis()
     const { unready } = read()
     removal =
       unready?.reason === "Removed"
@@ -46,53 +46,58 @@ const makeUnlessOutdated = Effect.gen(function* () {
   return <A, E, R>(request: Effect.Effect<A, E, R>): Effect.Effect<A, E | NotLeader, R> =>
     Effect.flatMap(RequestCaller, (caller): Effect.Effect<A, E | NotLeader, R> => {
       if (caller._tag !== "Client") return request
-      look()
+      refresh()
       return removal === undefined ? request : Effect.fail(removal)
     })
 })
 
 /**
- * A member asks the leader itself. What it asks here is not forwarded: it may have been removed, which this
- * node has yet to apply, and would speak in the name of this one.
+ * Keeps a member's request from being forwarded, since members contact the leader themselves. The member may
+ * have been removed in an entry that this node has not applied yet. Forwarding would let it act under this
+ * node's identity.
  */
-const unlessOfMember = <A, E, R>(request: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
+const keepLocalIfFromMember = <A, E, R>(request: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Effect.flatMap(ConnectionKind, (kind) =>
     kind === "member" ? Effect.provideService(request, ForwardedRequest, true) : request
   )
 
 export const make = Effect.gen(function* () {
   const drain = yield* RpcDrain
-  const unlessOutdated = yield* makeUnlessOutdated
-  // Admitted before it serves anybody, and the same for as long as it runs.
+  const unlessRemoved = yield* makeUnlessRemoved
+  // A node is admitted before it serves requests, and its identity never changes while it runs.
   const self = (yield* NodeStatus).read()
   const ownMark = ForwardedHeader.valueFor(self)
   /**
-   * Why it has stopped may be its disk, and whoever is told may have asked another node. Who judges requests
-   * catches a refusal.
+   * Adds this node's name to `NodeStopped`: the cause may be its disk, and the caller may be connected to
+   * another node. `AccessDenied` becomes a defect, which `Authorization` catches.
    */
-  const named = <A, E, R>(served: Effect.Effect<A, E, R>) =>
-    Effect.catch(served, (error): Effect.Effect<never, Exclude<E, AccessDenied> | NodeStopped> => {
-      if (error instanceof AccessDenied) return Effect.die(error)
-      return error instanceof NodeStopped && error.nodeName === undefined
-        ? Effect.fail(new NodeStopped({ reason: error.reason, nodeName: self.nodeName }))
-        : Effect.fail(error as Exclude<E, AccessDenied>)
-    })
-  /** Nothing was begun: whoever asked may try the next one. */
-  const nobody = Effect.fail(new NotLeader({ leader: undefined }))
+  const withNodeName = <A, E, R>(response: Effect.Effect<A, E, R>) =>
+    Effect.catch(
+      response,
+      (error): Effect.Effect<never, Exclude<E, AccessDenied> | NodeStopped> => {
+        if (error instanceof AccessDenied) return Effect.die(error)
+        return error instanceof NodeStopped && error.nodeName === undefined
+          ? Effect.fail(new NodeStopped({ reason: error.reason, nodeName: self.nodeName }))
+          : Effect.fail(error as Exclude<E, AccessDenied>)
+      }
+    )
+  /** Nothing was started, so the caller may try another node. */
+  const notLeader = Effect.fail(new NotLeader({ leader: undefined }))
   return {
     serve: <A, E, R>(
-      { headers }: Received,
+      { headers }: RequestMetadata,
       request: Effect.Effect<A, E, R>
     ): Effect.Effect<A, Exclude<E, AccessDenied> | NodeStopped | NotLeader, R> => {
       const mark = headers[ForwardedHeader.name]
-      if (mark === undefined) return named(drain.serve(unlessOutdated(unlessOfMember(request))))
-      if (mark !== ownMark) return nobody
-      // A leader that is stopping begins nothing.
+      if (mark === undefined)
+        return withNodeName(drain.serve(unlessRemoved(keepLocalIfFromMember(request))))
+      if (mark !== ownMark) return notLeader
+      // A stopping leader starts no forwarded request.
       return Effect.suspend(
         (): Effect.Effect<A, Exclude<E, AccessDenied> | NodeStopped | NotLeader, R> =>
           drain.isDraining()
-            ? nobody
-            : named(drain.serve(Effect.provideService(request, ForwardedRequest, true)))
+            ? notLeader
+            : withNodeName(drain.serve(Effect.provideService(request, ForwardedRequest, true)))
       )
     }
   }

@@ -1,4 +1,4 @@
-/** Scrubbing behind RPC (SPEC §18). Proof: `test/e2e/Scrub.test.ts`. */
+/** The RPC handlers for scrubbing (SPEC §18). Proof: `test/e2e/Scrub.test.ts`. */
 import * as Effect from "effect/Effect"
 import { ScrubApi } from "../../domain/api/ScrubApi.ts"
 import { ClusterScrub } from "../../services/cleanup/ClusterScrub.ts"

@@ -1,10 +1,9 @@
 /**
- * Notes by which key each connected client knows the cluster, and has the leader record what is new (SPEC
- * §21).
+ * Notes which cluster key each connected client uses, and asks the leader to record any change (SPEC §21).
  *
- * A connection is noted when it opens and again while it lasts, since a client that never reconnects needs
- * its old key too. A node that is cut off keeps what it has noted, and has it recorded once a leader
- * answers. Proof: `SeenClients.test.ts`, `test/e2e/YearlyKeyChange.test.ts`.
+ * A connection is noted when it opens and periodically afterwards, because a client that never reconnects
+ * still needs its old key. A partitioned node keeps its notes until a leader answers. Proof:
+ * `SeenClients.test.ts`, `test/e2e/YearlyKeyChange.test.ts`.
  */
 import type { Socket } from "node:net"
 import * as Effect from "effect/Effect"
@@ -14,11 +13,12 @@ import { AccessAdmin } from "../../services/administration/AccessAdmin.ts"
 
 const recordMillis = 1_000
 /**
- * Open connections are noted again after this many looks. Soon, since one program of several with the same
- * file may have the new one already, and the others count from then on only by this.
+ * Open connections are noted again after this many rounds. The interval is short because several programs may
+ * share an access file. Once one of them uses the new file, only these notes show that the others still need
+ * the old key.
  */
-const looksBetween = SeenKeys.notedEachMillis / recordMillis
-/** Entries that one look writes at most, so that a renewal with many clients does not hold up users. */
+const roundsPerNote = SeenKeys.notedEachMillis / recordMillis
+/** The maximum entries per round, so that a key renewal with many clients does not delay users. */
 const entriesMax = 32
 
 interface Client {
@@ -30,21 +30,21 @@ export const make = Effect.gen(function* () {
   const { record, recorded, saw, unrecorded } = yield* AccessAdmin
   const open = new Map<Socket, Client>()
 
-  const look = Effect.gen(function* () {
+  const recordRound = Effect.gen(function* () {
     for (const use of unrecorded().slice(0, entriesMax)) {
       yield* record(use)
       recorded(use)
     }
   })
-  // No leader, or a refusal for now: the next look tries again.
-  const patient = Effect.catch(look, (cause) => Effect.logDebug("client keys wait", cause))
-  const lookAgain = Effect.sync(() => {
+  // There is no leader, or the request was refused for now. The next round retries.
+  const tryRound = Effect.catch(recordRound, (cause) => Effect.logDebug("client keys wait", cause))
+  const noteOpenConnections = Effect.sync(() => {
     for (const { hostName, pin } of open.values()) saw(pin, hostName)
   })
-  const looks = Effect.repeat(Effect.andThen(Effect.sleep(recordMillis), patient), {
-    times: looksBetween - 1
+  const rounds = Effect.repeat(Effect.andThen(Effect.sleep(recordMillis), tryRound), {
+    times: roundsPerNote - 1
   })
-  yield* Effect.forkScoped(Effect.forever(Effect.andThen(looks, lookAgain)))
+  yield* Effect.forkScoped(Effect.forever(Effect.andThen(rounds, noteOpenConnections)))
 
   return (socket: Socket, client: Client): void => {
     saw(client.pin, client.hostName)

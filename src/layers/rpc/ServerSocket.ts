@@ -1,10 +1,9 @@
 /**
- * Serves `SealogApi` to whoever comes in (`Doors`).
+ * Serves `SealogApi` on the connections that `Doors` accepts.
  *
- * `disableFatalDefects` keeps a bug in one handler from failing the other calls of that client. The
- * layer is released first of all: it begins no further request, lets those begun finish, then closes
- * the connections; only after that may the stores below it close. Proof:
- * `test/layers/rpc/RpcSocket.test.ts`, `test/e2e/Serve.test.ts`.
+ * `disableFatalDefects` keeps a bug in one handler from failing the client's other calls. This layer is
+ * released first: it refuses new requests, lets running requests finish, then closes the connections. Only
+ * then may the stores below it close. Proof: `test/layers/rpc/RpcSocket.test.ts`, `test/e2e/Serve.test.ts`.
  */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
@@ -56,8 +55,8 @@ import * as ScrubHandlers from "./ScrubHandlers.ts"
 import * as SnapshotHandlers from "./SnapshotHandlers.ts"
 import * as WatchHandlers from "./WatchHandlers.ts"
 
-/** A client that goes away without a goodbye is no news; anything else is a bug. */
-const ended = <E>(cause: Cause.Cause<E>) =>
+/** An abrupt disconnect is routine and is only logged. Any other failure is a bug. */
+const ignoreDisconnect = <E>(cause: Cause.Cause<E>) =>
   Socket.isSocketError(Cause.squash(cause))
     ? Effect.logDebug("a connection ended abruptly")
     : Effect.failCause(cause)
@@ -70,29 +69,33 @@ const listening = (options: Doors.Options) =>
       const { address, run } = yield* Doors.make(options)
       return {
         address,
-        run: (handler) => run((socket) => Effect.catchCause(withRoom(handler(socket)), ended))
+        run: (handler) =>
+          run((socket) => Effect.catchCause(withRoom(handler(socket)), ignoreDisconnect))
       }
     })
   )
 
-/** Around a request and its answer, until that has left. */
-const makeCounted = Effect.map(
+/** Returns a wrapper that counts a request, and holds its reservations, until its response has been sent. */
+const makeTrackRequest = Effect.map(
   RpcDrain.RpcDrain,
   (drain) =>
-    <A, E, R>(answered: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
-      drain.count(AnswerRoom.answering(answered))
+    <A, E, R>(response: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
+      drain.count(AnswerRoom.answering(response))
 )
 
-/** `effect` knows `onRequest` from 4.1.4 on. With an earlier one a request counts until it is answered. */
-const judged = Layer.effect(
+/**
+ * `effect` supports `onRequest` from 4.1.4 on. With an earlier version, this middleware counts the request
+ * instead, until its handler returns.
+ */
+const authorization = Layer.effect(
   Judged,
   Effect.gen(function* () {
-    const counted = yield* makeCounted
+    const trackRequest = yield* makeTrackRequest
     const judge = yield* Judged
-    return Judged.of((handled, options) =>
+    return Judged.of((handler, options) =>
       Effect.flatMap(AnswerRoom.AnswerRoom, (rooms) => {
-        const answered = judge(handled, options)
-        return rooms === AnswerRoom.endlessRooms ? counted(answered) : answered
+        const response = judge(handler, options)
+        return rooms === AnswerRoom.endlessRooms ? trackRequest(response) : response
       })
     )
   })
@@ -100,8 +103,8 @@ const judged = Layer.effect(
 
 const server = Layer.effectDiscard(
   Effect.gen(function* () {
-    const onRequest = yield* makeCounted
-    // Without a tracer a span for each request would be made for nobody.
+    const onRequest = yield* makeTrackRequest
+    // Without a tracer, nothing would receive the span of each request.
     const disableTracing = (yield* Tracer.Tracer) === Tracer.nativeTracer
     const options = { disableFatalDefects: true, disableTracing, onRequest }
     yield* Effect.forkScoped(RpcServer.make(SealogApi, options))
@@ -120,14 +123,14 @@ const server = Layer.effectDiscard(
     ScrubHandlers.layer,
     WatchHandlers.layer,
     LeaseHandlers.layer,
-    judged
+    authorization
   ])
 )
 
 /** A stopping node gives its requests this long, even if it knows no leader. */
 const leaderWaitMillis = 500
 
-/** Depends on the server, so it is released before it. */
+/** Drains the requests on release. This layer depends on the server, so it is released first. */
 const drainFirst = Layer.effectDiscard(
   Effect.gen(function* () {
     const { drain } = yield* RpcDrain.RpcDrain
@@ -138,12 +141,12 @@ const drainFirst = Layer.effectDiscard(
       schedule: Schedule.spaced(leaderWaitMillis / 10),
       until: ({ leader, role }) => role !== "Leader" && leader === undefined
     })
-    const drained = Effect.raceFirst(drain, Effect.delay(leaderless, leaderWaitMillis))
-    yield* Effect.addFinalizer(() => Effect.andThen(drained, leaveStalled))
+    const finishRequests = Effect.raceFirst(drain, Effect.delay(leaderless, leaderWaitMillis))
+    yield* Effect.addFinalizer(() => Effect.andThen(finishRequests, leaveStalled))
   })
 )
 
-/** Requires what users call (`NodeFront`), which rides out elections and forwards. */
+/** Requires the user-facing services of `NodeFront`, which wait out elections and forward to the leader. */
 export const layer = (
   listen: Endpoint.Endpoint | undefined,
   options: Omit<Doors.Options, "listen"> = {}

@@ -1,8 +1,8 @@
 /**
- * Snapshot files behind RPC, made as they are taken (SPEC §16).
+ * The RPC handlers for snapshot files. A file is produced as fast as the client reads it (SPEC §16).
  *
- * What must never happen: somebody who takes nothing and stays, since the disk keeps for him whatever is
- * replaced meanwhile. Proof: `test/layers/rpc/SnapshotTaken.test.ts`, `test/e2e/Snapshot.test.ts`.
+ * A request whose client stops reading is ended, because an open snapshot keeps replaced data from being
+ * freed on disk. Proof: `test/layers/rpc/SnapshotTaken.test.ts`, `test/e2e/Snapshot.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
@@ -19,19 +19,19 @@ export const layer = SnapshotApi.toLayer(
     const nowMillis = yield* RunningClock.now
     const { serve } = yield* Requests.make
 
-    /** Ends the request if its client has taken nothing for as long as it may. */
-    const takenInTime = <A>(pieces: Stream.Stream<A>) =>
+    /** Interrupts the request if its client has read nothing for `clientStallMillis`. */
+    const interruptOnStall = <A>(pieces: Stream.Stream<A>) =>
       Effect.withFiber((request) =>
         Effect.gen(function* () {
-          let takenAt = nowMillis()
-          const watch = Effect.sync(() => {
-            if (nowMillis() - takenAt >= clientStallMillis) request.interruptUnsafe()
+          let lastReadAt = nowMillis()
+          const checkStall = Effect.sync(() => {
+            if (nowMillis() - lastReadAt >= clientStallMillis) request.interruptUnsafe()
           })
           yield* Effect.forkScoped(
-            Effect.forever(Effect.andThen(Effect.sleep(clientStallMillis / 4), watch))
+            Effect.forever(Effect.andThen(Effect.sleep(clientStallMillis / 4), checkStall))
           )
           return Stream.map(pieces, (piece) => {
-            takenAt = nowMillis()
+            lastReadAt = nowMillis()
             return piece
           })
         })
@@ -39,7 +39,7 @@ export const layer = SnapshotApi.toLayer(
 
     return SnapshotApi.of({
       SnapshotSave: (_, request) =>
-        Stream.unwrap(serve(request, Effect.flatMap(save, takenInTime))),
+        Stream.unwrap(serve(request, Effect.flatMap(save, interruptOnStall))),
       SnapshotProve: ({ begin }, request) => serve(request, prove(begin))
     })
   })

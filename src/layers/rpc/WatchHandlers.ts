@@ -1,8 +1,9 @@
 /**
- * Watching behind RPC: for as long as the caller may read those keys, and this node serves (SPEC §22).
+ * The RPC handlers for watches. A watch lasts while the caller may read its keys and this node is ready
+ * (SPEC §22).
  *
- * The next changes are read once the last ones were taken, so a slow client costs no memory. Proof:
- * `test/contracts/Watch.ts`, `test/e2e/Watch.test.ts`.
+ * The next changes are read only after the client has received the previous ones, so a slow client costs no
+ * memory. Proof: `test/contracts/Watch.ts`, `test/e2e/Watch.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import type * as Pull from "effect/Pull"
@@ -21,13 +22,13 @@ export const layer = WatchApi.toLayer(
   Effect.gen(function* () {
     const { changes, keep } = yield* Watch
     const { serve } = yield* Requests.make
-    const allowed = Effect.flatten(stillAllowed)
-    const over = yield* makeOver
-    /** Costs little for each of many who hear of one change: no queue lies between. */
-    const untilOver = <A, E>(pull: Pull.Pull<ReadonlyArray<A>, E>) =>
-      Effect.raceFirst(pull, over).pipe(
-        Effect.flatMap((sets) => Effect.as(allowed, [sets] as const)),
-        // Whoever judges requests makes a refusal of it.
+    const checkAccess = Effect.flatten(stillAllowed)
+    const watchEnd = yield* makeWatchEnd
+    /** Pulls directly, without a queue, so that a change with many watchers costs little for each. */
+    const untilEnd = <A, E>(pull: Pull.Pull<ReadonlyArray<A>, E>) =>
+      Effect.raceFirst(pull, watchEnd).pipe(
+        Effect.flatMap((sets) => Effect.as(checkAccess, [sets] as const)),
+        // `Authorization` turns this defect back into a failure.
         Effect.catchIf((failure) => failure instanceof AccessDenied, Effect.die)
       )
     return WatchApi.of({
@@ -37,7 +38,7 @@ export const layer = WatchApi.toLayer(
             request,
             Effect.sync(() =>
               Stream.transformPull(changes({ ...options, marks: true }), (pull) =>
-                Effect.succeed(untilOver(pull))
+                Effect.succeed(untilEnd(pull))
               )
             )
           )
@@ -48,44 +49,44 @@ export const layer = WatchApi.toLayer(
   })
 )
 
-const lookMillis = 250
+const checkMillis = 250
 
-type Over = Effect.Effect<never, NodeStopped | NotLeader>
+type WatchEnd = Effect.Effect<never, NodeStopped | NotLeader>
 
 /**
- * Fails once this node stops, or is cut off: another node may have news. When access changes, every watch is
- * judged again.
+ * Returns an effect that fails once this node stops or is not ready, since another node may have newer
+ * changes. Whenever the grants change, it also authorizes every waiting watch again.
  */
-const makeOver = Effect.gen(function* () {
+const makeWatchEnd = Effect.gen(function* () {
   const { current } = yield* AccessAdmin
   const status = yield* NodeStatus
   const { draining } = yield* RpcDrain
-  /** A set, as thousands come and go with each change. */
-  const waiting = new Set<(failure: Over) => void>()
-  let failure: Over | undefined
+  /** This is a set because thousands of watchers join and leave it with each change. */
+  const watchers = new Set<(failure: WatchEnd) => void>()
+  let failure: WatchEnd | undefined
   let isStopping = false
   const end = (reason: NodeStopped | NotLeader) => {
-    const over = Effect.fail(reason)
-    failure = over
-    for (const told of [...waiting]) told(over)
+    const watchEnd = Effect.fail(reason)
+    failure = watchEnd
+    for (const resumeWatcher of [...watchers]) resumeWatcher(watchEnd)
   }
-  const stopping = Effect.catch(draining, (stopped) =>
+  const stopping = Effect.catch(draining, (reason) =>
     Effect.sync(() => {
       isStopping = true
-      end(stopped)
+      end(reason)
     })
   )
   let access = current()
   const judgeAgain = () => {
     if (access === current()) return
     access = current()
-    const judged = Effect.andThen(
+    const recheck = Effect.andThen(
       Effect.flatten(stillAllowed),
-      Effect.suspend(() => over)
+      Effect.suspend(() => watchEnd)
     )
-    for (const resume of [...waiting]) resume(judged as Over)
+    for (const resume of [...watchers]) resume(recheck as WatchEnd)
   }
-  const look = Effect.sync(() => {
+  const checkStatus = Effect.sync(() => {
     const { unready } = status.read()
     judgeAgain()
     if (isStopping) return
@@ -93,15 +94,15 @@ const makeOver = Effect.gen(function* () {
     else end(new NotLeader({ leader: undefined, detail: unready.detail }))
   })
   yield* Effect.forkScoped(stopping)
-  yield* Effect.forkScoped(Effect.forever(Effect.andThen(look, Effect.sleep(lookMillis))))
-  const over: Over = Effect.callback<never, NodeStopped | NotLeader>((resume) => {
+  yield* Effect.forkScoped(Effect.forever(Effect.andThen(checkStatus, Effect.sleep(checkMillis))))
+  const watchEnd: WatchEnd = Effect.callback<never, NodeStopped | NotLeader>((resume) => {
     if (failure !== undefined) return resume(failure)
-    const told = (end: Over) => {
-      waiting.delete(told)
-      resume(end)
+    const resumeWatcher = (outcome: WatchEnd) => {
+      watchers.delete(resumeWatcher)
+      resume(outcome)
     }
-    waiting.add(told)
-    return Effect.sync(() => waiting.delete(told))
+    watchers.add(resumeWatcher)
+    return Effect.sync(() => watchers.delete(resumeWatcher))
   })
-  return over
+  return watchEnd
 })

@@ -1,9 +1,9 @@
 /**
- * Who has asked for what this fibre does (SPEC §21).
+ * The caller on whose behalf the current fiber works (SPEC §21).
  *
- * Set for each connection by who accepts it, and carried to the leader with a request that is handed on.
- * What a node does by itself, its operator has asked for. What must never happen: a connection served
- * without it.
+ * The server sets it for each connection, and a forwarded request carries it to the leader. The default is
+ * the operator, which covers the work that a node does on its own. A connection must therefore never be
+ * served without setting it.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -15,8 +15,9 @@ export const RequestCaller: Context.Reference<Caller> = Context.Reference<Caller
 )
 
 /**
- * Dies with `AccessDenied` if the caller may not do it any more: for who begins it after a wait, in which
- * this node may have applied that. Who judges requests catches it.
+ * Dies with `AccessDenied` if the caller has lost the permission for the current request. Run it before
+ * starting work after a wait, during which the node may have applied a revocation. The authorization
+ * middleware catches the defect.
  */
 export const stillAllowed: Context.Reference<Effect.Effect<void>> = Context.Reference<
   Effect.Effect<void>

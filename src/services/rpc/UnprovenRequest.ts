@@ -1,8 +1,8 @@
 /**
- * Did the request come over a connection that has not proven to be a member's (SPEC §9)?
+ * True if the request arrived on a connection that is not authenticated as a member's (SPEC §9).
  *
- * Members without pins forward the requests of their programs that way. Whoever proposes such a request tries
- * it first, because an entry that cannot be applied stops every node. Proof:
+ * Members without pins forward their programs' requests that way. The leader tries such a request out before
+ * proposing it, because an entry that cannot be applied halts every node. Proof:
  * `test/security/ForgedMember.test.ts`, `test/security/ProposedBytes.test.ts`.
  */
 import * as Context from "effect/Context"
