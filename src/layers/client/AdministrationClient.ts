@@ -1,8 +1,8 @@
 /**
- * The administration of a cluster, asked from elsewhere: the same services that a node has in process.
+ * Implements a node's administration services for a remote client.
  *
- * Synchronous questions are answered with what was heard last, and each has an effect beside it that asks.
- * What comes to be once, however often it is asked for, is repeated until it is known. Proof:
+ * The synchronous getters return the last response, and each has a matching effect that fetches a fresh one.
+ * Idempotent changes are retried until their outcome is known. Proof:
  * `test/layers/client/AdministrationClient.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -35,12 +35,12 @@ import * as ClientFailure from "./ClientFailure.ts"
 import { ClientWay } from "./ClientWay.ts"
 import * as Idempotent from "./Idempotent.ts"
 
-/** What was heard last, and the effect that hears it anew. */
-const heard = <A, E>(first: A, asked: Effect.Effect<A, E>) => {
+/** Caches a value. `last` returns it, and `now` fetches it again. */
+const cached = <A, E>(first: A, request: Effect.Effect<A, E>) => {
   let last = first
   return {
     last: () => last,
-    now: Effect.tap(asked, (answer) =>
+    now: Effect.tap(request, (answer) =>
       Effect.sync(() => {
         last = answer
       })
@@ -51,21 +51,21 @@ const heard = <A, E>(first: A, asked: Effect.Effect<A, E>) => {
 const makeAsk = Effect.map(ClientWay, ({ deadlineMillis, way }) => ({
   call: Calls.make(way),
   way,
-  /** Changes nothing, or makes come to be what may come to be once. */
-  untilKnown: <A, E extends { readonly _tag: string }>(asked: Effect.Effect<A, E>) =>
-    Idempotent.ask(asked, { deadlineMillis }),
-  question: <A, E extends { readonly _tag: string }>(asked: Effect.Effect<A, E>) =>
-    Effect.mapError(Idempotent.ask(asked, { deadlineMillis }), ClientFailure.ofQuestion)
+  /** Retries a read or an idempotent change until its outcome is known. */
+  untilKnown: <A, E extends { readonly _tag: string }>(request: Effect.Effect<A, E>) =>
+    Idempotent.ask(request, { deadlineMillis }),
+  question: <A, E extends { readonly _tag: string }>(request: Effect.Effect<A, E>) =>
+    Effect.mapError(Idempotent.ask(request, { deadlineMillis }), ClientFailure.ofQuestion)
 }))
 
 const makeCutover = Effect.gen(function* () {
   const { call, question, untilKnown } = yield* makeAsk
   const progress = question(call("CutoverProgress"))
-  const state = heard(
+  const state = cached(
     CutoverMachine.idle,
     Effect.map(progress, (answer) => answer.state)
   )
-  const timings = heard(
+  const timings = cached(
     undefined,
     Effect.map(progress, (answer): CutoverTimings | undefined =>
       answer.timings === undefined ? undefined : { ended: undefined, ...answer.timings }
@@ -91,14 +91,14 @@ const makeCutover = Effect.gen(function* () {
 
 const makeEncryption = Effect.gen(function* () {
   const { call, question, untilKnown, way } = yield* makeAsk
-  const asked = question(call("EncryptionStatus"))
-  const status = heard<EncryptionStatus, NotLeader | AccessDenied>(yield* asked, asked)
-  /** Behind a read index, which a get waits for on the node that is asked. */
+  const request = question(call("EncryptionStatus"))
+  const status = cached<EncryptionStatus, NotLeader | AccessDenied>(yield* request, request)
+  /** Reads an up-to-date status. The get makes the node wait for a read index first. */
   const latest = question(
     way.ask("always", (node) =>
       Effect.andThen(node.KvGet({ key: Uint8Array.of(0), stale: false }), node.EncryptionStatus())
     )
-  ).pipe(Effect.mapError(ofReadIndex))
+  ).pipe(Effect.mapError(toReadIndexFailure))
   const activeDek = Effect.fnUntraced(function* (purpose: KeyPurpose) {
     const { keys } = yield* latest
     const active = keys.find((key) => key.isActive && key.purpose === purpose)
@@ -117,9 +117,9 @@ const makeEncryption = Effect.gen(function* () {
       Effect.mapError(untilKnown(call("SlotAdd", { slot })), ClientFailure.ofWrite),
     removeSlots: (names) =>
       Effect.mapError(untilKnown(call("SlotsRemove", { names })), ClientFailure.ofWrite),
-    rotateDek: Effect.fnUntraced(function* ({ purpose, ...given }) {
-      // Fixed before the first attempt: no other one rotates another DEK.
-      const replaces = given.replaces ?? (yield* activeDek(purpose))
+    rotateDek: Effect.fnUntraced(function* ({ purpose, ...options }) {
+      // Choose the key before the first attempt, so that a retry cannot rotate a second DEK.
+      const replaces = options.replaces ?? (yield* activeDek(purpose))
       const rotation = { purpose, replaces }
       return yield* untilKnown(call("RotateDek", rotation)).pipe(
         Effect.mapError(ClientFailure.ofWrite),
@@ -131,31 +131,33 @@ const makeEncryption = Effect.gen(function* () {
   })
 })
 
-interface Failed {
+interface Failure {
   readonly _tag: string
   readonly message: string
 }
 
-/** What is wrong with the value that was read is no news of the index. */
-const ofReadIndex = (failure: Failed): ReadRejection | AccessDenied => {
-  const isOfIndex =
+/** Keeps the failures of the read index. Any other failure of the get is reported as `NotLeader`. */
+const toReadIndexFailure = (failure: Failure): ReadRejection | AccessDenied => {
+  const isReadIndexFailure =
     failure instanceof AccessDenied ||
     failure instanceof NotLeader ||
     failure instanceof LeaderNotReady ||
     failure instanceof TooManyProposals ||
     failure instanceof NodeStopped
-  return isOfIndex ? failure : new NotLeader({ leader: undefined, detail: failure.message })
+  return isReadIndexFailure
+    ? failure
+    : new NotLeader({ leader: undefined, detail: failure.message })
 }
 
 const makeCluster = Effect.gen(function* () {
   const { call, question, untilKnown } = yield* makeAsk
-  const changed = <A, E extends { readonly _tag: string }>(change: Effect.Effect<A, E>) =>
+  const asWrite = <A, E extends { readonly _tag: string }>(change: Effect.Effect<A, E>) =>
     Effect.mapError(change, ClientFailure.ofWrite)
-  const members = heard<ReadonlyArray<MemberStatus>, NotLeader | AccessDenied>(
+  const members = cached<ReadonlyArray<MemberStatus>, NotLeader | AccessDenied>(
     [],
     Effect.map(question(call("MemberList")), (list) =>
-      list.map(({ address, endpoint, lag, match, ...known }) => ({
-        ...{ ...known, address, endpoint, match, lag }
+      list.map(({ address, endpoint, lag, match, ...requiredFields }) => ({
+        ...{ ...requiredFields, address, endpoint, match, lag }
       }))
     )
   )
@@ -163,11 +165,11 @@ const makeCluster = Effect.gen(function* () {
     members: members.last,
     readMembers: members.now,
     add: ({ address, learner, nodeName }) =>
-      changed(call("MemberAdd", { nodeName, learner, address: Endpoint.format(address) })),
-    promote: (nodeName) => changed(call("MemberPromote", { nodeName })),
-    remove: (nodeName) => changed(call("MemberRemove", { nodeName })),
-    raiseLevel: changed(untilKnown(call("UpgradeFinish"))),
-    transferLeadership: (nodeName) => changed(call("LeaderTransfer", { nodeName }))
+      asWrite(call("MemberAdd", { nodeName, learner, address: Endpoint.format(address) })),
+    promote: (nodeName) => asWrite(call("MemberPromote", { nodeName })),
+    remove: (nodeName) => asWrite(call("MemberRemove", { nodeName })),
+    raiseLevel: asWrite(untilKnown(call("UpgradeFinish"))),
+    transferLeadership: (nodeName) => asWrite(call("LeaderTransfer", { nodeName }))
   })
 })
 

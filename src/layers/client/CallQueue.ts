@@ -1,23 +1,23 @@
 /**
- * The calls of a client that wait for the next frame: a bounded queue, cut by what a frame may hold.
+ * The bounded queue of a client's calls that wait for a frame. It cuts them into frames of the allowed size.
  *
- * In order of arrival, those that are asked again before the others. Pure bookkeeping. What must never
- * happen: a call lost, or in two frames at a time. Proof: `test/layers/client/CallQueue.test.ts`.
+ * Calls leave in order of arrival, retries first. The queue does no I/O. No call is lost, and no call is in
+ * two frames at once. Proof: `test/layers/client/CallQueue.test.ts`.
  */
 import * as KvFrame from "../../domain/api/KvFrame.ts"
 import * as Limits from "../../domain/Limits.ts"
 
 export interface QueuedCall {
-  /** Of its request. */
+  /** The size of the call's request. */
   readonly bytes: number
-  /** Does it travel by a route of its own? */
+  /** True if the call must be sent on its own route instead of with other calls. */
   readonly isAlone: boolean
 }
 
-/** What may wait at a time; a lone call always fits. */
+/** The limits of the queue. An empty queue accepts a call of any size. */
 export const bounds = { count: 65_536, bytes: 64 * Limits.mebibyte } as const
 
-/** Mutable: one for each kind of call. */
+/** The queue for one kind of call. Mutable. */
 export class CallQueue<C extends QueuedCall> {
   private readonly repeated = new Set<C>()
   private readonly fresh = new Set<C>()
@@ -41,20 +41,22 @@ export class CallQueue<C extends QueuedCall> {
     this.waitingBytes += call.bytes
   }
 
-  /** One that was in a frame; there is always room for it. */
+  /** Queues a call for a retry. The limits do not apply to it. */
   addAgain(call: C): void {
     this.repeated.add(call)
     this.waitingBytes += call.bytes
   }
 
-  /** False if it does not wait. */
+  /** Removes a call. Returns false if it was not in the queue. */
   withdraw(call: C): boolean {
     if (!this.repeated.delete(call) && !this.fresh.delete(call)) return false
     this.waitingBytes -= call.bytes
     return true
   }
 
-  /** The next frame; none if nothing waits, or the next call may not go. */
+  /**
+   * Removes and returns the next frame. It is empty if no call waits, or if `mayGo` rejects the first call.
+   */
   takeFrame(mayGo: (call: C) => boolean = () => true): ReadonlyArray<C> {
     const frame: Array<C> = []
     let bytes = 0
@@ -73,7 +75,7 @@ export class CallQueue<C extends QueuedCall> {
     return frame
   }
 
-  /** All that wait, which do so no more. */
+  /** Removes and returns all waiting calls. */
   clear(): ReadonlyArray<C> {
     const calls = [...this.repeated, ...this.fresh]
     for (const call of calls) this.withdraw(call)

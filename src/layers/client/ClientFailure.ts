@@ -1,8 +1,8 @@
 /**
- * What befell a request on its way, in the words that a node has for it: nothing was sent, or it was and no
- * answer came.
+ * Translates transport failures into the errors that a node's own services use. A request was either not
+ * sent, or sent without a response.
  *
- * What must never happen: `NotLeader` of a write that may be applied. Proof:
+ * A write that may have been applied is never reported as `NotLeader`. Proof:
  * `test/layers/client/ClientFailure.test.ts`.
  */
 import type {
@@ -15,31 +15,33 @@ import { LeaderLost, NotLeader } from "../../domain/engine/Errors.ts"
 
 type Unsent = EndpointUnreachable
 type Lost = ConnectionLost | RequestDied | WriteOutcomeUnknown
-type OfTheWay = Unsent | Lost
+type TransportFailure = Unsent | Lost
 
-interface Failed {
+interface Failure {
   readonly _tag: string
 }
 
 const lostTags = ["ConnectionLost", "RequestDied", "WriteOutcomeUnknown"]
-const isLost = (failure: Failed): failure is Lost => lostTags.includes(failure._tag)
-const isUnsent = (failure: Failed): failure is Unsent => failure._tag === "EndpointUnreachable"
+const isLost = (failure: Failure): failure is Lost => lostTags.includes(failure._tag)
+const isUnsent = (failure: Failure): failure is Unsent => failure._tag === "EndpointUnreachable"
 
 const notLeader = (detail: string) => new NotLeader({ leader: undefined, detail })
 
-/** Of what changes something. A client does not know who led. */
-export const ofWrite = <F extends Failed>(
+/**
+ * Translates the failure of a write. `LeaderLost` has leader 0, because a client does not know the leader.
+ */
+export const ofWrite = <F extends Failure>(
   failure: F
-): Exclude<F, OfTheWay> | NotLeader | LeaderLost => {
+): Exclude<F, TransportFailure> | NotLeader | LeaderLost => {
   if (isUnsent(failure)) return notLeader(failure.message)
   if (isLost(failure)) return new LeaderLost({ leader: 0, cause: failure.message })
-  return failure as Exclude<F, OfTheWay>
+  return failure as Exclude<F, TransportFailure>
 }
 
-/** Of a question: whoever asks again does no harm. */
-export const ofQuestion = <F extends Failed>(
+/** Translates the failure of a read. A read is safe to retry, so every transport failure is `NotLeader`. */
+export const ofQuestion = <F extends Failure>(
   failure: F
-): Exclude<F, OfTheWay | LeaderLost> | NotLeader =>
+): Exclude<F, TransportFailure | LeaderLost> | NotLeader =>
   isUnsent(failure) || isLost(failure) || failure instanceof LeaderLost
     ? notLeader(failure.message)
-    : (failure as Exclude<F, OfTheWay | LeaderLost>)
+    : (failure as Exclude<F, TransportFailure | LeaderLost>)

@@ -1,8 +1,8 @@
 /**
- * Offers every operation of the table to programs without a node of their own.
+ * Implements `ClusterOperations` for programs without a node of their own.
  *
- * A method repeats its request as the table allows, until the outcome is known or the client's deadline is
- * over. Proof: `test/layers/client/ClusterOperations.test.ts`.
+ * A method retries its request as the `Operations` table allows, until the outcome is known or the client's
+ * deadline has passed. Proof: `test/layers/client/ClusterOperations.test.ts`.
  */
 import type * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
@@ -21,7 +21,7 @@ import * as ClientFailure from "./ClientFailure.ts"
 import { ClientWay } from "./ClientWay.ts"
 import * as Idempotent from "./Idempotent.ts"
 
-/** Pieces of a snapshot that wait for the program. */
+/** The maximum number of snapshot pieces that are buffered for the program. */
 const piecesMax = 2
 
 const hasMethod = (tag: Operations.ClientTag): tag is Tag =>
@@ -35,10 +35,10 @@ const make = Effect.gen(function* () {
     const answer = (call as unknown as AnyCall)(tag, payload)
     const { repeat } = Operations.operations[tag]
     if (repeat === "ifNotProposed") return Effect.mapError(answer, ClientFailure.ofWrite)
-    const known = Idempotent.ask(answer, { deadlineMillis })
+    const outcome = Idempotent.ask(answer, { deadlineMillis })
     return repeat === "always"
-      ? Effect.mapError(known, ClientFailure.ofQuestion)
-      : Effect.mapError(known, ClientFailure.ofWrite)
+      ? Effect.mapError(outcome, ClientFailure.ofQuestion)
+      : Effect.mapError(outcome, ClientFailure.ofWrite)
   }
   const methods = Operations.clientTags
     .filter(hasMethod)

@@ -1,11 +1,10 @@
 /**
- * The way of a client to a cluster: the nodes it was told of, of which it talks to one that answers,
- * and goes on to the next when that is dead, silent, says that it has stopped, or knows no leader.
+ * Connects a client to a cluster through a list of endpoints. The client uses one responding node. It moves
+ * to the next when that node is down, is silent, is stopping, or knows no leader.
  *
- * What must never happen: a request sent again that may have been applied, unless it changes nothing; one
- * sent to a node that has not answered yet.
- * The caller of a write is told then that its outcome is open. With one endpoint nothing is repeated:
- * what that node says is the answer. Proof: `test/layers/client/Endpoints.test.ts`.
+ * A request is sent only to a node that has already responded. A request that may have been applied is sent
+ * again only if it changes nothing; the caller of a write learns that the outcome is unknown. With a single
+ * endpoint nothing is retried. Proof: `test/layers/client/Endpoints.test.ts`.
  */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -26,36 +25,39 @@ import * as RpcConnection from "../wire/Connection.ts"
 import * as Pauses from "./Pauses.ts"
 
 export interface Options {
-  /** Of an access file: what this client shows, and knows the cluster by. */
+  /** The client's key and the cluster's fingerprint, from an access file. */
   readonly credentials?: Credentials | undefined
-  /** How long a request goes on from node to node; 30 s if not given. */
+  /** How long a request is retried across nodes. The default is 30 s. */
   readonly deadlineMillis?: number | undefined
 }
 
-/** As in `Operations`. `untilKnown` needs `Idempotent`. */
+/** The retry rules of `Operations`, without `untilKnown`, which needs `Idempotent`. */
 export type Repeat = Exclude<Operations.Repeat, "untilKnown">
 
-/** What every call can fail with, beside the answers of the node. */
+/** The transport failures of any call, in addition to the errors that the node returns. */
 export type CallFailure = RpcConnection.CallFailure | EndpointUnreachable
 
 interface Failure {
   readonly _tag: string
 }
 
-/** Another node may know better, or answer at all. */
-const isOfNode = (failure: Failure): boolean => {
+/** Returns true if another node may do better: it may know the leader, or at least respond. */
+const isNodeFailure = (failure: Failure): boolean => {
   const { passes } = FailureMeaning.of(failure)
   return passes === "election" || passes === "node"
 }
 
-/** Also where a cutover holds requests off: any node would say so. A load is the caller's to lower. */
-const isRepeated = (failure: Failure, repeat: Repeat): boolean =>
-  (isOfNode(failure) || FailureMeaning.of(failure).passes === "cutover") &&
+/**
+ * Returns true if the request should be retried. That includes a cutover, which every node would report. An
+ * overload is not retried, because the caller must reduce its load.
+ */
+const shouldRetry = (failure: Failure, repeat: Repeat): boolean =>
+  (isNodeFailure(failure) || FailureMeaning.of(failure).passes === "cutover") &&
   (repeat === "always" || !FailureMeaning.isOpen(failure))
 
-/** How long the node in use may take to answer before the next one is asked beside it. */
+/** How long to wait for a node's response before also probing the next node. */
 const patienceMillis = 500
-/** With another node to turn to, the one in use is asked this often whether it is there. */
+/** The ping interval when there is another node to fail over to. */
 const pingMillis = 1_000
 
 const clientClosed = new EndpointUnreachable({
@@ -63,13 +65,13 @@ const clientClosed = new EndpointUnreachable({
   cause: "this client was closed"
 })
 
-/** A connection that is being opened, or was; it closes with its scope. */
-interface Opened {
+/** A connection that is opening or has opened. It closes with its scope. */
+interface ConnectionSlot {
   readonly scope: Scope.Closeable
   connection: RpcConnection.RpcConnection | undefined
 }
 
-/** Whoever may use the socket of a directory need not show anything. */
+/** A Unix socket needs no credentials, because file permissions protect it. */
 const wayTo = (target: Target.Target, credentials: Credentials | undefined): SocketDial.Connect => {
   if (Target.isLocalSocket(target)) return LocalSocket.dialled(target.path)
   return credentials === undefined
@@ -77,7 +79,7 @@ const wayTo = (target: Target.Target, credentials: Credentials | undefined): Soc
     : ClientTls.dialled(credentials, target)
 }
 
-/** A node that other machines reach answers nobody in clear: it hangs up. */
+/** Suggests an access file if a plaintext connection was closed, as a node on a public address does. */
 const hintFor = (
   target: Target.Target,
   credentials: Credentials | undefined,
@@ -87,29 +89,29 @@ const hintFor = (
     ? ""
     : "; it may serve only clients with an access file (--access), and on its own machine the file SOCKET in its data directory"
 
-/** One for each endpoint, opened when it is needed; the connections that have ended are closed. */
+/** Keeps one connection per endpoint and opens it on demand. An ended connection is released and replaced. */
 const makeConnections = Effect.fnUntraced(function* (
   endpoints: ReadonlyArray<Target.Target>,
   credentials: Credentials | undefined
 ) {
-  const own = yield* Effect.scope
+  const clientScope = yield* Effect.scope
   const oneAtATime = yield* Semaphore.make(1)
-  const opened = new Map<number, Opened>()
+  const slots = new Map<number, ConnectionSlot>()
   const options = endpoints.length === 1 ? {} : { pingMillis }
-  let at = 0
+  let current = 0
 
   const openOf = (place: number) => {
-    const connection = opened.get(place)?.connection
+    const connection = slots.get(place)?.connection
     return connection?.isOpen() === true ? connection : undefined
   }
   const openAt = Effect.fnUntraced(function* (place: number) {
     const open = openOf(place)
     if (open !== undefined) return open
-    const ended = opened.get(place)
+    const ended = slots.get(place)
     if (ended !== undefined) yield* Scope.close(ended.scope, Exit.void)
-    if (own.state._tag === "Closed") return yield* clientClosed
-    const entry: Opened = { scope: yield* Scope.fork(own), connection: undefined }
-    opened.set(place, entry)
+    if (clientScope.state._tag === "Closed") return yield* clientClosed
+    const entry: ConnectionSlot = { scope: yield* Scope.fork(clientScope), connection: undefined }
+    slots.set(place, entry)
     const target = endpoints[place]!
     const way = wayTo(target, credentials)
     entry.connection = yield* RpcConnection.open(Target.format(target), way, options).pipe(
@@ -130,52 +132,57 @@ const makeConnections = Effect.fnUntraced(function* (
       })
     )
   /**
-   * The first that answers, from the one in use onwards: each is asked as soon as the one before it has
-   * failed, or beside it when that takes its time.
+   * Returns the first node that responds, starting with the current one. The next node is probed as soon as
+   * the previous probe fails, or in parallel after `patienceMillis`.
    */
   const firstToAnswer = Effect.gen(function* () {
     const failures: Array<EndpointUnreachable> = []
-    const from = (tried: number): ReturnType<typeof answeringAt> => {
+    const from = (offset: number): ReturnType<typeof answeringAt> => {
       const hasFailed = Deferred.makeUnsafe<void>()
-      const asked = Effect.tapError(answeringAt((at + tried) % endpoints.length), (failure) => {
-        failures[tried] = failure
-        return Deferred.succeed(hasFailed, undefined)
-      })
-      if (tried === endpoints.length - 1) return asked
+      const probe = Effect.tapError(
+        answeringAt((current + offset) % endpoints.length),
+        (failure) => {
+          failures[offset] = failure
+          return Deferred.succeed(hasFailed, undefined)
+        }
+      )
+      if (offset === endpoints.length - 1) return probe
       const others = Deferred.await(hasFailed).pipe(
         Effect.timeoutOption(patienceMillis),
-        Effect.andThen(Effect.suspend(() => from(tried + 1)))
+        Effect.andThen(Effect.suspend(() => from(offset + 1)))
       )
-      return Effect.race(asked, others)
+      return Effect.race(probe, others)
     }
-    const { connection, place } = yield* Effect.mapError(from(0), () => allOf(failures))
-    at = place
+    const { connection, place } = yield* Effect.mapError(from(0), () => combineFailures(failures))
+    current = place
     return connection
   })
-  /** The one in use, if it has answered just now. */
+  /** Returns the current connection if its node has responded recently. */
   const answering = () => {
-    const connection = openOf(at)
+    const connection = openOf(current)
     return connection?.isAnswering() === true ? connection : undefined
   }
   const connected = Effect.suspend(() => {
-    const known = answering()
-    return known === undefined ? firstToAnswer : Effect.succeed(known)
+    const connection = answering()
+    return connection === undefined ? firstToAnswer : Effect.succeed(connection)
   })
 
   return {
-    current: () => openOf(at),
+    current: () => openOf(current),
     connected: Effect.suspend(() => {
-      const known = answering()
-      return known === undefined ? oneAtATime.withPermits(1)(connected) : Effect.succeed(known)
+      const connection = answering()
+      return connection === undefined
+        ? oneAtATime.withPermits(1)(connected)
+        : Effect.succeed(connection)
     }),
-    /** Whoever is using it keeps it. */
+    /** Moves on to the next endpoint. The connection stays open for the calls that are using it. */
     leave: (connection: RpcConnection.RpcConnection) => {
-      if (opened.get(at)?.connection === connection) at = (at + 1) % endpoints.length
+      if (slots.get(current)?.connection === connection) current = (current + 1) % endpoints.length
     }
   }
 })
 
-function allOf(failures: ReadonlyArray<EndpointUnreachable>): EndpointUnreachable {
+function combineFailures(failures: ReadonlyArray<EndpointUnreachable>): EndpointUnreachable {
   const [first, ...others] = failures
   invariant(first !== undefined, "a client is told of a node at least")
   if (others.length === 0) return first
@@ -191,7 +198,11 @@ export const make = Effect.fnUntraced(function* (
   endpoints: ReadonlyArray<Target.Target>,
   { credentials, deadlineMillis = 30_000 }: Options = {}
 ) {
-  const { connected, current, leave } = yield* makeConnections(endpoints, credentials)
+  const {
+    connected,
+    current: currentConnection,
+    leave
+  } = yield* makeConnections(endpoints, credentials)
   yield* connected
 
   const once = <A, E, R>(
@@ -201,11 +212,11 @@ export const make = Effect.fnUntraced(function* (
     Effect.flatMap(connected, (connection) => {
       const answer = connection.ask(call)
       if (endpoints.length === 1) return answer
-      // A write that nobody repeats is better answered late than left open.
-      const heard =
+      // A write that cannot be retried keeps waiting: a late response is better than an unknown outcome.
+      const response =
         repeat === "ifNotProposed" ? answer : Effect.raceFirst(answer, connection.silence)
-      return Effect.tapError(heard, (failure) => {
-        if (isOfNode(failure as Failure)) leave(connection)
+      return Effect.tapError(response, (failure) => {
+        if (isNodeFailure(failure as Failure)) leave(connection)
         return Effect.void
       })
     })
@@ -218,16 +229,16 @@ export const make = Effect.fnUntraced(function* (
     return Effect.flatMap(Pauses.until(deadlineMillis), (schedule) =>
       Effect.retry(attempt, {
         schedule,
-        while: (failure) => isRepeated(failure as Failure, repeat)
+        while: (failure) => shouldRetry(failure as Failure, repeat)
       })
     )
   }
 
   return {
     ask,
-    /** `HOST:PORT` of the node that it talks to; `undefined` while there is none, or by a socket. */
+    /** Returns the current node's `HOST:PORT`, or `undefined` without a connection or on a Unix socket. */
     endpoint: () => {
-      const endpoint = current()?.endpoint
+      const endpoint = currentConnection()?.endpoint
       return endpoint?.includes("/") === true ? undefined : endpoint
     }
   }

@@ -1,7 +1,7 @@
 /**
- * The gets of a client, all of one frame by one read index.
+ * Sends a client's gets in frames. All gets of a frame share one read index.
  *
- * They change nothing, so each is repeated until it is answered or its time is over. Proof:
+ * Gets change nothing, so each is retried until it is answered or its deadline has passed. Proof:
  * `test/layers/client/Gets.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -21,12 +21,12 @@ interface Get extends Outbox.Outgoing<GetFailure> {
 }
 
 export interface Options {
-  /** How long one get is repeated; it is tried once at least. */
+  /** How long one get is retried. It is tried at least once. */
   readonly deadlineMillis: number
   readonly stale: boolean
 }
 
-/** Returns what the state machine has answered. */
+/** Returns a function that gets a key and yields the state machine's encoded result. */
 export const make = Effect.fnUntraced(function* (way: Way, { deadlineMillis, stale }: Options) {
   const nowMillis = yield* RunningClock.now
   const outbox = yield* Outbox.make<GetFailure, Get>({
@@ -37,12 +37,12 @@ export const make = Effect.fnUntraced(function* (way: Way, { deadlineMillis, sta
       )
     },
     settle: (get, answer) => {
-      // The answers before it had filled the message.
+      // Earlier answers filled the message, so send this get again at once.
       if (answer === undefined) return 0
       const pauseMillis = Outbox.pauseAfter(get.attemptCount)
       const isInTime = nowMillis() + pauseMillis <= get.startedAt + deadlineMillis
-      const isRepeated = !(answer instanceof Uint8Array) && FailureMeaning.passes(answer)
-      if (isRepeated && isInTime) return pauseMillis
+      const isTemporary = !(answer instanceof Uint8Array) && FailureMeaning.passes(answer)
+      if (isTemporary && isInTime) return pauseMillis
       get.end(answer)
       return undefined
     }

@@ -1,7 +1,7 @@
 /**
- * From one fibre to another in the same turn, where a queue would put a turn between (SPEC §22).
+ * Passes items from one fiber to another within the same turn, where a queue would add a turn (SPEC §22).
  *
- * What must never happen: an item lost or told twice; a failure told before what was given. Proof:
+ * Every item is delivered exactly once, and a failure is delivered only after all earlier items. Proof:
  * `test/layers/client/Handover.test.ts`.
  */
 import * as Arr from "effect/Array"
@@ -9,7 +9,7 @@ import type * as Cause from "effect/Cause"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 
-/** Mutable: of one who gives and one who takes. */
+/** A buffer for one producer and one consumer. Mutable. */
 export class Handover<A, E> {
   private readonly messagesMax: number
   private messages: Array<ReadonlyArray<A>> = []
@@ -17,12 +17,12 @@ export class Handover<A, E> {
   private given = Deferred.makeUnsafe<void>()
   private taken = Deferred.makeUnsafe<void>()
 
-  /** So many messages are held at most, if whoever gives them waits for each. */
+  /** The buffer holds at most `messagesMax` messages, provided that the producer waits for each `give`. */
   constructor(messagesMax: number) {
     this.messagesMax = messagesMax
   }
 
-  /** Returns when there is room for another message. */
+  /** Adds a message, and returns when there is room for another. */
   give(items: ReadonlyArray<A>): Effect.Effect<void> {
     return Effect.suspend(() => {
       if (items.length === 0) return Effect.void
@@ -32,7 +32,7 @@ export class Handover<A, E> {
     })
   }
 
-  /** Nothing comes after this. */
+  /** Ends the handover with a failure. No items may follow. */
   fail(cause: Cause.Cause<E>): Effect.Effect<void> {
     return Effect.sync(() => {
       this.failure = Effect.failCause(cause)
@@ -40,7 +40,7 @@ export class Handover<A, E> {
     })
   }
 
-  /** All items that were given; waits for one. */
+  /** Takes all buffered items, and waits if there are none. */
   get take(): Effect.Effect<Arr.NonEmptyReadonlyArray<A>, E> {
     return Effect.suspend(() => {
       const items = this.messages.flat()

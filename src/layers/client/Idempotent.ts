@@ -1,16 +1,16 @@
 /**
- * Requests that may be asked again whatever became of them, because what they ask for comes to be once:
- * the two enables (SPEC §12). Asked until it is known, as an operator would, and with a bound.
+ * Retries an idempotent request until its outcome is known or a deadline has passed. Examples are reads and
+ * the two requests that enable an envelope (SPEC §12).
  *
- * What must never happen: a write without a session asked again here; a definite refusal hidden behind
- * another attempt. Proof: `test/layers/client/Idempotent.test.ts`.
+ * Never use it for a write without a session. A definite refusal is returned at once, and never hidden by a
+ * retry. Proof: `test/layers/client/Idempotent.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
 import * as Pauses from "./Pauses.ts"
 
 export interface Options {
-  /** After this no further attempt begins; the one under way is waited for. */
+  /** No attempt starts after this time, but a running attempt is awaited. */
   readonly deadlineMillis?: number
 }
 
@@ -18,20 +18,22 @@ interface Failure {
   readonly _tag: string
 }
 
-/** Fails with what leaves the outcome open, if anything did, else with the last refusal. */
+/**
+ * If the retries run out, fails with the last error that left the outcome unknown, or else the last error.
+ */
 export const ask = Effect.fnUntraced(function* <A, E extends Failure>(
   request: Effect.Effect<A, E>,
   { deadlineMillis = 60_000 }: Options = {}
 ): Effect.fn.Return<A, E> {
   const schedule = yield* Pauses.until(deadlineMillis)
-  let open: E | undefined
+  let unknownOutcome: E | undefined
   const attempt = Effect.tapError(request, (failure) =>
     Effect.sync(() => {
-      if (FailureMeaning.isOpen(failure)) open = failure
+      if (FailureMeaning.isOpen(failure)) unknownOutcome = failure
     })
   )
   return yield* attempt.pipe(
     Effect.retry({ schedule, while: FailureMeaning.passes }),
-    Effect.mapError((last) => (FailureMeaning.passes(last) ? (open ?? last) : last))
+    Effect.mapError((last) => (FailureMeaning.passes(last) ? (unknownOutcome ?? last) : last))
   )
 })

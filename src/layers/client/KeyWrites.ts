@@ -1,6 +1,6 @@
 /**
- * Puts, deletions and transactions of a client, each applied once: what is beyond the limits is refused
- * before anything is sent, and an answer is what the state machine has said.
+ * A client's puts, deletions and transactions, each applied at most once. A request that exceeds the limits
+ * is refused before anything is sent. Results are decoded from the state machine's bytes.
  *
  * Proof: `test/layers/client/KvStoreClient.test.ts`, `test/e2e/KvBytes.test.ts`.
  */
@@ -25,7 +25,10 @@ export const make = Effect.fnUntraced(function* (way: Way, options: Writes.Optio
     put: (key: Uint8Array, value: Uint8Array, { lease, session }: PutOptions = {}) =>
       unlessRefused(Command.putRefusalOf({ key, value }), () =>
         Effect.map(
-          Effect.flatMap(write({ _tag: "Put", key, value, lease }, session), done("Written")),
+          Effect.flatMap(
+            write({ _tag: "Put", key, value, lease }, session),
+            decodeWriteResult("Written")
+          ),
           ({ revision }) => ({ revision })
         )
       ),
@@ -38,22 +41,25 @@ export const make = Effect.fnUntraced(function* (way: Way, options: Writes.Optio
       ),
     txn: ({ session, ...parts }: TxnOptions & WriteOptions) => {
       const txn: Txn.Txn = { _tag: "Txn", ...parts }
-      const answer = done("TxnDone", "TxnReadTooLarge")
-      const read = call("KvTxn", parts)
-      const written = Effect.flatMap(Effect.flatMap(write(txn, session), answer), doneOf)
+      const decodeResult = decodeWriteResult("TxnDone", "TxnReadTooLarge")
+      const readResult = call("KvTxn", parts)
+      const writeResult = Effect.flatMap(
+        Effect.flatMap(write(txn, session), decodeResult),
+        txnResultOf
+      )
       return unlessRefused(
         Command.txnRefusalOf(txn),
         (): Effect.Effect<
-          Effect.Success<typeof written>,
-          Effect.Error<typeof read> | Effect.Error<typeof written>
-        > => (Txn.isReadOnly(txn) ? read : written)
+          Effect.Success<typeof writeResult>,
+          Effect.Error<typeof readResult> | Effect.Error<typeof writeResult>
+        > => (Txn.isReadOnly(txn) ? readResult : writeResult)
       )
     }
   }
 })
 
-/** The same of what may have a lease. */
-const done =
+/** Like {@link answered}, for a write that may name a lease. A lease refusal becomes a failure. */
+const decodeWriteResult =
   <Tag extends KvResult.KvResult["_tag"]>(...tags: ReadonlyArray<Tag>) =>
   (bytes: Uint8Array) =>
     Effect.flatMap(
@@ -64,7 +70,7 @@ const done =
           : Effect.succeed(result as Extract<KvResult.KvResult, { readonly _tag: Tag }>)
     )
 
-/** What the state machine has answered, if it is one of these. */
+/** Decodes the state machine's result, and fails with `RequestDied` unless it has one of these tags. */
 export const answered =
   <Tag extends KvResult.KvResult["_tag"]>(...tags: ReadonlyArray<Tag>) =>
   (
@@ -76,7 +82,7 @@ export const answered =
       : Effect.fail(new RequestDied({ endpoint: "the cluster", cause: "that is no answer to it" }))
   }
 
-function doneOf(
+function txnResultOf(
   result: Extract<KvResult.KvResult, { readonly _tag: "TxnDone" | "TxnReadTooLarge" }>
 ): Effect.Effect<Omit<KvResult.TxnDone, "_tag">, TxnReadTooLarge> {
   if (result._tag === "TxnReadTooLarge") {
@@ -86,7 +92,7 @@ function doneOf(
   return Effect.succeed({ succeeded, revision, results })
 }
 
-/** Nothing is sent if there is a refusal. */
+/** Fails with the refusal, if there is one, without sending anything. */
 export const unlessRefused = <Refusal, A, E>(
   refusal: Refusal | undefined,
   ask: () => Effect.Effect<A, E>

@@ -1,8 +1,8 @@
 /**
- * The key-value store of a cluster, asked from elsewhere: the same service that a node has in process.
+ * Implements a node's `KvStore` service for a remote client.
  *
- * Small calls travel in frames (`Writes`, `Gets`), ranges and what reads much by routes of their own. Proof:
- * `test/layers/client/KvStoreClient.test.ts`, with the suite of every such store.
+ * Small calls travel in frames (`Writes`, `Gets`). Ranges and transactions that read use their own routes.
+ * Proof: `test/layers/client/KvStoreClient.test.ts`, which runs the suite shared by all `KvStore` layers.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -26,28 +26,28 @@ const make = Effect.gen(function* () {
   const writes = yield* KeyWrites.make(way, { deadlineMillis, isPatient: true })
   const getLatest = yield* Gets.make(way, { deadlineMillis, stale: false })
   const getStale = yield* Gets.make(way, { deadlineMillis, stale: true })
-  /** Changes nothing, so it is repeated whatever became of it. */
-  const question = <A, E extends { readonly _tag: string }>(asked: Effect.Effect<A, E>) =>
-    Effect.mapError(Idempotent.ask(asked, { deadlineMillis }), ClientFailure.ofQuestion)
+  /** Runs a read. It changes nothing, so it is retried after any temporary failure. */
+  const retryRead = <A, E extends { readonly _tag: string }>(request: Effect.Effect<A, E>) =>
+    Effect.mapError(Idempotent.ask(request, { deadlineMillis }), ClientFailure.ofQuestion)
 
   return KvStore.of({
-    put: (key, value, options) => Effect.mapError(writes.put(key, value, options), ofKeyWrite),
-    delete: (key, options) => Effect.mapError(writes.delete(key, options), ofKeyWrite),
+    put: (key, value, options) => Effect.mapError(writes.put(key, value, options), toWriteFailure),
+    delete: (key, options) => Effect.mapError(writes.delete(key, options), toWriteFailure),
     get: (key, { room, stale } = {}) =>
       KeyWrites.unlessRefused(Txn.keyRefusalOf(key), () => {
-        const found = (stale === true ? getStale : getLatest)(key).pipe(
+        const lookup = (stale === true ? getStale : getLatest)(key).pipe(
           Effect.flatMap(KeyWrites.answered("Found", "NotFound")),
           Effect.mapBoth({
             onSuccess: (result) => (result._tag === "Found" ? copyOf(result.found) : undefined),
-            onFailure: ofGet
+            onFailure: toGetFailure
           })
         )
-        return inRoom(room, Limits.valueBytesMax, found, (value) => value?.value.length ?? 0)
+        return inRoom(room, Limits.valueBytesMax, lookup, (value) => value?.value.length ?? 0)
       }),
     range: ({ continuation, limit, room, span, stale = false }) =>
       KeyWrites.unlessRefused(Command.rangeRefusalOf({ span, limit, continuation }), () => {
         const query = { span, limit, stale, ...(continuation && { continuation }) }
-        const page = question(call("KvRange", query))
+        const page = retryRead(call("KvRange", query))
         return inRoom(room, Limits.answerBytesMax, page, ({ entries }) =>
           entries.reduce((bytes, { key, value }) => bytes + key.length + value.length, 0)
         )
@@ -57,7 +57,7 @@ const make = Effect.gen(function* () {
       const txn = { _tag: "Txn", compares, onSuccess, onFailure } as const
       return Txn.isReadOnly(txn)
         ? KeyWrites.unlessRefused(Command.txnRefusalOf(txn), () =>
-            question(call("KvTxn", { compares, onSuccess, onFailure }))
+            retryRead(call("KvTxn", { compares, onSuccess, onFailure }))
           )
         : Effect.mapError(writes.txn(options), ClientFailure.ofWrite)
     },
@@ -68,48 +68,50 @@ const make = Effect.gen(function* () {
   })
 })
 
-/** Whoever keeps a small value does not keep the message that it came in. */
-const copyOf = (found: StoredValue): StoredValue => ({
-  ...found,
-  value: new Uint8Array(found.value)
+/** Copies the value, so a caller that keeps it does not keep the whole message alive. */
+const copyOf = (stored: StoredValue): StoredValue => ({
+  ...stored,
+  value: new Uint8Array(stored.value)
 })
 
-interface Failed {
+interface Failure {
   readonly _tag: string
   readonly message: string
 }
 
-/** Of a put or a deletion, which reads no value. */
-const ofKeyWrite = <F extends Failed>(failure: F) => {
-  const told = ClientFailure.ofWrite(failure)
-  return told instanceof ValueCorrupted
-    ? new LeaderLost({ leader: 0, cause: told.message })
-    : (told as Exclude<typeof told, ValueCorrupted>)
+/**
+ * Translates the failure of a put or a deletion. Neither reads a value, so `ValueCorrupted` is unexpected.
+ */
+const toWriteFailure = <F extends Failure>(failure: F) => {
+  const translated = ClientFailure.ofWrite(failure)
+  return translated instanceof ValueCorrupted
+    ? new LeaderLost({ leader: 0, cause: translated.message })
+    : (translated as Exclude<typeof translated, ValueCorrupted>)
 }
 
-/** A get has no session. */
-const ofGet = (failure: Gets.GetFailure) => {
-  const told = ClientFailure.ofQuestion(failure)
-  switch (told._tag) {
+/** Translates the failure of a get. A get has no session, so session errors are unexpected. */
+const toGetFailure = (failure: Gets.GetFailure) => {
+  const translated = ClientFailure.ofQuestion(failure)
+  switch (translated._tag) {
     case "SequenceForgotten":
     case "SequenceOutOfRange":
     case "SessionUnknown":
-      return new NotLeader({ leader: undefined, detail: told.message })
+      return new NotLeader({ leader: undefined, detail: translated.message })
     default:
-      return told
+      return translated
   }
 }
 
-/** Takes room before anything is asked, and gives back what the answer does not need. */
+/** Reserves memory before sending the request, and releases the part that the response does not need. */
 const inRoom = <A, E>(
   room: Room | undefined,
   bytesMax: number,
-  asked: Effect.Effect<A, E>,
+  request: Effect.Effect<A, E>,
   bytesOf: (answer: A) => number
 ): Effect.Effect<A, E> =>
   room === undefined
-    ? asked
-    : Effect.tap(Effect.andThen(room.take(bytesMax), asked), (answer) =>
+    ? request
+    : Effect.tap(Effect.andThen(room.take(bytesMax), request), (answer) =>
         Effect.sync(() => room.settle(bytesOf(answer)))
       )
 

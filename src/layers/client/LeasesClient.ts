@@ -1,5 +1,5 @@
 /**
- * The leases of a cluster, asked from elsewhere (SPEC §23). Each call can be repeated whatever became of it.
+ * Implements the `Leases` service for a remote client (SPEC §23). Every call is safe to retry.
  *
  * Proof: `test/e2e/Leases.test.ts`.
  */
@@ -15,8 +15,8 @@ const make = Effect.gen(function* () {
   const { deadlineMillis, way } = yield* ClientWay
   const call = Calls.make(way)
   const untilKnown = <A, E extends { readonly _tag: string; readonly message: string }>(
-    asked: Effect.Effect<A, E>
-  ) => Effect.mapError(Idempotent.ask(asked, { deadlineMillis }), ClientFailure.ofWrite)
+    request: Effect.Effect<A, E>
+  ) => Effect.mapError(Idempotent.ask(request, { deadlineMillis }), ClientFailure.ofWrite)
   return Leases.of({
     grant: (lease) => untilKnown(call("LeaseGrant", lease)),
     keepAlive: (leaseId) => untilKnown(call("LeaseKeepAlive", { leaseId })),

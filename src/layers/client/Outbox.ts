@@ -1,9 +1,9 @@
 /**
- * The calls of a client on their way: those of one turn together in a frame, a few frames at a time, so that
- * what comes meanwhile makes the next ones larger; and asked again after a pause where that helps.
+ * Batches and sends a client's calls. The calls of one event-loop turn share a frame. Only a few frames are
+ * in flight at a time, so frames grow under load. A call is retried after a pause if that can help.
  *
- * Plain bookkeeping for each call, one effect for a frame. What must never happen: a caller that is never
- * answered, whatever became of its frame or of this client. Proof: `test/layers/client/Writes.test.ts`,
+ * Each call costs only plain bookkeeping, and each frame costs one effect. Every caller gets an answer,
+ * whatever happens to its frame or to the client. Proof: `test/layers/client/Writes.test.ts`,
  * `test/layers/client/Gets.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -17,48 +17,48 @@ import { TooManyProposals } from "../../domain/engine/Errors.ts"
 import { CallQueue, type QueuedCall } from "./CallQueue.ts"
 import * as Pauses from "./Pauses.ts"
 
-/** Frames of one kind that are under way. */
+/** The maximum number of frames in flight per outbox. */
 const framesMax = 4
 const pauseMillis = { min: 10, max: 500 }
 
-/** Before the next attempt, by how many there were. */
+/** Returns the pause before the next attempt, in milliseconds. It doubles with each attempt. */
 export const pauseAfter = (attemptCount: number): number =>
   Math.min(pauseMillis.min * 2 ** Math.max(0, attemptCount - 1), pauseMillis.max)
 
-/** What befalls a call on this side. */
+/** The failures that arise in the client itself. */
 export type OwnFailure = ConnectionLost | EndpointUnreachable | RequestDied | TooManyProposals
 
-interface Failed {
+interface Failure {
   readonly _tag: string
 }
 
 export interface Outgoing<F> extends QueuedCall {
-  /** Times that it was sent. */
+  /** How many times the call has been sent. */
   attemptCount: number
-  /** Tells its caller, if that is still there. */
+  /** Delivers the answer to the caller, if it is still waiting. */
   readonly end: (answer: Uint8Array | F) => void
-  /** Its caller has gone. */
+  /** Called when the caller has stopped waiting. */
   readonly abandon: () => void
-  /** Nobody asks for it again: gives back what it holds. */
+  /** Called when the call will not be sent again. It releases what the call holds. */
   readonly leave: () => void
 }
 
 export interface Options<F, C extends Outgoing<F>> {
-  /** What became of each; fails with what became of all. */
+  /** Sends a frame and returns an answer for each call. A failure applies to all calls. */
   readonly ask: (frame: ReadonlyArray<C>) => Effect.Effect<ReadonlyArray<KvFrame.Answer>, F>
-  /** Ends the call, or returns the pause in milliseconds after which it is asked again. */
+  /** Ends the call, or returns the pause in milliseconds before its retry. */
   readonly settle: (call: C, answer: Uint8Array | F | undefined) => number | undefined
-  /** May it be sent now? */
+  /** Returns true if the call may be sent now. */
   readonly mayGo?: (call: C) => boolean
-  /** Run when nothing that waits may be sent. */
+  /** Runs when calls are waiting and the first of them may not be sent. */
   readonly stuck?: Effect.Effect<void>
 }
 
 export interface Outbox<F, C> {
   readonly queue: CallQueue<C & QueuedCall>
-  /** Something may go that could not. */
+  /** Signals that a blocked call may now be ready to send. */
   readonly wake: () => void
-  /** Makes a call and waits for its answer. Interrupting it takes it back if it was not sent. */
+  /** Queues a call and waits for its answer. Interruption withdraws the call if it has not been sent. */
   readonly call: (
     make: (answer: (answer: Uint8Array | F) => void) => C
   ) => Effect.Effect<Uint8Array, F>
@@ -66,20 +66,20 @@ export interface Outbox<F, C> {
 
 const closed = { endpoint: "the cluster", cause: "this client was closed" }
 
-/** Where all calls met an end that passes, the node is left for another one. */
+/** Fails if every call in the frame failed temporarily, so that the client can move to another node. */
 export const orFailure = (
   answers: ReadonlyArray<KvFrame.Answer>
 ): Effect.Effect<ReadonlyArray<KvFrame.Answer>, KvFrame.CallFailure> => {
-  const isOver = (answer: KvFrame.Answer) =>
+  const isTemporaryFailure = (answer: KvFrame.Answer) =>
     answer instanceof Error && FailureMeaning.passes(answer)
   const [first] = answers
-  return first instanceof Error && answers.every(isOver)
+  return first instanceof Error && answers.every(isTemporaryFailure)
     ? Effect.fail(first)
     : Effect.succeed(answers)
 }
 
 export const make = Effect.fnUntraced(function* <
-  F extends Failed,
+  F extends Failure,
   C extends Outgoing<F | OwnFailure>
 >({
   ask,
@@ -89,56 +89,56 @@ export const make = Effect.fnUntraced(function* <
 }: Options<F | OwnFailure, C>): Effect.fn.Return<Outbox<F | OwnFailure, C>, never, Scope.Scope> {
   const scope = yield* Effect.scope
   const isWaiting = yield* Latch.make(false)
-  const places = yield* Semaphore.make(framesMax)
+  const framePermits = yield* Semaphore.make(framesMax)
   const queue = new CallQueue<C>()
-  /** Whose callers wait. */
-  const open = new Set<C>()
+  /** The calls whose callers are still waiting. */
+  const pending = new Set<C>()
   let isClosed = false
   const wake = () => void isWaiting.openUnsafe()
 
-  const askAgain = (calls: ReadonlyArray<C>) => {
+  const requeue = (calls: ReadonlyArray<C>) => {
     for (const call of calls) {
-      if (open.has(call)) queue.addAgain(call)
+      if (pending.has(call)) queue.addAgain(call)
       else call.leave()
     }
     wake()
   }
-  const settled = (frame: ReadonlyArray<C>, answerAt: (place: number) => Answer<F>) => {
-    const again: Array<C> = []
-    /** One of each tag: a frame may have thousands of calls. */
-    const failures = new Map<string, Failed>()
+  const settleFrame = (frame: ReadonlyArray<C>, answerAt: (place: number) => Answer<F>) => {
+    const retries: Array<C> = []
+    /** Keeps one failure per tag for the log, because a frame may have a thousand calls. */
+    const failures = new Map<string, Failure>()
     let pause = 0
     for (const [place, call] of frame.entries()) {
       call.attemptCount += 1
       const answer = answerAt(place)
       const millis = settle(call, answer)
       if (millis === undefined) continue
-      again.push(call)
+      retries.push(call)
       pause = Math.max(pause, millis)
       if (answer !== undefined && !(answer instanceof Uint8Array)) {
         failures.set(answer._tag, answer)
       }
     }
-    const next = Effect.sync(() => askAgain(again))
+    const next = Effect.sync(() => requeue(retries))
     if (pause === 0) return next
-    const later = Effect.forEach(failures.values(), Pauses.logRepetition).pipe(
+    const delayedRetry = Effect.forEach(failures.values(), Pauses.logRepetition).pipe(
       Effect.andThen(Effect.sleep(pause)),
       Effect.andThen(next)
     )
-    // Others are free to go meanwhile.
-    return Effect.asVoid(Effect.forkIn(later, scope))
+    // Pause in a separate fiber, so that other frames can be sent meanwhile.
+    return Effect.asVoid(Effect.forkIn(delayedRetry, scope))
   }
   const send = (frame: ReadonlyArray<C>) =>
     ask(frame).pipe(
-      // A bug on this side, too, is told to whoever waits.
+      // A bug in the client must reach the waiting callers too.
       Effect.catchDefect((defect) =>
         Effect.fail(new RequestDied({ endpoint: "the cluster", cause: String(defect) }))
       ),
       Effect.matchEffect({
-        onSuccess: (answers) => settled(frame, (place) => answers[place] as Answer<F>),
-        onFailure: (failure) => settled(frame, () => failure)
+        onSuccess: (answers) => settleFrame(frame, (place) => answers[place] as Answer<F>),
+        onFailure: (failure) => settleFrame(frame, () => failure)
       }),
-      Effect.ensuring(places.release(1))
+      Effect.ensuring(framePermits.release(1))
     )
   const next = Effect.suspend(() => {
     const frame = queue.takeFrame(mayGo)
@@ -146,12 +146,12 @@ export const make = Effect.fnUntraced(function* <
       return Effect.asVoid(Effect.forkIn(send(frame), scope, { startImmediately: true }))
     }
     isWaiting.closeUnsafe()
-    return Effect.andThen(places.release(1), queue.count > 0 ? stuck : Effect.void)
+    return Effect.andThen(framePermits.release(1), queue.count > 0 ? stuck : Effect.void)
   })
   yield* isWaiting.await.pipe(
-    // Whoever calls in this turn is in the frame.
+    // Yield first, so that every call made in this turn joins the frame.
     Effect.andThen(Effect.yieldNow),
-    Effect.andThen(places.take(1)),
+    Effect.andThen(framePermits.take(1)),
     Effect.andThen(next),
     Effect.forever,
     Effect.forkScoped
@@ -159,10 +159,10 @@ export const make = Effect.fnUntraced(function* <
   yield* Effect.addFinalizer(() =>
     Effect.sync(() => {
       isClosed = true
-      for (const call of open) call.end(call.attemptCount === 0 ? notSent : unanswered)
+      for (const call of pending) call.end(call.attemptCount === 0 ? notSent : unanswered)
     })
   )
-  return { queue, wake, call: makeCall({ queue, open, wake, isClosed: () => isClosed }) }
+  return { queue, wake, call: makeCall({ queue, open: pending, wake, isClosed: () => isClosed }) }
 })
 
 type Answer<F> = Uint8Array | F | OwnFailure | undefined
@@ -170,7 +170,7 @@ type Answer<F> = Uint8Array | F | OwnFailure | undefined
 const notSent = new EndpointUnreachable(closed)
 const unanswered = new ConnectionLost(closed)
 
-interface Entrance<C extends QueuedCall> {
+interface CallContext<C extends QueuedCall> {
   readonly queue: CallQueue<C>
   readonly open: Set<C>
   readonly wake: () => void
@@ -178,23 +178,28 @@ interface Entrance<C extends QueuedCall> {
 }
 
 const makeCall =
-  <F, C extends Outgoing<F | OwnFailure>>({ isClosed, open, queue, wake }: Entrance<C>) =>
+  <F, C extends Outgoing<F | OwnFailure>>({
+    isClosed,
+    open: pending,
+    queue,
+    wake
+  }: CallContext<C>) =>
   (make: (answer: (answer: Uint8Array | F | OwnFailure) => void) => C) =>
     Effect.callback<Uint8Array, F | OwnFailure>((resume) => {
       if (isClosed()) return resume(Effect.fail(notSent))
       const call = make((answer) => {
-        open.delete(call)
+        pending.delete(call)
         resume(answer instanceof Uint8Array ? Effect.succeed(answer) : Effect.fail(answer))
       })
       if (!queue.hasRoomFor(call.bytes)) {
         const [pendingCount, pendingBytes] = [queue.count, queue.bytes]
         return resume(Effect.fail(new TooManyProposals({ pendingCount, pendingBytes })))
       }
-      open.add(call)
+      pending.add(call)
       queue.add(call)
       wake()
       return Effect.sync(() => {
-        open.delete(call)
+        pending.delete(call)
         call.abandon()
         if (queue.withdraw(call)) call.leave()
       })

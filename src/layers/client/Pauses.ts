@@ -1,6 +1,8 @@
 /**
- * When a client asks again: after pauses that double, and never after its deadline. It has asked once then,
- * however late that was. Each repetition is logged at the level Debug, with the failure before it. Proof:
+ * The retry schedule of a client. Pauses double up to a limit, and no retry starts after the deadline. The
+ * first attempt is always made, however late.
+ *
+ * Each retry is logged at the Debug level, with the failure that caused it. Proof:
  * `test/layers/client/Idempotent.test.ts`, `test/layers/client/Sessions.test.ts`.
  */
 import * as Duration from "effect/Duration"
@@ -10,7 +12,7 @@ import * as RunningClock from "../RunningClock.ts"
 
 const pauseMillis = { min: 10, max: 500 }
 
-/** May be used for several requests, which have the deadline in common. */
+/** Returns a schedule whose deadline counts from now. Requests that share it also share the deadline. */
 export const until = Effect.fnUntraced(function* (deadlineMillis: number) {
   const now = yield* RunningClock.now
   const deadline = now() + deadlineMillis
@@ -23,6 +25,6 @@ export const until = Effect.fnUntraced(function* (deadlineMillis: number) {
 
 export const repetitionMessage = "a request has failed and is repeated"
 
-/** The caller sees only a pause, so the log has the reason for it. */
+/** Logs the reason for a retry, because the caller notices only a delay. */
 export const logRepetition = (failure: unknown): Effect.Effect<void> =>
   Effect.logDebug(repetitionMessage, failure)

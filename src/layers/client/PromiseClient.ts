@@ -1,8 +1,8 @@
 /**
- * A client for programs without Effect: promises that reject with the same typed errors.
+ * A client for programs without Effect. Its promises reject with the same typed errors.
  *
- * What must never happen: a promise that is never settled, or a closed client that keeps its process alive.
- * Proof: `test/layers/client/PromiseClient.test.ts`.
+ * Every promise settles, and a closed client does not keep its process alive. Proof:
+ * `test/layers/client/PromiseClient.test.ts`.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -30,55 +30,55 @@ import * as ClientFailure from "./ClientFailure.ts"
 import { ClientWay } from "./ClientWay.ts"
 import * as SealogClient from "./SealogClient.ts"
 
-/** Text is UTF-8. */
+/** A key or a value. Strings are encoded as UTF-8. */
 export type Bytes = string | Uint8Array
 
-/** The same, with text in the place of bytes where that is handier. */
+/** `Part`, with strings also allowed in its byte fields. */
 type WithText<Part> = Part extends unknown
   ? { readonly [Field in keyof Part]: Part[Field] extends Uint8Array ? Bytes : Part[Field] }
   : never
 
 export interface ConnectOptions extends Omit<SealogClient.Options, "access"> {
-  /** The content of the file that `sealog access add` has written. */
+  /** The content of the file that `sealog access add` wrote. */
   readonly access?: string | Redacted.Redacted<string> | undefined
 }
 
-/** Ends the wait of one call. What was sent may be applied all the same. */
+/** `signal` aborts the wait for one call. A write that was already sent may still be applied. */
 export interface CallOptions {
   readonly signal?: AbortSignal | undefined
 }
 
 export interface GetOptions extends CallOptions {
-  /** Answers from what the node has applied, without asking a quorum. */
+  /** Reads from the node's applied state, without consulting a quorum. */
   readonly stale?: boolean | undefined
 }
 
-/** Keys that begin with `prefix`, or those from `from` on and before `until`; all keys without any. */
+/** Selects the keys that begin with `prefix`, or those in `[from, until)`. The default is all keys. */
 export interface RangeOptions extends GetOptions {
   readonly prefix?: Bytes | undefined
   readonly from?: Bytes | undefined
   readonly until?: Bytes | undefined
-  /** Entries, 1..10,000; as many if not given. Fewer are answered where they have more than 4 MiB. */
+  /** The maximum number of entries, from 1 to 10,000 (the default). A page also ends at 4 MiB. */
   readonly limit?: number | undefined
-  /** That of the page before. */
+  /** The continuation that the previous page returned. */
   readonly continuation?: Uint8Array | undefined
 }
 
-/** The same keys; one key with `key`. */
+/** Selects keys as `RangeOptions` does, or a single key with `key`. */
 export interface WatchOptions extends Pick<RangeOptions, "prefix" | "from" | "until"> {
   readonly key?: Bytes | undefined
-  /** The first revision that is told; only what is changed from now on if not given. */
+  /** The first revision to deliver. By default, the watch delivers only future changes. */
   readonly revision?: Revision | undefined
 }
 
 export interface TxnOptions extends CallOptions {
-  /** If all hold `onSuccess` is done, else `onFailure`. */
+  /** If all compares hold, `onSuccess` runs. Otherwise `onFailure` runs. */
   readonly compares?: ReadonlyArray<WithText<Compare>> | undefined
   readonly onSuccess: ReadonlyArray<WithText<Operation>>
   readonly onFailure?: ReadonlyArray<WithText<Operation>> | undefined
 }
 
-/** Every write is applied once, however often it had to be sent. */
+/** A write is never applied twice, however often the client has to send it. */
 export interface Client extends AsyncDisposable {
   readonly put: (
     key: Bytes,
@@ -89,31 +89,33 @@ export interface Client extends AsyncDisposable {
     key: Bytes,
     options?: CallOptions
   ) => Promise<{ readonly revision: Revision; readonly deleted: boolean }>
-  /** `undefined` if there is no such key. */
+  /** Resolves to `undefined` if the key does not exist. */
   readonly get: (key: Bytes, options?: GetOptions) => Promise<StoredValue | undefined>
-  /** One page; go on with its continuation, if it has one. */
+  /** Reads one page. If the page has a continuation, pass it to read the next page. */
   readonly range: (options?: RangeOptions) => Promise<RangePage>
   readonly txn: (options: TxnOptions) => Promise<Omit<TxnDone, "_tag">>
-  /** What is changed, as it is: `for await (const { changes, revision } of client.watch({ prefix }))`. */
+  /**
+   * Streams changes as they happen: `for await (const { changes, revision } of client.watch({ prefix }))`.
+   */
   readonly watch: (options?: WatchOptions) => AsyncIterable<ChangeSet>
   /**
-   * Runs `use` as the only one of that name, in order of arrival. `signal` is aborted when the lock is lost;
-   * this rejects then.
+   * Runs `use` while holding the named lock, which is granted in order of arrival. If the lock is lost,
+   * `signal` is aborted and the promise rejects.
    */
   readonly withLock: <A>(
     name: string,
     use: (held: Held, signal: AbortSignal) => Promise<A>,
     options?: CallOptions
   ) => Promise<A>
-  /** Of the node that this client talks to. */
+  /** Reads the status of the node that this client is connected to. */
   readonly status: (options?: CallOptions) => Promise<NodeStatus>
-  /** Calls that wait are rejected. */
+  /** Closes the client, and rejects its pending calls. */
   readonly close: () => Promise<void>
 }
 
-/** Apart from {@link Client}, so that your implementations of that type need no further method. */
+/** This is separate from {@link Client}, so that your implementations of `Client` need no further method. */
 export interface SubscribingClient extends Client {
-  /** Like `watch`, but resolves once it is certain that `changes` has every later write. */
+  /** Like `watch`, but resolves once `changes` is guaranteed to include every later write. */
   readonly subscribe: (
     options?: WatchOptions & CallOptions
   ) => Promise<{ readonly firstRevision: Revision; readonly changes: AsyncIterable<ChangeSet> }>
@@ -123,7 +125,7 @@ export interface SubscribingClient extends Client {
 export async function connect({ access, ...options }: ConnectOptions): Promise<SubscribingClient> {
   const scope = Scope.makeUnsafe()
   const secret = typeof access === "string" ? Redacted.make(access) : access
-  const built = Layer.buildWithScope(
+  const build = Layer.buildWithScope(
     Layer.provideMerge(
       LocksLive.layer(),
       SealogClient.layerWithWay({ ...options, access: secret })
@@ -131,7 +133,7 @@ export async function connect({ access, ...options }: ConnectOptions): Promise<S
     scope
   )
   const context = await Effect.runPromise(
-    Effect.onError(built, (cause) => Scope.close(scope, Exit.failCause(cause)))
+    Effect.onError(build, (cause) => Scope.close(scope, Exit.failCause(cause)))
   )
   const store = Context.get(context, KvStore)
   const { changes } = Context.get(context, Watch)
@@ -147,8 +149,8 @@ export async function connect({ access, ...options }: ConnectOptions): Promise<S
     put: (key, value, call) => run(store.put(bytesOf(key), bytesOf(value)), call),
     delete: (key, call) => run(store.delete(bytesOf(key)), call),
     get: (key, { stale, ...call } = {}) => run(store.get(bytesOf(key), { stale }), call),
-    range: ({ continuation, limit = Limits.rangeEntriesMax, signal, stale, ...given } = {}) =>
-      run(store.range({ span: spanOf(given), limit, continuation, stale }), { signal }),
+    range: ({ continuation, limit = Limits.rangeEntriesMax, signal, stale, ...selection } = {}) =>
+      run(store.range({ span: spanOf(selection), limit, continuation, stale }), { signal }),
     txn: ({ compares = [], onFailure = [], onSuccess, signal }) =>
       run(
         store.txn({
@@ -158,23 +160,23 @@ export async function connect({ access, ...options }: ConnectOptions): Promise<S
         }),
         { signal }
       ),
-    watch: (given = {}) => Stream.toAsyncIterable(changes(watchOf(given))),
-    subscribe: async (given = {}) => {
-      const watch = watchOf(given)
+    watch: (selection = {}) => Stream.toAsyncIterable(changes(watchOf(selection))),
+    subscribe: async (selection = {}) => {
+      const watch = watchOf(selection)
       // The cluster keeps the changes, so the caller has nothing to close until it iterates.
       const start = Effect.provideContext(Effect.scoped(SealogWatch.subscribe(watch)), context)
-      const { firstRevision: from } = await run(start, given)
+      const { firstRevision: from } = await run(start, selection)
       return { firstRevision: from, changes: Stream.toAsyncIterable(changes({ ...watch, from })) }
     },
-    withLock: (name, use, call) => run(locks.withLock(name, promised(use)), call),
+    withLock: (name, use, call) => run(locks.withLock(name, toEffect(use)), call),
     status: (call) => run(status, call),
     close,
     [Symbol.asyncDispose]: close
   }
 }
 
-/** Rejects with whatever the user's own function has thrown. */
-const promised =
+/** Wraps the user's function. If it throws, the promise of `withLock` rejects with the same error. */
+const toEffect =
   <A>(use: (held: Held, signal: AbortSignal) => Promise<A>) =>
   (held: Held): Effect.Effect<A> =>
     Effect.promise((signal) => use(held, signal))
@@ -184,12 +186,14 @@ const bytesOf = (text: Bytes): Uint8Array =>
 
 const inBytes = <Part extends Compare | Operation>(part: WithText<Part>): Part => {
   const { key, value } = part as { readonly key: Bytes; readonly value?: Bytes }
-  const given = { ...part, key: bytesOf(key) }
-  return (value === undefined ? given : { ...given, value: bytesOf(value) }) as unknown as Part
+  const withKeyBytes = { ...part, key: bytesOf(key) }
+  return (value === undefined
+    ? withKeyBytes
+    : { ...withKeyBytes, value: bytesOf(value) }) as unknown as Part
 }
 
-const watchOf = ({ key, revision, ...given }: WatchOptions) => ({
-  span: key === undefined ? spanOf(given) : Spans.only(bytesOf(key)),
+const watchOf = ({ key, revision, ...selection }: WatchOptions) => ({
+  span: key === undefined ? spanOf(selection) : Spans.only(bytesOf(key)),
   from: revision
 })
 

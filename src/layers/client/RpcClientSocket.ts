@@ -1,10 +1,9 @@
 /**
- * A client of a cluster, through one of its nodes or several: every failure typed, sizes checked
- * before sending.
+ * A low-level client that reaches a cluster through one or several of its nodes. Every failure is typed.
  *
- * A frame above the server's limit spoils a connection for every later call, so nothing that large may
- * be sent. A write is never sent again once it may have been applied: after `ConnectionLost` only the
- * caller knows whether a repeat is safe. `SealogClient` repeats writes safely. Proof:
+ * Sizes are checked before sending, because a frame above the server's limit breaks the connection for every
+ * later call. A write that may have been applied is never sent again: after `ConnectionLost`, only the caller
+ * knows whether a retry is safe. Use `SealogClient` for safe retries of writes. Proof:
  * `test/layers/rpc/RpcSocket.test.ts`, `test/layers/client/Endpoints.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -27,8 +26,8 @@ import * as Endpoints from "./Endpoints.ts"
 export type { CallFailure } from "./Endpoints.ts"
 
 /**
- * Connects to the first node that answers, within three seconds each, or fails; what it opens closes
- * with the scope. With several nodes it rides out the loss of any but the last of them.
+ * Connects to the first node that responds, allowing three seconds for each, or fails. The connections close
+ * with the scope. With several endpoints, the client keeps working while any of them is up.
  */
 export const connect = Effect.fnUntraced(function* (
   endpoints: Target.Target | ReadonlyArray<Target.Target>,
@@ -42,14 +41,14 @@ export type Client = ReturnType<typeof clientOf>
 
 type Way = Effect.Success<ReturnType<typeof Endpoints.make>>
 
-/** The calls of the command line, by that way. */
+/** Builds the calls that the command line uses on top of `Endpoints`. */
 export const clientOf = ({ ask, endpoint }: Way) => {
   const call = Calls.make({ ask })
   return {
     call,
-    /** `HOST:PORT` of the node that answers; `undefined` while there is none, and at a socket file. */
+    /** Returns the current node's `HOST:PORT`, or `undefined` without a connection or on a Unix socket. */
     endpoint,
-    /** The cluster at one moment, as the pieces of a file. Each follows once the one before it is taken. */
+    /** Streams a snapshot file to `take`. The next piece follows once `take` has finished with the last. */
     saveSnapshot: <E>(take: (piece: Uint8Array) => Effect.Effect<void, E>) =>
       ask("never", (rpc) => Stream.runForEach(rpc.SnapshotSave(), take)),
     ...keysBy(call),
@@ -58,7 +57,7 @@ export const clientOf = ({ ask, endpoint }: Way) => {
   }
 }
 
-/** Sends nothing if there is a refusal: a request that is too large would spoil the connection. */
+/** Sends nothing if there is a refusal, because an oversized request would break the connection. */
 const unlessRefused = <Refusal, A, E, R>(
   refusal: Refusal | undefined,
   answer: Effect.Effect<A, E, R>
@@ -79,7 +78,7 @@ const keysBy = (call: Calls.Call) => ({
     const key = bytesOf(keyText)
     return unlessRefused(Txn.keyRefusalOf(key), call("KvDelete", { key, ...sessionOf(write) }))
   },
-  /** `undefined` if there is no such key. Linearizable unless `stale`. */
+  /** Returns `undefined` if the key does not exist. The read is linearizable unless `stale` is set. */
   get: (
     keyText: string | Uint8Array,
     { stale }: { readonly stale: boolean } = { stale: false }
@@ -88,7 +87,7 @@ const keysBy = (call: Calls.Call) => ({
     const answer = unlessRefused(Txn.keyRefusalOf(key), call("KvGet", { key, stale }))
     return Effect.map(answer, ({ found }) => found)
   },
-  /** One page. Its continuation leads to the next one. Linearizable unless `stale`. */
+  /** Reads one page, whose continuation leads to the next. The read is linearizable unless `stale` is set. */
   range: ({ continuation, limit, span, stale = false }: RangeOptions) => {
     const query = { span, limit, stale }
     return unlessRefused(
@@ -106,9 +105,9 @@ const keysBy = (call: Calls.Call) => ({
 })
 
 const stateBy = (call: Calls.Call) => ({
-  /** The status of the node that answers. */
+  /** The status of the responding node. */
   status: call("AdminStatus"),
-  /** The status of the other members that this node reaches. The first releases do not know it. */
+  /** The status of the other members that the node can reach. The first releases do not support it. */
   statusSurvey: call("StatusSurvey"),
   nodeReport: call("NodeReport"),
   encryptionStatus: call("EncryptionStatus"),
@@ -132,17 +131,17 @@ const membersBy = (call: Calls.Call) => ({
   /** Returns the new fingerprint of the cluster. */
   renewClusterKey: (keyId: KeyId) =>
     Effect.map(call("AccessRenewKey", { keyId }), ({ fingerprint }) => fingerprint),
-  /** Reads all data of every member, which takes its time. */
+  /** Reads all data of every member, which can take a long time. */
   clusterAudit: call("ClusterAudit"),
-  /** `begin`: the first bytes of a snapshot file. */
+  /** `begin` is the first bytes of a snapshot file. */
   proveSnapshot: (begin: Uint8Array) => call("SnapshotProve", { begin }),
   scrubPlan: (again: boolean) => call("ScrubPlan", { again }),
-  /** Returns when that member has rewritten its files. */
+  /** Returns when the member has scrubbed its files. */
   scrubMember: (memberId: MemberId, again: boolean) => call("ScrubMember", { memberId, again }),
   members: call("MemberList"),
   addMember: ({ address, learner, nodeName }: AddRequest) =>
     call("MemberAdd", { nodeName, learner, address: Endpoint.format(address) }),
-  /** The invitation is valid at the node that answers. */
+  /** The invitation is valid at the responding node. */
   inviteMember: call("MemberInvite"),
   /** Works only at the socket in the node's data directory. */
   acceptMember: (nodeName: NodeName, id?: MemberId) =>
@@ -152,5 +151,5 @@ const membersBy = (call: Calls.Call) => ({
   transferLeadership: (nodeName: NodeName) => call("LeaderTransfer", { nodeName })
 })
 
-/** A field that is absent, not undefined, without a session. */
+/** Omits the field if there is no session, because the RPC schema does not accept `undefined`. */
 const sessionOf = ({ session }: WriteOptions = {}) => (session === undefined ? {} : { session })

@@ -1,28 +1,29 @@
 /**
- * The sequences of one session that are open: handed out, and not known to be answered (SPEC §7).
+ * Tracks the open sequences of one session: those that are assigned to a write and not yet answered
+ * (SPEC §7).
  *
- * What must never happen: one handed out 64 or more above an open one, which a node might forget for the
- * number of the results between them. Proof: `test/layers/client/SessionWindow.test.ts`.
+ * A sequence is never assigned 64 or more above an open sequence. Otherwise the results in between could make
+ * the node forget the result of the open one. Proof: `test/layers/client/SessionWindow.test.ts`.
  */
 import { invariant } from "../../domain/Invariant.ts"
 import * as Limits from "../../domain/Limits.ts"
 import type { SessionId, SessionSequence } from "../../domain/log/Request.ts"
 
-/** Half of what a node remembers. */
+/** The window's size: half the number of results that a node remembers per session. */
 export const openMax = Limits.sessionResultsMax / 2
 
-/** Mutable: of a session that is open. */
+/** The window of one open session. Mutable. */
 export class SessionWindow {
   readonly sessionId: SessionId
   private lastSequence = 0
-  /** By the remainder of the sequence. */
+  /** The array is indexed by `sequence % openMax`. */
   private readonly open = new Array<boolean>(openMax).fill(false)
 
   constructor(sessionId: SessionId) {
     this.sessionId = sessionId
   }
 
-  /** The next sequence, which is open then; `undefined` while the one 64 below it is. */
+  /** Opens and returns the next sequence, or returns `undefined` while the sequence 64 below it is open. */
   next(): SessionSequence | undefined {
     const sequence = this.lastSequence + 1
     if (this.open[sequence % openMax] === true) return undefined
@@ -31,7 +32,7 @@ export class SessionWindow {
     return { sessionId: this.sessionId, sequence }
   }
 
-  /** It is answered, or nobody asks for it again. */
+  /** Closes a sequence whose write was answered or will not be retried. */
   close({ sequence }: SessionSequence): void {
     invariant(this.open[sequence % openMax] === true, "what is closed was open")
     this.open[sequence % openMax] = false

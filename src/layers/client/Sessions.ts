@@ -1,11 +1,11 @@
 /**
- * The sessions of a client: opened when its writes need one, and one more when those it has are full, up to a
- * bound; closed when the client ends (SPEC §7).
+ * Manages the sessions of a client (SPEC §7). A session is opened when a write needs one, and another when
+ * all are full, up to a limit. The sessions are closed when the client ends.
  *
- * An id whose opening was lost is never used: a node that hears of it late would open a session that nobody
- * writes with. What must never happen: a write sent before its session is known to be open, which a late
- * opening could make new and apply twice. Proof: `test/layers/client/Sessions.test.ts`,
- * `test/layers/client/Writes.test.ts`.
+ * If the response to an open request is lost, the retry uses a new id. A late request can then only open a
+ * session that is never used. A write is never sent before its session is known to be open, because a late
+ * open request could recreate the session and let the write apply twice. Proof:
+ * `test/layers/client/Sessions.test.ts`, `test/layers/client/Writes.test.ts`.
  */
 import { randomBytes } from "node:crypto"
 import * as Effect from "effect/Effect"
@@ -16,22 +16,22 @@ import * as Pauses from "./Pauses.ts"
 import { openMax, SessionWindow } from "./SessionWindow.ts"
 import type { Failed } from "./WriteCall.ts"
 
-/** Each lets 64 writes be under way. */
+/** Each session allows 64 writes in flight. */
 const sessionsMax = 16
-/** After a refusal the sessions that there are have to do for so long. */
-const refusedMillis = 10_000
-/** How long the end of a client waits until its sessions are closed. */
+/** After a failure to open a session, the client makes do with its existing sessions for this long. */
+const backOffMillis = 10_000
+/** How long a closing client waits for its sessions to close. */
 const closingMillisMax = 1_000
 
 export interface Options<F extends Failed> {
   readonly open: (sessionId: SessionId) => Effect.Effect<void, F>
   readonly close: (sessionId: SessionId) => Effect.Effect<void, unknown>
   readonly deadlineMillis: number
-  /** Is opening one repeated, too, where it was refused? */
+  /** If true, an open request is also retried after a temporary refusal that certainly changed nothing. */
   readonly isPatient: boolean
-  /** Writes may go that could not. */
+  /** Called when a session has opened, so blocked writes can be sent. */
   readonly opened: () => void
-  /** There is none, and none could be opened. */
+  /** Called when no session could be opened and the client has none. */
   readonly refused: (failure: F) => void
 }
 
@@ -48,15 +48,15 @@ export const make = Effect.fnUntraced(function* <F extends Failed>(options: Opti
       const sessionId = SessionId.make(randomBytes(16).toString("hex"))
       return Effect.as(options.open(sessionId), sessionId)
     })
-    const isRepeated = (failure: F) =>
+    const shouldRetry = (failure: F) =>
       FailureMeaning.passes(failure) && (options.isPatient || FailureMeaning.isOpen(failure))
-    const sessionId = yield* Effect.retry(attempt, { schedule, while: isRepeated })
+    const sessionId = yield* Effect.retry(attempt, { schedule, while: shouldRetry })
     windows.add(new SessionWindow(sessionId))
   })
   const opening = Effect.match(openOne, {
     onSuccess: () => options.opened(),
     onFailure: (failure) => {
-      openNextAt = nowMillis() + refusedMillis
+      openNextAt = nowMillis() + backOffMillis
       if (windows.size === 0) options.refused(failure)
     }
   }).pipe(
@@ -67,8 +67,8 @@ export const make = Effect.fnUntraced(function* <F extends Failed>(options: Opti
     )
   )
   const open = Effect.suspend(() => {
-    const isRefused = windows.size > 0 && nowMillis() < openNextAt
-    if (isOpening || isRefused || windows.size === sessionsMax) return Effect.void
+    const isBackingOff = windows.size > 0 && nowMillis() < openNextAt
+    if (isOpening || isBackingOff || windows.size === sessionsMax) return Effect.void
     isOpening = true
     return Effect.asVoid(Effect.forkIn(opening, scope))
   })
@@ -80,19 +80,19 @@ export const make = Effect.fnUntraced(function* <F extends Failed>(options: Opti
     }).pipe(
       Effect.interruptible,
       Effect.timeoutOption(closingMillisMax),
-      // Also where the node is of an earlier release, which does not know the request.
+      // This also ignores the defect from a node of an earlier release, which does not know the request.
       Effect.ignoreCause
     )
   )
   return {
-    /** Of those that have room. */
+    /** The windows of the open sessions. */
     windows: windows as Iterable<SessionWindow>,
-    /** Opens another one, if there may be one. */
+    /** Starts to open another session, if that is allowed now. */
     open,
-    /** It has expired. */
+    /** Drops a session that has expired. */
     forget: (window: SessionWindow): void => void windows.delete(window)
   }
 })
 
-/** Writes that may be under way. */
+/** The maximum number of writes in flight. */
 export const writesMax = sessionsMax * openMax

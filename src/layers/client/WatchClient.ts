@@ -1,9 +1,9 @@
 /**
- * The changes of a cluster's store, asked from elsewhere: from one node after the other, without a gap or a
- * repetition (SPEC §22).
+ * Implements the `Watch` service for a remote client. A watch moves from node to node without missing or
+ * repeating a change (SPEC §22).
  *
- * It knows how far it was told, also where nothing of its keys was changed, and goes on from there. Proof:
- * `test/contracts/Watch.ts`, `test/e2e/Watch.test.ts`.
+ * The client tracks the last revision that it received, including marks without changes, and resumes from
+ * there. Proof: `test/contracts/Watch.ts`, `test/e2e/Watch.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -20,50 +20,52 @@ import { Handover } from "./Handover.ts"
 import * as Idempotent from "./Idempotent.ts"
 import * as Pauses from "./Pauses.ts"
 
-/** Messages that wait to be taken; the node sends no more until then. */
+/** The maximum number of buffered messages. The node sends no more until the consumer takes them. */
 const messagesMax = 2
 
-/** `isPatient`: once it was answered it goes on through outages of any length. */
+/** If `isPatient` is set, a watch that has received a response survives outages of any length. */
 const make = Effect.fnUntraced(function* ({ isPatient }: { readonly isPatient: boolean }) {
   const { deadlineMillis, way } = yield* ClientWay
   const call = Calls.make(way)
 
-  /** What a node tells, and the next one where that ends; until it fails. */
-  const heard = ({ from, span }: WatchOptions, told: Handover<ChangeSet, WatchFailure>) => {
-    let next = from
-    let isHeard = false
+  /** Feeds `handover` from one node after another, until the watch fails for good. */
+  const feed = ({ from, span }: WatchOptions, handover: Handover<ChangeSet, WatchFailure>) => {
+    let nextRevision = from
+    let hasResponse = false
     let hasBegun = false
-    const once = Effect.suspend(() => {
-      isHeard = false
-      const asked = next === undefined ? { span } : { span, from: next }
+    const attempt = Effect.suspend(() => {
+      hasResponse = false
+      const query = nextRevision === undefined ? { span } : { span, from: nextRevision }
       return way.ask("never", (node) =>
-        Stream.runForEach(node.Watch(asked), (sets) => {
+        Stream.runForEach(node.Watch(query), (sets) => {
           const last = sets.at(-1)
-          if (last !== undefined) next = (last.revision + 1) as Revision
-          isHeard = true
+          if (last !== undefined) nextRevision = (last.revision + 1) as Revision
+          hasResponse = true
           hasBegun = true
-          return told.give(sets)
+          return handover.give(sets)
         })
       )
     })
-    // The time for trying again begins anew with each node that has answered.
-    const onwards: Effect.Effect<void, WatchFailure> = Effect.suspend(() =>
+    // The retry deadline starts again after each node that has responded.
+    const watchAcrossNodes: Effect.Effect<void, WatchFailure> = Effect.suspend(() =>
       Effect.flatMap(Pauses.until(deadlineMillis), (schedule) =>
-        once.pipe(
+        attempt.pipe(
           Effect.retry({
             schedule,
-            while: (failure) => !isHeard && FailureMeaning.passes(failure)
+            while: (failure) => !hasResponse && FailureMeaning.passes(failure)
           }),
           Effect.catch((failure) =>
-            isHeard && FailureMeaning.passes(failure)
-              ? onwards
+            hasResponse && FailureMeaning.passes(failure)
+              ? watchAcrossNodes
               : Effect.fail(ClientFailure.ofQuestion(failure))
           )
         )
       )
     )
-    const asked = isPatient ? Outage.outlasting(onwards, () => hasBegun) : onwards
-    return Effect.catchCause(asked, (cause) => told.fail(cause))
+    const watching = isPatient
+      ? Outage.outlasting(watchAcrossNodes, () => hasBegun)
+      : watchAcrossNodes
+    return Effect.catchCause(watching, (cause) => handover.fail(cause))
   }
 
   const keep: Watch["Service"]["keep"] = ({ bytes, isRenewed = false }) =>
@@ -76,9 +78,9 @@ const make = Effect.fnUntraced(function* ({ isPatient }: { readonly isPatient: b
     changes: (options) =>
       Stream.unwrap(
         Effect.suspend(() => {
-          const told = new Handover<ChangeSet, WatchFailure>(messagesMax)
-          const all = Stream.fromPull(Effect.succeed(told.take))
-          return Effect.as(Effect.forkScoped(heard(options, told)), all)
+          const handover = new Handover<ChangeSet, WatchFailure>(messagesMax)
+          const all = Stream.fromPull(Effect.succeed(handover.take))
+          return Effect.as(Effect.forkScoped(feed(options, handover)), all)
         })
       ).pipe(Stream.filter(({ changes }) => options.marks === true || changes.length > 0)),
     keep
@@ -90,7 +92,7 @@ export const layer: Layer.Layer<Watch, never, ClientWay> = Layer.effect(
   make({ isPatient: false })
 )
 
-/** For commands, which go on until somebody stops them. */
+/** A watch that survives outages, for commands that run until the user stops them. */
 export const patient: Layer.Layer<Watch, never, ClientWay> = Layer.effect(
   Watch,
   make({ isPatient: true })

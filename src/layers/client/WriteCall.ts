@@ -1,10 +1,10 @@
 /**
- * One write of a client, from when it is asked for until its caller is answered, and what each failure means
- * for it (SPEC §7).
+ * The state of one client write, from the call until its caller is answered. It decides what follows each
+ * failure (SPEC §7).
  *
- * It is repeated under its sequence until it is answered or its time is over. What must never happen: it gets
- * another sequence after an attempt that may have been applied; a caller told "nothing happened" then.
- * Proof: `test/layers/client/Writes.test.ts`.
+ * The write is retried with the same sequence until it is answered or its deadline has passed. After an
+ * attempt that may have been applied, the write never gets another sequence, and its caller is never told
+ * that nothing happened. Proof: `test/layers/client/Writes.test.ts`.
  */
 import { WriteOutcomeUnknown } from "../../domain/api/Errors.ts"
 import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
@@ -20,30 +20,33 @@ export interface Failed {
   readonly message: string
 }
 
-/** Sessions that one write tries: where each of them has expired at once, another one is no help. */
+/** The maximum number of sessions that one write tries. If each expires at once, another will not help. */
 const sessionsMax = 3
 
-/** `again`: under the same sequence. `anew`: its session is gone, and it was never applied. */
+/**
+ * `again` retries with the same sequence. `anew` retries in another session: the old one is gone, and the
+ * write was never applied.
+ */
 export type Next<F> = "again" | "anew" | { readonly failure: F | WriteOutcomeUnknown }
 
 export interface Attempts {
-  /** How long it is repeated. */
+  /** How long the write is retried. */
   readonly deadlineMillis: number
   readonly now: number
-  /** Until the next attempt. */
+  /** The pause before the next attempt. */
   readonly pauseMillis: number
-  /** Is it repeated, too, where it is certain that it was not applied? */
+  /** If true, the write is also retried after a temporary failure that certainly did not apply it. */
   readonly isPatient: boolean
 }
 
-/** Mutable: its state. */
+/** One write and its retry state. Mutable. */
 export class WriteCall<F extends Failed> implements KvFrame.Write, QueuedCall {
   readonly command: KvFrame.Write["command"]
   readonly content: Uint8Array
   readonly isAlone: boolean
-  /** The caller's own, else one of the client's. */
+  /** The session that the caller passed, or else one that the client manages. */
   session: SessionSequence | undefined
-  /** That of `session`, if it is one of the client's. */
+  /** The window of `session`, if the client manages that session. */
   window: SessionWindow | undefined = undefined
   attemptCount = 0
   private sessionCount = 0
@@ -69,7 +72,7 @@ export class WriteCall<F extends Failed> implements KvFrame.Write, QueuedCall {
     return this.content.length
   }
 
-  /** Its caller has gone: nobody asks for it again. */
+  /** True once the caller has stopped waiting. The write is then not retried. */
   get isAbandoned(): boolean {
     return this.answer === undefined
   }
@@ -78,7 +81,7 @@ export class WriteCall<F extends Failed> implements KvFrame.Write, QueuedCall {
     this.answer = undefined
   }
 
-  /** Gives it the next sequence of the session, if there is one. */
+  /** Assigns the window's next sequence to this write. Returns false if the window is full. */
   enter(window: SessionWindow): boolean {
     const session = window.next()
     if (session === undefined) return false
@@ -88,13 +91,13 @@ export class WriteCall<F extends Failed> implements KvFrame.Write, QueuedCall {
     return true
   }
 
-  /** Its sequence is open no more. */
+  /** Closes this write's sequence in its window. */
   leave(): void {
     if (this.session !== undefined) this.window?.close(this.session)
     this.window = undefined
   }
 
-  /** Its session is gone: it waits for another one. Returns the one that it had. */
+  /** Detaches the write from an expired session, so that it waits for another. Returns the old window. */
   renew(): SessionWindow {
     const { window } = this
     invariant(window !== undefined, "only a session of the client is replaced by it")
@@ -111,8 +114,8 @@ export class WriteCall<F extends Failed> implements KvFrame.Write, QueuedCall {
 
   after(failure: F, { deadlineMillis, isPatient, now, pauseMillis }: Attempts): Next<F> {
     const { passes, write } = FailureMeaning.of(failure)
-    const isOfOurs = failure._tag === "SessionUnknown" && this.window !== undefined
-    if (isOfOurs && !this.mayBeApplied && this.sessionCount < sessionsMax) return "anew"
+    const isManagedSessionGone = failure._tag === "SessionUnknown" && this.window !== undefined
+    if (isManagedSessionGone && !this.mayBeApplied && this.sessionCount < sessionsMax) return "anew"
     this.mayBeApplied ||= passes !== undefined && write === "open"
     if (!isPatient && !this.mayBeApplied) return { failure }
     const isInTime = now + pauseMillis <= this.startedAt + deadlineMillis

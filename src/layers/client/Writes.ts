@@ -1,9 +1,9 @@
 /**
- * The writes of a client: each applied once, whatever becomes of connections and leaders meanwhile (SPEC §7).
+ * Sends a client's writes. No write is applied twice, whatever happens to connections and leaders (SPEC §7).
  *
- * Each has a sequence of a session, the caller's or one of this client's, and is repeated under it. What must
- * never happen: a write sent before its session is known to be open. Proof:
- * `test/layers/client/Writes.test.ts`, `test/e2e/SessionClients.test.ts`.
+ * Each write has a sequence in the caller's session or in one of the client's, and keeps it across retries. A
+ * write is never sent before its session is known to be open. Proof: `test/layers/client/Writes.test.ts`,
+ * `test/e2e/SessionClients.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import { RequestDied, type WriteOutcomeUnknown } from "../../domain/api/Errors.ts"
@@ -19,13 +19,13 @@ import * as Sessions from "./Sessions.ts"
 import { WriteCall } from "./WriteCall.ts"
 
 export interface Options {
-  /** How long one write is repeated; it is tried once at least. */
+  /** How long one write is retried. It is tried at least once. */
   readonly deadlineMillis: number
-  /** Is it repeated, too, where it is certain that nothing happened? */
+  /** If true, a write is also retried after a temporary failure that certainly did not apply it. */
   readonly isPatient: boolean
 }
 
-/** Why a write was not done, or may not have been: as the node, or the way to it, has said. */
+/** Why a write failed or has an unknown outcome, as reported by the node or by the transport. */
 export type WriteFailure =
   | KvFrame.CallFailure
   | Endpoints.CallFailure
@@ -34,7 +34,7 @@ export type WriteFailure =
 
 type Call = WriteCall<WriteFailure>
 
-/** Returns what the state machine has answered. */
+/** Returns a function that sends a write and yields the state machine's encoded result. */
 export const make = Effect.fnUntraced(function* (way: Way, options: Options) {
   const nowMillis = yield* RunningClock.now
   const sessions = yield* Sessions.make<WriteFailure>({

@@ -1,8 +1,8 @@
 /**
- * The operations of a cluster, for programs that administer it: one method for each, named like its request
+ * The administrative operations of a cluster. Each operation has a method named after its request
  * (`accessList`, `memberInvite`).
  *
- * `KvStore`, `Watch` and `Leases` have the operations on keys. Proof:
+ * For operations on keys, use `KvStore`, `Watch` and `Leases`. Proof:
  * `test/layers/client/ClusterOperations.test.ts`.
  */
 import * as Context from "effect/Context"
@@ -22,12 +22,12 @@ export type Tag = Exclude<
   "SnapshotSave" | `Kv${string}` | `Lease${string}` | `Watch${string}`
 >
 
-/** `NotLeader`: nothing happened. `LeaderLost`: the change may have been made. */
+/** After `NotLeader`, nothing has happened. After `LeaderLost`, the change may have been made. */
 export type Failure<T extends OperationTag> = FailureOf<T> | LeaderLost | NotLeader
 
 export type Methods = {
   readonly [T in Tag as Uncapitalize<T>]: (
-    ...given: Given<T>
+    ...args: Given<T>
   ) => Effect.Effect<SuccessOf<T>, Failure<T>>
 }
 
