@@ -1,8 +1,8 @@
 /**
- * What `sealog http` answers, described for those who ask: one source for the routes, their checks and the
- * OpenAPI document.
+ * The API that `sealog http` serves. The routes, their validation and the OpenAPI document are all derived
+ * from this definition.
  *
- * Bytes are text, or any bytes in base64 beside it, as on the command line. Proof:
+ * As on the command line, keys and values are given as text, or as base64 in a separate field. Proof:
  * `test/e2e/HttpGateway.test.ts`.
  */
 
@@ -24,25 +24,31 @@ import { version } from "../../domain/Version.ts"
 import type * as HttpMethods from "../socket/HttpMethods.ts"
 import type { Token } from "./Tokens.ts"
 
-/** `error` is a name that docs/REFERENCE.md has a row for. */
-const told = { error: Schema.String, message: Schema.String }
+/** The body of every error response. Each `error` name has a row in docs/REFERENCE.md. */
+const errorFields = { error: Schema.String, message: Schema.String }
 
-/** Something about the request is wrong; nothing was done. */
-export class Refused extends Schema.Error<Refused>("Refused")(told, { httpApiStatus: 400 }) {}
-/** No token, or none that is known. */
-export class NoToken extends Schema.Error<NoToken>("NoToken")(told, { httpApiStatus: 401 }) {}
-export class NotAllowed extends Schema.Error<NotAllowed>("NotAllowed")(told, {
+/** The request is invalid. Nothing was done. */
+export class Refused extends Schema.Error<Refused>("Refused")(errorFields, {
+  httpApiStatus: 400
+}) {}
+/** The token is missing or unknown. */
+export class NoToken extends Schema.Error<NoToken>("NoToken")(errorFields, {
+  httpApiStatus: 401
+}) {}
+export class NotAllowed extends Schema.Error<NotAllowed>("NotAllowed")(errorFields, {
   httpApiStatus: 403
 }) {}
-export class NotFound extends Schema.Error<NotFound>("NotFound")(told, { httpApiStatus: 404 }) {}
-/** Somebody else has it; whoever asks again keeps his place. */
-export class Taken extends Schema.Error<Taken>("Taken")(told, { httpApiStatus: 409 }) {}
-/** What is asked for was forgotten since. Whoever comes back as before would be refused again. */
-export class Gone extends Schema.Error<Gone>("Gone")(told, { httpApiStatus: 410 }) {}
-/** Not at this moment; nothing was done, and nothing will be. */
-export class NotNow extends Schema.Error<NotNow>("NotNow")(told, { httpApiStatus: 503 }) {}
-/** A write that may be done, or come to be. */
-export class OutcomeUnknown extends Schema.Error<OutcomeUnknown>("OutcomeUnknown")(told, {
+export class NotFound extends Schema.Error<NotFound>("NotFound")(errorFields, {
+  httpApiStatus: 404
+}) {}
+/** Another client holds the lock. A caller that retries keeps its place in the queue. */
+export class Taken extends Schema.Error<Taken>("Taken")(errorFields, { httpApiStatus: 409 }) {}
+/** The requested changes have been compacted. Repeating the same request fails again. */
+export class Gone extends Schema.Error<Gone>("Gone")(errorFields, { httpApiStatus: 410 }) {}
+/** The failure is temporary. The request was not applied, and will not be. */
+export class NotNow extends Schema.Error<NotNow>("NotNow")(errorFields, { httpApiStatus: 503 }) {}
+/** The write may have been applied, or may still be. */
+export class OutcomeUnknown extends Schema.Error<OutcomeUnknown>("OutcomeUnknown")(errorFields, {
   httpApiStatus: 504
 }) {}
 
@@ -53,8 +59,8 @@ export type Failure = InstanceType<(typeof failures)[number]>
 export class CallerToken extends Context.Service<CallerToken, Token>()("sealog/http/CallerToken") {}
 
 /**
- * A caller shows a token, by which it may write or only read, and has a share of the requests. A browser
- * cannot send one with `EventSource`, so a watch also takes a ticket.
+ * Authenticates the caller by its token, which allows writing or only reading, and has a share of the
+ * concurrent requests. A browser cannot send a token with `EventSource`, so a watch also accepts a ticket.
  */
 export class Caller extends HttpApiMiddleware.Service<Caller, { provides: CallerToken }>()(
   "sealog/http/Caller",
@@ -67,16 +73,16 @@ export class Caller extends HttpApiMiddleware.Service<Caller, { provides: Caller
   }
 ) {}
 
-/** Says what is wrong with a request, without repeating what was given. */
+/** Reports what is wrong with an invalid request, without echoing its content. */
 export class Checked extends HttpApiMiddleware.Service<Checked>()("sealog/http/Checked", {
   error: Refused
 }) {}
 
 const { keyFields, valueFields } = DescribedBytes
-const stored = { ...valueFields, revision: Revision, createRevision: Revision }
+const storedFields = { ...valueFields, revision: Revision, createRevision: Revision }
 const isTrue = Schema.optionalKey(Schema.Literals(["true", "false"]))
 const inPath = { key: Schema.String }
-/** Of a key in the path, or of the keys in the query. */
+/** If true, the key in the path, or the keys in the query, are base64. */
 const base64 = { base64: isTrue }
 const span = {
   prefix: Schema.optionalKey(Schema.String),
@@ -85,18 +91,18 @@ const span = {
   ...base64
 }
 
-const Found = Schema.Struct(stored)
-const Written = Schema.Struct({ revision: Revision })
+const ValueAnswer = Schema.Struct(storedFields)
+const PutAnswer = Schema.Struct({ revision: Revision })
 const Page = Schema.Struct({
-  entries: Schema.Array(Schema.Struct({ ...keyFields, ...stored })),
+  entries: Schema.Array(Schema.Struct({ ...keyFields, ...storedFields })),
   revision: Revision,
   continuation: Schema.optionalKey(Schema.String)
 })
 /**
- * Of an event `message`; an event `mark` has no changes, and says that everything up to its revision was
- * told. Whoever comes back says the `id` of the last event that he has had, as browsers do by themselves.
+ * The data of a `message` event. A `mark` event has no changes, and means that everything up to its revision
+ * has been delivered. To resume, send the `id` of the last event received, as browsers do automatically.
  */
-const Changed = Schema.Struct({
+const ChangeEvent = Schema.Struct({
   revision: Revision,
   changes: Schema.Array(
     Schema.Struct({
@@ -116,7 +122,7 @@ const TxnAnswer = Schema.Struct({
       Schema.Struct({ delete: Schema.Struct({ deleted: Schema.Boolean }) }),
       Schema.Struct({
         get: Schema.Union([
-          Schema.Struct({ found: Schema.Literal(true), ...stored }),
+          Schema.Struct({ found: Schema.Literal(true), ...storedFields }),
           Schema.Struct({ found: Schema.Literal(false) })
         ])
       })
@@ -128,14 +134,14 @@ const keys = HttpApiGroup.make("keys").add(
   HttpApiEndpoint.get("get", "/v1/keys/:key", {
     params: inPath,
     query: { ...base64, stale: isTrue },
-    success: Found,
+    success: ValueAnswer,
     error: [...failures, NotFound]
   }).annotate(OpenApi.Summary, "The value of a key"),
   HttpApiEndpoint.put("put", "/v1/keys/:key", {
     params: inPath,
     query: base64,
     payload: Schema.Struct({ ...valueFields, lease: Schema.optionalKey(LeaseId) }),
-    success: Written,
+    success: PutAnswer,
     error: failures
   }).annotate(OpenApi.Summary, "Writes a key"),
   HttpApiEndpoint.delete("delete", "/v1/keys/:key", {
@@ -165,9 +171,9 @@ const keys = HttpApiGroup.make("keys").add(
     success: HttpApiSchema.StreamSse({
       events: Schema.Struct({
         ...Sse.EventEncoded.fields,
-        data: Schema.fromJsonString(Schema.toCodecJson(Changed))
+        data: Schema.fromJsonString(Schema.toCodecJson(ChangeEvent))
       }),
-      error: Schema.Struct(told),
+      error: Schema.Struct(errorFields),
       keepAlive: "15 seconds"
     }),
     error: [...failures, Gone]
@@ -211,7 +217,7 @@ const leases = HttpApiGroup.make("leases").add(
 const byName = { name: Schema.NonEmptyString }
 const byLease = { lease: LeaseId }
 const Fencing = { fencing: Revision }
-/** An election is the same: `value` is what others are told of who leads. */
+/** A lock also serves as an election: `value` is what other clients see about the leader. */
 const locks = HttpApiGroup.make("locks").add(
   HttpApiEndpoint.post("take", "/v1/locks/:name", {
     params: byName,
@@ -250,7 +256,7 @@ export const api = HttpApi.make("Sealog")
     "A replicated, encrypted key-value store. Keys and values are text, or any bytes in base64 beside it."
   )
 
-/** What each endpoint asks of the cluster: the table of operations says whom that is for. */
+/** The cluster operation behind each endpoint. Its row in `Operations` gives the required role. */
 export const operations: Readonly<Record<string, Tag>> = {
   get: "KvGet",
   put: "KvPut",

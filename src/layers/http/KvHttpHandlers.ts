@@ -1,8 +1,8 @@
 /**
- * Answers the HTTP calls of programs by the services that a client of the cluster has.
+ * The handlers of the HTTP API. They call the services of an ordinary cluster client.
  *
- * A write is repeated as a client's is: once it is answered it was applied once. What must never happen: a
- * failure told as "nothing was done" of a write that may be. Proof: `test/e2e/HttpGateway.test.ts`.
+ * Writes are retried as that client retries them, so a successful write was applied exactly once. A write
+ * that may have been applied is never reported as not applied. Proof: `test/e2e/HttpGateway.test.ts`.
  */
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
@@ -28,40 +28,40 @@ import * as LeasedPlace from "../locks/LeasedPlace.ts"
 import * as KvHttpApi from "./KvHttpApi.ts"
 import { HttpTickets } from "./Tickets.ts"
 
-interface Failed {
+interface Failure {
   readonly _tag: string
   readonly message: string
 }
 
-const told = ({ _tag: error, message }: Failed) => ({ error, message })
+const errorBodyOf = ({ _tag: error, message }: Failure) => ({ error, message })
 
-/** By what it means for a write; a read leaves nothing open. */
-const failureOf = (failure: Failed, isWrite: boolean): KvHttpApi.Failure => {
-  if (failure._tag === "AccessDenied") return new KvHttpApi.NotAllowed(told(failure))
+/** Maps a failure to an HTTP error by its meaning. Only a write can have an unknown outcome. */
+const failureOf = (failure: Failure, isWrite: boolean): KvHttpApi.Failure => {
+  if (failure._tag === "AccessDenied") return new KvHttpApi.NotAllowed(errorBodyOf(failure))
   const { passes, write } = FailureMeaning.of(failure)
-  if (isWrite && write !== "none") return new KvHttpApi.OutcomeUnknown(told(failure))
+  if (isWrite && write !== "none") return new KvHttpApi.OutcomeUnknown(errorBodyOf(failure))
   return passes === undefined && write === "none"
-    ? new KvHttpApi.Refused(told(failure))
-    : new KvHttpApi.NotNow(told(failure))
+    ? new KvHttpApi.Refused(errorBodyOf(failure))
+    : new KvHttpApi.NotNow(errorBodyOf(failure))
 }
 
-const read = <A, E extends Failed, R>(effect: Effect.Effect<A, E, R>) =>
+const asRead = <A, E extends Failure, R>(effect: Effect.Effect<A, E, R>) =>
   Effect.mapError(effect, (failure) => failureOf(failure, false))
-const written = <A, E extends Failed, R>(effect: Effect.Effect<A, E, R>) =>
+const asWrite = <A, E extends Failure, R>(effect: Effect.Effect<A, E, R>) =>
   Effect.mapError(effect, (failure) => failureOf(failure, true))
 
 const decodeBase64 = Schema.decodeUnknownOption(Schema.Uint8ArrayFromBase64)
-const refused = (error: string, message: string) =>
+const refuse = (error: string, message: string) =>
   Effect.fail(new KvHttpApi.Refused({ error, message }))
 
 interface Query {
   readonly base64?: string
 }
 
-const bytesOf = (typed: string, { base64 }: Query) => {
-  if (base64 !== "true") return Effect.succeed(new TextEncoder().encode(typed))
-  return Option.match(decodeBase64(typed), {
-    onNone: () => refused("KeyNotBase64", "it is not base64, as base64=true says"),
+const bytesOf = (text: string, { base64 }: Query) => {
+  if (base64 !== "true") return Effect.succeed(new TextEncoder().encode(text))
+  return Option.match(decodeBase64(text), {
+    onNone: () => refuse("KeyNotBase64", "it is not base64, as base64=true says"),
     onSome: Effect.succeed
   })
 }
@@ -75,7 +75,7 @@ const spanOf = Effect.fnUntraced(function* (
     return { _tag: "Prefix", prefix: yield* bytesOf(prefix, query) } as const
   }
   if (prefix !== undefined) {
-    return yield* refused("TwoSpans", "prefix was given together with from or until; give one")
+    return yield* refuse("TwoSpans", "prefix was given together with from or until; give one")
   }
   return {
     _tag: "Between",
@@ -84,7 +84,7 @@ const spanOf = Effect.fnUntraced(function* (
   } as const
 })
 
-/** Text if there is some, and always the bytes. */
+/** Returns the key as base64, and also as text if it is valid text. */
 const keyOf = (keyBase64: Uint8Array) => {
   const key = DescribedBytes.textOf(keyBase64)
   return { ...(key === undefined ? {} : { key }), keyBase64 }
@@ -99,9 +99,9 @@ const storedOf = ({ createRevision, revision, value }: StoredValue) => ({
   createRevision
 })
 
-const givenValue = ({ value, valueBase64 }: { value?: string; valueBase64?: Uint8Array }) =>
+const requireValue = ({ value, valueBase64 }: { value?: string; valueBase64?: Uint8Array }) =>
   (value === undefined) === (valueBase64 === undefined)
-    ? refused("ValueNotGiven", "give exactly one of value and valueBase64")
+    ? refuse("ValueNotGiven", "give exactly one of value and valueBase64")
     : Effect.succeed(DescribedBytes.bytesOf(value, valueBase64))
 
 const eventOf = ({ changes, revision }: ChangeSet) => ({
@@ -129,8 +129,8 @@ const keys = HttpApiBuilder.group(KvHttpApi.api, "keys", (handlers) =>
       .handle("get", ({ params, query }) =>
         Effect.gen(function* () {
           const key = yield* bytesOf(params.key, query)
-          const found = yield* read(store.get(key, { stale: query.stale === "true" }))
-          if (found !== undefined) return storedOf(found)
+          const stored = yield* asRead(store.get(key, { stale: query.stale === "true" }))
+          if (stored !== undefined) return storedOf(stored)
           return yield* new KvHttpApi.NotFound({
             error: "NotFound",
             message: "there is no such key"
@@ -140,12 +140,12 @@ const keys = HttpApiBuilder.group(KvHttpApi.api, "keys", (handlers) =>
       .handle("put", ({ params, payload, query }) =>
         Effect.gen(function* () {
           const key = yield* bytesOf(params.key, query)
-          const value = yield* givenValue(payload)
-          return yield* written(store.put(key, value, { lease: payload.lease }))
+          const value = yield* requireValue(payload)
+          return yield* asWrite(store.put(key, value, { lease: payload.lease }))
         })
       )
       .handle("delete", ({ params, query }) =>
-        Effect.flatMap(bytesOf(params.key, query), (key) => written(store.delete(key)))
+        Effect.flatMap(bytesOf(params.key, query), (key) => asWrite(store.delete(key)))
       )
       .handle("range", ({ query }) =>
         Effect.gen(function* () {
@@ -153,7 +153,7 @@ const keys = HttpApiBuilder.group(KvHttpApi.api, "keys", (handlers) =>
           const span = yield* spanOf(query)
           const continuation = text && (yield* bytesOf(text, { base64: "true" }))
           const options = { span, limit, stale: stale === "true" }
-          const page = yield* read(
+          const page = yield* asRead(
             store.range({ ...options, ...(continuation ? { continuation } : {}) })
           )
           return {
@@ -172,25 +172,25 @@ const keys = HttpApiBuilder.group(KvHttpApi.api, "keys", (handlers) =>
           const from = last === undefined ? revision : ((last + 1) as Revision)
           const span =
             key === undefined ? yield* spanOf(query) : Span.only(yield* bytesOf(key, query))
-          // The first answer comes at once: a refusal is told by the status, and not in the stream.
+          // The first response arrives at once. Waiting for it lets a refusal set the HTTP status.
           const [first, others] = yield* changes({ span, from, marks: true }).pipe(
             Stream.peel(Sink.take<ChangeSet>(1)),
             Effect.mapError((failure) =>
               failure._tag === "Compacted"
-                ? new KvHttpApi.Gone(told(failure))
+                ? new KvHttpApi.Gone(errorBodyOf(failure))
                 : failureOf(failure, false)
             )
           )
           return Stream.concat(Stream.fromIterable(first), others).pipe(
             Stream.map(eventOf),
-            Stream.mapError(told)
+            Stream.mapError(errorBodyOf)
           )
         })
       )
       .handle("ticket", () => Effect.map(KvHttpApi.CallerToken, tickets.issue))
       .handle("txn", ({ payload }) =>
         Effect.map(
-          written(store.txn(TxnDescription.txnOf(payload))),
+          asWrite(store.txn(TxnDescription.txnOf(payload))),
           ({ results, revision, succeeded }) => ({
             succeeded,
             revision,
@@ -206,7 +206,7 @@ const leases = HttpApiBuilder.group(KvHttpApi.api, "leases", (handlers) =>
     handlers
       .handle("grant", ({ payload }) =>
         Effect.map(
-          written(
+          asWrite(
             service.grant({
               leaseId: HeldLease.drawId(),
               ttlMillis: Duration.toMillis(Duration.seconds(payload.seconds))
@@ -220,13 +220,13 @@ const leases = HttpApiBuilder.group(KvHttpApi.api, "leases", (handlers) =>
           Effect.map(({ ttlMillis }) => ({ seconds: ttlMillis / 1_000 })),
           Effect.mapError((failure) =>
             failure._tag === "LeaseUnknown"
-              ? new KvHttpApi.NotFound(told(failure))
+              ? new KvHttpApi.NotFound(errorBodyOf(failure))
               : failureOf(failure, false)
           )
         )
       )
       .handle("revoke", ({ params }) =>
-        Effect.map(written(service.revoke(params.id)), ({ wasThere }) => ({ revoked: wasThere }))
+        Effect.map(asWrite(service.revoke(params.id)), ({ wasThere }) => ({ revoked: wasThere }))
       )
   )
 )
@@ -234,35 +234,35 @@ const leases = HttpApiBuilder.group(KvHttpApi.api, "leases", (handlers) =>
 const locks = HttpApiBuilder.group(KvHttpApi.api, "locks", (handlers) =>
   Effect.map(LeasedPlace.make, ({ holder, leave, take }) =>
     handlers
-      .handle("take", ({ params: { name }, payload: { lease: leaseId, ...given } }) =>
+      .handle("take", ({ params: { name }, payload: { lease: leaseId, ...fields } }) =>
         Effect.gen(function* () {
-          const isSilent = given.value === undefined && given.valueBase64 === undefined
-          const value = isSilent ? undefined : yield* givenValue(given)
+          const hasNoValue = fields.value === undefined && fields.valueBase64 === undefined
+          const value = hasNoValue ? undefined : yield* requireValue(fields)
           return yield* Effect.mapError(take({ name, leaseId }, value), (failure) =>
             failure._tag === "LockHeld"
-              ? new KvHttpApi.Taken(told(failure))
+              ? new KvHttpApi.Taken(errorBodyOf(failure))
               : failure._tag === "LeaseUnknown"
-                ? new KvHttpApi.NotFound(told(failure))
+                ? new KvHttpApi.NotFound(errorBodyOf(failure))
                 : failureOf(failure, true)
           )
         })
       )
       .handle("holder", ({ params: { name } }) =>
         Effect.gen(function* () {
-          const found = yield* read(holder(name))
-          if (found !== undefined) {
-            return { ...valueOf(found.value), fencing: found.createRevision }
+          const entry = yield* asRead(holder(name))
+          if (entry !== undefined) {
+            return { ...valueOf(entry.value), fencing: entry.createRevision }
           }
           const message = "nobody has it"
           return yield* new KvHttpApi.NotFound({ error: "NotFound", message })
         })
       )
       .handle("leave", ({ params: { name }, query: { lease: leaseId } }) =>
-        Effect.map(written(leave({ name, leaseId })), ({ deleted }) => ({ released: deleted }))
+        Effect.map(asWrite(leave({ name, leaseId })), ({ deleted }) => ({ released: deleted }))
       )
   )
 )
 
 export const layer = Layer.mergeAll(keys, leases, locks)
-/** A value in base64, in a transaction as large as there may be. */
+/** The limit leaves room for the largest transaction with its values in base64. */
 export const bodyBytesMax = 2 * Limits.requestBytesMax

@@ -1,8 +1,8 @@
 /**
- * `sealog http`: the key-value store for programs that do not speak our protocol.
+ * `sealog http`: a gateway to the key-value store for programs that do not speak the RPC protocol.
  *
- * An ordinary client of the cluster, so that nodes have no other door.
- * Proof: `test/layers/http/KvHttpServer.test.ts`, `test/e2e/HttpGateway.test.ts`.
+ * The gateway is an ordinary client of the cluster, so nodes need no further listener. Proof:
+ * `test/layers/http/KvHttpServer.test.ts`, `test/e2e/HttpGateway.test.ts`.
  */
 import * as NodeHttpServerRequest from "@effect/platform-node/NodeHttpServerRequest"
 import * as Effect from "effect/Effect"
@@ -26,31 +26,31 @@ import * as LoopbackServer from "./LoopbackServer.ts"
 import * as HttpTickets from "./Tickets.ts"
 import * as Tokens from "./Tokens.ts"
 
-/** Of one token; a watch is under way until its client leaves. */
+/** The limit of concurrent requests per token. A watch counts until its client disconnects. */
 const requestsMax = shareOf(LoopbackServer.connectionsMax)
 
-type Answered<A, E, R> = Effect.Effect<A, E | KvHttpApi.NotNow, R>
+type Handler<A, E, R> = Effect.Effect<A, E | KvHttpApi.NotNow, R>
 
-/** Answers unless the token has its share of requests under way. */
+/** Returns a wrapper that refuses a request if its token has reached `requestsMax`. */
 const makeShares = () => {
   const counts = new Map<Tokens.Token, number>()
   const countOf = (token: Tokens.Token) => counts.get(token) ?? 0
-  return <A, E, R>(token: Tokens.Token, answered: Effect.Effect<A, E, R>) =>
-    Effect.flatMap(HttpServerRequest.HttpServerRequest, (request): Answered<A, E, R> => {
+  return <A, E, R>(token: Tokens.Token, handler: Effect.Effect<A, E, R>) =>
+    Effect.flatMap(HttpServerRequest.HttpServerRequest, (request): Handler<A, E, R> => {
       if (countOf(token) >= requestsMax) {
         const message = `${token.name} has ${requestsMax} requests under way: wait until some are answered, or give each program a token of its own`
         return Effect.fail(new KvHttpApi.NotNow({ error: "TooManyProposals", message }))
       }
       const response = NodeHttpServerRequest.toServerResponse(request)
-      // The client has left already: nothing would end the count.
-      if (response.destroyed) return answered
+      // The client has already disconnected, so no `close` event would decrement the count.
+      if (response.destroyed) return handler
       counts.set(token, countOf(token) + 1)
       response.once("close", () => counts.set(token, countOf(token) - 1))
-      return answered
+      return handler
     })
 }
 
-/** By the role of its operation. An endpoint that has none is for administrators, and so for no token. */
+/** Checks the role of the endpoint's operation. An unlisted endpoint needs `admin`, which no token has. */
 const mayAsk = ({ mayWrite }: Tokens.Token, endpoint: string): boolean =>
   Access.includes(
     mayWrite ? "write" : "read",
@@ -65,18 +65,16 @@ const callers = (tokens: ReadonlyArray<Tokens.Token>) =>
     KvHttpApi.Caller,
     Effect.map(HttpTickets.HttpTickets, (tickets) => {
       const withinShare = makeShares()
-      const answeredTo = <A, E, R>(token: Tokens.Token, answered: Effect.Effect<A, E, R>) =>
-        withinShare(token, Effect.provideService(answered, KvHttpApi.CallerToken, token))
+      const handleAs = <A, E, R>(token: Tokens.Token, handler: Effect.Effect<A, E, R>) =>
+        withinShare(token, Effect.provideService(handler, KvHttpApi.CallerToken, token))
       return {
-        ticket: (answered, { credential, endpoint }) => {
+        ticket: (handler, { credential, endpoint }) => {
           const isWatch = endpoint.identifier === "watch"
           const token = isWatch ? tickets.find(Redacted.value(credential)) : undefined
-          return token === undefined
-            ? noToken("the ticket is not valid")
-            : answeredTo(token, answered)
+          return token === undefined ? noToken("the ticket is not valid") : handleAs(token, handler)
         },
-        // Asked last, so that its refusal is the one that is told.
-        token: (answered, { credential, endpoint }) => {
+        // This scheme is tried last, so the caller receives its error.
+        token: (handler, { credential, endpoint }) => {
           const token = Tokens.find(tokens, Redacted.value(credential))
           if (token === undefined) {
             return noToken(
@@ -85,7 +83,7 @@ const callers = (tokens: ReadonlyArray<Tokens.Token>) =>
                 : "send a token: -H 'Authorization: Bearer TOKEN'"
             )
           }
-          if (mayAsk(token, endpoint.identifier)) return answeredTo(token, answered)
+          if (mayAsk(token, endpoint.identifier)) return handleAs(token, handler)
           const message = `${token.name} may only read`
           return Effect.fail(new KvHttpApi.NotAllowed({ error: "AccessDenied", message }))
         }
@@ -94,27 +92,27 @@ const callers = (tokens: ReadonlyArray<Tokens.Token>) =>
   )
 
 const retrySeconds = 1
-/** nginx would keep events until it has a page full of them. */
-const passedOnAtOnce = { "cache-control": "no-cache", "x-accel-buffering": "no" }
+/** Without these headers, nginx holds events back until its buffer is full. */
+const noBufferingHeaders = { "cache-control": "no-cache", "x-accel-buffering": "no" }
 
-/** What HTTP asks for beside these statuses. */
-const explained = HttpRouter.middleware(
-  (answered) =>
-    Effect.map(answered, (answer) => {
-      if (answer.status === 401) {
-        return HttpServerResponse.setHeader(answer, "www-authenticate", "Bearer")
+/** Adds the headers that 401 responses, 503 responses and event streams need. */
+const standardHeaders = HttpRouter.middleware(
+  (handler) =>
+    Effect.map(handler, (response) => {
+      if (response.status === 401) {
+        return HttpServerResponse.setHeader(response, "www-authenticate", "Bearer")
       }
-      if (answer.status === 503) {
-        return HttpServerResponse.setHeader(answer, "retry-after", String(retrySeconds))
+      if (response.status === 503) {
+        return HttpServerResponse.setHeader(response, "retry-after", String(retrySeconds))
       }
-      return answer.headers["content-type"]?.startsWith("text/event-stream") === true
-        ? HttpServerResponse.setHeaders(answer, passedOnAtOnce)
-        : answer
+      return response.headers["content-type"]?.startsWith("text/event-stream") === true
+        ? HttpServerResponse.setHeaders(response, noBufferingHeaders)
+        : response
     }),
   { global: true }
 )
 
-const checked = HttpApiMiddleware.layerSchemaErrorTransform(
+const validation = HttpApiMiddleware.layerSchemaErrorTransform(
   KvHttpApi.Checked,
   ({ cause, kind }) => {
     const { path, reason = "it cannot be read" } = DescribedBytes.problemOf(cause.issue)
@@ -123,10 +121,10 @@ const checked = HttpApiMiddleware.layerSchemaErrorTransform(
   }
 )
 
-/** A key or a lock may have slashes in its name, whether they are escaped or not. */
+/** Matches the name of a key or a lock, which may contain slashes, escaped or not. */
 const nameInPath = /^(\/v1\/(?:keys|locks)\/)([^?]*)/
-const withWholeNames = HttpMiddleware.make((answered) =>
-  Effect.updateService(answered, HttpServerRequest.HttpServerRequest, (request) =>
+const withWholeNames = HttpMiddleware.make((handler) =>
+  Effect.updateService(handler, HttpServerRequest.HttpServerRequest, (request) =>
     request.modify({
       url: request.url.replace(nameInPath, (_, path, name) => path + name.replaceAll("/", "%2F"))
     })
@@ -136,22 +134,22 @@ const withWholeNames = HttpMiddleware.make((answered) =>
 export interface Options {
   readonly listen: Endpoint.Endpoint
   readonly tokens: ReadonlyArray<Tokens.Token>
-  /** By which a proxy asks, beside the names of this machine. */
+  /** The host names that a proxy may send, in addition to this machine's own. */
   readonly hostNames: ReadonlyArray<string>
 }
 
-/** Serves until the scope closes; returns what is bound. */
+/** Serves until the scope closes. Returns the bound address. */
 export const serve = ({ hostNames, listen, tokens }: Options) =>
   LoopbackServer.serve(
     listen,
     Layer.mergeAll(
       HttpApiBuilder.layer(KvHttpApi.api, { openapiPath: "/openapi.json" }).pipe(
         Layer.provide(KvHttpHandlers.layer),
-        Layer.provide([callers(tokens), checked]),
+        Layer.provide([callers(tokens), validation]),
         Layer.provide(HttpTickets.layer)
       ),
       HttpMethods.others(KvHttpApi.routes),
-      explained
+      standardHeaders
     ),
     { bodyBytesMax: KvHttpHandlers.bodyBytesMax, hostNames, middleware: withWholeNames }
   )

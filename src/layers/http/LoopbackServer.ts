@@ -1,8 +1,8 @@
 /**
- * An HTTP server for programs and browsers of this machine. Nobody else is served: there is no TLS here.
+ * An HTTP server for programs and browsers on this machine. It has no TLS, so it listens only on loopback.
  *
- * What must never happen: a page of somebody else's that gets an answer, by a name that it has for this
- * machine. Proof: `test/e2e/HttpGateway.test.ts`.
+ * A foreign web page never gets a response by pointing its own domain at this machine (DNS rebinding). Proof:
+ * `test/e2e/HttpGateway.test.ts`.
  */
 import { createServer } from "node:http"
 import * as NodeHttpServer from "@effect/platform-node/NodeHttpServer"
@@ -33,27 +33,27 @@ export class ListenBeyondMachine extends Data.TaggedError("ListenBeyondMachine")
   }
 }
 
-/** Before every route. */
-const known = (hostNames: ReadonlyArray<string>) =>
+/** Rejects a request with a foreign `Host` header before any route runs. */
+const hostCheck = (hostNames: ReadonlyArray<string>) =>
   HttpRouter.middleware(
-    (answered) =>
+    (handler) =>
       Effect.flatMap(HttpServerRequest.HttpServerRequest, ({ headers }) =>
         HttpHost.isForeignName(headers.host, hostNames)
           ? Effect.succeed(HttpServerResponse.text("no such host here\n", { status: 421 }))
-          : answered
+          : handler
       ),
     { global: true }
   )
 
 export interface Options {
   readonly bodyBytesMax: number
-  /** By which a proxy asks, beside the names of this machine; none if not given. */
+  /** The host names that a proxy may send, in addition to this machine's own. The default is none. */
   readonly hostNames?: ReadonlyArray<string>
-  /** Sees each request before it finds its route. */
+  /** Runs on each request before routing. */
   readonly middleware?: HttpMiddleware.HttpMiddleware
 }
 
-/** Serves until the scope closes; returns what is bound. */
+/** Serves until the scope closes. Returns the bound address. */
 export const serve = Effect.fnUntraced(function* <E, R>(
   listen: Endpoint.Endpoint,
   routes: Layer.Layer<never, E, R>,
@@ -65,7 +65,7 @@ export const serve = Effect.fnUntraced(function* <E, R>(
   const { host, port } = Endpoint.toBind(listen)
   const server = createServer(HttpConnections.timeouts)
   HttpConnections.limit(server, { countMax: connectionsMax, answersAtOnce: false })
-  const serving = HttpRouter.serve(Layer.mergeAll(routes, known(hostNames)), {
+  const serving = HttpRouter.serve(Layer.mergeAll(routes, hostCheck(hostNames)), {
     ...(middleware === undefined ? {} : { middleware }),
     disableLogger: true,
     disableListenLog: true

@@ -1,9 +1,9 @@
 /**
- * What a browser watches with: it cannot send a token with `EventSource`, and a token must not stand in a
- * URL.
+ * Short-lived tickets with which a browser opens a watch. `EventSource` cannot send a token in a header, and
+ * a token must not appear in a URL.
  *
- * A ticket is for watching alone, with the rights of the token that has asked for it, and begins no watch
- * after its minute. What must never happen: one that outlives that, or more of them than there may be. Proof:
+ * A ticket allows only watching, with the rights of the token that requested it. It cannot start a watch
+ * after one minute, and the number of tickets per token is bounded. Proof:
  * `test/layers/http/Tickets.test.ts`, `test/e2e/HttpGateway.test.ts`.
  */
 import * as Context from "effect/Context"
@@ -13,7 +13,7 @@ import * as MonotonicClock from "../MonotonicClock.ts"
 import * as Tokens from "./Tokens.ts"
 
 export const lifeSeconds = 60
-/** Of one token; then the oldest goes. */
+/** The limit of tickets per token. Beyond it, the oldest ticket is dropped. */
 export const countMax = 64
 
 interface Ticket {
@@ -25,31 +25,32 @@ export class HttpTickets extends Context.Service<
   HttpTickets,
   {
     readonly issue: (token: Tokens.Token) => { ticket: string; seconds: number }
-    /** Whose it is, while it is valid. */
-    readonly find: (shown: string) => Tokens.Token | undefined
+    /** Returns the token that requested the ticket, or `undefined` if the ticket is unknown or expired. */
+    readonly find: (ticket: string) => Tokens.Token | undefined
   }
 >()("sealog/http/HttpTickets") {}
 
 const make = Effect.map(MonotonicClock.now, (nowMillis) => {
-  /** By their hashes, the oldest first. */
+  /** The tickets by their hashes, oldest first. */
   const tickets = new Map<string, Ticket>()
   const keyOf = (ticket: string) => Tokens.hashOf(ticket).toString("hex")
-  const forget = (token: Tokens.Token) => {
+  const evict = (token: Tokens.Token) => {
     const now = nowMillis()
     for (const [key, { untilMillis }] of tickets) if (untilMillis <= now) tickets.delete(key)
-    const own = [...tickets].filter(([, ticket]) => ticket.token === token)
-    for (const [key] of own.slice(0, Math.max(0, own.length - countMax + 1))) tickets.delete(key)
+    const ownTickets = [...tickets].filter(([, ticket]) => ticket.token === token)
+    for (const [key] of ownTickets.slice(0, Math.max(0, ownTickets.length - countMax + 1)))
+      tickets.delete(key)
   }
   return HttpTickets.of({
     issue: (token) => {
-      forget(token)
+      evict(token)
       const ticket = Tokens.draw()
       tickets.set(keyOf(ticket), { token, untilMillis: nowMillis() + 1_000 * lifeSeconds })
       return { ticket, seconds: lifeSeconds }
     },
-    find: (shown) => {
-      const found = tickets.get(keyOf(shown))
-      return found !== undefined && nowMillis() < found.untilMillis ? found.token : undefined
+    find: (ticket) => {
+      const entry = tickets.get(keyOf(ticket))
+      return entry !== undefined && nowMillis() < entry.untilMillis ? entry.token : undefined
     }
   })
 })

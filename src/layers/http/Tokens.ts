@@ -1,10 +1,9 @@
 /**
- * The tokens by which programs are known to `sealog http`: a line for each, `NAME TOKEN`, with `read` behind
- * those that may only read.
+ * The tokens that authenticate programs to `sealog http`. The token file has one `NAME TOKEN` line for each,
+ * followed by `read` for a read-only token.
  *
- * They are kept as their hashes, and compared in a time that tells nothing. What must never happen: a token
- * that is accepted by a part of it, or a line that is silently left out. Proof:
- * `test/layers/http/Tokens.test.ts`.
+ * Tokens are kept as hashes and compared in constant time. A partial token is never accepted, and an invalid
+ * line is never silently skipped. Proof: `test/layers/http/Tokens.test.ts`.
  */
 import { createHash, randomBytes, timingSafeEqual } from "node:crypto"
 import * as Data from "effect/Data"
@@ -19,7 +18,7 @@ export interface Token {
   readonly hash: Buffer
 }
 
-/** As many characters as 16 random bytes have in base64. */
+/** The length of 16 random bytes in base64. */
 const lengthMin = 22
 const fileBytesMax = 1 << 20
 
@@ -34,7 +33,7 @@ export class TokensUnusable extends Data.TaggedError("TokensUnusable")<{
 
 export const hashOf = (token: string): Buffer => createHash("sha256").update(token).digest()
 
-/** A new one, for whoever has none yet. */
+/** Generates a new random token. */
 export const draw = (): string => randomBytes(32).toString("base64url")
 
 export const make = (name: string, token: string, mayWrite = true): Token => ({
@@ -43,19 +42,19 @@ export const make = (name: string, token: string, mayWrite = true): Token => ({
   hash: hashOf(token)
 })
 
-/** What is wrong with a line is told without its token. */
+/** Parses a token file. An error names the line but never includes its token. */
 export function parse(text: string): Result.Result<ReadonlyArray<Token>, string> {
   const tokens: Array<Token> = []
   for (const [at, line] of text.split("\n").entries()) {
     const [name, token, right, ...others] = line.trim().split(/\s+/)
     if (name === undefined || name === "" || name.startsWith("#")) continue
-    const wrong = (detail: string) => Result.fail(`line ${at + 1}: ${detail}`)
-    if (token === undefined) return wrong("a name has a token behind it")
-    if (token.length < lengthMin) return wrong(`a token has ${lengthMin} characters at least`)
+    const failAtLine = (detail: string) => Result.fail(`line ${at + 1}: ${detail}`)
+    if (token === undefined) return failAtLine("a name has a token behind it")
+    if (token.length < lengthMin) return failAtLine(`a token has ${lengthMin} characters at least`)
     if (others.length > 0 || (right !== undefined && right !== "read")) {
-      return wrong("behind a token may be `read`, and nothing else")
+      return failAtLine("behind a token may be `read`, and nothing else")
     }
-    if (tokens.some((other) => other.name === name)) return wrong(`${name} is there already`)
+    if (tokens.some((other) => other.name === name)) return failAtLine(`${name} is there already`)
     tokens.push(make(name, token, right === undefined))
   }
   return tokens.length === 0 ? Result.fail("it has no token") : Result.succeed(tokens)
@@ -86,8 +85,8 @@ export const read = (path: string): Effect.Effect<ReadonlyArray<Token>, TokensUn
   )
 }
 
-/** Whose it is. */
-export const find = (tokens: ReadonlyArray<Token>, shown: string): Token | undefined => {
-  const hash = hashOf(shown)
+/** Returns the entry that matches the presented token. */
+export const find = (tokens: ReadonlyArray<Token>, candidate: string): Token | undefined => {
+  const hash = hashOf(candidate)
   return tokens.filter((token) => timingSafeEqual(token.hash, hash))[0]
 }
