@@ -16,16 +16,16 @@ export class EndpointUnreachable extends Schema.TaggedError<EndpointUnreachable>
 ) {
   override get message() {
     if (this.cause === otherFingerprint) {
-      return `the cluster at ${this.endpoint} does not have the fingerprint in this access file. If it was renewed, put the new one into the file: the operator sees it with \`sealog access list\`. Otherwise the file is for another cluster`
+      return `the cluster at ${this.endpoint} does not have the fingerprint in this access file. If the cluster key was renewed, copy the new fingerprint from \`sealog access list\` into the file. Otherwise the file is for another cluster`
     }
-    return `no node can be reached at ${this.endpoint} (${this.cause}); check that it runs, and that this is the address it printed as "listen"`
+    return `no node can be reached at ${this.endpoint} (${this.cause}); check that the node is running, and that this is the address it printed as "listen"`
   }
 }
 
 /** The member's client address is not known yet. Nothing was sent. */
 export class EndpointUnknown extends Schema.TaggedError<EndpointUnknown>()("EndpointUnknown", {}) {
   override get message() {
-    return "the node that was asked has had no connection with it since it was started, so it does not know where it serves clients; ask that node itself"
+    return "the member's client address is unknown, because the responding node has not been connected to it since starting; send the request to that member directly"
   }
 }
 
@@ -35,7 +35,7 @@ export class ConnectionLost extends Schema.TaggedError<ConnectionLost>()("Connec
   cause: Schema.String
 }) {
   override get message() {
-    return `the connection to ${this.endpoint} ended before the answer came (${this.cause}); a write may or may not be applied, read before you repeat it`
+    return `the connection to ${this.endpoint} ended before the response arrived (${this.cause}); a write may or may not be applied, so read before you retry it`
   }
 }
 
@@ -55,19 +55,19 @@ export class WriteOutcomeUnknown extends Schema.TaggedError<WriteOutcomeUnknown>
   { afterMillis: Schema.Int, cause: Schema.String }
 ) {
   override get message() {
-    return `no answer in ${this.afterMillis} ms (${this.cause}); the write may or may not be applied, read before you repeat it`
+    return `no answer in ${this.afterMillis} ms (${this.cause}); the write may or may not be applied, so read before you retry it`
   }
 }
 
 const listenRefusals = {
   local:
-    "whoever can connect there is answered, so only loopback addresses are served (127.0.0.1, [::1], localhost)",
+    "without keys, anyone who can connect has full access, so only loopback addresses are allowed (127.0.0.1, [::1], localhost)",
   noKek:
-    "clients on other machines know the cluster by a key that is made of its data keys; start the node with --kek-file, or listen on a loopback address",
+    "remote clients verify the cluster with a key derived from its data keys, which requires a KEK; start the node with --kek-file, or listen on a loopback address",
   noKeys:
-    "the members have no keys yet, and ask each other in clear; start the node as before, run `sealog upgrade finish`, then start it so again",
+    "the members have no keys yet and talk to each other in plaintext; start the node with its old address, run `sealog upgrade finish`, then restart it with the new address",
   everywhere:
-    "that is every address of this machine; say with --advertise HOST:PORT at which of them clients reach it"
+    "this is a wildcard address; pass --advertise HOST:PORT with the address that clients should use"
 } as const
 
 /** The node refuses to serve at this address with its current configuration. */

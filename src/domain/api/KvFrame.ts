@@ -176,7 +176,7 @@ export function decodeAnswers(bytes: Uint8Array): Decoded<ReadonlyArray<Answer>>
 }
 
 function startFrame(size: number, count: number): ByteWriter {
-  invariant(count <= countMax, "a frame has no more calls than it may have")
+  invariant(count <= countMax, "a frame has at most countMax calls")
   return ByteWriter.allocate(size).u8(1).u16(count)
 }
 
@@ -197,7 +197,10 @@ const encodeFailure = (failure: CallFailure): Buffer =>
 function decodeFailure(body: Buffer): CallFailure {
   const failure = Result.flatMap(parseJson(body), decodeJson)
   if (Result.isSuccess(failure)) return failure.success
-  return new RequestDied({ endpoint: "", cause: "it answers what this release does not know" })
+  return new RequestDied({
+    endpoint: "",
+    cause: "the node returned an error that this release does not know"
+  })
 }
 
 const parseJson = (body: Buffer): Result.Result<unknown, unknown> =>

@@ -102,7 +102,7 @@ export function encode(command: AccessCommand): Buffer {
 }
 
 export function decode(body: Uint8Array): Decoded<AccessCommand> {
-  const reader = new ByteReader("command about access", body)
+  const reader = new ByteReader("access command", body)
   reader.choice(opcode, opcode, "unknownTag")
   switch (reader.choice(subTags.grant, subTags.open, "unknownTag")) {
     case subTags.grant:

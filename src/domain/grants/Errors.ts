@@ -8,20 +8,20 @@ interface Denial {
 
 const denials = {
   notProven: () =>
-    "this cluster serves whom it knows: use an access file (--access, or SEALOG_ACCESS), or on the machine of a node the file SOCKET in its data directory (--endpoint DIRECTORY/SOCKET)",
+    "access denied: this cluster requires an access file; pass it with --access or SEALOG_ACCESS. On a node's machine, you can instead connect to SOCKET in its data directory (--endpoint DIRECTORY/SOCKET)",
   unknown: () =>
-    "the cluster does not know the key of this access file, or not any more; ask its administrator for another one (sealog access add)",
-  role: ({ missing, name }: Denial) => `${name} may not do that: it takes the role ${missing}`,
+    "the cluster does not know the key in this access file, or its access was removed; ask an administrator for a new file (sealog access add)",
+  role: ({ missing, name }: Denial) => `${name} may not do that: it requires the role ${missing}`,
   prefix: ({ missing, name }: Denial) =>
     `${name} may use only keys that begin with ${JSON.stringify(missing)}`,
   lease: ({ name }: Denial) =>
-    `that lease is not one of ${name}; grant another one, which nobody else can use`,
+    `the lease does not belong to ${name}; grant a new lease with this access file and use that`,
   members: () =>
-    "only the members of the cluster ask that of each other; ask the program in which a member runs",
+    "only members of the cluster may send this request; send it through a program that embeds a member",
   operator: () =>
-    "only the operator of this node may do that; ask at the file SOCKET in its data directory (--endpoint DIRECTORY/SOCKET)",
+    "only the operator of this node may do that; connect to SOCKET in its data directory (--endpoint DIRECTORY/SOCKET)",
   noStore: () =>
-    "this cluster runs the state machine of a program, and no key-value store; ask that program"
+    "this cluster has no key-value store: it runs the state machine of a program; send your requests to that program"
 } as const
 
 /** The caller may not make this request. Nothing was done. */
@@ -47,15 +47,14 @@ export class AccessDenied extends Schema.TaggedError<AccessDenied>()("AccessDeni
 }
 
 const sentences = {
-  levelTooLow: "not every member can read it yet; run `sealog upgrade finish` first",
-  prefixUseless:
-    "a prefix limits who reads or writes keys; an administrator can give himself any, and `metrics` reads none, so leave it out",
-  nameTaken: "a client of that name has access already; remove it first, or choose another name",
+  levelTooLow: "the cluster's upgrade is not finished; run `sealog upgrade finish` first",
+  prefixUseless: "a prefix applies only to the roles `read` and `write`; omit it for this role",
+  nameTaken: "a client with that name already has access; remove it first, or choose another name",
   clientsLeft:
-    "clients still have access (see `sealog access list`); remove them first, or keep the access control",
-  tooMany: "1,024 clients have access; remove some first",
+    "clients still have access (see `sealog access list`); remove them first, or keep access control on",
+  tooMany: "the limit of 1,024 clients is reached; remove some first",
   noKeys:
-    "clients on other machines know the cluster by a key that is made of its data keys; run `sealog encryption enable-storage-envelope` first"
+    "remote clients verify the cluster with a key derived from its data keys, and it has none yet; run `sealog encryption enable-storage-envelope` first"
 } as const
 
 /** The cluster refused a change of access, and nothing changed. */
@@ -64,7 +63,7 @@ export class AccessRefused extends Schema.TaggedError<AccessRefused>()("AccessRe
 }) {
   override get message() {
     const result =
-      this.reason === "clientsLeft" ? "local users stay rejected" : "no access was given"
+      this.reason === "clientsLeft" ? "cannot open access to local users" : "cannot grant access"
     return `${result}: ${sentences[this.reason]}`
   }
 }

@@ -45,7 +45,7 @@ export class ByteBudget {
   private isGranting = false
 
   constructor(limits: Limits) {
-    invariant(limits.connection <= limits.node, "a node has room for the answers of one connection")
+    invariant(limits.connection <= limits.node, "the connection limit is within the node limit")
     this.limits = limits
     this.clientBytesMax = Math.max(limits.connection, shareOf(limits.node))
   }
@@ -58,7 +58,7 @@ export class ByteBudget {
   /** Reserves the bytes and returns true, or returns false and calls `granted` once they are reserved. */
   take(connection: ConnectionBudget, reservation: Reservation): boolean {
     const { bytes } = reservation
-    invariant(bytes <= this.limits.connection, "the largest answer fits")
+    invariant(bytes <= this.limits.connection, "a reservation is within the connection limit")
     if (this.turns.length === 0 && this.fits(connection, bytes) && this.fitsNode(bytes)) {
       this.add(connection, bytes)
       return true
@@ -109,7 +109,7 @@ export class ByteBudget {
       if (clientBytes === 0) this.ofClients.delete(client)
       else this.ofClients.set(client, clientBytes)
     }
-    invariant(connection.bytes >= 0 && this.bytes >= 0, "what is given back was taken")
+    invariant(connection.bytes >= 0 && this.bytes >= 0, "only reserved bytes are released")
   }
 
   /**

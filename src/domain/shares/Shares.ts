@@ -84,7 +84,7 @@ function sum(inUse: Load, load: Load, sign: 1 | -1): Load {
     const amount = load[held]
     if (amount === undefined || amount === 0) continue
     const rest = (inUse[held] ?? 0) + sign * amount
-    invariant(rest >= 0, "what ends has begun")
+    invariant(rest >= 0, "only a counted load is released")
     if (rest === 0) delete all[held]
     else all[held] = rest
   }

@@ -87,7 +87,7 @@ const hintFor = (
 ): string =>
   Target.isLocalSocket(target) || credentials !== undefined || !cause.includes(RpcConnection.closed)
     ? ""
-    : "; it may serve only clients with an access file (--access), and on its own machine the file SOCKET in its data directory"
+    : "; the node may require an access file (--access), or a connection to SOCKET in its data directory"
 
 /** Keeps one connection per endpoint and opens it on demand. An ended connection is released and replaced. */
 const makeConnections = Effect.fnUntraced(function* (
@@ -184,7 +184,7 @@ const makeConnections = Effect.fnUntraced(function* (
 
 function combineFailures(failures: ReadonlyArray<EndpointUnreachable>): EndpointUnreachable {
   const [first, ...others] = failures
-  invariant(first !== undefined, "a client is told of a node at least")
+  invariant(first !== undefined, "a client has at least one endpoint")
   if (others.length === 0) return first
   return new EndpointUnreachable({
     endpoint: failures.map(({ endpoint }) => endpoint).join(", "),

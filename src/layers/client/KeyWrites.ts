@@ -79,7 +79,12 @@ export const answered =
     const result = Result.getOrUndefined(KvResult.decode(bytes))
     return result !== undefined && (tags as ReadonlyArray<string>).includes(result._tag)
       ? Effect.succeed(result as Extract<KvResult.KvResult, { readonly _tag: Tag }>)
-      : Effect.fail(new RequestDied({ endpoint: "the cluster", cause: "that is no answer to it" }))
+      : Effect.fail(
+          new RequestDied({
+            endpoint: "the cluster",
+            cause: "the response does not match the request"
+          })
+        )
   }
 
 function txnResultOf(

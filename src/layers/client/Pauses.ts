@@ -23,7 +23,7 @@ export const until = Effect.fnUntraced(function* (deadlineMillis: number) {
   )
 })
 
-export const repetitionMessage = "a request has failed and is repeated"
+export const repetitionMessage = "a request failed; retrying"
 
 /** Logs the reason for a retry, because the caller notices only a delay. */
 export const logRepetition = (failure: unknown): Effect.Effect<void> =>

@@ -34,7 +34,7 @@ export class SessionWindow {
 
   /** Closes a sequence whose write was answered or will not be retried. */
   close({ sequence }: SessionSequence): void {
-    invariant(this.open[sequence % openMax] === true, "what is closed was open")
+    invariant(this.open[sequence % openMax] === true, "only an open sequence is closed")
     this.open[sequence % openMax] = false
   }
 }

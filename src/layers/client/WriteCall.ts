@@ -100,7 +100,7 @@ export class WriteCall<F extends Failed> implements KvFrame.Write, QueuedCall {
   /** Detaches the write from an expired session, so that it waits for another. Returns the old window. */
   renew(): SessionWindow {
     const { window } = this
-    invariant(window !== undefined, "only a session of the client is replaced by it")
+    invariant(window !== undefined, "the client replaces only a session that it manages")
     this.leave()
     this.session = undefined
     return window

@@ -63,7 +63,11 @@ export const make = Effect.fnUntraced(function* (way: Way, options: Options) {
     settle: (call, answer) => {
       if (answer === undefined || answer instanceof Uint8Array) {
         call.end(
-          answer ?? new RequestDied({ endpoint: "the cluster", cause: "it was not answered" })
+          answer ??
+            new RequestDied({
+              endpoint: "the cluster",
+              cause: "the response has no result for this write"
+            })
         )
         return undefined
       }

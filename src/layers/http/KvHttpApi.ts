@@ -136,7 +136,7 @@ const keys = HttpApiGroup.make("keys").add(
     query: { ...base64, stale: isTrue },
     success: ValueAnswer,
     error: [...failures, NotFound]
-  }).annotate(OpenApi.Summary, "The value of a key"),
+  }).annotate(OpenApi.Summary, "Reads a key"),
   HttpApiEndpoint.put("put", "/v1/keys/:key", {
     params: inPath,
     query: base64,
@@ -159,7 +159,7 @@ const keys = HttpApiGroup.make("keys").add(
     },
     success: Page,
     error: failures
-  }).annotate(OpenApi.Summary, "Keys in order, a page of them"),
+  }).annotate(OpenApi.Summary, "Lists one page of keys, in order"),
   HttpApiEndpoint.get("watch", "/v1/watch", {
     headers: { "last-event-id": Schema.optionalKey(Revision) },
     query: {
@@ -177,21 +177,24 @@ const keys = HttpApiGroup.make("keys").add(
       keepAlive: "15 seconds"
     }),
     error: [...failures, Gone]
-  }).annotate(OpenApi.Summary, "What is changed, as it is: server-sent events"),
+  }).annotate(OpenApi.Summary, "Streams changes as server-sent events"),
   HttpApiEndpoint.post("ticket", "/v1/tickets", {
     success: Schema.Struct({ ticket: Schema.String, seconds: Schema.Finite }),
     error: failures
   })
-    .annotate(OpenApi.Summary, "What a browser watches with")
+    .annotate(OpenApi.Summary, "Issues a ticket with which a browser can watch")
     .annotate(
       OpenApi.Description,
-      "For `/v1/watch?ticket=…`, and nothing else: `EventSource` cannot send a token, and a token must not stand in a URL."
+      "A ticket is valid only for `/v1/watch?ticket=…`. It exists because `EventSource` cannot send a token, and a token must not appear in a URL."
     ),
   HttpApiEndpoint.post("txn", "/v1/txn", {
     payload: TxnDescription.Description,
     success: TxnAnswer,
     error: failures
-  }).annotate(OpenApi.Summary, "Compares, then one of two lists of operations, as one request")
+  }).annotate(
+    OpenApi.Summary,
+    "Evaluates compares, then runs one of two lists of operations, atomically"
+  )
 )
 
 const onLease = { id: LeaseId }
@@ -201,17 +204,17 @@ const leases = HttpApiGroup.make("leases").add(
     payload: Time,
     success: Schema.Struct({ id: LeaseId }),
     error: failures
-  }).annotate(OpenApi.Summary, "A time for which keys stay unless it is renewed"),
+  }).annotate(OpenApi.Summary, "Grants a lease, whose keys expire unless it is renewed"),
   HttpApiEndpoint.post("keep", "/v1/leases/:id/keep", {
     params: onLease,
     success: Time,
     error: [...failures, NotFound]
-  }).annotate(OpenApi.Summary, "Renews it"),
+  }).annotate(OpenApi.Summary, "Renews a lease"),
   HttpApiEndpoint.delete("revoke", "/v1/leases/:id", {
     params: onLease,
     success: Schema.Struct({ revoked: Schema.Boolean }),
     error: failures
-  }).annotate(OpenApi.Summary, "Ends it, and removes its keys")
+  }).annotate(OpenApi.Summary, "Revokes a lease and removes its keys")
 )
 
 const byName = { name: Schema.NonEmptyString }
@@ -228,19 +231,22 @@ const locks = HttpApiGroup.make("locks").add(
     .annotate(OpenApi.Summary, "Takes a lock, in order of arrival")
     .annotate(
       OpenApi.Description,
-      "Renews the lease, and waits for half of its time, 30 seconds at most. After a 409 ask again with the same lease. It is yours until the lease ends: keep that alive. Give `fencing` to whatever you change elsewhere, and have that refuse a smaller one."
+      "Renews the lease, then waits for the lock for half of the lease's time, at most 30 seconds. After a 409, retry with the same lease. You hold the lock until the lease ends, so keep the lease alive. Pass `fencing` to any other system that you change, and have that system reject smaller numbers."
     ),
   HttpApiEndpoint.get("holder", "/v1/locks/:name", {
     params: byName,
     success: Schema.Struct({ ...valueFields, ...Fencing }),
     error: [...failures, NotFound]
-  }).annotate(OpenApi.Summary, "What its holder says of himself: who leads, in an election"),
+  }).annotate(
+    OpenApi.Summary,
+    "Reads the value of the lock's holder, which is the leader in an election"
+  ),
   HttpApiEndpoint.delete("leave", "/v1/locks/:name", {
     params: byName,
     query: byLease,
     success: Schema.Struct({ released: Schema.Boolean }),
     error: failures
-  }).annotate(OpenApi.Summary, "Gives it back, or leaves the line")
+  }).annotate(OpenApi.Summary, "Releases a lock, or stops waiting for it")
 )
 
 export const api = HttpApi.make("Sealog")
@@ -253,7 +259,7 @@ export const api = HttpApi.make("Sealog")
   .annotate(OpenApi.Version, version)
   .annotate(
     OpenApi.Description,
-    "A replicated, encrypted key-value store. Keys and values are text, or any bytes in base64 beside it."
+    "A replicated, encrypted key-value store. Keys and values are given as text, or as base64 for arbitrary bytes."
   )
 
 /** The cluster operation behind each endpoint. Its row in `Operations` gives the required role. */

@@ -61,7 +61,7 @@ interface Query {
 const bytesOf = (text: string, { base64 }: Query) => {
   if (base64 !== "true") return Effect.succeed(new TextEncoder().encode(text))
   return Option.match(decodeBase64(text), {
-    onNone: () => refuse("KeyNotBase64", "it is not base64, as base64=true says"),
+    onNone: () => refuse("KeyNotBase64", "the key or continuation is not valid base64"),
     onSome: Effect.succeed
   })
 }
@@ -75,7 +75,7 @@ const spanOf = Effect.fnUntraced(function* (
     return { _tag: "Prefix", prefix: yield* bytesOf(prefix, query) } as const
   }
   if (prefix !== undefined) {
-    return yield* refuse("TwoSpans", "prefix was given together with from or until; give one")
+    return yield* refuse("TwoSpans", "prefix cannot be combined with from or until")
   }
   return {
     _tag: "Between",
@@ -253,7 +253,7 @@ const locks = HttpApiBuilder.group(KvHttpApi.api, "locks", (handlers) =>
           if (entry !== undefined) {
             return { ...valueOf(entry.value), fencing: entry.createRevision }
           }
-          const message = "nobody has it"
+          const message = "the lock is not held"
           return yield* new KvHttpApi.NotFound({ error: "NotFound", message })
         })
       )

@@ -38,7 +38,7 @@ const makeShares = () => {
   return <A, E, R>(token: Tokens.Token, handler: Effect.Effect<A, E, R>) =>
     Effect.flatMap(HttpServerRequest.HttpServerRequest, (request): Handler<A, E, R> => {
       if (countOf(token) >= requestsMax) {
-        const message = `${token.name} has ${requestsMax} requests under way: wait until some are answered, or give each program a token of its own`
+        const message = `${token.name} has ${requestsMax} requests in flight, which is the limit: wait for some to finish, or give each program its own token`
         return Effect.fail(new KvHttpApi.NotNow({ error: "TooManyProposals", message }))
       }
       const response = NodeHttpServerRequest.toServerResponse(request)
@@ -79,7 +79,7 @@ const callers = (tokens: ReadonlyArray<Tokens.Token>) =>
           if (token === undefined) {
             return noToken(
               endpoint.identifier === "watch"
-                ? "send a token: -H 'Authorization: Bearer TOKEN'; or watch with a ticket of the last minute: POST /v1/tickets"
+                ? "send a token: -H 'Authorization: Bearer TOKEN'; or watch with a ticket that is less than a minute old: POST /v1/tickets"
                 : "send a token: -H 'Authorization: Bearer TOKEN'"
             )
           }

@@ -29,7 +29,7 @@ export class ListenBeyondMachine extends Data.TaggedError("ListenBeyondMachine")
   readonly listen: string
 }> {
   override get message() {
-    return `${this.listen} can be reached from other machines, and there is no TLS here: listen on 127.0.0.1, and put a proxy with TLS in front`
+    return `${this.listen} can be reached from other machines, but this server has no TLS: listen on 127.0.0.1, and put a proxy with TLS in front of it`
   }
 }
 
@@ -39,7 +39,11 @@ const hostCheck = (hostNames: ReadonlyArray<string>) =>
     (handler) =>
       Effect.flatMap(HttpServerRequest.HttpServerRequest, ({ headers }) =>
         HttpHost.isForeignName(headers.host, hostNames)
-          ? Effect.succeed(HttpServerResponse.text("no such host here\n", { status: 421 }))
+          ? Effect.succeed(
+              HttpServerResponse.text("this server does not accept that host name\n", {
+                status: 421
+              })
+            )
           : handler
       ),
     { global: true }

@@ -27,7 +27,7 @@ export class TokensUnusable extends Data.TaggedError("TokensUnusable")<{
   readonly detail: string
 }> {
   override get message() {
-    return `the file of tokens ${this.path} cannot be used: ${this.detail}`
+    return `cannot use the token file ${this.path}: ${this.detail}`
   }
 }
 
@@ -49,15 +49,17 @@ export function parse(text: string): Result.Result<ReadonlyArray<Token>, string>
     const [name, token, right, ...others] = line.trim().split(/\s+/)
     if (name === undefined || name === "" || name.startsWith("#")) continue
     const failAtLine = (detail: string) => Result.fail(`line ${at + 1}: ${detail}`)
-    if (token === undefined) return failAtLine("a name has a token behind it")
-    if (token.length < lengthMin) return failAtLine(`a token has ${lengthMin} characters at least`)
+    if (token === undefined) return failAtLine("expected a token after the name")
+    if (token.length < lengthMin)
+      return failAtLine(`a token must have at least ${lengthMin} characters`)
     if (others.length > 0 || (right !== undefined && right !== "read")) {
-      return failAtLine("behind a token may be `read`, and nothing else")
+      return failAtLine("only `read` may follow a token")
     }
-    if (tokens.some((other) => other.name === name)) return failAtLine(`${name} is there already`)
+    if (tokens.some((other) => other.name === name))
+      return failAtLine(`the name ${name} is already in use`)
     tokens.push(make(name, token, right === undefined))
   }
-  return tokens.length === 0 ? Result.fail("it has no token") : Result.succeed(tokens)
+  return tokens.length === 0 ? Result.fail("it contains no tokens") : Result.succeed(tokens)
 }
 
 export const read = (path: string): Effect.Effect<ReadonlyArray<Token>, TokensUnusable> => {

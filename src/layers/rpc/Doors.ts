@@ -192,7 +192,7 @@ const openServer = (options: Parameters<typeof NodeSocketServer.make>[0], name: 
   })
 
 const netSocketOf = Effect.map(Effect.serviceOption(NodeSocket.NetSocket), (netSocket) => {
-  invariant(Option.isSome(netSocket), "a server of Node serves its sockets")
+  invariant(Option.isSome(netSocket), "a Node.js socket server provides the net.Socket")
   return netSocket.value
 })
 

@@ -31,7 +31,7 @@ const unlessTooLarge = (result: Uint8Array): Effect.Effect<Uint8Array> =>
   result.length > Limits.answerBytesMax
     ? Effect.die(
         new Error(
-          `it is applied, and its result has ${result.length} bytes, more than can be handed on`
+          `the request was applied, but its result of ${result.length} bytes is too large to forward`
         )
       )
     : Effect.succeed(result)

@@ -37,7 +37,9 @@ export const make = Effect.gen(function* () {
     }
   })
   // There is no leader, or the request was refused for now. The next round retries.
-  const tryRound = Effect.catch(recordRound, (cause) => Effect.logDebug("client keys wait", cause))
+  const tryRound = Effect.catch(recordRound, (cause) =>
+    Effect.logDebug("cannot record the clients' cluster keys yet; retrying", cause)
+  )
   const noteOpenConnections = Effect.sync(() => {
     for (const { hostName, pin } of open.values()) saw(pin, hostName)
   })

@@ -77,7 +77,7 @@ export const opening = <A extends NetSocket>(open: () => A, event: string) =>
   Effect.callback<A, Error>((resume) => {
     const socket = open()
     socket.once(event, () => resume(Effect.succeed(socket)))
-    socket.once("close", () => resume(Effect.fail(new Error("it has hung up"))))
+    socket.once("close", () => resume(Effect.fail(new Error("the peer has hung up"))))
     socket.on("error", (cause) => resume(Effect.fail(cause)))
     return Effect.sync(() => socket.destroy())
   })
@@ -86,5 +86,5 @@ export const opening = <A extends NetSocket>(open: () => A, event: string) =>
 const destroyWhenSilent = (socket: NetSocket, silenceMillisMax: number): Effect.Effect<void> =>
   Effect.andThen(
     Silence.of(() => socket.bytesRead, silenceMillisMax),
-    Effect.sync(() => socket.destroy(new Error("it is silent")))
+    Effect.sync(() => socket.destroy(new Error("the connection went silent")))
   )

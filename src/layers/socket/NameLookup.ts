@@ -21,7 +21,7 @@ export const awaited = <A, R>(
   listening: Effect.Effect<A, ListenFailure, R>
 ): Effect.Effect<A, ListenFailure, R> => {
   const logRetry = (failure: ListenFailure) =>
-    isForNow(failure) ? Effect.logWarning(`${failure.message}; tries again`) : Effect.void
+    isForNow(failure) ? Effect.logWarning(`${failure.message}; retrying`) : Effect.void
   return listening.pipe(
     Effect.tapError(logRetry),
     Effect.retry({

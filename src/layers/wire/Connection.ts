@@ -198,7 +198,7 @@ export const saysUnknownRequest = (text: string): boolean => text.includes("Unkn
 
 const messageOf = (defect: unknown) => (defect instanceof Error ? defect.message : String(defect))
 
-const silent = "it is silent"
+const silent = "the connection went silent"
 /** The cause reported when the other end has closed the connection. */
 export const closed = "it was closed"
 

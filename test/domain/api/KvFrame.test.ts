@@ -79,7 +79,7 @@ describe("a frame", () => {
   it("is bounded in calls and in bytes, and a lone request may be the largest", () => {
     const keys = Array.from({ length: KvFrame.countMax }, () => key)
     expect(Result.isSuccess(KvFrame.decodeKeys(KvFrame.encodeKeys(keys)))).toBe(true)
-    expect(() => KvFrame.encodeKeys([...keys, key])).toThrow(/no more calls/)
+    expect(() => KvFrame.encodeKeys([...keys, key])).toThrow(/at most countMax calls/)
     const tooMany = Buffer.concat([hex("01 0401"), Buffer.alloc(3 * 1025, hex("0001 6b"))])
     expect(failureOf(KvFrame.decodeKeys(tooMany))).toMatchObject({ reason: "outOfRange" })
 

@@ -56,7 +56,7 @@ describe("what clients hold", () => {
     }
     expect(Math.min(...Object.values(refusals))).toBeGreaterThan(100)
     for (const { holder, load } of held) shares.give(load, holder)
-    expect(() => shares.give({ requests: 1 }, undefined)).toThrow(/what ends has begun/)
+    expect(() => shares.give({ requests: 1 }, undefined)).toThrow(/only a counted load is released/)
   })
 
   it("is the size of writes, and nothing for a question that shows whether a node is there", () => {

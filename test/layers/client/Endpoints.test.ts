@@ -243,7 +243,7 @@ describe("a client of nodes of which one is frozen", () => {
       const connecting = Effect.flip(RpcClientSocket.connect([first.endpoint, first.endpoint]))
       const failure = yield* within(15_000, connecting, () => first.acceptedCount() > 0)
       assert.instanceOf(failure, EndpointUnreachable)
-      assert.match(failure.message, /\(no answer: it is silent\)/)
+      assert.match(failure.message, /\(no answer: the connection went silent\)/)
     })
   )
 })

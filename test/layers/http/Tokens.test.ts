@@ -24,12 +24,12 @@ describe("HttpTokens", () => {
   })
 
   it.each([
-    ["", "it has no token"],
-    ["# nobody", "it has no token"],
-    ["a", "line 1: a name has a token behind it"],
-    [`a ${one}\nb short`, "line 2: a token has 22 characters at least"],
-    [`a ${one}\na ${other}`, "line 2: a is there already"],
-    [`a ${one} write`, "line 1: behind a token may be `read`, and nothing else"]
+    ["", "it contains no tokens"],
+    ["# nobody", "it contains no tokens"],
+    ["a", "line 1: expected a token after the name"],
+    [`a ${one}\nb short`, "line 2: a token must have at least 22 characters"],
+    [`a ${one}\na ${other}`, "line 2: the name a is already in use"],
+    [`a ${one} write`, "line 1: only `read` may follow a token"]
   ])("refuses %j", (text, reason) => {
     expect(parsed(text)).toBe(reason)
   })
