@@ -29,33 +29,33 @@ function frameBytesOf(bytes: Uint8Array, from: number): number | undefined {
 export class FrameCollector {
   /** The bytes of the next frame that have arrived so far. */
   private pieces: Array<Uint8Array> = []
-  private collected = 0
-  private needed: number | undefined
+  private collectedBytes = 0
+  private neededBytes: number | undefined
 
   /**
    * The full size of the incomplete frame, header included. 0 if there is no frame or no whole header yet.
    */
   get frameBytes(): number {
-    return this.needed ?? 0
+    return this.neededBytes ?? 0
   }
 
   /** Adds a chunk, and returns all frames that are now complete as one array. */
   add(chunk: Uint8Array): Uint8Array {
-    if (this.collected === 0) return this.split(chunk)
+    if (this.collectedBytes === 0) return this.split(chunk)
     this.pieces.push(chunk)
-    this.collected += chunk.length
+    this.collectedBytes += chunk.length
     // The header has only a few bytes, so this joins only a few chunks.
-    if (this.needed === undefined) this.needed = frameBytesOf(this.joined(), 0)
-    if (this.needed === undefined || this.collected < this.needed) return none
+    if (this.neededBytes === undefined) this.neededBytes = frameBytesOf(this.join(), 0)
+    if (this.neededBytes === undefined || this.collectedBytes < this.neededBytes) return none
     return this.split(this.takeRest())
   }
 
   /** Returns the bytes of the incomplete frame, and forgets them. */
   takeRest(): Uint8Array {
-    const rest = this.collected === 0 ? none : this.joined()
+    const rest = this.collectedBytes === 0 ? none : this.join()
     this.pieces = []
-    this.collected = 0
-    this.needed = undefined
+    this.collectedBytes = 0
+    this.neededBytes = undefined
     return rest
   }
 
@@ -69,13 +69,13 @@ export class FrameCollector {
     if (end === bytes.length) return bytes
     // Copy the rest, because the chunk may be a small part of a large buffer.
     this.pieces = [bytes.slice(end)]
-    this.collected = bytes.length - end
-    this.needed = next
+    this.collectedBytes = bytes.length - end
+    this.neededBytes = next
     return end === 0 ? none : bytes.subarray(0, end)
   }
 
-  private joined(): Uint8Array {
-    if (this.pieces.length > 1) this.pieces = [Buffer.concat(this.pieces, this.collected)]
+  private join(): Uint8Array {
+    if (this.pieces.length > 1) this.pieces = [Buffer.concat(this.pieces, this.collectedBytes)]
     return this.pieces[0]!
   }
 }

@@ -56,22 +56,22 @@ export function readGrant(reader: ByteReader): Grant {
 
 const seenKeyBytes = 8
 
-export const seenBytesOf = (seen: SeenKeys): number => 2 + seenKeyBytes * seen.length
+export const seenBytesOf = (seenKeys: SeenKeys): number => 2 + seenKeyBytes * seenKeys.length
 
-export function writeSeen(writer: ByteWriter, seen: SeenKeys): ByteWriter {
-  writer.u16(seen.length)
-  for (const { day, keyId } of seen) writer.u32(keyId).u32(day)
+export function writeSeen(writer: ByteWriter, seenKeys: SeenKeys): ByteWriter {
+  writer.u16(seenKeys.length)
+  for (const { day, keyId } of seenKeys) writer.u32(keyId).u32(day)
   return writer
 }
 
 export function readSeen(reader: ByteReader): SeenKeys {
-  const seen: Array<SeenKey> = []
+  const seenKeys: Array<SeenKey> = []
   const count = reader.count("u16", seenKeyBytes)
   for (let at = 0; at < count; at++) {
-    const keyId = reader.within("u32", (seen.at(-1)?.keyId ?? -1) + 1, 0xffffffff) as KeyId
-    seen.push({ keyId, day: reader.u32() })
+    const keyId = reader.within("u32", (seenKeys.at(-1)?.keyId ?? -1) + 1, 0xffffffff) as KeyId
+    seenKeys.push({ keyId, day: reader.u32() })
   }
-  return seen
+  return seenKeys
 }
 
 export function encode(command: AccessCommand): Buffer {

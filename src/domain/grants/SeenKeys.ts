@@ -38,13 +38,13 @@ export const dayOf = (atMillis: number): number => Math.max(1, Math.floor(atMill
 export const given = (current: KeyId): SeenKeys => [{ keyId: current, day: 0 }]
 
 /** Adds a use of a key to the list. Returns the same object if the use adds no information. */
-export function withUse(seen: SeenKeys | undefined, use: SeenKey, current: KeyId): SeenKeys {
-  const previous = seen?.find(({ keyId }) => keyId === use.keyId)
+export function withUse(seenKeys: SeenKeys | undefined, use: SeenKey, current: KeyId): SeenKeys {
+  const previous = seenKeys?.find(({ keyId }) => keyId === use.keyId)
   const isLasting = use.keyId === current || use.keyId === certificate
   const isKnown =
     previous !== undefined && previous.day > 0 && (isLasting || previous.day >= use.day)
-  if (seen !== undefined && isKnown) return seen
-  const others = (seen ?? []).filter(({ keyId }) => keyId !== use.keyId)
+  if (seenKeys !== undefined && isKnown) return seenKeys
+  const others = (seenKeys ?? []).filter(({ keyId }) => keyId !== use.keyId)
   return [...others.filter((other) => !isReplaced(other, use.keyId, current)), use].toSorted(
     (a, b) => a.keyId - b.keyId
   )
@@ -66,10 +66,10 @@ interface Moment {
 }
 
 /** Returns true if retiring this older key would lock the client out. */
-export function needs(seen: SeenKeys, keyId: KeyId, { current, today }: Moment): boolean {
-  const use = seen.find((each) => each.keyId === keyId)
+export function needs(seenKeys: SeenKeys, keyId: KeyId, { current, today }: Moment): boolean {
+  const use = seenKeys.find((each) => each.keyId === keyId)
   if (use === undefined) return false
-  const hasNewFile = seen.some((each) => each.keyId === current)
+  const hasNewFile = seenKeys.some((each) => each.keyId === current)
   return !hasNewFile || today - use.day < quietDaysMin
 }
 
@@ -83,12 +83,12 @@ export function needs(seen: SeenKeys, keyId: KeyId, { current, today }: Moment):
 export const fileStates = ["current", "outdated", "both", "unknown"] as const
 export type FileState = (typeof fileStates)[number]
 
-export function fileStateOf(seen: SeenKeys | undefined, moment: Moment): FileState {
-  if (seen === undefined) return "unknown"
+export function fileStateOf(seenKeys: SeenKeys | undefined, moment: Moment): FileState {
+  if (seenKeys === undefined) return "unknown"
   const { current } = moment
-  const isOldNeeded = seen.some(
-    ({ keyId }) => keyId !== current && keyId !== certificate && needs(seen, keyId, moment)
+  const isOldNeeded = seenKeys.some(
+    ({ keyId }) => keyId !== current && keyId !== certificate && needs(seenKeys, keyId, moment)
   )
   if (!isOldNeeded) return "current"
-  return seen.some(({ keyId }) => keyId === current) ? "both" : "outdated"
+  return seenKeys.some(({ keyId }) => keyId === current) ? "both" : "outdated"
 }

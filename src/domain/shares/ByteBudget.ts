@@ -39,7 +39,7 @@ export class ByteBudget {
   private readonly clientBytesMax: number
   private bytes = 0
   /** The reserved bytes of each client. Clients without any are absent. */
-  private readonly ofClients = new Map<Pin, number>()
+  private readonly clientUsage = new Map<Pin, number>()
   /** The connections with pending reservations, in the order in which they are served. */
   private readonly turns: Array<ConnectionBudget> = []
   private isGranting = false
@@ -89,7 +89,7 @@ export class ByteBudget {
   }
 
   private fits({ bytes: connectionBytes, client }: ConnectionBudget, bytes: number): boolean {
-    const clientBytes = client === undefined ? 0 : (this.ofClients.get(client) ?? 0)
+    const clientBytes = client === undefined ? 0 : (this.clientUsage.get(client) ?? 0)
     return (
       connectionBytes + bytes <= this.limits.connection &&
       clientBytes + bytes <= this.clientBytesMax
@@ -105,9 +105,9 @@ export class ByteBudget {
     this.bytes += bytes
     const { client } = connection
     if (client !== undefined) {
-      const clientBytes = (this.ofClients.get(client) ?? 0) + bytes
-      if (clientBytes === 0) this.ofClients.delete(client)
-      else this.ofClients.set(client, clientBytes)
+      const clientBytes = (this.clientUsage.get(client) ?? 0) + bytes
+      if (clientBytes === 0) this.clientUsage.delete(client)
+      else this.clientUsage.set(client, clientBytes)
     }
     invariant(connection.bytes >= 0 && this.bytes >= 0, "only reserved bytes are released")
   }

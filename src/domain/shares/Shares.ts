@@ -39,7 +39,7 @@ export interface Full {
 export class Shares {
   private readonly max: Readonly<Record<Held, number>>
   private all: Load = {}
-  private readonly ofHolders = new Map<Holder, Load>()
+  private readonly holderLoads = new Map<Holder, Load>()
 
   constructor(max: Readonly<Record<Held, number>>) {
     this.max = max
@@ -47,7 +47,7 @@ export class Shares {
 
   /** Counts a load, or returns the limit that it would exceed. The first load of a kind always fits. */
   take(load: Load, holder: Holder | undefined): Full | undefined {
-    const holderLoad = holder === undefined ? undefined : (this.ofHolders.get(holder) ?? {})
+    const holderLoad = holder === undefined ? undefined : (this.holderLoads.get(holder) ?? {})
     for (const held of kinds) {
       const amount = load[held]
       if (amount === undefined) continue
@@ -60,7 +60,7 @@ export class Shares {
     }
     this.all = sum(this.all, load, 1)
     if (holder !== undefined && holderLoad !== undefined)
-      this.ofHolders.set(holder, sum(holderLoad, load, 1))
+      this.holderLoads.set(holder, sum(holderLoad, load, 1))
     return undefined
   }
 
@@ -68,9 +68,9 @@ export class Shares {
   give(load: Load, holder: Holder | undefined): void {
     this.all = sum(this.all, load, -1)
     if (holder === undefined) return
-    const rest = sum(this.ofHolders.get(holder) ?? {}, load, -1)
-    if (kinds.some((held) => rest[held] !== undefined)) this.ofHolders.set(holder, rest)
-    else this.ofHolders.delete(holder)
+    const rest = sum(this.holderLoads.get(holder) ?? {}, load, -1)
+    if (kinds.some((held) => rest[held] !== undefined)) this.holderLoads.set(holder, rest)
+    else this.holderLoads.delete(holder)
   }
 }
 

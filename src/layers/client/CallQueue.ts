@@ -19,12 +19,12 @@ export const bounds = { count: 65_536, bytes: 64 * Limits.mebibyte } as const
 
 /** The queue for one kind of call. Mutable. */
 export class CallQueue<C extends QueuedCall> {
-  private readonly repeated = new Set<C>()
+  private readonly retries = new Set<C>()
   private readonly fresh = new Set<C>()
   private waitingBytes = 0
 
   get count(): number {
-    return this.repeated.size + this.fresh.size
+    return this.retries.size + this.fresh.size
   }
 
   get bytes(): number {
@@ -43,13 +43,13 @@ export class CallQueue<C extends QueuedCall> {
 
   /** Queues a call for a retry. The limits do not apply to it. */
   addAgain(call: C): void {
-    this.repeated.add(call)
+    this.retries.add(call)
     this.waitingBytes += call.bytes
   }
 
   /** Removes a call. Returns false if it was not in the queue. */
   withdraw(call: C): boolean {
-    if (!this.repeated.delete(call) && !this.fresh.delete(call)) return false
+    if (!this.retries.delete(call) && !this.fresh.delete(call)) return false
     this.waitingBytes -= call.bytes
     return true
   }
@@ -60,7 +60,7 @@ export class CallQueue<C extends QueuedCall> {
   takeFrame(mayGo: (call: C) => boolean = () => true): ReadonlyArray<C> {
     const frame: Array<C> = []
     let bytes = 0
-    for (const calls of [this.repeated, this.fresh]) {
+    for (const calls of [this.retries, this.fresh]) {
       for (const call of calls) {
         const isFull =
           frame.length === KvFrame.countMax || bytes + call.bytes > KvFrame.contentBytesMax
@@ -77,7 +77,7 @@ export class CallQueue<C extends QueuedCall> {
 
   /** Removes and returns all waiting calls. */
   clear(): ReadonlyArray<C> {
-    const calls = [...this.repeated, ...this.fresh]
+    const calls = [...this.retries, ...this.fresh]
     for (const call of calls) this.withdraw(call)
     return calls
   }

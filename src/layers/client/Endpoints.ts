@@ -139,13 +139,11 @@ const makeConnections = Effect.fnUntraced(function* (
     const failures: Array<EndpointUnreachable> = []
     const from = (offset: number): ReturnType<typeof answeringAt> => {
       const hasFailed = Deferred.makeUnsafe<void>()
-      const probe = Effect.tapError(
-        answeringAt((current + offset) % endpoints.length),
-        (failure) => {
-          failures[offset] = failure
-          return Deferred.succeed(hasFailed, undefined)
-        }
-      )
+      const place = (current + offset) % endpoints.length
+      const probe = Effect.tapError(answeringAt(place), (failure) => {
+        failures[offset] = failure
+        return Deferred.succeed(hasFailed, undefined)
+      })
       if (offset === endpoints.length - 1) return probe
       const others = Deferred.await(hasFailed).pipe(
         Effect.timeoutOption(patienceMillis),
@@ -188,7 +186,7 @@ function combineFailures(failures: ReadonlyArray<EndpointUnreachable>): Endpoint
   if (others.length === 0) return first
   return new EndpointUnreachable({
     endpoint: failures.map(({ endpoint }) => endpoint).join(", "),
-    // Several nodes often fail alike.
+    // Several nodes often fail with the same cause, which is listed once.
     cause: [...new Set(failures.map(({ cause }) => cause))].join(", ")
   })
 }

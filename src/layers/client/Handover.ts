@@ -14,8 +14,8 @@ export class Handover<A, E> {
   private readonly messagesMax: number
   private messages: Array<ReadonlyArray<A>> = []
   private failure: Effect.Effect<never, E> | undefined
-  private given = Deferred.makeUnsafe<void>()
-  private taken = Deferred.makeUnsafe<void>()
+  private itemsAvailable = Deferred.makeUnsafe<void>()
+  private roomAvailable = Deferred.makeUnsafe<void>()
 
   /** The buffer holds at most `messagesMax` messages, provided that the producer waits for each `give`. */
   constructor(messagesMax: number) {
@@ -27,8 +27,10 @@ export class Handover<A, E> {
     return Effect.suspend(() => {
       if (items.length === 0) return Effect.void
       this.messages.push(items)
-      Deferred.doneUnsafe(this.given, Effect.void)
-      return this.messages.length < this.messagesMax ? Effect.void : Deferred.await(this.taken)
+      Deferred.doneUnsafe(this.itemsAvailable, Effect.void)
+      return this.messages.length < this.messagesMax
+        ? Effect.void
+        : Deferred.await(this.roomAvailable)
     })
   }
 
@@ -36,7 +38,7 @@ export class Handover<A, E> {
   fail(cause: Cause.Cause<E>): Effect.Effect<void> {
     return Effect.sync(() => {
       this.failure = Effect.failCause(cause)
-      Deferred.doneUnsafe(this.given, Effect.void)
+      Deferred.doneUnsafe(this.itemsAvailable, Effect.void)
     })
   }
 
@@ -45,13 +47,13 @@ export class Handover<A, E> {
     return Effect.suspend(() => {
       const items = this.messages.flat()
       if (!Arr.isReadonlyArrayNonEmpty(items)) {
-        return this.failure ?? Effect.andThen(Deferred.await(this.given), this.take)
+        return this.failure ?? Effect.andThen(Deferred.await(this.itemsAvailable), this.take)
       }
-      const { taken } = this
+      const { roomAvailable } = this
       this.messages = []
-      this.given = Deferred.makeUnsafe()
-      this.taken = Deferred.makeUnsafe()
-      Deferred.doneUnsafe(taken, Effect.void)
+      this.itemsAvailable = Deferred.makeUnsafe()
+      this.roomAvailable = Deferred.makeUnsafe()
+      Deferred.doneUnsafe(roomAvailable, Effect.void)
       return Effect.succeed(items)
     })
   }

@@ -22,39 +22,42 @@ type Message = RpcMessage.FromClientEncoded
 interface InFlight {
   count: number
   /** While the server is blocked, the count at or below which it may send the next response. */
-  leftMax: number | undefined
+  resumeAt: number | undefined
 }
 
 /** The streams of all clients. Mutable. */
 class Ahead {
   private readonly streams = new Map<number, Map<string | number, InFlight>>()
-  private lastLeft: number | undefined
+  private lastDisconnected: number | undefined
 
   /** Records a sent response. Returns true if the next one may follow without an acknowledgement. */
-  sent(clientId: number, { requestId, values }: RpcMessage.ResponseChunkEncoded): boolean {
+  recordResponse(
+    clientId: number,
+    { requestId, values }: RpcMessage.ResponseChunkEncoded
+  ): boolean {
     const streams = this.streams.get(clientId) ?? new Map<string | number, InFlight>()
     this.streams.set(clientId, streams)
-    const inFlight = streams.get(requestId) ?? { count: 0, leftMax: undefined }
+    const inFlight = streams.get(requestId) ?? { count: 0, resumeAt: undefined }
     streams.set(requestId, inFlight)
     inFlight.count += 1
     const isSmall = values instanceof Uint8Array && values.length <= smallBytesMax
-    const leftMax = isSmall ? aheadMax - 1 : 0
-    if (inFlight.count <= leftMax) return true
-    inFlight.leftMax = leftMax
+    const resumeAt = isSmall ? aheadMax - 1 : 0
+    if (inFlight.count <= resumeAt) return true
+    inFlight.resumeAt = resumeAt
     return false
   }
 
   /** Records an acknowledgement. Returns true if the server is waiting for it. */
-  confirmed(clientId: number, requestId: string | number): boolean {
+  recordAck(clientId: number, requestId: string | number): boolean {
     const inFlight = this.streams.get(clientId)?.get(requestId)
     if (inFlight === undefined) return true
     inFlight.count = Math.max(0, inFlight.count - 1)
-    if (inFlight.leftMax === undefined || inFlight.count > inFlight.leftMax) return false
-    inFlight.leftMax = undefined
+    if (inFlight.resumeAt === undefined || inFlight.count > inFlight.resumeAt) return false
+    inFlight.resumeAt = undefined
     return true
   }
 
-  ended(clientId: number, requestId: string | number): void {
+  recordEnd(clientId: number, requestId: string | number): void {
     this.streams.get(clientId)?.delete(requestId)
   }
 
@@ -62,10 +65,10 @@ class Ahead {
    * Forgets a client that has disconnected. A response in flight can re-create the client's entry, so the
    * entry is deleted again at the next disconnect.
    */
-  left(clientId: number): void {
-    if (this.lastLeft !== undefined) this.streams.delete(this.lastLeft)
+  recordDisconnect(clientId: number): void {
+    if (this.lastDisconnected !== undefined) this.streams.delete(this.lastDisconnected)
     this.streams.delete(clientId)
-    this.lastLeft = clientId
+    this.lastDisconnected = clientId
   }
 }
 
@@ -77,16 +80,16 @@ export const layer: Layer.Layer<RpcServer.Protocol, never, RpcServer.Protocol> =
     const ahead = new Ahead()
     const disconnects = yield* Queue.make<number>()
     const relayDisconnect = Effect.flatMap(Queue.take(protocol.disconnects), (clientId) => {
-      ahead.left(clientId)
+      ahead.recordDisconnect(clientId)
       return Queue.offer(disconnects, clientId)
     })
     yield* Effect.forkScoped(Effect.forever(relayDisconnect))
 
     let receive = (_clientId: number, _message: Message): Effect.Effect<void> => Effect.void
     const send: typeof protocol.send = (clientId, response, transferables) => {
-      if (response._tag === "Exit") ahead.ended(clientId, response.requestId)
+      if (response._tag === "Exit") ahead.recordEnd(clientId, response.requestId)
       const sending = protocol.send(clientId, response, transferables)
-      if (response._tag !== "Chunk" || !ahead.sent(clientId, response)) return sending
+      if (response._tag !== "Chunk" || !ahead.recordResponse(clientId, response)) return sending
       const { requestId } = response
       return Effect.andThen(
         sending,
@@ -100,7 +103,7 @@ export const layer: Layer.Layer<RpcServer.Protocol, never, RpcServer.Protocol> =
       run: (handler) => {
         receive = handler
         return protocol.run((clientId, message) =>
-          message._tag === "Ack" && !ahead.confirmed(clientId, message.requestId)
+          message._tag === "Ack" && !ahead.recordAck(clientId, message.requestId)
             ? Effect.void
             : handler(clientId, message)
         )

@@ -28,12 +28,12 @@ class ClientConnection {
   private readonly nowMillis: () => number
   private writer: SocketWriter | undefined = undefined
   private bytesRead = 0
-  private heardAt: number
+  private activeAt: number
 
   constructor(socket: NetSocket, nowMillis: () => number) {
     this.socket = socket
     this.nowMillis = nowMillis
-    this.heardAt = nowMillis()
+    this.activeAt = nowMillis()
   }
 
   /** Creates the writer, once it is known whether to write to the raw socket or to a TLS socket. */
@@ -62,9 +62,9 @@ class ClientConnection {
    */
   silentMillis(now: number): number {
     const { bytesRead } = this.socket
-    if (bytesRead !== this.bytesRead || this.waitsSince !== undefined) this.heardAt = now
+    if (bytesRead !== this.bytesRead || this.waitsSince !== undefined) this.activeAt = now
     this.bytesRead = bytesRead
-    return now - this.heardAt
+    return now - this.activeAt
   }
 }
 

@@ -34,7 +34,7 @@ export class ClientPlaces {
   /** Adds a connection whose client is not identified yet. */
   enter(socket: Socket): void {
     const max = shareOf(this.options.connectionsMax)
-    if (this.newcomers.size >= max) this.replace(this.newcomers, max)
+    if (this.newcomers.size >= max) this.evictOldest(this.newcomers, max)
     this.newcomers.add(socket)
   }
 
@@ -44,8 +44,8 @@ export class ClientPlaces {
     const holder = this.options.holderOf(caller)
     if (holder !== "strangers") return this.count(socket, holder)
     const max = strangersShareOf(this.options.connectionsMax)
-    if (this.strangers.size >= max) this.lookAgain()
-    if (this.strangers.size >= max) this.replace(this.strangers, max)
+    if (this.strangers.size >= max) this.promoteStrangers()
+    if (this.strangers.size >= max) this.evictOldest(this.strangers, max)
     this.strangers.set(socket, caller)
     return true
   }
@@ -66,7 +66,7 @@ export class ClientPlaces {
   }
 
   /** Moves strangers that were granted access after they connected to the clients' places. */
-  private lookAgain(): void {
+  private promoteStrangers(): void {
     for (const [socket, caller] of this.strangers) {
       const holder = this.options.holderOf(caller)
       if (holder === "strangers") continue
@@ -75,7 +75,7 @@ export class ClientPlaces {
     }
   }
 
-  private replace(places: Set<Socket> | Map<Socket, Caller>, max: number): void {
+  private evictOldest(places: Set<Socket> | Map<Socket, Caller>, max: number): void {
     const [oldest] = places.keys()
     if (oldest === undefined) return
     places.delete(oldest)

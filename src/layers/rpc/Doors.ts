@@ -111,10 +111,10 @@ export const make = Effect.fnUntraced(function* ({ listen, socketPath }: Options
           if (visitor === undefined) return
           const { caller, reading, socket } = visitor
           const reader = read(reading ?? (yield* duplexOf(socket)), { caller, socket })
-          const session = serve(
+          const serving = serve(
             Socket.make({ reader, writer: Effect.succeed(writes(socket)) })
           ).pipe(Effect.provideService(RequestCaller, caller))
-          yield* door === "client" ? connections.identified(netSocket, caller, session) : session
+          yield* door === "client" ? connections.identified(netSocket, caller, serving) : serving
         })
       )
   return {

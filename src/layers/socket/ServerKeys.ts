@@ -24,7 +24,7 @@ interface NamedKey {
 export class ServerKeys {
   private readonly sources: Sources
   private readonly contexts = new WeakMap<NodeTls.Shown, tls.SecureContext>()
-  private readonly ofKeys = new WeakMap<NodeKey.PrivateKey, NamedKey>()
+  private readonly namedKeys = new WeakMap<NodeKey.PrivateKey, NamedKey>()
 
   constructor(sources: Sources) {
     this.sources = sources
@@ -33,7 +33,7 @@ export class ServerKeys {
   /** The default certificate, or `undefined` if there is none. It is the same object until it changes. */
   get shown(): NodeTls.Shown | undefined {
     const key = this.sources.cluster?.current()
-    return this.sources.certificate?.current() ?? (key && this.known(key).shown)
+    return this.sources.certificate?.current() ?? (key && this.namedKeyOf(key).shown)
   }
 
   /** Returns true if the host name belongs to a cluster key that has since been renewed. */
@@ -41,8 +41,8 @@ export class ServerKeys {
     const key = this.sources.cluster?.current()
     return (
       key !== undefined &&
-      this.known(key).hostName !== hostName &&
-      this.named(hostName) !== undefined
+      this.namedKeyOf(key).hostName !== hostName &&
+      this.findByHostName(hostName) !== undefined
     )
   }
 
@@ -56,23 +56,23 @@ export class ServerKeys {
 
   /** The `SNICallback` for Node.js. It selects the cluster key that the client names. */
   readonly asked: NonNullable<tls.TlsOptions["SNICallback"]> = (hostName, done) => {
-    const namedKey = this.named(hostName)
+    const namedKey = this.findByHostName(hostName)
     done(null, namedKey && this.contextOf(namedKey.shown))
   }
 
-  private named(hostName: string): NamedKey | undefined {
+  private findByHostName(hostName: string): NamedKey | undefined {
     const keys = this.sources.cluster?.all() ?? []
-    return keys.map((key) => this.known(key)).find((each) => each.hostName === hostName)
+    return keys.map((key) => this.namedKeyOf(key)).find((each) => each.hostName === hostName)
   }
 
-  private known(key: NodeKey.PrivateKey): NamedKey {
-    const cached = this.ofKeys.get(key)
+  private namedKeyOf(key: NodeKey.PrivateKey): NamedKey {
+    const cached = this.namedKeys.get(key)
     if (cached !== undefined) return cached
     const namedKey = {
       hostName: NodeKey.hostNameOf(NodeKey.pinOf(key)),
       shown: NodeTls.shownOf(key)
     }
-    this.ofKeys.set(key, namedKey)
+    this.namedKeys.set(key, namedKey)
     return namedKey
   }
 }

@@ -27,7 +27,7 @@ interface Frame {
   readonly bytes: Uint8Array
   sentBytes: number
   readonly since: number
-  readonly left: (exit: Effect.Effect<void, Socket.SocketError>) => void
+  readonly resume: (exit: Effect.Effect<void, Socket.SocketError>) => void
 }
 
 /** The writer of one connection. Mutable. */
@@ -67,8 +67,8 @@ export class SocketWriter implements Socket.Writer {
       const isFree = this.waiting.length === 0 && !socket.writableNeedDrain
       if (isFree && bytes.length <= pieceBytes && socket.write(bytes)) return Effect.void
       const sentBytes = isFree && bytes.length <= pieceBytes ? bytes.length : 0
-      return Effect.callback<void, Socket.SocketError>((left) => {
-        this.waiting.push({ bytes, sentBytes, since: this.nowMillis(), left })
+      return Effect.callback<void, Socket.SocketError>((resume) => {
+        this.waiting.push({ bytes, sentBytes, since: this.nowMillis(), resume })
         this.flush()
       })
     })
@@ -99,7 +99,7 @@ export class SocketWriter implements Socket.Writer {
         socket.write(piece)
       } else {
         this.waiting.shift()
-        frame.left(Effect.void)
+        frame.resume(Effect.void)
       }
     }
   }
@@ -107,6 +107,6 @@ export class SocketWriter implements Socket.Writer {
   private close(): void {
     const { waiting } = this
     this.waiting = []
-    for (const { left } of waiting) left(closed)
+    for (const { resume } of waiting) resume(closed)
   }
 }

@@ -144,7 +144,7 @@ export const open = Effect.fnUntraced(function* (
 const probe = (node: Rpc) =>
   Effect.catchTag(Effect.asVoid(node.AdminStatus()), "AccessDenied", () => Effect.void)
 
-/** Marks a request as forwarded: any other node than this one refuses it with `NotLeader`. */
+/** Marks a request as forwarded: any node other than the addressee refuses it with `NotLeader`. */
 export const marked = <A, E>(
   addressee: ForwardedHeader.Addressee,
   request: Effect.Effect<A, E>

@@ -18,7 +18,7 @@ const freshMillis = 1_000
 export class RpcPulse {
   /** The number of batches of bytes received so far. */
   heardCount = 0
-  private heardAt = Number.NEGATIVE_INFINITY
+  private lastReadAt = Number.NEGATIVE_INFINITY
   private hasAnswered = false
   private readonly nowMillis: () => number
   private readonly oneAtATime = Semaphore.makeUnsafe(1)
@@ -28,14 +28,14 @@ export class RpcPulse {
   }
 
   get isFresh(): boolean {
-    return this.hasAnswered && this.nowMillis() - this.heardAt < freshMillis
+    return this.hasAnswered && this.nowMillis() - this.lastReadAt < freshMillis
   }
 
   /** Wraps the socket so that every read is recorded. */
   heardOn({ reader, writer }: Socket.Socket): Socket.Socket {
     const recordRead = Effect.sync(() => {
       this.heardCount += 1
-      this.heardAt = this.nowMillis()
+      this.lastReadAt = this.nowMillis()
     })
     return Socket.make({
       writer,
