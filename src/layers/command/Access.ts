@@ -71,7 +71,9 @@ const add = Command.make(
     name,
     ...Client.flags,
     role: Flag.Literals("role", roles).pipe(
-      Flag.withDescription("Role of the client; each role includes the roles listed before it")
+      Flag.withDescription(
+        "Role of the client; write includes read, admin includes all roles, and every role includes metrics"
+      )
     ),
     prefix: Flag.String("prefix").pipe(
       Flag.withMetavar("TEXT"),
