@@ -1,14 +1,14 @@
 /**
- * Seats that are sold by many agencies at once, none of them twice.
+ * Several agencies sell seats concurrently, and no seat is sold twice.
  *
- * It asks only for `KvStore`: in a program with a node inside it runs the same.
+ * This code depends only on `KvStore`, so it runs unchanged in a program that embeds a node.
  */
 import * as Effect from "effect/Effect"
 import { KvStore } from "../../src/client.ts"
 
 const keyOf = (seat: number) => Buffer.from(`seat/${String(seat).padStart(3, "0")}`)
 
-/** Takes the seat if nobody has it. A write is applied once, however often it had to be sent. */
+/** Takes the seat if it is free. The write is applied once, even if the client has to resend it. */
 const take = Effect.fnUntraced(function* (seat: number, agency: string) {
   const store = yield* KvStore
   const key = keyOf(seat)
@@ -20,7 +20,7 @@ const take = Effect.fnUntraced(function* (seat: number, agency: string) {
   return succeeded
 })
 
-/** Goes through all seats, and returns how many it has got. */
+/** Tries to take every seat, and returns the number that this agency got. */
 export const sell = Effect.fnUntraced(function* (agency: string, seatCount: number) {
   let soldCount = 0
   for (let seat = 1; seat <= seatCount; seat++) {

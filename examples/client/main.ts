@@ -1,8 +1,8 @@
 /**
- * Programs without a node inside them, on a cluster that runs elsewhere: `node examples/client/main.ts`.
+ * Client programs for a cluster that runs elsewhere: `node examples/client/main.ts`.
  *
- * They ask the cluster that `SEALOG_ACCESS` or `SEALOG_ENDPOINT` names, as the command line does; without
- * them a node of their own, in another process.
+ * Like the command line, they connect to the cluster in `SEALOG_ACCESS` or `SEALOG_ENDPOINT`. If neither is
+ * set, the example starts a node in another process.
  */
 import { spawn } from "node:child_process"
 import { once } from "node:events"
@@ -16,17 +16,17 @@ import { sell } from "./Seats.ts"
 
 const { SEALOG_ACCESS: access, SEALOG_ENDPOINT: endpoint } = process.env
 
-/** With Effect: the services that a node has, over the network. */
+/** With Effect: the client layer provides a node's services over the network. */
 async function sellAll(options: SealogClient.Options) {
   const agencies = ["north", "south", "east", "west"]
   const selling = Effect.forEach(
     agencies,
-    // Each has a client of its own, as if it were a program of its own.
+    // Each agency has its own client, as if it were a separate program.
     (agency) => Effect.provide(sell(agency, 30), SealogClient.layer(options)),
     { concurrency: "unbounded" }
   )
-  const sold = await Effect.runPromise(selling)
-  console.log(`${sold.reduce((sum, count) => sum + count, 0)} seats sold by 4 agencies`)
+  const soldCounts = await Effect.runPromise(selling)
+  console.log(`${soldCounts.reduce((sum, count) => sum + count, 0)} seats sold by 4 agencies`)
 }
 
 /** Without Effect: the same client with promises. */

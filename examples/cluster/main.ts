@@ -1,8 +1,8 @@
 /**
- * The ledger on three members, each in a process of its own, of which the leader is killed in the middle of
- * the work: `node examples/cluster/main.ts [PORT PORT PORT]`.
+ * Runs the ledger on three members, each in its own process, and kills the leader halfway through:
+ * `node examples/cluster/main.ts [PORT PORT PORT]`.
  *
- * It comes back on its directory, and does the rest of its work. In the end all three have the same money.
+ * The killed member restarts from its directory and finishes its work. All three report the same total.
  */
 import { type ChildProcess, spawn } from "node:child_process"
 import { randomBytes } from "node:crypto"
@@ -14,11 +14,11 @@ import { createInterface } from "node:readline"
 const names = ["n1", "n2", "n3"]
 const directory = mkdtempSync(join(tmpdir(), "ledger-"))
 const members = new Map<string, ChildProcess>()
-const done = new Set<string>()
+const finishedMembers = new Set<string>()
 let isKilled = false
 let isStopping = false
 
-/** Below those that a system gives to outgoing connections: a member comes back to its own. */
+/** The defaults are below the ephemeral port range, so a restarted member finds its port free. */
 const ports = process.argv.length > 2 ? process.argv.slice(2) : ["7501", "7502", "7503"]
 
 function start(name: string) {
@@ -26,18 +26,18 @@ function start(name: string) {
   const member = spawn(process.execPath, [program, name, directory], {
     stdio: ["ignore", "pipe", "inherit"]
   })
-  member.once("exit", (code) => ended(name, code))
+  member.once("exit", (code) => onExit(name, code))
   members.set(name, member)
-  createInterface(member.stdout).on("line", (line) => heard(name, line))
+  createInterface(member.stdout).on("line", (line) => onLine(name, line))
 }
 
 let leader = ""
-function heard(name: string, line: string) {
+function onLine(name: string, line: string) {
   console.log(line)
   if (line.endsWith("leads")) leader = name
   if (line.endsWith("half done") && !isKilled) kill(leader)
-  if (line.includes("is done")) done.add(name)
-  if (done.size === names.length) stop()
+  if (line.includes("is done")) finishedMembers.add(name)
+  if (finishedMembers.size === names.length) stop()
 }
 
 function kill(name: string) {
@@ -46,8 +46,8 @@ function kill(name: string) {
   console.log(`${name} is killed, and starts again`)
 }
 
-/** Without a code if it was killed. One that ends by itself has said why. */
-function ended(name: string, code: number | null) {
+/** `code` is null if the member was killed. A member that exits by itself has already printed why. */
+function onExit(name: string, code: number | null) {
   members.delete(name)
   if (!isStopping && code === null) return start(name)
   if (!isStopping) {

@@ -1,9 +1,9 @@
 /**
- * One of three processes, each with a member of the ledger's cluster in it:
- * `node member.ts NAME DIRECTORY`, where DIRECTORY has a file `cluster.json` with the addresses of all.
+ * One of three processes, each of which embeds a member of the ledger's cluster:
+ * `node member.ts NAME DIRECTORY`. `DIRECTORY/cluster.json` lists the addresses of all members.
  *
- * Each moves money; no matter which of them leads. A transfer has an id, so one whose answer was lost is
- * simply asked for again.
+ * Every member transfers money, whether or not it leads. A transfer has an id, so it is safe to retry if its
+ * response is lost.
  */
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
@@ -21,9 +21,9 @@ import * as LedgerMachine from "../embedded/LedgerMachine.ts"
 const [name = "", directory = ""] = process.argv.slice(2)
 const { bootstrap, transfers } = JSON.parse(readFileSync(join(directory, "cluster.json"), "utf8"))
 
-/** An election is a pause; what may have been done is asked for again, under the same id. */
-const patiently = <A, E extends { readonly _tag: string }, R>(asked: Effect.Effect<A, E, R>) =>
-  Effect.retry(asked, {
+/** Retries through an election. A transfer keeps its id, so a retry never applies it twice. */
+const withRetries = <A, E extends { readonly _tag: string }, R>(request: Effect.Effect<A, E, R>) =>
+  Effect.retry(request, {
     schedule: Schedule.spaced("100 millis"),
     times: 300,
     while: ({ _tag }) => !/^(Account|Insufficient)/.test(_tag)
@@ -33,17 +33,17 @@ const work = Effect.gen(function* () {
   const ledger = yield* Ledger.Ledger
   for (const account of ["ada", "emmy"]) {
     yield* ledger.open({ account, balance: 1_000 }).pipe(
-      patiently,
+      withRetries,
       Effect.catchTag("AccountExists", () => Effect.void)
     )
   }
   const [from, to] = name === "n1" ? (["ada", "emmy"] as const) : (["emmy", "ada"] as const)
   for (let number = 1; number <= transfers; number++) {
-    yield* patiently(ledger.transfer({ id: `${name}/${number}`, from, to, amount: 1 }))
+    yield* withRetries(ledger.transfer({ id: `${name}/${number}`, from, to, amount: 1 }))
     if (number === transfers / 2) yield* Console.log(`${name} is half done`)
   }
-  const balance = yield* patiently(ledger.balance("ada"))
-  const total = yield* patiently(ledger.total)
+  const balance = yield* withRetries(ledger.balance("ada"))
+  const total = yield* withRetries(ledger.total)
   yield* Console.log(`${name} is done: ada has ${balance}, ${total} in all`)
 })
 
@@ -60,7 +60,7 @@ const member = Member.layer({
   Layer.provide([LedgerMachine.layer, KekProviderFile.layer({ path: join(directory, "kek") })])
 )
 
-/** Goes on as a member until it is told to stop. */
+/** Keeps running as a member after the work is done, until the process is stopped. */
 const program = Effect.all([watch, work, Sealog.halted], { concurrency: "unbounded" })
 
 program.pipe(

@@ -1,6 +1,6 @@
 /**
- * A ledger as the rest of a program sees it: accounts, transfers, typed refusals. That it is
- * replicated, durable and encrypted is the business of the node below it.
+ * The ledger service that the rest of the program calls: accounts, transfers and typed refusals. The node
+ * underneath takes care of replication, durability and encryption.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -9,7 +9,7 @@ import type * as Schema from "effect/Schema"
 import type { Replica, ReplicaReadFailure, ReplicaWriteFailure } from "../../src/index.ts"
 import * as Machine from "./LedgerMachine.ts"
 
-/** `SchemaError`: a name or an amount that no account can have. Nothing was proposed. */
+/** `SchemaError` means that a name or an amount is invalid. In that case nothing was proposed. */
 type WriteFailure = ReplicaWriteFailure | Schema.SchemaError
 type ReadFailure = ReplicaReadFailure | Schema.SchemaError
 
@@ -21,8 +21,8 @@ export class Ledger extends Context.Service<
       readonly balance: number
     }) => Effect.Effect<void, Machine.AccountExists | WriteFailure>
     /**
-     * Returns what is left to the payer. Choose an `id` of your own: after a failure that leaves the
-     * outcome open, repeat it with the same one and it is done exactly once.
+     * Returns the payer's new balance. Choose a unique `id`. If a failure leaves the outcome unknown, retry
+     * with the same `id`, and the transfer is applied exactly once.
      */
     readonly transfer: (options: {
       readonly id: string
@@ -33,7 +33,7 @@ export class Ledger extends Context.Service<
     readonly balance: (
       account: string
     ) => Effect.Effect<number, Machine.AccountUnknown | ReadFailure>
-    /** Of all accounts together: no transfer changes it. */
+    /** The sum of all balances. Transfers never change it. */
     readonly total: Effect.Effect<number, ReadFailure>
   }
 >()("example/Ledger") {}
@@ -42,7 +42,7 @@ const make = Effect.gen(function* () {
   const { propose, read } = yield* Machine.machine.replica
   const balanceOf = ({ balance }: typeof Machine.Done.Type) => balance
 
-  // A refusal that a request cannot be answered with is a bug.
+  // Each request can get only some of the refusals. Any other refusal is a bug.
   return Ledger.of({
     open: (options) =>
       propose({ _tag: "Open", ...options }).pipe(

@@ -1,11 +1,12 @@
 /**
- * What the requests of a ledger mean: the state machine that every replica runs alike.
+ * The ledger's state machine, which every replica runs.
  *
- * Deterministic: everything it does follows from the request and the store. A refusal is a result,
- * because every replica must compute it; only bytes that no release of ours has written halt the node.
- * The schemas are all there is of a format: JSON in UTF-8.
- * A transfer is known by its id: one that is repeated, after a time-out say, answers what it did the
- * first time and moves nothing.
+ * It is deterministic: its result depends only on the request and the store. A refusal is an ordinary result,
+ * because every replica must compute it. The node halts only on bytes that no release of this program wrote.
+ * The schemas define the whole format, which is JSON in UTF-8.
+ *
+ * Transfers are deduplicated by id. If a completed transfer is repeated, for example after a timeout, it
+ * returns its first result and moves no money.
  */
 import type * as Layer from "effect/Layer"
 import * as Schema from "effect/Schema"
@@ -17,7 +18,7 @@ import {
   type ValueStore
 } from "../../src/index.ts"
 
-/** There is such an account already. */
+/** An account with this name already exists. */
 export class AccountExists extends Schema.TaggedError<AccountExists>()("AccountExists", {
   account: Schema.String
 }) {
@@ -35,7 +36,7 @@ export class AccountUnknown extends Schema.TaggedError<AccountUnknown>()("Accoun
   }
 }
 
-/** The account does not hold that much; nothing was moved. */
+/** The account's balance is too low. No money was moved. */
 export class InsufficientFunds extends Schema.TaggedError<InsufficientFunds>()(
   "InsufficientFunds",
   { account: Schema.String, balance: Schema.Int }
@@ -45,7 +46,7 @@ export class InsufficientFunds extends Schema.TaggedError<InsufficientFunds>()(
   }
 }
 
-/** Exact, as all sums of them are: there is no more money than this in a ledger. */
+/** The upper bound keeps amounts far below the point where a JavaScript integer loses precision. */
 const Amount = Schema.Int.check(Schema.isBetween({ minimum: 0, maximum: 1e12 }))
 const Name = Schema.String.check(Schema.isPattern(/^[a-z0-9/-]{1,64}$/))
 
@@ -62,13 +63,13 @@ const Balance = Schema.TaggedStruct("Balance", { account: Name })
 const Total = Schema.TaggedStruct("Total", {})
 export const Query = Schema.Union([Balance, Total])
 
-/** What became of a request or query. Of a transfer: what is left to the payer. */
+/** The result of a request or query. For a transfer, `balance` is the payer's new balance. */
 export const Done = Schema.TaggedStruct("Done", { balance: Schema.Int })
 
 const Refusal = Schema.Union([AccountExists, AccountUnknown, InsufficientFunds])
 type Answer = typeof Done.Type | typeof Refusal.Type
 
-/** What the machine is asked and answers. Its `replica` is how the ledger calls it. */
+/** The machine's requests, queries and results. The ledger service calls it through `machine.replica`. */
 export const machine = SchemaMachine.make({
   name: "ledger",
   request: Request,
@@ -89,18 +90,18 @@ function open(store: ValueStore, { account, balance }: typeof Open.Type): Answer
   return done(balance)
 }
 
-/** One request is one commit: both balances and the record of the transfer, or nothing. */
+/** A request commits atomically: both balances and the transfer record are written, or none of them. */
 function transfer(store: ValueStore, { amount, from, id, to }: typeof Transfer.Type): Answer {
-  const before = transfers.get(store, id)
-  if (before !== undefined) return before
-  const held = balances.get(store, from)
-  if (held === undefined) return new AccountUnknown({ account: from })
+  const firstResult = transfers.get(store, id)
+  if (firstResult !== undefined) return firstResult
+  const funds = balances.get(store, from)
+  if (funds === undefined) return new AccountUnknown({ account: from })
   if (balances.get(store, to) === undefined) return new AccountUnknown({ account: to })
-  if (held < amount) return new InsufficientFunds({ account: from, balance: held })
-  balances.put(store, from, held - amount)
-  // Read again: payer and payee may be one.
+  if (funds < amount) return new InsufficientFunds({ account: from, balance: funds })
+  balances.put(store, from, funds - amount)
+  // Read after the write above, because the payer and the payee may be the same account.
   balances.put(store, to, balances.get(store, to)! + amount)
-  const answer = done(held - amount)
+  const answer = done(funds - amount)
   transfers.put(store, id, answer)
   return answer
 }
@@ -115,7 +116,7 @@ function answerTo(store: ValueReader, query: typeof Query.Type): Answer {
   return balance === undefined ? new AccountUnknown({ account: query.account }) : done(balance)
 }
 
-/** The machine, for any node. */
+/** Provides the state machine to any kind of node. */
 export const layer: Layer.Layer<StateMachine> = machine.layer({
   apply: (request, store) =>
     request._tag === "Open" ? open(store, request) : transfer(store, request),

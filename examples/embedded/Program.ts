@@ -1,6 +1,6 @@
 /**
- * The program: clients move money. It asks only for services, so it runs alike on LMDB (`main.ts`) and in
- * memory (`test/examples/Embedded.test.ts`).
+ * Several clients transfer money. The program depends only on services, so it runs unchanged on LMDB
+ * (`main.ts`) and in memory (`test/examples/Embedded.test.ts`).
  */
 import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
@@ -14,13 +14,13 @@ const clientCount = 4
 const transfersPerClient = 100
 const amountMax = 400
 
-/** How many transfers there were. */
+/** Counts transfers. `done` includes the refused transfers. */
 interface Progress {
   done: number
   refused: number
 }
 
-/** After the first run they are all there: what a run has written, the next one finds. */
+/** Returns the number of accounts opened. On later runs that is zero, because the accounts persist. */
 const openAccounts = Effect.gen(function* () {
   const ledger = yield* Ledger
   const results = yield* Effect.forEach(
@@ -36,7 +36,7 @@ const openAccounts = Effect.gen(function* () {
   return opened
 })
 
-/** One client; the ids of its transfers are its own, also over restarts. */
+/** Runs one client. `name` includes the boot count, so transfer ids stay unique across restarts. */
 const client = Effect.fnUntraced(function* (name: string, progress: Progress) {
   const ledger = yield* Ledger
   for (let number = 1; number <= transfersPerClient; number++) {
@@ -75,5 +75,5 @@ const work = Effect.gen(function* () {
   return { opened, before, after, ...status.read() }
 })
 
-/** Ends when the work is done, or when the node has halted: `runMain` makes that exit code 70. */
+/** Ends when the work is done or the node halts. `runMain` turns a halt into exit code 70. */
 export const program = Effect.raceFirst(work, Sealog.halted)

@@ -1,9 +1,9 @@
 /**
  * The ledger on LMDB: `node examples/embedded/main.ts --data-dir DIRECTORY`.
  *
- * The whole wiring of an embedded node is here: a state machine, a source of the key-encryption key,
- * and a directory. Ends with exit code 0, everything closed in good order; run it again and the money
- * is still there.
+ * This file has all the wiring of an embedded node: a state machine, a source for the key-encryption key
+ * (KEK), and a directory. The program shuts down cleanly with exit code 0. Run it again, and the balances
+ * are still there.
  */
 import { randomFillSync } from "node:crypto"
 import { existsSync, mkdirSync, writeFileSync } from "node:fs"
@@ -28,7 +28,7 @@ const directoryOf = () => {
 }
 const directory = directoryOf() ?? "data/embedded"
 
-/** Made on the first run. It is beside the node's directory here; yours comes from elsewhere. */
+/** Creates the KEK file on the first run. In production, keep the KEK away from the node's directory. */
 const kekFile = (path: string) =>
   Layer.unwrap(
     Effect.sync(() => {
@@ -48,7 +48,7 @@ const node = Sealog.layer({
 
 program.pipe(
   Effect.provide(Ledger.layer.pipe(Layer.provideMerge(node))),
-  // A node logs what happens to it, by Effect's logger; here only what needs somebody.
+  // The node logs through Effect's logger. Show only warnings and errors.
   Effect.provideService(References.MinimumLogLevel, "Warn"),
   NodeRuntime.runMain
 )

@@ -1,8 +1,8 @@
 /**
- * A counter behind HTTP, with its state in a node of Sealog: `GET /visits/NAME` and `POST /visits/NAME`.
- * And `POST /encrypt`, which seals the log from one index on while everything else goes on.
+ * An HTTP counter that keeps its state in a Sealog node: `GET /visits/NAME` and `POST /visits/NAME`.
+ * `POST /encrypt` starts encrypting the log while the service keeps serving requests.
  *
- * It asks only for services, so it runs on a node, on a member of a cluster, and in memory alike.
+ * It depends only on services, so it runs unchanged on a single node, on a cluster member and in memory.
  */
 import * as Effect from "effect/Effect"
 import * as HttpRouter from "effect/http/HttpRouter"
@@ -16,21 +16,21 @@ const keyOf = ({ name }: typeof Named.Type) => Buffer.from(`visits/${name}`)
 
 const read = Effect.gen(function* () {
   const store = yield* KvStore
-  const found = yield* store.get(keyOf(yield* HttpRouter.schemaPathParams(Named)))
-  return yield* HttpServerResponse.json({ visits: Number(found?.value ?? 0) })
+  const entry = yield* store.get(keyOf(yield* HttpRouter.schemaPathParams(Named)))
+  return yield* HttpServerResponse.json({ visits: Number(entry?.value ?? 0) })
 })
 
-/** Compared and set: of two visits at once one tries again. */
+/** Increments with compare-and-set. If two visits race, the loser retries. */
 const visit = Effect.gen(function* () {
   const store = yield* KvStore
   const key = keyOf(yield* HttpRouter.schemaPathParams(Named))
   for (;;) {
-    const found = yield* store.get(key)
-    const visits = Number(found?.value ?? 0) + 1
+    const entry = yield* store.get(key)
+    const visits = Number(entry?.value ?? 0) + 1
     const unchanged =
-      found === undefined
+      entry === undefined
         ? ({ _tag: "Exists", key, exists: false } as const)
-        : ({ _tag: "Revision", key, operator: "equal", revision: found.revision } as const)
+        : ({ _tag: "Revision", key, operator: "equal", revision: entry.revision } as const)
     const { succeeded } = yield* store.txn({
       compares: [unchanged],
       onSuccess: [{ _tag: "Put", key, value: Buffer.from(`${visits}`) }],

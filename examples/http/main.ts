@@ -1,5 +1,5 @@
 /**
- * The counter as a service that visitors use while its log goes from plaintext to ciphertext:
+ * Serves the counter to visitors while its log switches from plaintext to ciphertext:
  * `node examples/http/main.ts`.
  */
 import { mkdtempSync, rmSync } from "node:fs"
@@ -22,7 +22,7 @@ import { routes } from "./Service.ts"
 const directory = mkdtempSync(join(tmpdir(), "visits-"))
 
 const node = Sealog.layerKv({ directory, nodeName: NodeName.make("visits-1") }).pipe(
-  // A key for one run. `KekProviderFile` takes one that stays.
+  // This key lasts for one run. Use `KekProviderFile` for a key that persists.
   Layer.provide(KekProviderMemory.layer({ bytes: crypto.getRandomValues(new Uint8Array(32)) }))
 )
 
@@ -31,7 +31,7 @@ const server = HttpRouter.serve(routes, { disableLogger: true }).pipe(
   Layer.provide(node)
 )
 
-/** Eight visitors, and an operator who encrypts during their visits. */
+/** Runs eight visitors, and an operator who enables encryption during their visits. */
 const visitors = Effect.gen(function* () {
   const url = yield* HttpServer.addressFormattedWith(Effect.succeed)
   const ask = (method: "GET" | "POST", path: string) =>
@@ -40,17 +40,17 @@ const visitors = Effect.gen(function* () {
       (answer) => Effect.map(answer.json, (body) => ({ status: answer.status, body }))
     )
   const visits = Effect.replicateEffect(ask("POST", "/visits/home"), 50)
-  const [answers, encrypted] = yield* Effect.all(
+  const [answers, cutover] = yield* Effect.all(
     [
       Effect.forEach(Array.from({ length: 8 }), () => visits, { concurrency: "unbounded" }),
       ask("POST", "/encrypt")
     ],
     { concurrency: "unbounded" }
   )
-  const refused = answers.flat().filter(({ status }) => status !== 200).length
-  yield* Console.log(`sealed while it served: ${JSON.stringify(encrypted.body)}`)
+  const refusedCount = answers.flat().filter(({ status }) => status !== 200).length
+  yield* Console.log(`sealed while it served: ${JSON.stringify(cutover.body)}`)
   yield* Console.log(
-    `${JSON.stringify((yield* ask("GET", "/visits/home")).body)}, ${refused} refused`
+    `${JSON.stringify((yield* ask("GET", "/visits/home")).body)}, ${refusedCount} refused`
   )
 })
 

@@ -1,4 +1,4 @@
-/** A ledger: one of very many, each with a log of its own, open where Effect's Cluster puts it. */
+/** A ledger entity. Each ledger has its own log, and opens on the runner that Effect's Cluster picks. */
 import * as Context from "effect/Context"
 import * as Entity from "effect/cluster/Entity"
 import * as Effect from "effect/Effect"
@@ -8,7 +8,7 @@ import * as Schema from "effect/Schema"
 import { type KekProvider, KvStore } from "../../src/index.ts"
 import { SharedLogSql, SharedNode } from "../../src/shared.ts"
 
-/** The request failed for now, as during a failover of the database. Send it again. */
+/** The request failed temporarily, for example during a database failover. Send it again. */
 class LedgerBusy extends Schema.TaggedError<LedgerBusy>()("LedgerBusy", {
   message: Schema.String
 }) {}
@@ -29,12 +29,12 @@ const orBusy = <A>(
       : Effect.fail(new LedgerBusy({ message: error.message }))
   )
 
-/** How many are open in this process. */
+/** The number of ledgers that are open in this process. */
 export const open = { count: 0 }
 
 const entries = Buffer.from("entry/")
 
-const opened = Effect.gen(function* () {
+const openStore = Effect.gen(function* () {
   const { entityId } = yield* Entity.CurrentAddress
   const log = SharedLogSql.layer({ log: `ledger/${entityId}` })
   yield* Effect.acquireRelease(
@@ -45,10 +45,10 @@ const opened = Effect.gen(function* () {
   return Context.get(node, KvStore)
 })
 
-/** `kek` opens the data keys of all ledgers. */
+/** `kek` unwraps the data keys of all ledgers. */
 export const layer = (kek: Layer.Layer<KekProvider>) =>
   Ledger.toLayer(
-    Effect.map(Effect.orDie(opened), (store) => ({
+    Effect.map(Effect.orDie(openStore), (store) => ({
       Book: ({ payload }) =>
         orBusy(
           Effect.asVoid(store.put(Buffer.from(`entry/${payload.entry}`), Buffer.from("booked")))

@@ -1,9 +1,9 @@
 /**
- * Ten thousand ledgers over three processes, one of which is killed: `npm run ledgers DATABASE [COUNT [PORT
- * …]]`, with the address of a PostgreSQL, as `postgres://user@host/name`, and three ports.
+ * Spreads ten thousand ledgers over three processes, and kills one process:
+ * `npm run ledgers DATABASE [COUNT [PORT PORT PORT]]`. DATABASE is a URL such as `postgres://user@host/name`.
  *
- * Each ledger is a key-value store with a log of its own in that database. The others take over those of the
- * killed process, with all that was booked.
+ * Each ledger is a key-value store with its own log in that PostgreSQL database. The surviving processes take
+ * over the ledgers of the killed process, and no booked entry is lost.
  */
 import { type ChildProcess, spawn } from "node:child_process"
 import { randomBytes } from "node:crypto"
@@ -12,12 +12,12 @@ import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { createInterface } from "node:readline"
 
-const [database = "", given = "10000", ...ports] = process.argv.slice(2)
+const [database = "", countArgument = "10000", ...ports] = process.argv.slice(2)
 if (!database.startsWith("postgres")) {
   console.error("usage: npm run ledgers postgres://user@host/name [COUNT [PORT PORT PORT]]")
   process.exit(2)
 }
-const count = Number(given)
+const count = Number(countArgument)
 const [first = 7531, second = 7532, third = 7533] = ports.map(Number)
 const directory = mkdtempSync(join(tmpdir(), "ledgers-"))
 const kek = join(directory, "kek")
@@ -55,11 +55,13 @@ const stop = () => {
 }
 process.once("SIGTERM", stop)
 
-const report = async (what: string) => {
+const report = async (label: string) => {
   const living = runners.filter((runner) => runner.process.signalCode === null)
   const answers = await Promise.all(living.map((runner) => runner.ask("open")))
-  const each = answers.map((answer) => answer.replace(" ", " ledgers open, heap of ")).join(" MB; ")
-  console.log(`${what}: ${each} MB`)
+  const usage = answers
+    .map((answer) => answer.replace(" ", " ledgers open, heap of "))
+    .join(" MB; ")
+  console.log(`${label}: ${usage} MB`)
 }
 
 try {
@@ -74,10 +76,12 @@ try {
   setTimeout(() => victim.process.kill("SIGKILL"), 1_000)
   await booking
   await report("another one is, and a process was killed meanwhile")
-  const found = Number(await one.ask(`count 0 ${count}`))
-  const isWhole = found === 2 * count
-  console.log(isWhole ? `all ${found} entries are there` : `${found} of ${2 * count} are there`)
-  if (!isWhole) process.exitCode = 1
+  const entryCount = Number(await one.ask(`count 0 ${count}`))
+  const isComplete = entryCount === 2 * count
+  console.log(
+    isComplete ? `all ${entryCount} entries are there` : `${entryCount} of ${2 * count} are there`
+  )
+  if (!isComplete) process.exitCode = 1
 } finally {
   stop()
   rmSync(directory, { recursive: true })

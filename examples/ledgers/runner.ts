@@ -1,9 +1,10 @@
 /**
- * One of the processes that have the ledgers between them: `node runner.ts DATABASE PORT KEK`.
+ * One of the processes that share the ledgers: `node runner.ts DATABASE PORT KEK`.
  *
- * It does what each line says: `book ENTRY FROM UNTIL` books an entry in all ledgers from one number to
- * another, wherever they are; `count FROM UNTIL` adds up what is in them; `open` tells how many are open
- * here.
+ * It reads one command per line from stdin:
+ * - `book ENTRY FROM UNTIL` books an entry in each ledger of the range, on whichever process it runs.
+ * - `count FROM UNTIL` prints the total number of entries in those ledgers.
+ * - `open` prints the number of ledgers open in this process, and the heap size in MB.
  */
 import { readFileSync } from "node:fs"
 import { createInterface } from "node:readline"
@@ -42,7 +43,7 @@ const retries = Schedule.upTo(Schedule.spaced("200 millis"), { duration: "10 min
 const program = Effect.gen(function* () {
   const clientOf = yield* Ledger.Ledger.client
   /** Retries after defects too: a ledger may move, restart, lose its process or wait for the database. */
-  const each = <A, E>(
+  const forEachLedger = <A, E>(
     [from = 0, until = 0]: ReadonlyArray<number>,
     ask: (ledger: ReturnType<typeof clientOf>) => Effect.Effect<A, E>
   ) =>
@@ -58,18 +59,18 @@ const program = Effect.gen(function* () {
       { concurrency: 32 }
     )
   const answer = Effect.fnUntraced(function* (line: string) {
-    const [command, ...given] = line.split(" ")
-    const numbers = given.map(Number)
+    const [command, ...args] = line.split(" ")
+    const numbers = args.map(Number)
     if (command === "open") {
       const { heapUsed } = process.memoryUsage()
       return `${Ledger.open.count} ${Math.round(heapUsed / 1e6)}`
     }
     if (command === "book") {
       const [entry = 0, ...range] = numbers
-      yield* each(range, (ledger) => ledger.Book({ entry }))
+      yield* forEachLedger(range, (ledger) => ledger.Book({ entry }))
       return "booked"
     }
-    const counts = yield* each(numbers, (ledger) => ledger.Count())
+    const counts = yield* forEachLedger(numbers, (ledger) => ledger.Count())
     return String(counts.reduce((sum, count) => sum + count, 0))
   })
   yield* Console.log("ready")
@@ -80,7 +81,7 @@ const program = Effect.gen(function* () {
 
 program.pipe(
   Effect.provide(ledgers),
-  // Whoever has started it reads the answers from stdout.
+  // Log to stderr, because the parent process reads the responses from stdout.
   Effect.provide(Logger.layer([Logger.withConsoleError(Logger.formatLogFmt)])),
   Effect.provideService(References.MinimumLogLevel, "Error"),
   NodeRuntime.runMain

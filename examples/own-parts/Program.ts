@@ -1,6 +1,6 @@
 /**
- * Clients write, and in the middle of it the log goes from plaintext to ciphertext. The program asks only
- * for the services of a node: that some parts of it are its own does not show here.
+ * Clients write while the log switches from plaintext to ciphertext. The program depends only on the node's
+ * services, so it does not know which parts of the node are custom.
  */
 import * as Effect from "effect/Effect"
 import { Cutover, EncryptionAdmin, KvStore } from "../../src/index.ts"
@@ -20,8 +20,8 @@ export const program = Effect.gen(function* () {
   yield* (yield* EncryptionAdmin).enableStorageEnvelope
   const clients = Array.from({ length: clientCount }, (_, name) => client(name))
   const cutOver = Effect.flatMap(Cutover, ({ enableRaftEnvelope }) => enableRaftEnvelope)
-  const [done] = yield* Effect.all([cutOver, ...clients], { concurrency: "unbounded" })
+  const [cutoverResult] = yield* Effect.all([cutOver, ...clients], { concurrency: "unbounded" })
   const span = { _tag: "Prefix", prefix: Buffer.from("client-") } as const
   const { entries } = yield* store.range({ span, limit: clientCount * writesPerClient + 1 })
-  return { ...done, writeCount: entries.length }
+  return { ...cutoverResult, writeCount: entries.length }
 })

@@ -1,6 +1,6 @@
 /**
- * Stands for the key service of your company, which makes data keys and opens them again, and never gives
- * its own key away. This one is in memory: write the same two calls with the client of yours.
+ * A stand-in for your company's key service, which creates and unwraps data keys and never reveals its own
+ * key. This version runs in memory. Implement the same two calls with the client of your service.
  */
 import { createCipheriv, createDecipheriv, randomBytes } from "node:crypto"
 import * as Context from "effect/Context"
@@ -8,7 +8,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Schema from "effect/Schema"
 
-/** The key service did not open this: it is not of that label, or of another service. */
+/** The vault could not unwrap the key: it was sealed under another label, or by another vault. */
 export class VaultRefused extends Schema.TaggedError<VaultRefused>()("VaultRefused", {
   label: Schema.String
 }) {
@@ -20,11 +20,11 @@ export class VaultRefused extends Schema.TaggedError<VaultRefused>()("VaultRefus
 export class Vault extends Context.Service<
   Vault,
   {
-    /** 32 new random bytes, and the same sealed, to be kept by whoever asks. */
+    /** Returns 32 new random bytes, and a sealed copy of them for the caller to store. */
     readonly createKey: (
       label: string
     ) => Effect.Effect<{ readonly bytes: Uint8Array; readonly sealed: Uint8Array }>
-    /** The bytes again, if they were made under this label. */
+    /** Returns the key's bytes. Fails unless the key was created under this label. */
     readonly openKey: (label: string, sealed: Uint8Array) => Effect.Effect<Uint8Array, VaultRefused>
   }
 >()("example/Vault") {}
@@ -33,7 +33,7 @@ const algorithm = "aes-256-gcm"
 const nonceBytes = 12
 const tagBytes = 16
 
-/** Opens what another one has sealed under the same key. */
+/** An in-memory vault. Two vaults with the same `key` can unwrap each other's data keys. */
 export const inMemory = (key: Uint8Array): Layer.Layer<Vault> =>
   Layer.succeed(Vault, {
     createKey: (label) =>

@@ -1,8 +1,8 @@
 /**
- * A keystore whose data keys come from a service of the program: each is made, and opened again, by the
- * {@link Vault}. So there is no key-encryption key in the process, and the node needs no `KekProvider`.
+ * A keystore that has the {@link Vault} create and unwrap its data keys. The process therefore holds no
+ * key-encryption key, and the node needs no `KekProvider`.
  *
- * The service `Keystore` says what such a part has to keep.
+ * The `Keystore` service documents the guarantees that an implementation must provide.
  */
 import { randomInt } from "node:crypto"
 import * as Effect from "effect/Effect"
@@ -13,7 +13,7 @@ import { Vault } from "./Vault.ts"
 
 type Sealed = DataKeyIdentity & { readonly wrapped: Uint8Array }
 
-/** The vault opens a key only under the label it was made with: a key cannot take the place of another. */
+/** The vault unwraps a key only under its original label, so one key cannot be substituted for another. */
 const labelOf = ({ clusterId, id, purpose }: DataKeyIdentity) => `${clusterId}/${purpose}/${id}`
 
 const make = Effect.gen(function* () {
@@ -21,28 +21,28 @@ const make = Effect.gen(function* () {
   const keys = new Map<KeyId, DataKey>()
   yield* Effect.addFinalizer(() => Effect.sync(() => keys.clear()))
 
-  /** A key takes its bytes out of a buffer of their own, and zeroes them there. */
-  const opened = (key: Sealed) =>
+  /** `DataKey` needs a buffer of its own, and zeroes that buffer after it has taken the bytes. */
+  const unwrapKey = (key: Sealed) =>
     vault.openKey(labelOf(key), key.wrapped).pipe(
       Effect.map((bytes) => new DataKey(key, Uint8Array.from(bytes))),
       Effect.mapError(() => key)
     )
-  /** Held, or opened for this once. */
-  const usable = (asked: ReadonlyArray<Sealed>) =>
+  /** Returns the keys that are loaded or can be unwrapped. Keys unwrapped here are not kept. */
+  const usableKeys = (rows: ReadonlyArray<Sealed>) =>
     Effect.map(
-      Effect.forEach(asked, (key) => {
-        const held = keys.get(key.id)
-        return Effect.option(held === undefined ? opened(key) : Effect.succeed(held))
+      Effect.forEach(rows, (key) => {
+        const loadedKey = keys.get(key.id)
+        return Effect.option(loadedKey === undefined ? unwrapKey(key) : Effect.succeed(loadedKey))
       }),
-      (found) => found.flatMap((key) => (key._tag === "Some" ? [key.value] : []))
+      (results) => results.flatMap((key) => (key._tag === "Some" ? [key.value] : []))
     )
-  const drawn = Effect.fnUntraced(function* (identity: DataKeyIdentity) {
+  const createKey = Effect.fnUntraced(function* (identity: DataKeyIdentity) {
     const { bytes, sealed } = yield* vault.createKey(labelOf(identity))
     return { key: new DataKey(identity, Uint8Array.from(bytes)), wrapped: sealed }
   })
-  const newId = (taken: ReadonlySet<KeyId>): KeyId => {
+  const newId = (usedIds: ReadonlySet<KeyId>): KeyId => {
     const id = KeyId.make(randomInt(1, 2 ** 32))
-    return taken.has(id) ? newId(taken) : id
+    return usedIds.has(id) ? newId(usedIds) : id
   }
 
   return Keystore.of({
@@ -50,28 +50,29 @@ const make = Effect.gen(function* () {
     encryption: "ready",
     get: (keyId) => keys.get(keyId),
     unwrap: Effect.fnUntraced(function* (rows) {
-      const [found, refused] = yield* Effect.partition(rows, opened)
-      if (refused.length > 0) return yield* new KekMismatch({ keyIds: refused.map(({ id }) => id) })
-      for (const key of found) keys.set(key.id, key)
+      const [dataKeys, failures] = yield* Effect.partition(rows, unwrapKey)
+      if (failures.length > 0)
+        return yield* new KekMismatch({ keyIds: failures.map(({ id }) => id) })
+      for (const key of dataKeys) keys.set(key.id, key)
     }),
-    prove: (subject, asked) =>
-      Effect.map(usable(asked), (found) =>
-        found.map((key) => ({ keyId: key.id, proof: CapabilityProof.prove(key, subject) }))
+    prove: (subject, rows) =>
+      Effect.map(usableKeys(rows), (dataKeys) =>
+        dataKeys.map((key) => ({ keyId: key.id, proof: CapabilityProof.prove(key, subject) }))
       ),
-    proven: (subject, asked, proofs) =>
-      Effect.map(usable(asked), (found) => {
+    proven: (subject, rows, proofs) =>
+      Effect.map(usableKeys(rows), (dataKeys) => {
         const isRight = (key: DataKey) =>
           proofs.some(
             ({ keyId, proof }) => keyId === key.id && CapabilityProof.isProof(key, subject, proof)
           )
-        return new Set(found.filter(isRight).map(({ id }) => id))
+        return new Set(dataKeys.filter(isRight).map(({ id }) => id))
       }),
     draw: ({ clusterId, purpose, taken }) =>
-      Effect.map(drawn({ clusterId, purpose, id: newId(taken) }), ({ key, wrapped }) => ({
+      Effect.map(createKey({ clusterId, purpose, id: newId(taken) }), ({ key, wrapped }) => ({
         keyId: key.id,
         wrapped
       })),
-    drawFileKey: (clusterId) => drawn({ clusterId, purpose: "storage", id: newId(new Set()) })
+    drawFileKey: (clusterId) => createKey({ clusterId, purpose: "storage", id: newId(new Set()) })
   })
 })
 

@@ -1,18 +1,18 @@
 /**
- * The barrier that a node has otherwise, which also writes down what happens to it: for a test, or for an
- * operator who wants to know how long writes have waited, and for what.
+ * Wraps the default barrier and records each of its steps. This is useful in a test, or for an operator who
+ * wants to know how long writes waited and why.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { QuiescenceBarrier, QuiescenceBarrierLive } from "../../src/extend.ts"
 
-/** `inflightCount`: writes that were let in and are not applied, at that moment. */
+/** `inflightCount` is the number of writes that were admitted but not yet applied at this step. */
 export interface Step {
   readonly step: "closed" | "drained" | "opened" | "letIn" | "refused"
   readonly inflightCount: number
 }
 
-/** Watches the barrier that it is given. */
+/** Wraps the barrier that is provided to this layer, and appends its steps to `steps`. */
 export const watching = (steps: Array<Step>) =>
   Layer.effect(
     QuiescenceBarrier,
@@ -33,7 +33,7 @@ export const watching = (steps: Array<Step>) =>
         },
         drained: Effect.tap(barrier.drained, () => Effect.sync(() => note("drained"))),
         open: () => {
-          // First: those who wait come in during the call.
+          // Record this first, because waiting writes are admitted during `open()`.
           note("opened")
           barrier.open()
         }

@@ -1,7 +1,6 @@
 /**
- * A node with two parts of its own: `node examples/own-parts/main.ts`. Its data keys come from a service of
- * the program, and its barrier says what happens to it during a cutover. The other two parts are those that
- * a node has otherwise.
+ * A node with two custom parts: `node examples/own-parts/main.ts`. Its data keys come from the program's own
+ * key service, and its barrier records each step of a cutover. The other two parts are the defaults.
  */
 import { randomBytes } from "node:crypto"
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"

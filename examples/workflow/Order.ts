@@ -1,4 +1,4 @@
-/** An order of five steps: two of them wait, one for time to pass and one for somebody to agree. */
+/** An order workflow with five steps. Two of them wait: one for a timer, and one for an approval. */
 import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
@@ -13,32 +13,32 @@ export const Order = Workflow.make("Order", {
   idempotencyKey: ({ id }) => id
 })
 
-/** Given from outside, by whoever has to agree. */
+/** The approver completes this from outside the workflow. */
 export const Approval = DurableDeferred.make("Approval", { success: Schema.String })
 
-/** `process`: who does it, for those who look on. */
+/** `process` names this process in the printed progress lines. */
 export const layer = (process: string) =>
   Order.toLayer(
     Effect.fnUntraced(function* ({ id }) {
-      const begins = (step: string) => Console.log(`${process} begins ${step}`)
+      const logStart = (step: string) => Console.log(`${process} begins ${step}`)
       const step = (name: string) =>
         Activity.make({
           name,
           success: Schema.String,
           execute: Effect.gen(function* () {
-            yield* begins(name)
+            yield* logStart(name)
             yield* Effect.sleep("300 millis")
             yield* Console.log(`${process} has done ${name}`)
             return `${name} of ${id}`
           })
         })
-      const paid = yield* step("payment")
-      yield* begins("pause")
+      const payment = yield* step("payment")
+      yield* logStart("pause")
       yield* DurableClock.sleep({ name: "pause", duration: "1 second", inMemoryThreshold: 0 })
-      const packed = yield* step("packing")
-      yield* begins("approval")
-      const by = yield* DurableDeferred.await(Approval)
-      const sent = yield* step("dispatch")
-      return `${paid}, ${packed}, approved by ${by}, ${sent}`
+      const packing = yield* step("packing")
+      yield* logStart("approval")
+      const approver = yield* DurableDeferred.await(Approval)
+      const dispatch = yield* step("dispatch")
+      return `${payment}, ${packing}, approved by ${approver}, ${dispatch}`
     })
   )

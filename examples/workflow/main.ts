@@ -1,9 +1,9 @@
 /**
- * A workflow on three processes, of which whichever runs it is killed in each of its five steps:
+ * Runs a workflow on three processes. In each of its five steps, the process that runs it is killed:
  * `npm run workflow [PORT …]`, with six ports.
  *
- * A step whose result was stored is not done again, and in the end all are told the same. One that was done
- * and not stored yet is: no storage can know of it.
+ * A step whose result was stored never runs again, and all processes receive the same final result. A step
+ * that ran but whose result was not yet stored does run again, because the storage has no record of it.
  */
 import { type ChildProcess, spawn } from "node:child_process"
 import { randomBytes } from "node:crypto"
@@ -15,13 +15,13 @@ import { createInterface } from "node:readline"
 const names = ["n1", "n2", "n3"]
 const directory = mkdtempSync(join(tmpdir(), "workflow-"))
 const runners = new Map<string, ChildProcess>()
-const killedIn = new Set<string>()
+const interruptedSteps = new Set<string>()
 const steps = ["payment", "pause", "packing", "approval", "dispatch"]
-/** The furthest that has begun: the results of all before it are stored. */
+/** The index of the furthest step that has begun. The results of all earlier steps are stored. */
 let furthest = 0
-const repeated = new Set<string>()
-const done = new Set<string>()
-const told = new Map<string, string>()
+const repeatedSteps = new Set<string>()
+const finishedSteps = new Set<string>()
+const results = new Map<string, string>()
 let isStopping = false
 
 function start(name: string) {
@@ -29,35 +29,35 @@ function start(name: string) {
   const runner = spawn(process.execPath, [program, name, directory], {
     stdio: ["pipe", "pipe", "inherit"]
   })
-  runner.once("exit", (code) => ended(name, code))
+  runner.once("exit", (code) => onExit(name, code))
   runners.set(name, runner)
-  createInterface(runner.stdout!).on("line", (line) => heard(name, line))
+  createInterface(runner.stdout!).on("line", (line) => onLine(name, line))
 }
 
-function heard(name: string, line: string) {
+function onLine(name: string, line: string) {
   console.log(line)
-  const [, begun = ""] = / begins (\w+)$/.exec(line) ?? []
-  const at = steps.indexOf(begun)
+  const [, step = ""] = / begins (\w+)$/.exec(line) ?? []
+  const at = steps.indexOf(step)
   furthest = Math.max(furthest, at)
-  // Those that only wait are gone through again, by whoever goes on.
-  const isWait = begun === "pause" || begun === "approval"
-  if (at >= 0 && at < furthest && !isWait) repeated.add(begun)
-  if (at >= 0 && !killedIn.has(begun)) {
-    killedIn.add(begun)
+  // The process that resumes the workflow passes through the waiting steps again. That is not a repeat.
+  const isWait = step === "pause" || step === "approval"
+  if (at >= 0 && at < furthest && !isWait) repeatedSteps.add(step)
+  if (at >= 0 && !interruptedSteps.has(step)) {
+    interruptedSteps.add(step)
     runners.get(name)?.kill("SIGKILL")
-    console.log(`${name} is killed in its ${begun}, and starts again`)
-  } else if (begun === "approval") {
+    console.log(`${name} is killed in its ${step}, and starts again`)
+  } else if (step === "approval") {
     runners.get(name)?.stdin?.write("ada\n")
   }
-  const [, finished] = / has done (\w+)$/.exec(line) ?? []
-  if (finished !== undefined) done.add(finished)
+  const [, finishedStep] = / has done (\w+)$/.exec(line) ?? []
+  if (finishedStep !== undefined) finishedSteps.add(finishedStep)
   const [, answer] = / is told: (.*)$/.exec(line) ?? []
-  if (answer !== undefined) told.set(name, answer)
-  if (told.size === names.length) stop()
+  if (answer !== undefined) results.set(name, answer)
+  if (results.size === names.length) stop()
 }
 
-/** Without a code if it was killed. One that ends by itself has said why. */
-function ended(name: string, code: number | null) {
+/** `code` is null if the runner was killed. A runner that exits by itself has already printed why. */
+function onExit(name: string, code: number | null) {
   runners.delete(name)
   if (!isStopping && code === null) return start(name)
   if (!isStopping) {
@@ -66,9 +66,10 @@ function ended(name: string, code: number | null) {
   }
   if (runners.size > 0) return
   rmSync(directory, { recursive: true })
-  const isRight = done.size === 3 && repeated.size === 0 && new Set(told.values()).size === 1
+  const isRight =
+    finishedSteps.size === 3 && repeatedSteps.size === 0 && new Set(results.values()).size === 1
   console.log(
-    isRight ? "all steps are done, and none was repeated" : `repeated: ${[...repeated].join()}`
+    isRight ? "all steps are done, and none was repeated" : `repeated: ${[...repeatedSteps].join()}`
   )
   if (!isRight) process.exitCode = 1
 }
@@ -78,7 +79,7 @@ function stop() {
   for (const runner of runners.values()) runner.kill("SIGTERM")
 }
 
-/** Below those that a system gives to outgoing connections: each comes back to its own. */
+/** The defaults are below the ephemeral port range, so a restarted process finds its ports free. */
 const ports =
   process.argv.length > 2 ? process.argv.slice(2).map(Number) : [7511, 7512, 7513, 7521, 7522, 7523]
 const settings = {

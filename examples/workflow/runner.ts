@@ -1,6 +1,6 @@
 /**
- * One of three processes, each with a member of the store and a runner of Effect's cluster in it:
- * `node runner.ts NAME DIRECTORY`, where DIRECTORY has a file `cluster.json` with the addresses of all.
+ * One of three processes, each of which embeds a Sealog member and a runner of Effect's Cluster:
+ * `node runner.ts NAME DIRECTORY`. `DIRECTORY/cluster.json` lists the addresses of all three.
  */
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
@@ -53,12 +53,12 @@ const workflows = Order.layer(name).pipe(
 )
 
 const order = { id: "42" }
-/** Whoever asks for it again is given the same one. */
-const ordering = Effect.flatMap(Order.Order.execute(order), (done) =>
-  Console.log(`${name} is told: ${done}`)
+/** Every process executes the same order id, so they all share one execution and its result. */
+const ordering = Effect.flatMap(Order.Order.execute(order), (result) =>
+  Console.log(`${name} is told: ${result}`)
 )
 
-/** A line from outside is the name of whoever agrees. */
+/** Each line on stdin is the name of an approver. */
 const approving = Stream.fromAsyncIterable(createInterface(process.stdin), String).pipe(
   Stream.runForEach((value) =>
     Effect.flatMap(
