@@ -12,17 +12,17 @@ const skipReasons: Reporter = {
   }
 }
 
-/** `.ci/run` asks for a report that a program can read. */
+/** `.ci/run` sets this to the path of a JSON report. */
 const report = process.env.TEST_REPORT
 
-/** A file or a test that is named on the command line runs in whatever tier it is. */
+/** A file or test that is named on the command line runs regardless of its tier. */
 const { filter, options } = parseCLI(["vitest", ...process.argv.slice(2)])
 const isNamed = filter.length > 0 || options.testNamePattern !== undefined
 const tier = isNamed ? "all" : Tiers.tierOf(process.env.TEST_TIER)
 
 const files = Tiers.filesOf(tier)
 
-/** A slow file that began last would run while the other cores are idle. */
+/** Starts slow files first. If a slow file started last, the other cores would sit idle while it ran. */
 class SlowestFirst extends BaseSequencer {
   override async sort(specifications: Array<TestSpecification>) {
     const others = await super.sort(specifications)
@@ -32,10 +32,10 @@ class SlowestFirst extends BaseSequencer {
 
 export default defineConfig({
   test: {
-    // Processes, because lmdb is native code; a file finds the modules that the one before it has loaded.
+    // Use processes, because lmdb is native code. Without isolation, files reuse modules already loaded.
     pool: "forks",
     isolate: false,
-    // Longer than any wait inside a test, which names what hangs.
+    // This is longer than any timeout inside a test, because those timeouts report what is hanging.
     testTimeout: 3 * hangMillis,
     hookTimeout: 3 * hangMillis,
     sequence: { sequencer: SlowestFirst },
@@ -45,7 +45,7 @@ export default defineConfig({
         test: {
           name: "together",
           include: files.together,
-          // One more than there are cores: many tests wait for elections and disks.
+          // Use one more worker than there are cores, because many tests wait for elections and disks.
           maxWorkers: availableParallelism() + 1
         }
       },

@@ -1,14 +1,14 @@
-/** How a script with flags runs and ends: what it refuses is one line on stderr, and exit code 1. */
+/** Runs a script that takes flags. An error is printed as one line on stderr, with exit code 1. */
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import * as NodeServices from "@effect/platform-node/NodeServices"
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
 import { version } from "../src/domain/Version.ts"
 
-/** A line for who watches; what a script prints as its result goes to stdout. */
+/** Prints a progress line to stderr. Stdout is reserved for the script's result. */
 export const say = (line: string) => Effect.sync(() => console.error(line))
 
-/** Runs it as the program. */
+/** Runs the command as the main program of the process. */
 export const runMain = <
   Name extends string,
   Input,

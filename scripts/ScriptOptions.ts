@@ -1,11 +1,11 @@
 /**
- * The options of a script, or one line that says what is wrong with them: a mistyped option is no crash.
+ * Parses a script's options. A mistyped option prints a one-line error instead of a stack trace.
  *
  * Proof: `test/scripts/ScriptOptions.test.ts`.
  */
 import { type ParseArgsConfig, parseArgs } from "node:util"
 
-/** Ends the process with exit code 1 if an option is not known or lacks its value. */
+/** Exits with code 1 if an option is unknown or lacks its value. */
 export const parse = <Config extends ParseArgsConfig>(config: Config) => {
   try {
     return parseArgs(config)

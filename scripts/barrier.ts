@@ -1,10 +1,11 @@
 /**
- * `npm run -s barrier -- --clusters 20`: how long writes are held off by a cutover without faults.
+ * `npm run -s barrier -- --clusters 20`: measures how long a fault-free cutover blocks writes.
  *
- * Each cluster is three real processes, founded anew, with clients that write through all of them; it
- * enters both phases meanwhile. What is measured is what the leader says: how long its barrier was closed,
- * and each step of the run. The last line is `clusters N, barrier closed: median … ms, longest … ms, client
- * errors N`; exit code 0 only if none was closed for longer than is allowed and no client got an error.
+ * Each cluster is three new processes. Clients write through all three while the cluster enters both
+ * encryption phases. The leader reports how long its barrier was closed and how long each step took.
+ *
+ * The last line is `clusters N, barrier closed: median … ms, longest … ms, client errors N`. The exit code is
+ * 0 only if no barrier was closed for longer than the limit and no client got an error.
  */
 import { join } from "node:path"
 import * as Command from "effect/cli/Command"
@@ -22,14 +23,14 @@ import * as ScriptCommand from "./ScriptCommand.ts"
 
 class BarrierRefused extends Data.TaggedError("BarrierRefused")<{ readonly message: string }> {}
 
-/** The longest that is accepted in any cluster. */
+/** No cluster may keep its barrier closed for longer than this. */
 const closedMillisMax = 50
 const names = ["n1", "n2", "n3"]
 const clientCount = 24
-/** Before either phase is entered, and after the cutover. */
+/** The number of writes before each of the two phases, and again after the cutover. */
 const writesPerPart = 300
 
-/** One cluster from its founding to its end. */
+/** Founds one cluster, cuts it over under load, and stops it. */
 const cutOver = Effect.fnUntraced(function* (number: number) {
   const directory = yield* TemporaryDirectory.make("barrier")
   const kekFile = join(directory, "kek")
@@ -61,17 +62,17 @@ const cutOver = Effect.fnUntraced(function* (number: number) {
 }, Effect.scoped)
 
 const run = Effect.fnUntraced(function* (clusters: number) {
-  const closed: Array<number> = []
+  const closedMillis: Array<number> = []
   let clientErrors = 0
   for (let number = 1; number <= clusters; number += 1) {
     const cluster = yield* cutOver(number)
-    closed.push(cluster.barrierClosedMillis)
+    closedMillis.push(cluster.barrierClosedMillis)
     clientErrors += cluster.clientErrors
   }
-  const { max, median } = summaryOf(closed)
-  const measured = `median ${median.toFixed(1)} ms, longest ${max.toFixed(1)} ms`
+  const { max, median } = summaryOf(closedMillis)
+  const summary = `median ${median.toFixed(1)} ms, longest ${max.toFixed(1)} ms`
   yield* Effect.sync(() =>
-    console.log(`clusters ${clusters}, barrier closed: ${measured}, client errors ${clientErrors}`)
+    console.log(`clusters ${clusters}, barrier closed: ${summary}, client errors ${clientErrors}`)
   )
   if (max > closedMillisMax || clientErrors > 0) {
     return yield* new BarrierRefused({

@@ -1,11 +1,14 @@
 /**
- * `npm run build`: `dist/`, as it is published.
+ * `npm run build`: builds `dist/`, which is what gets published.
  *
- * `index.js`, `client.js`, `cluster.js` and `extend.js`, with their types, are for programs: module by
- * module, so that the program's own `effect` is used. `main.js` is the command: in a few files, `effect`
- * included, so that it starts fast; the licences of what is in them are beside them. `examples` has those of
- * the repository: as JavaScript, because Node strips no types below `node_modules`, and as they were written,
- * to be copied. Proof: `test/package/Package.test.ts`.
+ * - The library entry points (`index.js`, `client.js`, `cluster.js`, `extend.js`, `shared.js`) and their
+ *   types are compiled module by module, so that they use the importing program's own `effect`.
+ * - The command (`main.js`) is bundled into a few files, `effect` included, so that it starts fast. The
+ *   licences of the bundled packages are written next to the bundle.
+ * - `examples` holds the examples twice: as TypeScript to copy, and as JavaScript to run, because Node does
+ *   not strip types under `node_modules`.
+ *
+ * Proof: `test/package/Package.test.ts`.
  */
 import { spawnSync } from "node:child_process"
 import {
@@ -24,7 +27,7 @@ const root = join(import.meta.dirname, "..")
 const dist = join(root, "dist")
 const command = join(dist, "command")
 
-/** The text of each package that one of the modules is from. */
+/** Returns the licence text of every package that the modules come from. */
 function licencesOf(modules: ReadonlyArray<string>): string {
   const folders = modules.flatMap(
     (path) => /^.*\/node_modules\/(@[^/]+\/)?[^/]+/.exec(path)?.[0] ?? []
@@ -40,7 +43,7 @@ function licencesOf(modules: ReadonlyArray<string>): string {
   return texts.join(`\n${"-".repeat(80)}\n\n`)
 }
 
-/** Runs the compiler of the repository, and ends with it if it fails. */
+/** Runs the repository's TypeScript compiler, and exits if it fails. */
 function compile(...options: ReadonlyArray<string>): void {
   const compiler = join(root, "node_modules/typescript/bin/tsc")
   const { status } = spawnSync(process.execPath, [compiler, ...options], {
@@ -50,38 +53,52 @@ function compile(...options: ReadonlyArray<string>): void {
   if (status !== 0) process.exit(1)
 }
 
-/** An example as a program outside of the repository has it: it imports the package. */
+/** Rewrites an example to import the published package instead of `src/`. */
 const asInstalled = (text: string): string =>
   text
     .replaceAll(/"\.\.\/\.\.\/src\/index\.[jt]s"/g, '"sealog"')
     .replaceAll(/"\.\.\/\.\.\/src\/(client|cluster|extend|shared)\.[jt]s"/g, '"sealog/$1"')
     .replaceAll(/\bnode examples\/(\S+)\.ts/g, "node node_modules/sealog/dist/examples/$1.js")
 
-/** They need a package that this one does not ask for. */
+/** These examples need a package that Sealog does not install. */
 const notInstalled = /\bexamples\/ledgers\b/
 
 const isInstalled = (path: string): boolean => !path.endsWith(".md") && !notInstalled.test(path)
 
-/** Checked with the repository, so here only its types are taken away. */
+/** The examples are type-checked with the repository, so this step only strips their types. */
 function writeExamples(): void {
   const from = join(root, "examples")
   const to = join(dist, "examples")
   cpSync(from, to, { recursive: true, filter: isInstalled })
-  const written = globSync("examples/**/*.ts", { cwd: root }).filter(isInstalled)
-  const alone = ["--ignoreConfig", "--noCheck", "--noResolve", "--rewriteRelativeImportExtensions"]
-  const shape = ["--module", "nodenext", "--target", "es2024", "--rootDir", from, "--outDir", to]
-  compile(...alone, ...shape, ...written)
+  const sources = globSync("examples/**/*.ts", { cwd: root }).filter(isInstalled)
+  const stripOnlyFlags = [
+    "--ignoreConfig",
+    "--noCheck",
+    "--noResolve",
+    "--rewriteRelativeImportExtensions"
+  ]
+  const outputFlags = [
+    "--module",
+    "nodenext",
+    "--target",
+    "es2024",
+    "--rootDir",
+    from,
+    "--outDir",
+    to
+  ]
+  compile(...stripOnlyFlags, ...outputFlags, ...sources)
   for (const name of globSync("**/*.{js,ts}", { cwd: to })) {
     const path = join(to, name)
     const text = asInstalled(readFileSync(path, "utf8"))
-    // Some start another of their programs.
+    // Some examples spawn a sibling program by its file name.
     writeFileSync(path, name.endsWith(".js") ? text.replaceAll(/"(\w+)\.ts"/g, '"$1.js"') : text)
   }
 }
 
 /**
- * The declarations speak of `Buffer` and of modules of Node. A compiler has their types if it is told so, by
- * the project or here.
+ * The declarations refer to `Buffer` and to Node's modules. The reference makes the compiler load those types
+ * even if the consumer's project does not list them.
  */
 function nameNodeTypes(): void {
   for (const entry of ["index", "client", "cluster", "extend", "shared"]) {

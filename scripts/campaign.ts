@@ -1,10 +1,10 @@
 /**
- * `npm run -s campaign -- --minutes N`: the simulator, the nemesis, power losses, the fuzzer and planted bugs
- * take turns, each with seeds that are drawn anew, until the time is over.
+ * `npm run -s campaign -- --minutes N`: runs the simulator, the nemesis, power losses, the fuzzer and planted
+ * bugs in turn until the time is up. Each turn gets a new random seed.
  *
- * A turn that has begun runs to its end, which takes a minute or two. Of a turn that fails all output is
- * printed, with the seed and the command that repeats it. The last line is `turns N, failed N`; the exit code
- * is 0 only if none failed.
+ * A turn that has started runs to its end, which takes a minute or two. A failed turn prints all its output,
+ * with the seed and the command that repeats it. The last line is `turns N, failed N`. The exit code is 0
+ * only if no turn failed.
  */
 import { spawn } from "node:child_process"
 import { randomInt } from "node:crypto"
@@ -19,12 +19,12 @@ import * as ScriptCommand from "./ScriptCommand.ts"
 
 class CampaignFailed extends Data.TaggedError("CampaignFailed")<{ readonly message: string }> {}
 
-/** The name of a script and its arguments, followed by `--seed` and a number. */
+/** A script's name and its arguments. The campaign appends `--seed` and a number. */
 type Turn = readonly [script: string, ...line: ReadonlyArray<string>]
 
 const workers = ["--workers", String(availableParallelism())]
 
-/** Each takes about a minute on two cores. */
+/** Each turn takes about a minute on two cores. */
 const turns: ReadonlyArray<() => Turn> = [
   () => ["simulate", "--seeds", "100", ...workers],
   () => ["nemesis", "--episodes", "1"],
@@ -38,21 +38,21 @@ const turns: ReadonlyArray<() => Turn> = [
     "--trial",
     ...workers,
     "--bug",
-    drawn(Object.keys(PlantedBugs.all))
+    pickRandom(Object.keys(PlantedBugs.all))
   ]
 ]
 
-const drawn = (names: ReadonlyArray<string>): string => names[randomInt(names.length)]!
+const pickRandom = (names: ReadonlyArray<string>): string => names[randomInt(names.length)]!
 
-interface Ended {
+interface TurnResult {
   readonly code: number
   readonly output: string
-  /** The counts of the run. */
+  /** The script's last line on stdout, which has its counts. */
   readonly lastLine: string
 }
 
 const run = ([script, ...line]: Turn) =>
-  Effect.callback<Ended>((resume) => {
+  Effect.callback<TurnResult>((resume) => {
     const all = [`scripts/${script}.ts`, ...line]
     const child = spawn(process.execPath, all, { stdio: ["ignore", "pipe", "pipe"] })
     const output = { all: "", stdout: "" }
@@ -81,21 +81,22 @@ const command = Command.make(
   Effect.fnUntraced(function* ({ minutes }) {
     if (minutes < 1) return yield* new CampaignFailed({ message: "--minutes must be at least 1" })
     const end = (yield* Clock.currentTimeMillis) + minutes * 60_000
-    let [count, failed] = [0, 0]
+    let [count, failedCount] = [0, 0]
     while ((yield* Clock.currentTimeMillis) < end) {
       const [script, ...line] = turns[count % turns.length]!()
       const turn: Turn = [script, ...line, "--seed", String(randomInt(2 ** 31))]
       const { code, lastLine, output } = yield* run(turn)
       count += 1
-      if (code !== 0) failed += 1
+      if (code !== 0) failedCount += 1
       console.log(
         code === 0
           ? `${turn.join(" ")}: ${lastLine}`
           : `FAILED with exit code ${code}: npm run -s ${script} -- ${turn.slice(1).join(" ")}\n${output}`
       )
     }
-    console.log(`turns ${count}, failed ${failed}`)
-    if (failed > 0) return yield* new CampaignFailed({ message: `${failed} turns failed` })
+    console.log(`turns ${count}, failed ${failedCount}`)
+    if (failedCount > 0)
+      return yield* new CampaignFailed({ message: `${failedCount} turns failed` })
   })
 )
 

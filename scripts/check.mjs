@@ -1,8 +1,8 @@
 /**
  * `npm run check`: types, lint and format, and the house rules of `test/tidy.test.ts`.
  *
- * Every stage runs even if one before it failed. The last lines say `check: <stage> passed` or
- * `check: <stage> failed`, one for each; `.ci/run` counts them.
+ * Every stage runs even if an earlier stage failed. The output ends with one line per stage, either
+ * `check: <stage> passed` or `check: <stage> failed`. `.ci/run` counts these lines.
  */
 import { spawnSync } from "node:child_process"
 
@@ -17,7 +17,7 @@ const verdicts = stages.map(([stage, command, commandArguments]) => {
   console.log(`\n> ${stage}: ${command} ${commandArguments.join(" ")}`)
   const { status, signal, error } = spawnSync(command, commandArguments, { stdio: "inherit" })
   if (error !== undefined) console.error(`cannot run ${command}: ${error.message}`)
-  // Ctrl-C means all of it.
+  // Ctrl-C stops the whole check, not only this stage.
   if (signal === "SIGINT" || signal === "SIGTERM") process.exit(1)
   return [stage, status === 0]
 })

@@ -1,10 +1,11 @@
 /**
  * Prints the verdict of `.ci/run`: the slowest test files, and `N passed, N failed` alone on the last line.
  *
- * `node scripts/count-results.mjs FOLDER`: for each tier that ran, the folder has its output (`NAME.txt`),
- * its exit code (`NAME.code`) and, for tests, the report (`NAME.json`). A stage of the check that printed no
- * verdict, a test file that did not load, and a tier that failed with nothing to show for it each count as
- * one failure. Fails if anything failed or if no test ran.
+ * `node scripts/count-results.mjs FOLDER`. For each tier that ran, the folder holds its output (`NAME.txt`),
+ * its exit code (`NAME.code`) and, for tests, its report (`NAME.json`).
+ *
+ * Each of these counts as one failure: a check stage that printed no verdict, a test file that did not load,
+ * and a tier that failed without a failed test. The script fails if anything failed or if no test ran.
  */
 import { existsSync, readFileSync } from "node:fs"
 import { join, relative } from "node:path"

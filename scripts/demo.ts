@@ -1,13 +1,12 @@
 /**
- * `npm run demo`: three nodes switch their log from plaintext to ciphertext while clients write through
- * all of them. The leader is killed right after the marker, a node is started with the wrong key, another
- * one is wiped and joins again by a snapshot; then everything that was acknowledged is read back, on
- * every node. Last, `sealog encryption enable` goes the rest of the way: what was in clear on the disks
- * before is gone.
+ * `npm run demo`: three nodes switch their log from plaintext to ciphertext while clients write through all
+ * of them. The demo kills the leader right after the marker, starts a node with the wrong key, and wipes
+ * another node, which rejoins from a snapshot. It then reads back every acknowledged write on every node.
+ * Finally, `sealog encryption enable` finishes the job and removes the old plaintext from the disks.
  *
- * Everything reported is observed from outside: real processes, real sockets, the raw files on disk.
- * With `--json` the report is one line on stdout and the progress goes to stderr. Exit code 0 only if
- * all is as it must be. Nothing is left behind: no process and no directory.
+ * The report is based only on outside observation: real processes, real sockets and the raw files on disk.
+ * With `--json`, the report is one line on stdout and progress goes to stderr. The exit code is 0 only if
+ * every check passes. The demo leaves no process or directory behind.
  * Proof: `test/demo/Demo.test.ts`, `test/demo/Report.test.ts`.
  */
 import { performance } from "node:perf_hooks"
@@ -33,8 +32,8 @@ const program = Effect.gen(function* () {
   yield* Effect.sync(() => progress.write(Report.text(report)))
   for (const [error, count] of errors) yield* say(`clients got ${error} ${count} times`)
   if (values.json) process.stdout.write(`${Report.json(report)}\n`)
-  const missing = Report.shortcomings(report)
-  if (missing.length > 0) return yield* new NotAsItMustBe({ message: missing.join("; ") })
+  const problems = Report.shortcomings(report)
+  if (problems.length > 0) return yield* new NotAsItMustBe({ message: problems.join("; ") })
 }).pipe(Effect.tapError(({ message }) => Effect.sync(() => console.error(`demo: ${message}`))))
 
 NodeRuntime.runMain(program, { disableErrorReporting: true })

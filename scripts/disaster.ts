@@ -1,9 +1,9 @@
 /**
- * `npm run -s disaster [-- --mebibytes 1024]`: all disks of a cluster are lost, then its majority, then a
- * machine, then its KEK, and each time everything is brought back as OPERATIONS says.
+ * `npm run -s disaster [-- --mebibytes 1024]`: a cluster loses all its disks, its majority, one machine, and
+ * its KEK. The script recovers from each loss by following docs/OPERATIONS.md.
  *
- * The last line has the figures; exit code 0 only if every value was read back. Proof:
- * `test/disaster/Disaster.test.ts`.
+ * The last line has the measurements. The exit code is 0 only if every value was read back.
+ * Proof: `test/disaster/Disaster.test.ts`.
  */
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"

@@ -1,10 +1,10 @@
 /**
- * `npm run -s failover -- --kills 20`: kills the leader of three real processes again and again, and
- * measures how long it takes until a write is accepted again.
+ * `npm run -s failover -- --kills 20`: repeatedly kills the leader of three real processes, and measures how
+ * long the cluster takes to accept a write again.
  *
- * From the moment of the kill on, one write is tried at each of the two nodes that are left. The last
- * line is `kills N, median … election time-outs, slowest …, lost N`; exit code 0 only if the median is
- * below two election time-outs and everything that was acknowledged is read back.
+ * From the moment of the kill, a write is retried at both surviving nodes. The last line is
+ * `kills N, median … election time-outs, slowest …, lost N`. The exit code is 0 only if the median is below
+ * two election timeouts and every acknowledged write is read back.
  */
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
@@ -19,12 +19,12 @@ import * as ScriptCommand from "./ScriptCommand.ts"
 
 class FailoverRefused extends Data.TaggedError("FailoverRefused")<{ readonly message: string }> {}
 
-/** The worst median that is accepted, in election time-outs. */
+/** The median must be below this number of election timeouts. */
 const medianMax = 2
 const names = ["n1", "n2", "n3"]
 
-/** Tries one write until this node has accepted it. */
-const accepted = (client: RpcClientSocket.Client, key: string) =>
+/** Retries a write until this node accepts it, and returns the time at which it did. */
+const putUntilAccepted = (client: RpcClientSocket.Client, key: string) =>
   Effect.gen(function* () {
     for (;;) {
       const answer = yield* Effect.result(client.put(key, key))
@@ -33,7 +33,7 @@ const accepted = (client: RpcClientSocket.Client, key: string) =>
     }
   })
 
-/** Kills the leader; answers how long no write was accepted. */
+/** Kills the leader, and returns the milliseconds until a write was accepted. */
 const round = Effect.fnUntraced(function* (
   cluster: Effect.Success<ReturnType<typeof Cluster.start>>,
   key: string
@@ -45,20 +45,22 @@ const round = Effect.fnUntraced(function* (
   )
   const killedAt = performance.now()
   yield* cluster.kill(leader)
-  const acceptedAt = yield* Effect.raceAllFirst(clients.map((client) => accepted(client, key)))
+  const acceptedAt = yield* Effect.raceAllFirst(
+    clients.map((client) => putUntilAccepted(client, key))
+  )
   yield* cluster.restart(leader)
   return acceptedAt - killedAt
 }, Effect.scoped)
 
-/** How many of the keys are not there any more, read from the leader. */
-const lostOf = Effect.fnUntraced(function* (
+/** Reads the keys from the leader, and returns how many are missing. */
+const countLost = Effect.fnUntraced(function* (
   cluster: Effect.Success<ReturnType<typeof Cluster.start>>,
   keys: ReadonlyArray<string>
 ) {
   const leader = cluster.nodes.get(yield* cluster.leader)!
   const client = yield* RpcClientSocket.connect(leader.endpoint)
-  const found = yield* Effect.forEach(keys, (key) => client.get(key))
-  return found.filter((value) => value === undefined).length
+  const values = yield* Effect.forEach(keys, (key) => client.get(key))
+  return values.filter((value) => value === undefined).length
 }, Effect.scoped)
 
 const run = Effect.fnUntraced(function* (kills: number) {
@@ -73,14 +75,14 @@ const run = Effect.fnUntraced(function* (kills: number) {
       `${key}: ${millis.toFixed(0)} ms, ${inTimeouts(millis)} election time-outs`
     )
   }
-  const lost = yield* lostOf(cluster, keys)
+  const lostCount = yield* countLost(cluster, keys)
   const { max, median } = summaryOf(pauses)
   yield* Effect.sync(() =>
     console.log(
-      `kills ${kills}, median ${inTimeouts(median)} election time-outs, slowest ${inTimeouts(max)}, lost ${lost}`
+      `kills ${kills}, median ${inTimeouts(median)} election time-outs, slowest ${inTimeouts(max)}, lost ${lostCount}`
     )
   )
-  if (lost > 0 || median >= medianMax * electionMillis) {
+  if (lostCount > 0 || median >= medianMax * electionMillis) {
     return yield* new FailoverRefused({ message: "not as it must be" })
   }
 }, Effect.scoped)

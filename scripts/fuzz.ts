@@ -1,23 +1,27 @@
 /**
- * `npm run -s fuzz -- --inputs N --seed S [--decoder NAME]`: feeds every decoder, or one, with N inputs in
- * all, made of valid ones.
+ * `npm run -s fuzz -- --inputs N --seed S [--decoder NAME]`: feeds N inputs in total to all decoders, or to
+ * the named decoder. The inputs are derived from valid inputs.
  *
- * Prints a line for each decoder, each finding with the command that makes it again, and last
- * `inputs N, decoders N, crashes N, hangs N, untyped N`. Exit code 0 only if the last three are 0 and
- * there were inputs. Proof: `test/fuzz/Fuzz.test.ts`, `FuzzCommand.test.ts`.
+ * Prints a line for each decoder, and findings with the command that reproduces them. The last line is
+ * `inputs N, decoders N, crashes N, hangs N, untyped N`. The exit code is 0 only if there were inputs and the
+ * last three counts are 0. Proof: `test/fuzz/Fuzz.test.ts`, `FuzzCommand.test.ts`.
  */
 import { parseArgs } from "node:util"
 import * as DecoderList from "../test/fuzz/DecoderList.ts"
 import * as PlantedDecoders from "../test/fuzz/PlantedDecoders.ts"
 import * as Supervisor from "../test/fuzz/Supervisor.ts"
 
-/** An input takes microseconds; the machine may be busy with something else. */
+/** An input takes microseconds, but the limit is generous because the machine may be busy. */
 const hangMillis = 15_000
 const findingsShown = 5
 const totals = { inputs: 0, decoders: 0, crash: 0, hang: 0, untyped: 0 }
 let isUsable = true
 
-function given(): { readonly names: ReadonlyArray<string>; readonly seed: number; inputs: number } {
+function parseOptions(): {
+  readonly names: ReadonlyArray<string>
+  readonly seed: number
+  inputs: number
+} {
   const { values } = parseArgs({
     options: {
       inputs: { type: "string", default: "100000" },
@@ -28,18 +32,18 @@ function given(): { readonly names: ReadonlyArray<string>; readonly seed: number
   const [inputs, seed] = [Number(values.inputs), Number(values.seed)]
   if (!Number.isSafeInteger(inputs) || inputs < 1) throw new Error("--inputs is a number from 1")
   if (!Number.isSafeInteger(seed) || seed < 0) throw new Error("--seed is a number from 0")
-  const known = DecoderList.decoders.map(({ name }) => name)
-  const names = values.decoder === undefined ? known : [values.decoder]
-  // One that is wrong on purpose runs only if it is asked for.
-  const planted = PlantedDecoders.decoders.map(({ name }) => name)
-  if (!names.every((name) => known.includes(name) || planted.includes(name))) {
-    throw new Error(`--decoder is one of ${known.join(", ")}`)
+  const decoderNames = DecoderList.decoders.map(({ name }) => name)
+  const names = values.decoder === undefined ? decoderNames : [values.decoder]
+  // A decoder with a planted bug runs only if `--decoder` names it.
+  const plantedNames = PlantedDecoders.decoders.map(({ name }) => name)
+  if (!names.every((name) => decoderNames.includes(name) || plantedNames.includes(name))) {
+    throw new Error(`--decoder is one of ${decoderNames.join(", ")}`)
   }
   return { names, seed, inputs: Math.ceil(inputs / names.length) }
 }
 
 async function fuzz(): Promise<void> {
-  const { inputs, names, seed } = given()
+  const { inputs, names, seed } = parseOptions()
   for (const name of names) {
     const outcome = await Supervisor.run(name, { seed, inputs, hangMillis })
     const { accepted, findings, reached } = outcome
@@ -57,7 +61,7 @@ async function fuzz(): Promise<void> {
 try {
   await fuzz()
 } catch (cause) {
-  // Of an option, not of a decoder.
+  // This is a bad option. Decoder errors are reported as findings instead.
   console.log(cause instanceof Error ? cause.message : String(cause))
   isUsable = false
 }

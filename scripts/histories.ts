@@ -1,9 +1,10 @@
 /**
  * `npm run -s histories -- --dir D [--explain]`: checks a folder of histories whose verdicts are known.
  *
- * Prints what is not right, of each violation why if asked, the slowest file, and last
- * `N right, N wrong, N undecided`. Exit code 0 only if there were histories, all were read, and all
- * are right. Proof: `test/linearizability/HistoryFiles.test.ts`, `HistoriesCommand.test.ts`.
+ * Prints each history that did not get its expected verdict, and the slowest file. `--explain` also prints
+ * the reason for each violation. The last line is `N right, N wrong, N undecided`. The exit code is 0 only if
+ * there were histories, all were readable, and all verdicts are right.
+ * Proof: `test/linearizability/HistoryFiles.test.ts`, `HistoriesCommand.test.ts`.
  */
 import { performance } from "node:perf_hooks"
 import { parseArgs } from "node:util"
@@ -13,9 +14,9 @@ const counts = { Right: 0, Wrong: 0, Undecided: 0, Unreadable: 0 }
 let slowest = { name: "", millis: -1 }
 
 function judge(folder: string, name: string, isExplained: boolean): void {
-  const began = performance.now()
+  const startedAt = performance.now()
   const finding = HistoryFiles.judge(folder, name)
-  const millis = performance.now() - began
+  const millis = performance.now() - startedAt
   if (millis > slowest.millis) slowest = { name, millis }
   counts[finding._tag] += 1
   if (finding._tag === "Unreadable") {
@@ -44,7 +45,7 @@ function main(): void {
 try {
   main()
 } catch (cause) {
-  // Of a folder or an option, not of a history.
+  // This is a bad folder or option. An unreadable history is reported by `judge` instead.
   console.log(cause instanceof Error ? cause.message : String(cause))
   counts.Unreadable += 1
 }

@@ -2,8 +2,9 @@
  * `npm run -s image`: builds `deploy/Containerfile`, and runs the cluster of `deploy/kubernetes.yaml` in that
  * image, as `test/deploy/Kubernetes.test.ts` does with this checkout.
  *
- * Asks no registry of images: the base is made here, of Debian and this Node. Needs root, `buildah`,
- * `debootstrap` and what `npm run -s machines` needs. Exit code 0 only if the cluster did all that it must.
+ * It contacts no image registry: it builds the base image from Debian and the running Node. It needs root,
+ * `buildah`, `debootstrap` and the tools that `npm run -s machines` needs. The exit code is 0 only if the
+ * cluster test passes.
  */
 import { spawnSync } from "node:child_process"
 import { appendFileSync, cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs"
@@ -14,22 +15,22 @@ import * as Hosts from "../test/machines/Hosts.ts"
 const root = join(import.meta.dirname, "..")
 const folder = mkdtempSync(join(tmpdir(), "sealog-image-"))
 
-/** What it prints, unless that is for who watches. */
-const run = (command: string, ...given: ReadonlyArray<string>): string => {
-  const { error, status, stdout } = spawnSync(command, given, {
+/** Runs a command and returns its stdout. Its stderr goes to the terminal. */
+const run = (command: string, ...args: ReadonlyArray<string>): string => {
+  const { error, status, stdout } = spawnSync(command, args, {
     cwd: root,
     encoding: "utf8",
     stdio: ["ignore", "pipe", "inherit"]
   })
   if (status !== 0)
-    throw new Error(`${command} ${given.join(" ")}: ${error ?? `exit code ${status}`}`)
+    throw new Error(`${command} ${args.join(" ")}: ${error ?? `exit code ${status}`}`)
   return stdout.trim()
 }
 
 const store = ["--root", join(folder, "images"), "--runroot", join(folder, "run")]
-const buildah = (...given: ReadonlyArray<string>) => run("buildah", ...store, ...given)
+const buildah = (...args: ReadonlyArray<string>) => run("buildah", ...store, ...args)
 
-/** As the image of that name is, as far as it matters. */
+/** Builds a local stand-in for the named base image, with only the parts that Sealog needs. */
 function makeBase(name: string) {
   const base = join(folder, "base")
   run("debootstrap", "--variant=minbase", "bookworm", base)

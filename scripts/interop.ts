@@ -1,8 +1,8 @@
 /**
  * `npm run interop -- --dir D`: runs a folder of etcd's test scripts on this project's Raft core.
  *
- * Prints what failed and what was skipped, each with file, line and reason, and last
- * `files N passed, stanzas N passed, N failed, N skipped`. Exit code 0 only if stanzas were there and
+ * Prints each failed or skipped stanza with its file, line and reason. The last line is
+ * `files N passed, stanzas N passed, N failed, N skipped`. The exit code is 0 only if there were stanzas and
  * none failed. Proof: `test/domain/raft/interop/Script.test.ts`, `etcd.test.ts`.
  */
 import * as Folder from "../test/domain/raft/interop/Folder.ts"

@@ -1,10 +1,10 @@
 /**
- * `npm run -s kill-rounds -- --rounds 50 --seed 1`: kills a node again and again while it is written
- * to, in every phase and between them, and reads everything back (`test/kill-rounds/KillRounds.ts`).
+ * `npm run -s kill-rounds -- --rounds 50 --seed 1`: repeatedly kills a node under write load, in every
+ * encryption phase and between phases, and reads everything back (`test/kill-rounds/KillRounds.ts`).
  *
- * Progress goes to stderr, the report to stdout; its last line is `rounds …, acknowledged …, lost …,
- * wrong …`. Exit code 0 only if nothing is lost or wrong and every round has acknowledged enough.
- * Nothing is left behind: no process and no directory.
+ * Progress goes to stderr and the report to stdout. The last line is `rounds …, acknowledged …, lost …,
+ * wrong …`. The exit code is 0 only if nothing is lost or wrong and every round acknowledged enough writes.
+ * The script leaves no process or directory behind.
  */
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
@@ -28,10 +28,10 @@ const command = Command.make(
         return yield* new KillRounds.RoundsEnded({ message: "--rounds must be at least 1" })
       }
       const report = yield* KillRounds.run({ rounds, seed, say: ScriptCommand.say })
-      const missing = Report.shortcomings(report)
-      for (const shortcoming of missing) yield* ScriptCommand.say(`kill-rounds: ${shortcoming}`)
+      const problems = Report.shortcomings(report)
+      for (const shortcoming of problems) yield* ScriptCommand.say(`kill-rounds: ${shortcoming}`)
       yield* Effect.sync(() => console.log(Report.text(report)))
-      if (missing.length > 0) {
+      if (problems.length > 0) {
         return yield* new KillRounds.RoundsEnded({
           message: `not as it must be; again: npm run -s kill-rounds -- --rounds ${rounds} --seed ${seed}`
         })

@@ -1,7 +1,7 @@
 /**
- * `npm run -s ledgers:failover`: the ledgers example on a temporary PostgreSQL that fails over meanwhile.
+ * `npm run -s ledgers:failover`: runs the ledgers example while its temporary PostgreSQL fails over.
  *
- * Exit code 0 only if every booked entry is there. Proof: `test/examples/Ledgers.test.ts`.
+ * The exit code is 0 only if no booked entry is lost. Proof: `test/examples/Ledgers.test.ts`.
  */
 import * as Console from "effect/Console"
 import * as Command from "effect/cli/Command"

@@ -1,11 +1,11 @@
 /**
- * `npm run -s machines`: three nodes on hosts of their own, 20 ms apart, founded as OPERATIONS says. They
- * go through the demonstration, a host that is cut off, others that get other addresses, and a member that
- * was removed and goes on; then clients on hosts of their own write, and one loses its access. Every packet
- * between them is recorded and searched.
+ * `npm run -s machines`: founds three nodes on separate hosts, 20 ms apart, by following docs/OPERATIONS.md.
+ * The cluster goes through the demo, a partitioned host, hosts that change address, and a removed member that
+ * keeps running. Then clients write from their own hosts, and one client loses its access. Every packet
+ * between the hosts is recorded and searched for plaintext.
  *
- * Needs root, `ip` and `socat`, and says so where it has not. The last line has the counts; exit code 0
- * only if all is as it must be. With `--record FILE` the packets are kept.
+ * The script needs root, `ip` and `socat`, and prints that it is skipped without them. The last line has the
+ * counts. The exit code is 0 only if no check fails. `--record FILE` keeps the packets.
  * Proof: `test/machines/Machines.test.ts`.
  */
 import { copyFile } from "node:fs/promises"
@@ -40,8 +40,11 @@ const program = Effect.gen(function* () {
   console.log(
     `machines: ${counts}, ${report.lost} lost, ${report.clientErrors} errors, ${inClear.length} in clear`
   )
-  const missed = [...Report.shortcomings(report), ...inClear.map((what) => `${what} was in clear`)]
-  if (missed.length > 0) return yield* new NotAsItMustBe({ message: missed.join("; ") })
+  const problems = [
+    ...Report.shortcomings(report),
+    ...inClear.map((what) => `${what} was in clear`)
+  ]
+  if (problems.length > 0) return yield* new NotAsItMustBe({ message: problems.join("; ") })
 }).pipe(
   Effect.scoped,
   Effect.tapError(({ message }) => Effect.sync(() => console.error(`machines: ${message}`)))

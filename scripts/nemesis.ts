@@ -1,15 +1,15 @@
 /**
- * `npm run -s nemesis -- [--cutover] --episodes N [--seed S]`: clusters of real processes with everything
- * that can go wrong, clients, and a checker of what they saw (`test/nemesis/Episode.ts`). Episodes have
+ * `npm run -s nemesis -- [--cutover] --episodes N [--seed S]`: injects faults into clusters of real processes
+ * while clients use them, then checks the clients' histories (`test/nemesis/Episode.ts`). The episodes have
  * seeds S … S+N−1.
  *
- * With `--cutover` the cutover is in the middle of each, and the fault is at one of its steps
+ * With `--cutover`, each episode has a cutover in the middle, and the fault strikes at one of its steps
  * (`test/nemesis/CutoverEpisode.ts`).
  *
- * Progress goes to stderr, the report to stdout; its last line is `episodes N, operations N, violations N,
- * undecided N`, with `--cutover` followed by `, client errors N`. Exit code 0 only if there are none of
- * these, and writes flowed again in time after the leader was killed (`Report.tooSlow`). Proof:
- * `test/nemesis/Nemesis.test.ts`, `Cutover.test.ts`, `CutoverFindings.test.ts`.
+ * Progress goes to stderr and the report to stdout. The last line is `episodes N, operations N, violations N,
+ * undecided N`, followed by `, client errors N` with `--cutover`. The exit code is 0 only if there are no
+ * violations, undecided histories or such errors, and writes resumed in time after the leader was killed
+ * (`Report.tooSlow`). Proof: `test/nemesis/Nemesis.test.ts`, `Cutover.test.ts`, `CutoverFindings.test.ts`.
  */
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
@@ -60,7 +60,7 @@ const command = Command.make(
     Effect.gen(function* () {
       const lie = Option.getOrUndefined(planted)
       const nodeCount = Option.getOrUndefined(nodes)
-      const asked = {
+      const options = {
         ...rest,
         nodes: nodeCount && (nodeCount === "3" ? 3 : 5),
         planted: lie
@@ -74,8 +74,8 @@ const command = Command.make(
         })
       }
       const { isGood, text } = yield* cutover
-        ? Campaign.withCutover(asked)
-        : Campaign.ordinary(asked)
+        ? Campaign.withCutover(options)
+        : Campaign.ordinary(options)
       yield* Effect.sync(() => console.log(text))
       if (!isGood) return yield* new NemesisEnded({ message: "not as it must be" })
     })

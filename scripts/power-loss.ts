@@ -1,10 +1,10 @@
 /**
- * `npm run -s power-loss -- --images 500 --seed 1`: nodes lose power, again and again, and what is left
- * on disk must be enough to go on (`test/power-loss/Campaign.ts`).
+ * `npm run -s power-loss -- --images 500 --seed 1`: simulates many power losses, and checks that a node can
+ * recover from each resulting disk image (`test/power-loss/Campaign.ts`).
  *
- * Findings go to stderr, each with the command that makes its image again; the report goes to stdout. Its
- * last line is `images …, acknowledged lost …, state mismatches …, aborted …`. Exit code 0 only if
- * nothing was found and the images are no clean copies. Needs strace, and the right to trace.
+ * Findings go to stderr, each with the command that recreates its image. The report goes to stdout, and its
+ * last line is `images …, acknowledged lost …, state mismatches …, aborted …`. The exit code is 0 only if
+ * there are no findings and the images are not just clean copies. Needs strace and permission to trace.
  */
 import { tmpdir } from "node:os"
 import * as Command from "effect/cli/Command"
@@ -16,7 +16,7 @@ import * as Campaign from "../test/power-loss/Campaign.ts"
 import * as PlantedBug from "../test/power-loss/PlantedBug.ts"
 import * as ScriptCommand from "./ScriptCommand.ts"
 
-/** The campaign did not show what it is to show. */
+/** The campaign found a violation, or its images were too clean to prove anything. */
 class NotAsItMustBe extends Data.TaggedError("NotAsItMustBe")<{ readonly message: string }> {}
 
 const flags = {
@@ -55,8 +55,8 @@ const command = Command.make("power-loss", flags, ({ bug, image, images, recordi
           bug: PlantedBug.environments[Option.getOrElse(bug, () => "")]
         })
     console.log(`${Campaign.details(report)}\n${Campaign.summary(report)}`)
-    const missing = Campaign.shortcomings(report)
-    if (missing.length > 0) return yield* new NotAsItMustBe({ message: missing.join("; ") })
+    const problems = Campaign.shortcomings(report)
+    if (problems.length > 0) return yield* new NotAsItMustBe({ message: problems.join("; ") })
   })
 )
 

@@ -1,8 +1,8 @@
 /**
- * `prepare`: builds `dist/` for whoever installs the repository itself (`npm install git+https://…`).
+ * `prepare`: builds `dist/` when the package is installed from git (`npm install git+https://…`).
  *
- * npm runs it after every installation in a checkout too, which needs no build; only there it is this
- * very folder that is installed into. Proof: `test/package/Package.test.ts`.
+ * npm also runs this script after every installation in a checkout, which needs no build. Only in that case
+ * is npm's local prefix the current folder. Proof: `test/package/Package.test.ts`.
  */
 import { spawnSync } from "node:child_process"
 

@@ -1,4 +1,4 @@
-/** `npm run -s sealog -- …`: the command line, of the sources as they are, bundled so that it starts fast. */
+/** `npm run -s sealog -- …`: runs the command line from the current sources, bundled to start fast. */
 import { pathToFileURL } from "node:url"
 import * as BuiltPrograms from "../test/processes/BuiltPrograms.ts"
 

@@ -1,10 +1,10 @@
 /**
- * `npm run -s snapshot-join -- --mebibytes 1100`: a node joins another one whose log has forgotten its
- * beginning, so that it gets a snapshot over the real transport, while the leader goes on serving.
+ * `npm run -s snapshot-join -- --mebibytes 1100`: a node joins a leader whose log has been compacted. It
+ * therefore receives a snapshot over the real transport, while the leader keeps serving writes.
  *
  * Both processes have a heap of at most 256 MiB. The last line is `MiB/s …, slowest write … ms, anonymous
- * memory of leader … and learner … MiB`; exit code 0 only if a snapshot was sent and installed and every
- * value is there. Fewer than about 1,030 MiB are not compacted, and refused.
+ * memory of leader … and learner … MiB`. The exit code is 0 only if a snapshot was sent and installed and
+ * every value is there. Sizes below about 1,030 MiB are rejected, because they do not trigger compaction.
  */
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
@@ -32,13 +32,13 @@ const launch = { environment: { NODE_OPTIONS: "--max-old-space-size=256" } }
 const keyOf = (at: number) => `key-${at}`
 const valueOf = (at: number) => new Uint8Array(valueBytes).fill(at)
 
-/** What the process has of its own; its map of the state is the page cache's. */
+/** Returns the process's private memory. The memory-mapped state belongs to the page cache instead. */
 const anonymousMebibytes = (pid: number): number => {
-  const found = /^RssAnon:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${pid}/status`, "utf8"))
-  return Math.round(Number(found?.[1]) / 1024)
+  const match = /^RssAnon:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${pid}/status`, "utf8"))
+  return Math.round(Number(match?.[1]) / 1024)
 }
 
-/** Writes at the leader until the joined node has the last value; answers the slowest write. */
+/** Writes to the leader until the learner has `lastKey`. Returns the slowest write, in milliseconds. */
 const writeUntilInstalled = Effect.fnUntraced(function* (
   leader: RpcClientSocket.Client,
   learner: RpcClientSocket.Client,
@@ -46,23 +46,26 @@ const writeUntilInstalled = Effect.fnUntraced(function* (
 ) {
   let slowestMillis = 0
   for (;;) {
-    const began = performance.now()
+    const startedAt = performance.now()
     yield* leader.put("meanwhile", "x")
-    slowestMillis = Math.max(slowestMillis, performance.now() - began)
-    const found = yield* Effect.option(learner.get(lastKey, { stale: true }))
-    if (found._tag === "Some" && found.value !== undefined) return slowestMillis
+    slowestMillis = Math.max(slowestMillis, performance.now() - startedAt)
+    const entry = yield* Effect.option(learner.get(lastKey, { stale: true }))
+    if (entry._tag === "Some" && entry.value !== undefined) return slowestMillis
     yield* Effect.sleep(20)
   }
 })
 
-const wrongValues = Effect.fnUntraced(function* (client: RpcClientSocket.Client, count: number) {
-  let wrong = 0
+const countWrongValues = Effect.fnUntraced(function* (
+  client: RpcClientSocket.Client,
+  count: number
+) {
+  let wrongCount = 0
   for (let at = 0; at < count; at++) {
-    const found = yield* client.get(keyOf(at))
-    const isRight = found !== undefined && Buffer.compare(found.value, valueOf(at)) === 0
-    if (!isRight) wrong += 1
+    const entry = yield* client.get(keyOf(at))
+    const isRight = entry !== undefined && Buffer.compare(entry.value, valueOf(at)) === 0
+    if (!isRight) wrongCount += 1
   }
-  return wrong
+  return wrongCount
 })
 
 const run = Effect.fnUntraced(function* (mebibytes: number) {
@@ -88,13 +91,13 @@ const run = Effect.fnUntraced(function* (mebibytes: number) {
     "member added",
     Effect.as(leader.addMember({ ...newcomer, learner: true }), true)
   )
-  const began = performance.now()
+  const startedAt = performance.now()
   const { listen } = JSON.parse(yield* learnerNode.firstLine) as { readonly listen: string }
   const learner = yield* RpcClientSocket.connect(Endpoint.parse(listen)!)
   const slowestMillis = yield* writeUntilInstalled(leader, learner, keyOf(count - 1))
-  const seconds = (performance.now() - began) / 1000
+  const seconds = (performance.now() - startedAt) / 1000
   const memory = [leaderNode, learnerNode].map(({ pid }) => anonymousMebibytes(pid))
-  const wrong = yield* wrongValues(learner, count)
+  const wrongCount = yield* countWrongValues(learner, count)
   leaderNode.kill("SIGTERM")
   const { stderr } = yield* leaderNode.end
   yield* Effect.sync(() =>
@@ -102,7 +105,8 @@ const run = Effect.fnUntraced(function* (mebibytes: number) {
       `MiB/s ${Math.round(mebibytes / seconds)}, slowest write ${Math.round(slowestMillis)} ms, anonymous memory of leader ${memory[0]} and learner ${memory[1]} MiB`
     )
   )
-  if (wrong > 0) return yield* new JoinFailed({ message: `${wrong} values are wrong or missing` })
+  if (wrongCount > 0)
+    return yield* new JoinFailed({ message: `${wrongCount} values are wrong or missing` })
   if (!stderr.includes("SnapshotSent")) {
     return yield* new JoinFailed({ message: "no snapshot was needed, so none was measured" })
   }

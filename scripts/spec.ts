@@ -1,12 +1,13 @@
 /**
  * Runs the executable model of the cutover: `npm run -s spec [-- --traces N --steps N --seed S] [--keep]`.
  *
- * The safe variants must hold in every trace and, among them, reach every witness; each gap
- * variant must break the invariant it names; the real core must follow the traces of the protocol move by
- * move. What must never happen: a success of a run in which one of these was not seen, or in which traces
- * ended early. Proof: the gaps themselves, since a rule nobody needs is a gap that is not caught; and
- * `test/spec/Verdict.test.ts`.
- * `--keep` chooses the traces that `test/spec/Traces.test.ts` follows, anew.
+ * The run succeeds only if all of the following hold and no trace ended early:
+ * - The safe variants keep their invariants in every trace, and together they reach every witness.
+ * - Each gap variant breaks the invariant that it names.
+ * - The real core follows the protocol's traces move by move.
+ *
+ * Proof: `test/spec/Verdict.test.ts`, and the gaps themselves: an unneeded rule shows up as an uncaught gap.
+ * `--keep` selects a new set of traces for `test/spec/Traces.test.ts` to follow.
  */
 import { readFileSync } from "node:fs"
 import { availableParallelism } from "node:os"
@@ -36,8 +37,8 @@ const witnesses = [
 ].map(([, name]) => name!)
 const conjuncts = /val safety = and \{([^}]*)\}/.exec(source)?.[1] ?? ""
 const invariants = conjuncts.split(",").map((name) => name.trim())
-/** Where another rule is off, the model does what the core never would. */
-const followed = safes.filter(({ off }) =>
+/** The core can follow only these variants. With any other rule off, the model diverges from the core. */
+const coreVariants = safes.filter(({ off }) =>
   off.every((rule) => ["", "AppendGuard", "Rotations"].includes(rule))
 )
 const followedCount = 100
@@ -46,22 +47,22 @@ const gapSamples = 5_000
 const report = ({ isRight, text }: Verdict.Check) =>
   console.log(`${isRight ? "ok  " : "FAIL"} ${text}`)
 
-/** All of them, as many at a time as there are processors; what is told is told in order. */
+/** Runs `work` on the items, one per processor at a time, and reports the results in the items' order. */
 async function inTurn<A, B>(
   items: ReadonlyArray<A>,
   work: (item: A) => Promise<B>,
-  tell: (item: A, result: B) => void
+  onResult: (item: A, result: B) => void
 ): Promise<void> {
-  const underWay: Array<{ readonly item: A; readonly result: Promise<B> }> = []
+  const pending: Array<{ readonly item: A; readonly result: Promise<B> }> = []
   const next = async () => {
-    const first = underWay.shift()
-    if (first !== undefined) tell(first.item, await first.result)
+    const first = pending.shift()
+    if (first !== undefined) onResult(first.item, await first.result)
   }
   for (const item of items) {
-    if (underWay.length >= availableParallelism()) await next()
-    underWay.push({ item, result: work(item) })
+    if (pending.length >= availableParallelism()) await next()
+    pending.push({ item, result: work(item) })
   }
-  while (underWay.length > 0) await next()
+  while (pending.length > 0) await next()
 }
 
 Quint.install()
@@ -73,12 +74,12 @@ await inTurn(
     const rest = ["--invariants", ...invariants, "--witnesses", ...witnesses]
     return Quint.run({ main, samples: Number(values.traces), steps, seed, rest })
   },
-  ({ name }, said) => {
-    const result = Verdict.safeOf(name, said, witnesses)
+  ({ name }, output) => {
+    const result = Verdict.safeOf(name, output, witnesses)
     const check = Verdict.safeCheck(result, Number(steps))
     safeResults.push(result)
     report(check)
-    if (!check.isRight) console.log(said.text)
+    if (!check.isRight) console.log(output.text)
   }
 )
 for (const check of Verdict.witnessChecks({ safes: safeResults, witnesses })) report(check)
@@ -103,7 +104,7 @@ for (const rule of neverOff) report(Verdict.neverOffCheck(rule))
 const followedResults: Array<Verdict.Followed> = []
 const pool: Array<Awaited<ReturnType<typeof CoreTraces.made>>[number]> = []
 await inTurn(
-  followed,
+  coreVariants,
   ({ name: variant }) => CoreTraces.made({ variant, count: followedCount, steps, seed }),
   ({ name }, traces) => {
     const departures = CoreTraces.departures(traces)

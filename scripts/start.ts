@@ -1,9 +1,9 @@
 /**
- * `npm start`: a cluster of three nodes on this machine, to try things with.
+ * `npm start`: runs a three-node cluster on this machine for you to experiment with.
  *
- * Three `sealog serve` processes on loopback with their data under ./data. Ctrl-C or SIGTERM stops them
- * in good order and waits; a node that is killed is started again; one that refuses to start or halts is
- * reported and left alone. `-- --reset` begins anew. Proof: `test/start/Start.test.ts`.
+ * It starts three `sealog serve` processes on loopback, with their data under ./data. Ctrl-C or SIGTERM stops
+ * them cleanly and waits for them. A killed node is restarted. A node that refuses to start, or halts, is
+ * reported and not restarted. `-- --reset` starts from scratch. Proof: `test/start/Start.test.ts`.
  */
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import * as Cause from "effect/Cause"

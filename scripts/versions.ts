@@ -1,9 +1,9 @@
 /**
- * `npm run -s versions [-- lowest|newest]`: the library's types and tests with the lowest and with the newest
- * versions that `package.json` promises to work with, of Node, `effect` and `@effect/platform-node`.
+ * `npm run -s versions [-- lowest|newest]`: type-checks and tests the library with the lowest and the newest
+ * versions of Node, `effect` and `@effect/platform-node` that `package.json` supports.
  *
- * Each is installed in a copy of the checkout, from the registry of npm. The last lines say
- * `lowest: … passed` or `failed`; exit code 0 only if nothing failed.
+ * Each set of versions is installed from the npm registry into a copy of the checkout. The last lines say
+ * `lowest: … passed` or `failed`. The exit code is 0 only if nothing failed.
  */
 import { spawnSync } from "node:child_process"
 import { cpSync, mkdtempSync, readFileSync, rmSync } from "node:fs"
@@ -12,13 +12,13 @@ import { delimiter, join, relative } from "node:path"
 
 const root = join(import.meta.dirname, "..")
 const { engines, peerDependencies } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"))
-/** Without the optional packages for a token and a database. */
+/** The peer dependencies, without the optional packages for hardware tokens and PostgreSQL. */
 const peers = Object.entries<string>(peerDependencies).filter(
   ([name]) => name !== "pkcs11js" && name !== "@effect/sql-pg"
 )
 const lowestOf = (range: string) => range.replace(/^(\^|>=)/, "").replace(/^\d+\.\d+$/, "$&.0")
 
-/** `@effect/vitest` and `@effect/sql-pg` are for tests and benches; newer ones want a newer `effect`. */
+/** Tests and benchmarks need `@effect/vitest` and `@effect/sql-pg`, whose versions must match `effect`. */
 const sets: Readonly<Record<string, ReadonlyArray<string>>> = {
   lowest: [
     `node@${lowestOf(engines.node)}`,
@@ -34,7 +34,7 @@ const sets: Readonly<Record<string, ReadonlyArray<string>>> = {
   ]
 }
 
-/** What a program with a node inside it uses; the command has its own `effect` with it. */
+/** The tests of what an embedding program uses. The command is left out: it bundles its own `effect`. */
 const tests = [
   ...["examples/", "package/Package", "layers/node/", "layers/cutover/Cutover.test"],
   ...["layers/requests/Replica", "layers/requests/KvStore", "layers/storage/LmdbStores"],
@@ -47,8 +47,8 @@ const notCopied = /^(node_modules|dist|data|coverage|\.git|\.setup-lock)$/
 function passes(packages: ReadonlyArray<string>): boolean {
   const copy = mkdtempSync(join(tmpdir(), "sealog-versions-"))
   const bin = join(copy, "node_modules/.bin")
-  const run = (command: string, ...given: ReadonlyArray<string>) =>
-    spawnSync(command, given, {
+  const run = (command: string, ...args: ReadonlyArray<string>) =>
+    spawnSync(command, args, {
       cwd: copy,
       env: { ...process.env, PATH: `${bin}${delimiter}${process.env.PATH}` },
       stdio: "inherit"
@@ -65,13 +65,13 @@ function passes(packages: ReadonlyArray<string>): boolean {
   }
 }
 
-const asked = process.argv.length > 2 ? process.argv.slice(2) : Object.keys(sets)
-const unknown = asked.filter((name) => sets[name] === undefined)
-if (unknown.length > 0) {
-  console.error(`versions: ${unknown.join()} is neither lowest nor newest`)
+const setNames = process.argv.length > 2 ? process.argv.slice(2) : Object.keys(sets)
+const unknownNames = setNames.filter((name) => sets[name] === undefined)
+if (unknownNames.length > 0) {
+  console.error(`versions: ${unknownNames.join()} is neither lowest nor newest`)
   process.exit(1)
 }
-const verdicts = asked.map((name) => {
+const verdicts = setNames.map((name) => {
   const packages = sets[name]!
   return { line: `${name}: ${packages.join(" ")}`, isGood: passes(packages) }
 })

@@ -2,9 +2,9 @@
  * Runs a command after making sure that the dependencies are installed:
  * `node scripts/with-setup.mjs <command> [arguments…]`.
  *
- * Runs before any dependency exists, so it is plain JavaScript for Node 20 and imports nothing but
- * Node. Afterwards `node_modules/.bin` is first on `PATH`, and the `node` in it is version 24: a
- * package, pinned like any other. Whatever set-up prints goes to stderr; stdout is the command's.
+ * It runs before any dependency exists, so it is plain JavaScript for Node 20 and imports only Node's own
+ * modules. The command gets `node_modules/.bin` first on its `PATH`. The `node` in that folder is version 24,
+ * pinned like any other package. Set-up prints only to stderr, so stdout belongs to the command.
  */
 import { spawn } from "node:child_process"
 import { createHash } from "node:crypto"
@@ -25,9 +25,9 @@ import { fileURLToPath } from "node:url"
 const root = dirname(dirname(fileURLToPath(import.meta.url)))
 const modules = join(root, "node_modules")
 const bin = join(modules, ".bin")
-/** Names the lock file that `node_modules` was installed from. `npm ci` deletes it with the rest. */
+/** Identifies the lock file that `node_modules` was installed from. `npm ci` deletes this file too. */
 const stampFile = join(modules, ".sealog-setup")
-/** Outside `node_modules`, which `npm ci` deletes; empty, so that git never shows it. */
+/** The lock is outside `node_modules`, which `npm ci` deletes. It is empty, so git never shows it. */
 const lockDirectory = join(root, ".setup-lock")
 
 const nodeMajorMin = 24
@@ -45,12 +45,12 @@ const fail = (sentence) => {
   process.exit(1)
 }
 
-/** The environment in which `node` and every tool are the pinned ones. */
+/** In this environment, `node` and every tool resolve to the pinned versions. */
 const environment = { ...process.env, PATH: `${bin}${delimiter}${process.env.PATH ?? ""}` }
 
 /**
- * Runs a program to its end and answers its exit code as a shell would: 127 when it does not exist,
- * 128 + the signal's number when a signal killed it. SIGINT, SIGTERM and SIGHUP are passed on.
+ * Runs a program to its end and returns its exit code as a shell would: 127 if it does not exist, and
+ * 128 + the signal's number if a signal killed it. Forwards SIGINT, SIGTERM and SIGHUP.
  */
 const run = (command, commandArguments, options) =>
   new Promise((resolve) => {
@@ -69,7 +69,7 @@ const run = (command, commandArguments, options) =>
     child.once("exit", (code, signal) => finish(code ?? 128 + constants.signals[signal]))
   })
 
-/** `loglevel` is explicit because `npm run -s` hands "silent" down, which would hide why it failed. */
+/** `loglevel` is explicit because `npm run -s` passes "silent" down, which would hide npm's errors. */
 const npm = (...npmArguments) =>
   run("npm", [...npmArguments, "--loglevel=error", "--no-audit", "--no-fund"], {
     cwd: root,
@@ -88,7 +88,7 @@ const lockFileText = readText(join(root, "package-lock.json"))
 if (lockFileText === undefined) fail("package-lock.json is missing: is this a complete checkout?")
 
 const platform = `${process.platform}-${process.arch}`
-/** Names the platform too: a checkout shared between two machines holds the binaries of one. */
+/** Includes the platform, because a checkout shared by two machines has native binaries for only one. */
 const fingerprint = `${platform} ${createHash("sha256").update(lockFileText).digest("hex")}\n`
 
 const majorOf = (version) => Number(/^v?(\d+)\./.exec(version)?.[1] ?? 0)
@@ -98,25 +98,28 @@ const isReady = () =>
   readText(stampFile) === fingerprint && (hostNodeIsNewEnough || existsSync(join(bin, "node")))
 
 /**
- * Whether someone's own `npm ci` or `npm install` left what package-lock.json asks for. npm writes
- * `.package-lock.json` last, so an interrupted installation does not have it. Packages of other
- * platforms are optional and may be absent.
+ * Whether a manual `npm ci` or `npm install` has already installed what package-lock.json lists. npm writes
+ * `.package-lock.json` last, so an interrupted installation lacks it. Packages for other platforms are
+ * optional and may be absent.
  */
 const isInstalled = () => {
   const text = readText(join(modules, ".package-lock.json"))
   const fromAnotherPlatform = readText(stampFile)?.startsWith(`${platform} `) === false
   if (text === undefined || fromAnotherPlatform) return false
-  const wanted = JSON.parse(lockFileText).packages
-  const present = JSON.parse(text).packages
+  const lockedPackages = JSON.parse(lockFileText).packages
+  const installedPackages = JSON.parse(text).packages
   return (
-    Object.entries(wanted).every(
+    Object.entries(lockedPackages).every(
       ([path, { integrity, optional }]) =>
-        path === "" || (path in present ? present[path].integrity === integrity : optional === true)
-    ) && Object.keys(present).every((path) => path in wanted)
+        path === "" ||
+        (path in installedPackages
+          ? installedPackages[path].integrity === integrity
+          : optional === true)
+    ) && Object.keys(installedPackages).every((path) => path in lockedPackages)
   )
 }
 
-/** Asks the `node` that commands will get. */
+/** Checks the `node` that the command will get, which may differ from the `node` running this script. */
 const nodeIsNewEnough = async () => {
   const probe = `process.exit(+process.versions.node.split(".")[0] >= ${nodeMajorMin} ? 0 : 1)`
   return (await run("node", ["-e", probe], { stdio: "ignore" })) === 0
@@ -131,7 +134,7 @@ const install = async () => {
   }
   if (!(await nodeIsNewEnough())) {
     say(`fetching Node ${nodeMajorMin} (npm rebuild node) …`)
-    // An install without scripts leaves the package in place and its binary out.
+    // An installation with `--ignore-scripts` installs the package but not its binary.
     const code = await npm("rebuild", "node", "--ignore-scripts=false")
     if (code > 128) process.exit(code)
     if (!(await nodeIsNewEnough())) {
@@ -141,7 +144,7 @@ const install = async () => {
   writeFileSync(stampFile, fingerprint)
 }
 
-/** What `action` answers, or `undefined` if it failed with one of the expected codes. */
+/** Returns the result of `action`, or `undefined` if it throws an error with one of the given codes. */
 const tolerating = (codes, action) => {
   try {
     return action()
@@ -151,7 +154,7 @@ const tolerating = (codes, action) => {
   }
 }
 
-/** False when another process holds the lock. A lock nobody touches any more is removed first. */
+/** Returns `true` if it took the lock, and `undefined` if another process holds it. Removes a stale lock. */
 const tryLock = () => {
   tolerating(["ENOENT"], () => {
     if (Date.now() - statSync(lockDirectory).mtimeMs > lockStaleMillis) rmdirSync(lockDirectory)
@@ -162,22 +165,22 @@ const tryLock = () => {
   })
 }
 
-/** One installation at a time; the others wait for it and find everything ready. */
+/** Only one process installs at a time. The others wait for the lock and then find everything ready. */
 const setUp = async () => {
   const deadline = Date.now() + lockWaitMillisMax
-  for (let told = false; !tryLock(); told = true) {
-    if (!told) say("waiting for another installation in this checkout …")
+  for (let hasLogged = false; !tryLock(); hasLogged = true) {
+    if (!hasLogged) say("waiting for another installation in this checkout …")
     if (Date.now() > deadline) fail("another installation has been running for too long.")
     await sleep(lockPollMillis)
   }
-  // The lock may be gone: a machine that slept for a while was taken for dead.
+  // The lock may be gone: if this machine slept, another process may have removed the lock as stale.
   const unlock = () => tolerating(["ENOENT"], () => rmdirSync(lockDirectory))
   const touch = () =>
     tolerating(["ENOENT"], () => utimesSync(lockDirectory, new Date(), new Date()))
   process.once("exit", unlock)
-  const touching = setInterval(touch, lockTouchMillis)
+  const touchTimer = setInterval(touch, lockTouchMillis)
   if (!isReady()) await install()
-  clearInterval(touching)
+  clearInterval(touchTimer)
   process.off("exit", unlock)
   unlock()
 }

@@ -1,22 +1,22 @@
 /**
- * Programs with all they import in a few files, `effect` included: a process that loads a thousand modules
- * takes a second of CPU before it does anything, and of a few files a fifth of one.
+ * Bundles programs and all their imports, `effect` included, into a few files. Loading a thousand modules
+ * costs a second of CPU at start-up, whereas loading the bundle costs a fifth of a second.
  *
- * What is native stays outside. Everybody who bundles does it here, so that tests run what is published.
+ * Native modules stay external. The build and the tests both bundle here, so tests run what is published.
  */
 import { dirname } from "node:path"
 import { pathToFileURL } from "node:url"
 import { type OutputChunk, type Plugin, rolldown } from "rolldown"
 
 export interface Options {
-  /** Source files, by the names that they have in `directory`, without an ending. */
+  /** Maps each output name in `directory`, without an extension, to its source file. */
   readonly programs: Readonly<Record<string, string>>
   readonly directory: string
-  /** Whether `import.meta` tells of the source, as programs of the repository expect. */
+  /** Whether `import.meta` refers to the source file, as the repository's own programs expect. */
   readonly isInPlace?: boolean
 }
 
-/** Writes them; returns the path of every module that is in them. */
+/** Writes the bundles, and returns the path of every module in them. */
 export async function write(options: Options): Promise<ReadonlyArray<string>> {
   const bundle = await rolldown({
     input: { ...options.programs },
