@@ -1,4 +1,4 @@
-# `promtool test rules deploy/alerts.test.yaml`: each of these speaks when it is time, and not before.
+# `promtool test rules deploy/alerts.test.yaml` checks that these alerts fire when they should, and not earlier.
 rule_files: [alerts.yaml]
 evaluation_interval: 15s
 tests:
@@ -59,7 +59,7 @@ tests:
             exp_annotations:
               summary: No snapshot was saved for two days
               do: Look at the timer that saves them.
-  # Nobody has set up a timer. On the first day that is no reason for an alert.
+  # No backup timer has been set up. The alert must not fire on the first day.
   - interval: 1h
     input_series:
       - { series: 'sealog_snapshot_saved_timestamp_seconds{job="sealog",node="n1"}', values: 0x72 }

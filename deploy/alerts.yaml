@@ -1,6 +1,6 @@
-# What Prometheus is to tell, and what to do then. `promtool check rules deploy/alerts.yaml`
+# Prometheus alerts for Sealog, each with what to do. Check them with `promtool check rules deploy/alerts.yaml`.
 #
-# The scrape job is called `sealog`; the nodes of one cluster share the label `job`.
+# The scrape job must be called `sealog`. The nodes of one cluster share the label `job`.
 groups:
   - name: sealog
     rules:
@@ -11,7 +11,7 @@ groups:
           summary: "{{ $labels.node }} has met an envelope that does not open"
           do: Data or keys are damaged. Read the log of that node, and save no snapshot over a good one.
       - alert: SealogNobodyLeads
-        # The second part is for nodes that are all down, and say nothing.
+        # The second condition covers the case where all nodes are down and export no metrics.
         expr: sum by (job) (sealog_raft_is_leader) == 0 or sum by (job) (up{job="sealog"}) == 0
         for: 1m
         labels: { severity: critical }
@@ -92,7 +92,7 @@ groups:
           summary: "The certificate of {{ $labels.node }} ends in {{ $value }} days"
           do: Put a new one in the place of the files; no restart is needed.
       - alert: SealogBackupOld
-        # A node that was restarted says 0, and a cluster may be younger than two days.
+        # A restarted node reports 0, and the cluster may be less than two days old.
         expr: >-
           time() - max by (job) (max_over_time(sealog_snapshot_saved_timestamp_seconds[30d])) > 172800
           and on (job) count by (job) (sealog_snapshot_saved_timestamp_seconds offset 2d)

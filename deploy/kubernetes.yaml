@@ -1,5 +1,5 @@
-# A cluster of three nodes of Sealog. Its secrets, and what to do next: docs/OPERATIONS.md, "On Kubernetes".
-# Each setting is a flag of `sealog serve` under the name that it has in the environment.
+# A three-node Sealog cluster. For its secrets and the next steps, see docs/OPERATIONS.md, "On Kubernetes".
+# Each setting is the environment variable for a flag of `sealog serve`.
 apiVersion: v1
 kind: Service
 metadata:
@@ -7,7 +7,7 @@ metadata:
   labels: { app.kubernetes.io/name: sealog }
 spec:
   clusterIP: None
-  # Nodes must find each other to found the cluster, and only then are they ready.
+  # The nodes become ready only after they found the cluster, so they must resolve each other before that.
   publishNotReadyAddresses: true
   selector: { app.kubernetes.io/name: sealog }
   ports:
@@ -34,7 +34,7 @@ spec:
   serviceName: sealog
   replicas: 3
   podManagementPolicy: Parallel
-  # Whoever upgrades deletes the pods: one at a time, the leader last.
+  # To upgrade, delete the pods yourself: one at a time, the leader last.
   updateStrategy: { type: OnDelete }
   selector:
     matchLabels: { app.kubernetes.io/name: sealog }
@@ -43,11 +43,11 @@ spec:
       labels: { app.kubernetes.io/name: sealog }
     spec:
       automountServiceAccountToken: false
-      # Else the name of a Service could be read as a setting.
+      # Otherwise a variable that Kubernetes derives from a Service's name could be read as a setting.
       enableServiceLinks: false
       # A node stops within 30 s.
       terminationGracePeriodSeconds: 40
-      # A machine that is lost takes one member with it.
+      # Spread the pods, so that losing a machine loses only one member.
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -83,7 +83,7 @@ spec:
             - { name: clients, containerPort: 7070 }
             - { name: peers, containerPort: 7170 }
             - { name: metrics, containerPort: 9464 }
-          # A state that is lost is made anew from the log before anything answers.
+          # A node that has lost its state rebuilds it from the log before it answers any probe.
           startupProbe:
             httpGet: { path: /healthz, port: metrics, scheme: HTTPS }
             periodSeconds: 5
@@ -113,7 +113,7 @@ spec:
             defaultMode: 0440
             sources:
               - secret: { name: sealog-kek }
-              # Of no more use once the cluster is founded.
+              # This secret is no longer needed once the cluster is founded.
               - secret: { name: sealog-bootstrap, optional: true }
   volumeClaimTemplates:
     - metadata:
