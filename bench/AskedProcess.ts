@@ -1,4 +1,4 @@
-/** A process of a benchmark, which prints a line of JSON for each line that it is given. */
+/** A benchmark's child process, which prints one line of JSON for each line on its stdin. */
 import { spawn } from "node:child_process"
 import { createInterface } from "node:readline"
 import * as Data from "effect/Data"
@@ -6,7 +6,7 @@ import * as Effect from "effect/Effect"
 
 export class ProcessEnded extends Data.TaggedError("ProcessEnded")<{ readonly message: string }> {}
 
-/** Killed with the scope. */
+/** Starts the process, and kills it when the scope closes. */
 export const start = <Answer>(program: string, ...line: ReadonlyArray<string>) =>
   Effect.map(
     Effect.acquireRelease(
@@ -22,11 +22,11 @@ export const start = <Answer>(program: string, ...line: ReadonlyArray<string>) =
       const answers = createInterface(child.stdout)[Symbol.asyncIterator]()
       const next = Effect.promise(() => answers.next())
       return {
-        ask: (...given: ReadonlyArray<number | string>) =>
+        ask: (...words: ReadonlyArray<number | string>) =>
           Effect.gen(function* () {
-            child.stdin.write(`${given.join(" ")}\n`)
+            child.stdin.write(`${words.join(" ")}\n`)
             const { done, value } = yield* next
-            // What it logs, it logs because it cannot go on.
+            // The process logs only fatal errors, so a line that is not JSON means that it has failed.
             if (done === true || !value.startsWith("{")) {
               return yield* new ProcessEnded({ message: `${program} has ended: ${value ?? ""}` })
             }

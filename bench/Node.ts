@@ -1,4 +1,4 @@
-/** A node under measurement: on LMDB, in this process, in a directory that goes with the scope. */
+/** A node to measure. It runs in this process on LMDB, in a directory that is removed with the scope. */
 import { randomBytes } from "node:crypto"
 import { mkdtemp, rm } from "node:fs/promises"
 import { tmpdir } from "node:os"
@@ -14,13 +14,13 @@ import { EncryptionAdmin } from "../src/services/encryption/EncryptionAdmin.ts"
 import { RaftEngine } from "../src/services/engine/RaftEngine.ts"
 import { KvStore } from "../src/services/requests/KvStore.ts"
 
-/** `plain` stays in phase 0, `sealed` is in phase 2 before the first round. */
+/** `plain` stays in phase 0. `sealed` enters phase 2 before the first round. */
 export type Mode = "plain" | "sealed"
 
 export interface Measured {
   readonly mode: Mode
   readonly kv: KvStore["Service"]
-  /** Entries of the log. Each batch is one entry and one sync, so they count the syncs too. */
+  /** The number of log entries. Each batch is one entry and one sync, so this also counts the syncs. */
   readonly entryCount: () => number
 }
 

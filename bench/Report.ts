@@ -1,4 +1,4 @@
-/** Medians and spread of the rounds, for people and for programs. */
+/** Summarises the rounds as medians and ranges, for the text and JSON reports. */
 
 import { type Summary, summaryOf } from "../test/support/Summary.ts"
 import type { Mode } from "./Node.ts"
@@ -11,7 +11,7 @@ export interface Level {
   readonly syncsPerPut: Readonly<Record<Mode, number>>
   readonly cpuMicrosPerPut: Readonly<Record<Mode, number>>
   readonly mainThreadMicrosPerPut: Readonly<Record<Mode, number>>
-  /** Of the medians. */
+  /** The median sealed rate divided by the median plain rate. */
   readonly sealedToPlain: number
 }
 
@@ -21,7 +21,10 @@ export function level(
 ): Level {
   const of = (mode: Mode, field: keyof RoundResult) =>
     summaryOf(results[mode].map((result) => result[field]))
-  const both = <A>(one: (mode: Mode) => A) => ({ plain: one("plain"), sealed: one("sealed") })
+  const both = <A>(valueOf: (mode: Mode) => A) => ({
+    plain: valueOf("plain"),
+    sealed: valueOf("sealed")
+  })
   const putsPerSecond = both((mode) => of(mode, "putsPerSecond"))
   return {
     callers,

@@ -1,4 +1,4 @@
-/** One round: so many callers put as fast as they are answered, until the time is over. */
+/** Runs one round: each caller sends its next put as soon as the last is answered, until the time is up. */
 import { performance } from "node:perf_hooks"
 import * as Effect from "effect/Effect"
 import type { Measured } from "./Node.ts"
@@ -7,16 +7,16 @@ export interface Load {
   readonly callers: number
   readonly millis: number
   readonly valueBytes: number
-  /** Keys written over and over, so that the state stays as large as it is. */
+  /** The puts cycle through this many keys, so the state does not grow. */
   readonly keyCount: number
 }
 
 export interface RoundResult {
   readonly putsPerSecond: number
   readonly syncsPerPut: number
-  /** CPU time of all threads for one put, in microseconds: less moved by other load than time is. */
+  /** CPU time of all threads per put, in microseconds. Other load affects it less than wall-clock time. */
   readonly cpuMicrosPerPut: number
-  /** The part of it that is the main thread's: what bounds many callers. */
+  /** The main thread's share of that time, which limits the throughput when there are many callers. */
   readonly mainThreadMicrosPerPut: number
 }
 

@@ -1,4 +1,4 @@
-/** How fast values of one size are sealed on one thread, with nothing else to do. */
+/** Measures how fast one thread seals values of a fixed size when it does nothing else. */
 import { randomBytes } from "node:crypto"
 import { performance } from "node:perf_hooks"
 import * as DataKey from "../src/domain/encryption/DataKey.ts"

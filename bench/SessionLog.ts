@@ -1,4 +1,4 @@
-/** A directory whose log holds what sessions did, committed and not applied yet. */
+/** Fills a node's log with session writes that are committed but not yet applied. */
 import * as Effect from "effect/Effect"
 import type { LogIndex, ProposalId } from "../src/domain/Ids.ts"
 import * as KvCommand from "../src/domain/kv/Command.ts"
@@ -24,17 +24,17 @@ const writeOf = (sessionId: SessionId, sequence: number) => ({
   content: KvCommand.encode({ _tag: "Put", key: key(sequence % 1_000), value })
 })
 
-/** Sessions that write in turn, each write an entry of its own. */
+/** Opens the sessions, which then take turns writing. Each write is a separate entry. */
 export function writesInTurn(sessions: ReadonlyArray<SessionId>, entryCount: number) {
-  const opened = sessions.map((sessionId): Payload.Payload => ({ _tag: "OpenSession", sessionId }))
+  const opens = sessions.map((sessionId): Payload.Payload => ({ _tag: "OpenSession", sessionId }))
   const writes = Array.from({ length: entryCount }, (_, at): Payload.Payload => {
     const sequence = 1 + Math.floor(at / sessions.length)
     return { _tag: "Requests", requests: [writeOf(sessions[at % sessions.length]!, sequence)] }
   })
-  return [...opened, ...writes]
+  return [...opens, ...writes]
 }
 
-/** Each session is opened and writes so many times, all of that in one entry. */
+/** Opens each session, and puts its `writeCount` writes into a single entry. */
 export const writesAtOnce = (sessions: ReadonlyArray<SessionId>, writeCount: number) =>
   sessions.flatMap((sessionId): ReadonlyArray<Payload.Payload> => {
     const requests = Array.from({ length: writeCount }, (_, at) => writeOf(sessionId, at + 1))
@@ -46,7 +46,7 @@ export const writesAtOnce = (sessions: ReadonlyArray<SessionId>, writeCount: num
 
 const entriesPerCommit = 2_000
 
-/** Appends an entry for each payload and says that all are committed; answers the last index. */
+/** Appends an entry for each payload and marks them all as committed. Returns the last index. */
 export const append = (directory: string, payloads: ReadonlyArray<Payload.Payload>) =>
   Effect.gen(function* () {
     const { hardState, persist, reader } = yield* RaftLogStore

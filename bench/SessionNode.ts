@@ -1,4 +1,4 @@
-/** A lone node on LMDB over a directory that is there, until it has done what is measured. */
+/** Runs a single LMDB node on an existing directory until the measured work is done. */
 import { randomBytes } from "node:crypto"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -35,7 +35,7 @@ const sessionsOf = Effect.map(StateStore, ({ reader }) => {
   return SessionTable.list(reader, Node.groupId, { after: undefined, limit })
 })
 
-/** Opens the node; ends when it has applied that index, with the sessions that there are. */
+/** Opens the node, waits until it has applied `index`, and returns its open sessions. */
 export const apply = (directory: string, index: number) =>
   Effect.gen(function* () {
     const applier = yield* Applier
@@ -43,7 +43,7 @@ export const apply = (directory: string, index: number) =>
     return yield* sessionsOf
   }).pipe(Effect.provide(nodeIn(directory)))
 
-/** Opens the node; ends when it has ended every session, all of which are idle. */
+/** Opens the node with a 1 ms idle limit, and waits until it has expired every session. */
 export const endIdle = (directory: string) =>
   Effect.gen(function* () {
     while ((yield* sessionsOf).length > 0) yield* Effect.sleep(20)

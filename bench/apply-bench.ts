@@ -1,6 +1,7 @@
 /**
- * `npm run -s apply-bench`: how long a node applies what client sessions have left in its log, how long
- * it ends them, and the longest turn of the event loop meanwhile, in which it answers nobody.
+ * `npm run -s apply-bench`: measures how long a node takes to apply the session writes in its log, and to
+ * expire the sessions. It also reports the longest turn of the event loop, during which the node cannot
+ * answer requests.
  */
 import { cp, mkdtemp, rm } from "node:fs/promises"
 import { tmpdir } from "node:os"
@@ -24,9 +25,9 @@ const entryCount = Number(flags.entries)
 const sessionCount = Number(flags.sessions)
 const writeCount = Number(flags.writes)
 
-const say = (what: string, { longestTurnCpuMillis, longestTurnMillis, millis }: Measured) => {
+const say = (label: string, { longestTurnCpuMillis, longestTurnMillis, millis }: Measured) => {
   const turn = `${longestTurnMillis.toFixed(0)} ms (CPU ${longestTurnCpuMillis.toFixed(0)} ms)`
-  console.log(`${what}: ${(millis / 1000).toFixed(2)} s, longest turn ${turn}`)
+  console.log(`${label}: ${(millis / 1000).toFixed(2)} s, longest turn ${turn}`)
 }
 
 const sessions = Array.from({ length: sessionCount }, (_, at) => SessionLog.sessionOf(at + 1))
@@ -39,18 +40,21 @@ const apply = (index: number) => Effect.runPromise(SessionNode.apply(directory, 
 
 try {
   await apply(1)
-  const written = await append(SessionLog.writesInTurn(writers, entryCount))
-  say(`${entryCount} entries of ${writers.length} sessions`, await measured(() => apply(written)))
+  const writesIndex = await append(SessionLog.writesInTurn(writers, entryCount))
+  say(
+    `${entryCount} entries of ${writers.length} sessions`,
+    await measured(() => apply(writesIndex))
+  )
 
   const others = sessions.slice(writers.length)
-  const all = await append(SessionLog.writesAtOnce(others, writeCount))
-  const used = await apply(all)
+  const lastIndex = await append(SessionLog.writesAtOnce(others, writeCount))
+  const openSessions = await apply(lastIndex)
   await cp(directory, copy, { recursive: true })
-  const ended = await append([{ _tag: "ExpireSessions", sessions: used }])
-  const what = `${used.length} sessions of ${writeCount} writes`
-  say(`${what} ended by one entry`, await measured(() => apply(ended)))
-  const left = await measured(() => Effect.runPromise(SessionNode.endIdle(copy)))
-  say(`${what} ended by the leader`, left)
+  const expiryIndex = await append([{ _tag: "ExpireSessions", sessions: openSessions }])
+  const label = `${openSessions.length} sessions of ${writeCount} writes`
+  say(`${label} ended by one entry`, await measured(() => apply(expiryIndex)))
+  const byLeader = await measured(() => Effect.runPromise(SessionNode.endIdle(copy)))
+  say(`${label} ended by the leader`, byLeader)
 } finally {
   await rm(root, { recursive: true, force: true })
 }

@@ -1,8 +1,9 @@
 /**
- * `npm run bench`: durable puts in process, plain against sealed in alternating rounds of one run.
+ * `npm run bench`: measures durable in-process puts, alternating between plain and sealed rounds.
  *
- * What counts are the ratios of one run: the machine is the same for both then. Every put is answered
- * after its entry is synced and applied; nothing is switched off. With `--json` the report is one line.
+ * Compare only ratios within one run, where both modes share the same machine conditions. Every put is
+ * answered after its entry is synced and applied, and no safety feature is turned off. With `--json`, the
+ * report is one line.
  */
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import * as Effect from "effect/Effect"

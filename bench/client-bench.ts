@@ -1,8 +1,9 @@
 /**
- * `npm run -s client-bench -- --rounds 5`: what it brings that the calls of one turn travel as one frame.
+ * `npm run -s client-bench -- --rounds 5`: measures the gain from sending the calls of one event-loop turn
+ * as a single frame.
  *
- * A node of its own process takes values of 1 KiB, and answers gets, from a client that sends frames and from
- * one that sends each call alone, in turns: what counts are the ratios of one run.
+ * A node in a separate process serves 1 KiB puts and gets. Rounds alternate between a client that sends
+ * frames and a client that sends each call separately. Compare only ratios within one run.
  */
 import { join } from "node:path"
 import * as Context from "effect/Context"
@@ -25,7 +26,7 @@ const value = Buffer.alloc(1024, 0x5a)
 
 type Call = (key: Uint8Array) => Effect.Effect<unknown, { readonly message: string }>
 
-/** Calls a second. */
+/** Runs one round, and returns the calls per second. */
 const round = Effect.fnUntraced(function* (call: Call, callers: number) {
   const startedAt = performance.now()
   let calls = 0
@@ -38,7 +39,7 @@ const round = Effect.fnUntraced(function* (call: Call, callers: number) {
 })
 
 const compare = Effect.fnUntraced(function* (
-  what: string,
+  label: string,
   {
     callers,
     framed,
@@ -60,7 +61,7 @@ const compare = Effect.fnUntraced(function* (
   const ratio = (inFrames / alone).toFixed(2)
   yield* Effect.sync(() =>
     console.log(
-      `${what}, ${callers} callers: ${alone.toFixed(0)}/s alone, ${inFrames.toFixed(0)}/s in frames, ratio ${ratio}`
+      `${label}, ${callers} callers: ${alone.toFixed(0)}/s alone, ${inFrames.toFixed(0)}/s in frames, ratio ${ratio}`
     )
   )
 })

@@ -1,8 +1,8 @@
 /**
- * `npm run -s bench:cluster`: three real nodes and a client over real sockets, beside etcd.
+ * `npm run -s bench:cluster`: compares three real nodes and a client over real sockets with etcd.
  *
- * `--scenario` measures something else of such a cluster: `events`, `watchers` and `locks` beside etcd, the
- * others without it. One in which a client that repeats its calls sees an error ends with exit code 1.
+ * `--scenario` selects another measurement. `events`, `watchers` and `locks` also compare with etcd, and the
+ * other scenarios do not. A scenario exits with code 1 if a retrying client sees an error.
  */
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
@@ -38,7 +38,7 @@ const scenarios = {
 } as const
 const names = Object.keys(scenarios) as ReadonlyArray<keyof typeof scenarios>
 
-const given = <A>(flag: Flag.Flag<A>, description: string) =>
+const optionalFlag = <A>(flag: Flag.Flag<A>, description: string) =>
   flag.pipe(Flag.withDescription(description), Flag.optional, Flag.map(Option.getOrUndefined))
 
 const atLeast = (least: number) =>
@@ -48,13 +48,13 @@ const atLeast = (least: number) =>
   )
 
 const flags = {
-  scenario: given(Flag.Literals("scenario", names), "The comparison with etcd if not given"),
+  scenario: optionalFlag(Flag.Literals("scenario", names), "The comparison with etcd if not given"),
   rounds: Flag.Int("rounds").pipe(
     atLeast(1),
     Flag.withDefault(5),
     Flag.withDescription("Of each cluster or way")
   ),
-  seconds: given(
+  seconds: optionalFlag(
     Flag.Finite("seconds").pipe(atLeast(0.1)),
     "Of a round, or of each part of a scenario"
   ),
@@ -63,13 +63,13 @@ const flags = {
     Flag.withDefault(8),
     Flag.withDescription("Before anything is measured")
   ),
-  callers: given(
+  callers: optionalFlag(
     Flag.Int("callers").pipe(atLeast(1)),
     "At a time; the comparison has 1, 64 and 256"
   ),
-  only: given(Flag.Literals("only", operations), "One kind of call of the comparison"),
+  only: optionalFlag(Flag.Literals("only", operations), "One kind of call of the comparison"),
   writes: Flag.Int("writes").pipe(
-    // One for each part.
+    // The scenario has ten parts, and each needs at least one write.
     atLeast(10),
     Flag.withDefault(2_000_000),
     Flag.withDescription("Of the scenario `long`")
@@ -85,23 +85,23 @@ const print = (line: string) => Effect.sync(() => console.log(line))
 const command = Command.make(
   "cluster-bench",
   flags,
-  Effect.fnUntraced(function* ({ json, only, scenario, "warm-seconds": warmSeconds, ...given }) {
-    const tell: Tell = json ? () => Effect.void : print
-    const told = (found: object) => (json ? print(JSON.stringify(found)) : Effect.void)
+  Effect.fnUntraced(function* ({ json, only, scenario, "warm-seconds": warmSeconds, ...settings }) {
+    const say: Tell = json ? () => Effect.void : print
+    const printJson = (result: object) => (json ? print(JSON.stringify(result)) : Effect.void)
     if (scenario === undefined) {
-      const { callers, rounds, seconds = 2 } = given
-      const compared = {
+      const { callers, rounds, seconds = 2 } = settings
+      const options = {
         ...{ rounds, seconds, warmSeconds },
         operations: only === undefined ? operations : [only],
         callers: callers === undefined ? [1, 64, 256] : [callers]
       }
-      return yield* told(yield* Comparison.run(compared, tell))
+      return yield* printJson(yield* Comparison.run(options, say))
     }
     const { run, ...defaults } = scenarios[scenario]
-    const { callers = defaults.callers, seconds = defaults.seconds } = given
-    const found = yield* run({ ...given, callers, seconds, warmSeconds }, tell)
-    yield* told(found)
-    if (found.errors > 0) return yield* new CallsFailed(found)
+    const { callers = defaults.callers, seconds = defaults.seconds } = settings
+    const result = yield* run({ ...settings, callers, seconds, warmSeconds }, say)
+    yield* printJson(result)
+    if (result.errors > 0) return yield* new CallsFailed(result)
   }, Effect.scoped)
 )
 

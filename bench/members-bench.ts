@@ -1,8 +1,8 @@
 /**
- * `npm run -s members-bench -- --rounds 7`: what it costs that members talk over TLS.
+ * `npm run -s members-bench -- --rounds 7`: measures the cost of TLS between members.
  *
- * Two clusters of three real processes, both sealed, one with pins and one without. 64 callers write 1 KiB
- * each through the leader, to one and the other in turns: what counts is the ratio of one run.
+ * It runs two sealed clusters of three real processes, one with pins and one without. 64 callers write 1 KiB
+ * values through the leader, alternating between the clusters. Compare only the ratio within one run.
  */
 import { join } from "node:path"
 import * as Command from "effect/cli/Command"
@@ -24,8 +24,8 @@ const valueBytes = 1024
 const keyCount = 10_000
 const roundMillis = 3_000
 
-/** A sealed cluster; answers a client of its leader. */
-const sealed = Effect.fnUntraced(function* (hasPins: boolean) {
+/** Starts a sealed cluster, and returns a client of its leader. */
+const startSealed = Effect.fnUntraced(function* (hasPins: boolean) {
   const directory = yield* TemporaryDirectory.make("members-bench")
   const kekFile = join(directory, "kek")
   const { code, stderr } = yield* NodeProcess.run("kek", "generate", "--out", kekFile)
@@ -38,7 +38,7 @@ const sealed = Effect.fnUntraced(function* (hasPins: boolean) {
   return client
 })
 
-/** Puts a second. */
+/** Runs one round, and returns the puts per second. */
 const round = Effect.fnUntraced(function* (client: RpcClientSocket.Client) {
   const value = Buffer.alloc(valueBytes, 0x5a)
   const startedAt = performance.now()
@@ -52,10 +52,10 @@ const round = Effect.fnUntraced(function* (client: RpcClientSocket.Client) {
 })
 
 const run = Effect.fnUntraced(function* (rounds: number) {
-  const [clear, secret] = [yield* sealed(false), yield* sealed(true)]
+  const [withoutTls, withTls] = [yield* startSealed(false), yield* startSealed(true)]
   const results: ReadonlyArray<[RpcClientSocket.Client, Array<number>]> = [
-    [clear, []],
-    [secret, []]
+    [withoutTls, []],
+    [withTls, []]
   ]
   for (const [client] of results) yield* round(client)
   for (let at = 0; at < rounds; at += 1) {

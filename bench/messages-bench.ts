@@ -1,10 +1,10 @@
 /**
- * `npm run -s bench:messages [-- --json]`: persisted messages between three processes of an Effect cluster,
- * on Sealog and on Effect's SQL storage with PostgreSQL, in turns.
+ * `npm run -s bench:messages [-- --json]`: measures persisted messages between three processes of an Effect
+ * cluster. Rounds alternate between Sealog and Effect's SQL storage on PostgreSQL.
  *
- * A message is stored, done by an entity that is somewhere in the cluster, and its reply is stored too before
- * the caller has it. Sealog is three members, sealed, one in each process. PostgreSQL is one server, and one
- * with a standby that has each commit before it is answered.
+ * Each message is stored and then handled by an entity somewhere in the cluster. Its reply is also stored
+ * before the caller receives it. Sealog runs as three sealed members, one in each process. PostgreSQL is
+ * measured twice: as a single server, and with a synchronous standby.
  */
 
 import * as Command from "effect/cli/Command"
@@ -34,23 +34,23 @@ const flags = {
 
 type Runners = Effect.Success<ReturnType<typeof RunnerProcesses.startAll>>
 
-/** Of all three processes at once. */
+/** Runs one round on all three processes at once, and combines their measurements. */
 const roundOf = (runners: Runners, callers: number, seconds: number) =>
   Effect.map(
     Effect.forEach(runners, (runner) => runner.run(callers, seconds), { concurrency: "unbounded" }),
-    (each) => {
+    (stretches) => {
       const median = (field: "p50Millis" | "p99Millis") =>
-        summaryOf(each.map((one) => one[field])).median
+        summaryOf(stretches.map((stretch) => stretch[field])).median
       return {
-        perSecond: each.reduce((sum, { perSecond }) => sum + perSecond, 0),
+        perSecond: stretches.reduce((sum, { perSecond }) => sum + perSecond, 0),
         p50Millis: median("p50Millis"),
         p99Millis: median("p99Millis"),
-        errors: each.reduce((sum, { errors }) => sum + errors, 0)
+        errors: stretches.reduce((sum, { errors }) => sum + errors, 0)
       } satisfies Partial<Stretch>
     }
   )
 
-const compared = Effect.fnUntraced(function* (
+const compare = Effect.fnUntraced(function* (
   sides: ReadonlyArray<{ readonly name: string; readonly runners: Runners }>,
   callers: number,
   { rounds, seconds }: { readonly rounds: number; readonly seconds: number }
@@ -59,8 +59,8 @@ const compared = Effect.fnUntraced(function* (
     name,
     round: roundOf(runners, callers, seconds)
   }))
-  const found = yield* Turns.take(turns, rounds)
-  return found.map(({ name, rounds }) => {
+  const results = yield* Turns.take(turns, rounds)
+  return results.map(({ name, rounds }) => {
     const median = (field: "perSecond" | "p50Millis" | "p99Millis") =>
       summaryOf(rounds.map((round) => round[field])).median
     return {
@@ -75,7 +75,7 @@ const compared = Effect.fnUntraced(function* (
 const command = Command.make(
   "messages-bench",
   flags,
-  Effect.fnUntraced(function* ({ json, "warm-seconds": warmSeconds, ...given }) {
+  Effect.fnUntraced(function* ({ json, "warm-seconds": warmSeconds, ...options }) {
     const print = (line: string) => Effect.sync(() => console.log(line))
     const postgres = yield* Postgres.start({ hasStandby: false })
     const withStandby = yield* Postgres.start({ hasStandby: true })
@@ -87,12 +87,12 @@ const command = Command.make(
     for (const { runners } of sides) yield* roundOf(runners, perProcess.at(-1)!, warmSeconds)
     const all = []
     for (const callers of perProcess) {
-      const found = yield* compared(sides, callers, given)
-      all.push(...found)
+      const results = yield* compare(sides, callers, options)
+      all.push(...results)
       if (json) continue
       yield* print(`${callers * 3} callers`)
-      for (const { errors, name, p50Millis, p99Millis, perSecond } of found) {
-        const ratio = perSecond / found[0]!.perSecond
+      for (const { errors, name, p50Millis, p99Millis, perSecond } of results) {
+        const ratio = perSecond / results[0]!.perSecond
         yield* print(
           `  ${name}: ${perSecond.toFixed(0)}/s (${ratio.toFixed(2)}), p50 ${p50Millis.toFixed(1)} ms, p99 ${p99Millis.toFixed(1)} ms${errors === 0 ? "" : `, ${errors} errors`}`
         )

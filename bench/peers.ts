@@ -1,9 +1,9 @@
 /**
- * What a receiver pays for Raft messages, over frames and over `effect/rpc`: `node bench/peers.ts`.
+ * `node bench/peers.ts`: compares the cost of receiving Raft messages over frames and over `effect/rpc`.
  *
- * Each carrier has a server in a process of its own, which takes `Append`s with one entry and answers
- * each; the client keeps 16 in flight. What counts is the server's CPU time for each, because there it
- * competes with everything else that a member does.
+ * Each carrier has a server in a separate process, which receives single-entry `Append`s and answers each.
+ * The client keeps 16 in flight. The benchmark reports the server's CPU time per message, because on a real
+ * member that time competes with all other work.
  */
 import { type ChildProcess, fork } from "node:child_process"
 import { once } from "node:events"
@@ -60,7 +60,7 @@ class PeerApi extends RpcGroup.make(
   })
 ) {}
 
-// ---- Servers: each says its port, and its CPU time when it is asked.
+// ---- Servers: each sends its port to the parent, and its CPU time on request.
 
 const serveFrames = PeerListener.listen({ host, port: 0 }, (socket) => {
   socket.trust()
@@ -95,17 +95,17 @@ const serve = (carrier: string) =>
 // ---- Clients: `call` returns when one message is answered.
 
 const overFrames = Effect.fnUntraced(function* (port: number, append: Append) {
-  const dialled = connect({ host, port })
-  yield* Effect.promise(() => once(dialled, "connect"))
-  const socket = new PeerSocket(dialled)
+  const connection = connect({ host, port })
+  yield* Effect.promise(() => once(connection, "connect"))
+  const socket = new PeerSocket(connection)
   yield* Effect.addFinalizer(() => Effect.sync(() => socket.destroy()))
   const waiting: Array<Deferred.Deferred<void>> = []
   socket.onFrame = () => Deferred.doneUnsafe(waiting.shift()!, Effect.void)
   return Effect.suspend(() => {
-    const answered = Deferred.makeUnsafe<void>()
-    waiting.push(answered)
+    const answer = Deferred.makeUnsafe<void>()
+    waiting.push(answer)
     socket.send("messages", PeerMessages.encode([append]))
-    return Deferred.await(answered)
+    return Deferred.await(answer)
   })
 })
 
@@ -129,7 +129,7 @@ const cpuMicros = async (server: ChildProcess): Promise<number> => {
   return system + user
 }
 
-/** CPU time of the server for one message, in microseconds. */
+/** Returns the server's CPU time per message, in microseconds, and the message rate. */
 const measure = Effect.fnUntraced(function* (carrier: "frames" | "rpc", bytes: number) {
   const server = yield* Effect.acquireRelease(
     Effect.sync(() => fork(import.meta.filename, [carrier])),
@@ -139,11 +139,11 @@ const measure = Effect.fnUntraced(function* (carrier: "frames" | "rpc", bytes: n
   const append = appendOf(bytes)
   const call = carrier === "rpc" ? yield* overRpc(port, append) : yield* overFrames(port, append)
   let count = 0
-  const answered = () => {
+  const countAnswer = () => {
     count += 1
   }
   const callers = (go: () => boolean) => {
-    const caller = Effect.whileLoop({ while: go, body: () => call, step: answered })
+    const caller = Effect.whileLoop({ while: go, body: () => call, step: countAnswer })
     return Effect.all(
       Array.from({ length: inFlight }, () => caller),
       { concurrency: "unbounded" }

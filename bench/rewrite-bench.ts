@@ -1,9 +1,10 @@
 /**
- * `npm run -s rewrite-bench -- --values 1000000`: what sealing the state anew costs its writers, and how long
- * it takes.
+ * `npm run -s rewrite-bench -- --values 1000000`: measures how long a rewrite of the state takes, and how
+ * much it slows down writers.
  *
- * A node in a process of its own, with a heap of 256 MiB at most, holds so many values of 1 KiB in clear. 64
- * callers write before the rewrite, and for as long during it: what counts is the ratio of one run.
+ * A node in a separate process, with a heap of at most 256 MiB, holds that many 1 KiB plaintext values.
+ * 64 callers write for a fixed time before the rewrite, and again during it. Compare only the ratio within
+ * one run.
  */
 import { join } from "node:path"
 import * as Context from "effect/Context"
@@ -25,7 +26,7 @@ const callerCount = 64
 const roundMillis = 20_000
 const loadedAtOnce = 100
 
-/** Of the node alone: this process has no state. */
+/** This limits only the node, which inherits it. This process holds no state. */
 process.env.NODE_OPTIONS = "--max-old-space-size=256"
 
 const keyOf = (at: number) => Buffer.from(`old/${String(at).padStart(9, "0")}`)
@@ -44,31 +45,34 @@ const load = (store: KvStore["Service"], count: number) =>
     { concurrency: 8, discard: true }
   )
 
-interface Written {
+interface WriteStats {
   readonly perSecond: number
-  /** How long 99 of 100 puts took at most. */
+  /** The 99th percentile of the put latency. */
   readonly p99Millis: number
 }
 
-const written = Effect.fnUntraced(function* (store: KvStore["Service"]) {
+const measureWrites = Effect.fnUntraced(function* (store: KvStore["Service"]) {
   const startedAt = performance.now()
-  const took: Array<number> = []
+  const latencies: Array<number> = []
   let puts = 0
   const put = Effect.suspend(() => {
-    const askedAt = performance.now()
-    const answered = store.put(Buffer.from(`new/${puts++ % 10_000}`), value)
-    return Effect.map(answered, () => void took.push(performance.now() - askedAt))
+    const sentAt = performance.now()
+    const request = store.put(Buffer.from(`new/${puts++ % 10_000}`), value)
+    return Effect.map(request, () => void latencies.push(performance.now() - sentAt))
   })
   const caller = Effect.repeat(put, { while: () => performance.now() < startedAt + roundMillis })
   const callers = Array.from({ length: callerCount }, () => caller)
   yield* Effect.all(callers, { concurrency: "unbounded", discard: true })
-  const perSecond = (1000 * took.length) / (performance.now() - startedAt)
-  took.sort((one, other) => one - other)
-  const found: Written = { perSecond, p99Millis: took[Math.floor(took.length * 0.99)] ?? 0 }
-  return found
+  const perSecond = (1000 * latencies.length) / (performance.now() - startedAt)
+  latencies.sort((one, other) => one - other)
+  const stats: WriteStats = {
+    perSecond,
+    p99Millis: latencies[Math.floor(latencies.length * 0.99)] ?? 0
+  }
+  return stats
 })
 
-const told = ({ p99Millis, perSecond }: Written) =>
+const format = ({ p99Millis, perSecond }: WriteStats) =>
   `${perSecond.toFixed(0)} puts/s (p99 ${p99Millis.toFixed(0)} ms)`
 
 const run = Effect.fnUntraced(function* (count: number) {
@@ -88,11 +92,11 @@ const run = Effect.fnUntraced(function* (count: number) {
   const admin = Context.get(client, EncryptionAdmin)
   yield* load(store, count)
   yield* admin.enableStorageEnvelope
-  yield* written(store)
-  const before = yield* written(store)
+  yield* measureWrites(store)
+  const before = yield* measureWrites(store)
   const startedAt = performance.now()
   yield* admin.rewrite
-  const during = yield* written(store)
+  const during = yield* measureWrites(store)
   const { rewrite: halfway } = yield* admin.readStatus
   yield* Effect.repeat(Effect.delay(admin.readStatus, 500), {
     until: ({ rewrite }) => rewrite?.endedIndex !== 0
@@ -100,7 +104,7 @@ const run = Effect.fnUntraced(function* (count: number) {
   const seconds = (performance.now() - startedAt) / 1000
   const ratio = (during.perSecond / before.perSecond).toFixed(2)
   yield* Effect.sync(() => {
-    console.log(`before the rewrite ${told(before)}, during it ${told(during)}, ratio ${ratio}`)
+    console.log(`before the rewrite ${format(before)}, during it ${format(during)}, ratio ${ratio}`)
     const underWrites = `${halfway?.seenCount} of them under writes`
     console.log(`${count} values sealed anew in ${seconds.toFixed(0)} s, ${underWrites}`)
   })

@@ -1,9 +1,9 @@
 /**
- * `npm run -s bench:shared [-- --json]`: values that are put into logs in a PostgreSQL, beside plain inserts
- * of the same size into the same one, in turns.
+ * `npm run -s bench:shared [-- --json]`: compares puts into logs stored in PostgreSQL with plain inserts of
+ * the same size into the same database, in alternating rounds.
  *
- * One log in one process; a thousand in one, two and three. The logs are cut over. Each process has as many
- * callers, and so many connections.
+ * It measures one log in one process, and then one, two and three processes that each have a third of a
+ * thousand logs. All logs are cut over. Every process has the same number of callers and connections.
  */
 import { join } from "node:path"
 import * as PgClient from "@effect/sql-pg/PgClient"
@@ -32,7 +32,7 @@ const flags = {
 
 const writers = 3
 
-/** To a line with callers, or to `memory`. */
+/** A writer's response. A load command returns the measurements, and `memory` returns `heapBytes`. */
 type Answer = Stretch & { readonly cpuMillis: number; readonly heapBytes: number }
 
 const command = Command.make(
@@ -48,7 +48,7 @@ const command = Command.make(
     const processes = yield* Effect.forEach(Array.from({ length: writers }), (_, at) =>
       AskedProcess.start<Answer>(join(import.meta.dirname, "shared/writer.ts"), url, `w${at}`)
     )
-    /** What so many processes were answered at once. */
+    /** Sends a command to the first `count` processes at once, and combines their measurements. */
     const together = (count: number, ...line: ReadonlyArray<number | string>) =>
       Effect.map(
         Effect.forEach(processes.slice(0, count), ({ ask }) => ask(...line), {
@@ -61,36 +61,39 @@ const command = Command.make(
           errors: all.reduce((sum, { errors }) => sum + errors, 0)
         })
       )
-    const each = Math.ceil(logs / writers)
+    const logsPerWriter = Math.ceil(logs / writers)
     const memory = Effect.map(
       Effect.forEach(processes, ({ ask }) => ask("memory")),
       (all) => all.reduce((sum, { heapBytes }) => sum + heapBytes, 0)
     )
     yield* together(writers, "logs", 1, callers, seconds)
     const before = yield* memory
-    // Opens them, and lets the code be compiled.
-    yield* together(writers, "logs", each, callers, seconds)
-    const kibibytes = ((yield* memory) - before) / (writers * (each - 1)) / 1_024
+    // Open the logs, and warm up the JIT.
+    yield* together(writers, "logs", logsPerWriter, callers, seconds)
+    const kibibytes = ((yield* memory) - before) / (writers * (logsPerWriter - 1)) / 1_024
     yield* together(writers, "plain", callers, seconds)
     const turns = [1, 2, 3].flatMap((count) => [
       { name: `${count} × plain`, round: together(count, "plain", callers, seconds) },
-      { name: `${count} × ${each} logs`, round: together(count, "logs", each, callers, seconds) }
+      {
+        name: `${count} × ${logsPerWriter} logs`,
+        round: together(count, "logs", logsPerWriter, callers, seconds)
+      }
     ])
-    const one = { name: "1 × 1 log", round: together(1, "logs", 1, callers, seconds) }
-    const found = (yield* Turns.take([one, ...turns], rounds)).map(({ name, rounds }) => ({
+    const singleLog = { name: "1 × 1 log", round: together(1, "logs", 1, callers, seconds) }
+    const results = (yield* Turns.take([singleLog, ...turns], rounds)).map(({ name, rounds }) => ({
       name,
       perSecond: summaryOf(rounds.map(({ perSecond }) => perSecond)).median,
       p50Millis: summaryOf(rounds.map(({ p50Millis }) => p50Millis)).median,
       cpuMillis: summaryOf(rounds.map(({ cpuMillis }) => cpuMillis)).median,
       errors: rounds.reduce((sum, { errors }) => sum + errors, 0)
     }))
-    if (json) return console.log(JSON.stringify({ found, openLogKibibytes: kibibytes }))
+    if (json) return console.log(JSON.stringify({ found: results, openLogKibibytes: kibibytes }))
     console.log(`an open log: ${kibibytes.toFixed(0)} KiB of heap`)
-    for (const { cpuMillis, errors, name, p50Millis, perSecond } of found) {
+    for (const { cpuMillis, errors, name, p50Millis, perSecond } of results) {
       const cpu = `CPU ${cpuMillis.toFixed(2)} ms a call`
-      const failed = errors === 0 ? "" : `, ${errors} errors`
+      const errorNote = errors === 0 ? "" : `, ${errors} errors`
       console.log(
-        `${name}: ${perSecond.toFixed(0)}/s, p50 ${p50Millis.toFixed(1)} ms, ${cpu}${failed}`
+        `${name}: ${perSecond.toFixed(0)}/s, p50 ${p50Millis.toFixed(1)} ms, ${cpu}${errorNote}`
       )
     }
   }, Effect.scoped)

@@ -1,6 +1,6 @@
 /**
- * `npm run snapshot-bench -- --mebibytes 1024`: how fast a snapshot goes from one process to another
- * through a local socket, and how much memory both need. Exit code 1 if a value is missing.
+ * `npm run snapshot-bench -- --mebibytes 1024`: measures how fast a snapshot travels between two processes
+ * over a local socket, and how much memory both need. Exits with code 1 if a value is missing.
  */
 import * as ScriptOptions from "../scripts/ScriptOptions.ts"
 import type { Report } from "../test/support/ProcessSnapshotRun.ts"

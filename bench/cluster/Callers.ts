@@ -1,4 +1,4 @@
-/** Callers that ask a cluster without a pause, and what they were answered when. */
+/** Callers that send requests to a cluster back to back, and a record of when each was answered. */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -10,24 +10,24 @@ export const keyCount = 10_000
 export const valueBytes = 1_024
 const value = Buffer.alloc(valueBytes, 0x5a)
 
-/** What was answered from one moment to another. */
+/** The measurements of one time interval. */
 export interface Stretch extends Measured {
   readonly seconds: number
-  /** The longest time in which nobody was answered. */
+  /** The longest gap during which no call was answered. */
   readonly longestSilenceMillis: number
-  /** Why the first call has failed that did. */
+  /** The error message of the first call that failed. */
   readonly firstFailure: string | undefined
 }
 
-interface Failed {
+interface CallFailure {
   readonly message: string
 }
 
-export type Call = Effect.Effect<unknown, Failed>
+export type Call = Effect.Effect<unknown, CallFailure>
 
 type Put = (key: Uint8Array, value: Uint8Array) => Call
 
-/** The value that such a share of them do not pass. */
+/** Returns a quantile of the sorted values. For example, a `share` of 0.99 gives the p99. */
 export const below = (sorted: ReadonlyArray<number>, share: number): number =>
   sorted[Math.floor(share * (sorted.length - 1))] ?? 0
 
@@ -48,36 +48,36 @@ export class Answers {
     return this.failed[0]?.message
   }
 
-  add(askedAt: number): void {
+  add(sentAt: number): void {
     const at = performance.now()
-    this.answered.push({ at, millis: at - askedAt })
-    this.told()
+    this.answered.push({ at, millis: at - sentAt })
+    this.wakeWaiters()
   }
 
-  fail({ message }: Failed): void {
+  fail({ message }: CallFailure): void {
     this.failed.push({ at: performance.now(), message })
-    this.told()
+    this.wakeWaiters()
   }
 
-  private told(): void {
+  private wakeWaiters(): void {
     const { next } = this
     this.next = Deferred.makeUnsafe()
     Deferred.doneUnsafe(next, Effect.void)
   }
 
-  /** So many seconds, and on until somebody is answered in them: there is something to measure then. */
+  /** Sleeps for `seconds`. If no call ended meanwhile, waits for one, so there is something to measure. */
   pause(seconds: number): Effect.Effect<void> {
-    const told = () => this.count + this.errors
+    const endedCount = () => this.count + this.errors
     return Effect.suspend(() => {
-      const before = told()
+      const before = endedCount()
       const more = Effect.suspend(() =>
-        told() === before ? Deferred.await(this.next) : Effect.void
+        endedCount() === before ? Deferred.await(this.next) : Effect.void
       )
       return Effect.andThen(Effect.sleep(1_000 * seconds), more)
     })
   }
 
-  /** In milliseconds of `performance.now()`. */
+  /** Summarises the calls that ended between two `performance.now()` timestamps. */
   between(from: number, until: number): Stretch {
     const isWithin = ({ at }: { readonly at: number }) => from <= at && at <= until
     const within = this.answered.filter(isWithin)
@@ -105,24 +105,24 @@ export class Answers {
 export interface Calls {
   readonly callers: number
   readonly call: Call
-  /** Asked after each answer. */
+  /** Each caller checks this after each answer, and stops if it returns false. */
   readonly goesOn: () => boolean
 }
 
-/** Returns when all of them have their last answer. */
+/** Runs the callers, and returns when every caller has received its last answer. */
 export const run = (answers: Answers, { call, callers, goesOn }: Calls): Effect.Effect<void> => {
   const caller = Effect.suspend(() => {
-    const askedAt = performance.now()
+    const sentAt = performance.now()
     return Effect.match(call, {
       onFailure: (failure) => answers.fail(failure),
-      onSuccess: () => answers.add(askedAt)
+      onSuccess: () => answers.add(sentAt)
     })
   }).pipe(Effect.repeat({ while: goesOn }))
   const all = Array.from({ length: callers }, () => caller)
   return Effect.all(all, { concurrency: "unbounded", discard: true })
 }
 
-/** For so long. */
+/** Runs the callers for `seconds`, and returns their measurements. */
 export const runFor = (seconds: number, calls: Omit<Calls, "goesOn">): Effect.Effect<Stretch> =>
   Effect.gen(function* () {
     const answers = new Answers()
@@ -132,13 +132,13 @@ export const runFor = (seconds: number, calls: Omit<Calls, "goesOn">): Effect.Ef
     return answers.between(from, performance.now())
   })
 
-/** They go on until they are told to end, or the scope closes. */
+/** Starts the callers in the background. They run until `end` is run or the scope closes. */
 export const begin = Effect.fnUntraced(function* (calls: Omit<Calls, "goesOn">) {
   const answers = new Answers()
   let isOver = false
   const running = yield* Effect.forkScoped(run(answers, { ...calls, goesOn: () => !isOver }))
   return {
-    /** What they are answered while something else goes on. */
+    /** Runs `other`, and measures the calls that ended while it ran. */
     during: <A, E, R>(other: Effect.Effect<A, E, R>) =>
       Effect.gen(function* () {
         const from = performance.now()
@@ -146,7 +146,7 @@ export const begin = Effect.fnUntraced(function* (calls: Omit<Calls, "goesOn">) 
         return { result, ...answers.between(from, performance.now()) }
       }),
     pause: (seconds: number) => answers.pause(seconds),
-    /** Returns all that they were answered. */
+    /** Stops the callers, and returns all their answers. */
     end: Effect.suspend(() => {
       isOver = true
       return Effect.as(Fiber.join(running), answers)

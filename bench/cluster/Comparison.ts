@@ -1,6 +1,6 @@
 /**
- * Sealog beside etcd. Every cluster is asked in turns, so that what else the machine does hits all of them:
- * what counts are the ratios of one run. Without etcd on the machine it says so, and measures the others.
+ * Compares Sealog with etcd. The clusters take turns, so that other load on the machine affects them equally.
+ * Compare only ratios within one run. If etcd is not installed, it prints that and measures only Sealog.
  */
 import * as Effect from "effect/Effect"
 import { summaryOf } from "../../test/support/Summary.ts"
@@ -11,21 +11,21 @@ import * as SealogSide from "./SealogSide.ts"
 import type { Load, Measured, Operation, Side } from "./Side.ts"
 
 interface Round extends Measured {
-  /** For each call, as the syncs are. */
+  /** This field and the next two are per call. */
   readonly nodeCpuMicros: number
   readonly clientCpuMicros: number
   readonly syncs: number
 }
 
-const measured = Effect.fnUntraced(function* (side: Side, load: Load) {
+const measure = Effect.fnUntraced(function* (side: Side, load: Load) {
   const syncsBefore = yield* side.syncs
   const cpu = () => [ProcessCpu.microsOf(side.nodePids), ProcessCpu.microsOf([side.clientPid])]
   const [nodesBefore, clientBefore] = cpu() as [number, number]
-  const found = yield* side.run(load)
+  const result = yield* side.run(load)
   const [nodes, client] = cpu() as [number, number]
-  const { calls } = found
+  const { calls } = result
   const round: Round = {
-    ...found,
+    ...result,
     nodeCpuMicros: (nodes - nodesBefore) / calls,
     clientCpuMicros: (client - clientBefore) / calls,
     syncs: ((yield* side.syncs) - syncsBefore) / calls
@@ -43,12 +43,12 @@ const mediansOf = (rounds: ReadonlyArray<Round>) =>
     fields.map((field) => [field, summaryOf(rounds.map((round) => round[field])).median])
   ) as Readonly<Record<keyof Round, number>>
 
-const lineOf = (name: string, found: Readonly<Round>, reference: number): string => {
-  const { clientCpuMicros, errors, nodeCpuMicros, p50Millis, p99Millis, perSecond, syncs } = found
+const lineOf = (name: string, result: Readonly<Round>, reference: number): string => {
+  const { clientCpuMicros, errors, nodeCpuMicros, p50Millis, p99Millis, perSecond, syncs } = result
   const ratio = (perSecond / reference).toFixed(2)
-  const told = errors === 0 ? "" : `, ${errors} errors`
+  const errorNote = errors === 0 ? "" : `, ${errors} errors`
   const cpu = `CPU of the nodes ${nodeCpuMicros.toFixed(0)} µs, of the client ${clientCpuMicros.toFixed(0)} µs`
-  return `  ${name}: ${perSecond.toFixed(0)}/s (${ratio}), p50 ${p50Millis.toFixed(1)} ms, p99 ${p99Millis.toFixed(1)} ms, ${cpu}, syncs ${syncs.toFixed(3)} a call${told}`
+  return `  ${name}: ${perSecond.toFixed(0)}/s (${ratio}), p50 ${p50Millis.toFixed(1)} ms, p99 ${p99Millis.toFixed(1)} ms, ${cpu}, syncs ${syncs.toFixed(3)} a call${errorNote}`
 }
 
 export interface Compared extends Omit<Options, "callers" | "writes"> {
@@ -56,30 +56,37 @@ export interface Compared extends Omit<Options, "callers" | "writes"> {
   readonly callers: ReadonlyArray<number>
 }
 
-export const run = Effect.fnUntraced(function* (options: Compared, tell: Tell) {
+export const run = Effect.fnUntraced(function* (options: Compared, say: Tell) {
   const { operations, rounds, seconds, warmSeconds } = options
   const etcd = yield* EtcdSide.make
-  const own = yield* Effect.forEach([true, false], (hasPins) => SealogSide.make({ hasPins }), {
-    concurrency: "unbounded"
-  })
-  const sides = etcd === undefined ? own : [etcd, ...own]
+  const sealogSides = yield* Effect.forEach(
+    [true, false],
+    (hasPins) => SealogSide.make({ hasPins }),
+    {
+      concurrency: "unbounded"
+    }
+  )
+  const sides = etcd === undefined ? sealogSides : [etcd, ...sealogSides]
   const answers: Array<object> = []
-  // A node that has run for a while: its code has been compiled.
+  // Warm up, so that the JIT has compiled the nodes' code.
   for (const side of sides) yield* side.run({ operation: "put", callers: 64, seconds: warmSeconds })
   for (const operation of operations) {
     for (const callers of options.callers) {
       const load = { operation, callers, seconds }
-      const found = new Map<Side, Array<Round>>(sides.map((side) => [side, []]))
+      const roundsBySide = new Map<Side, Array<Round>>(sides.map((side) => [side, []]))
       for (const side of sides) yield* side.run({ ...load, seconds: seconds / 2 })
       for (let at = 0; at < rounds; at++) {
         for (const side of at % 2 === 0 ? sides : sides.toReversed()) {
-          found.get(side)!.push(yield* measured(side, load))
+          roundsBySide.get(side)!.push(yield* measure(side, load))
         }
       }
-      const medians = sides.map((side) => ({ name: side.name, ...mediansOf(found.get(side)!) }))
+      const medians = sides.map((side) => ({
+        name: side.name,
+        ...mediansOf(roundsBySide.get(side)!)
+      }))
       answers.push({ operation, callers, sides: medians })
-      yield* tell(`${operation}, ${callers} callers`)
-      for (const side of medians) yield* tell(lineOf(side.name, side, medians[0]!.perSecond))
+      yield* say(`${operation}, ${callers} callers`)
+      for (const side of medians) yield* say(lineOf(side.name, side, medians[0]!.perSecond))
     }
   }
   return answers

@@ -1,4 +1,4 @@
-/** The log of a cluster is switched to ciphertext while callers write: what they notice of it. */
+/** Measures what writing callers notice while a cluster switches its log to ciphertext. */
 import * as Effect from "effect/Effect"
 import * as Callers from "./Callers.ts"
 import { lineOf, type Options, type Tell } from "./Scenario.ts"
@@ -6,7 +6,7 @@ import * as SealogCluster from "./SealogCluster.ts"
 
 export const run = Effect.fnUntraced(function* (
   { callers, seconds, warmSeconds }: Options,
-  tell: Tell
+  say: Tell
 ) {
   const { admin, store } = yield* SealogCluster.start("state sealed")
   const writing = yield* Callers.begin({ callers, call: Callers.puttingTo(store) })
@@ -17,17 +17,17 @@ export const run = Effect.fnUntraced(function* (
       concurrency: "unbounded"
     })
   )
-  // As long as the stretch with the switch in it: the longest silence of a longer one is longer.
+  // Use the same duration as the interval with the switch: a longer interval tends to have a longer gap.
   const after = yield* writing.during(writing.pause(over.seconds))
   const { errors, firstFailure } = yield* writing.end
-  const [{ result: switched, ...meanwhile }] = result
-  const { barrierClosedMillis } = switched
+  const [{ result: cutover, ...meanwhile }] = result
+  const { barrierClosedMillis } = cutover
 
-  yield* tell(`cutover, ${callers} callers, ${seconds} s each`)
-  yield* tell(lineOf("before", before, before.perSecond))
-  yield* tell(lineOf("over the switch", over, before.perSecond))
-  yield* tell(lineOf("after", after, before.perSecond))
-  yield* tell(
+  yield* say(`cutover, ${callers} callers, ${seconds} s each`)
+  yield* say(lineOf("before", before, before.perSecond))
+  yield* say(lineOf("over the switch", over, before.perSecond))
+  yield* say(lineOf("after", after, before.perSecond))
+  yield* say(
     `  the switch alone: ${(1_000 * meanwhile.seconds).toFixed(0)} ms, ${meanwhile.perSecond.toFixed(0)}/s, writes held off for ${barrierClosedMillis.toFixed(1)} ms`
   )
   return {

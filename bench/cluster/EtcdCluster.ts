@@ -1,4 +1,4 @@
-/** Three real nodes of etcd as Debian has it, and a program in Go (`main.go`) with etcd's own client. */
+/** Three real nodes of Debian's etcd, and a Go program (`main.go`) that uses etcd's own client. */
 import { execFileSync, spawn } from "node:child_process"
 import { existsSync } from "node:fs"
 import { join } from "node:path"
@@ -17,18 +17,18 @@ class EtcdSilent extends Data.TaggedError("EtcdSilent")<{ readonly message: stri
 
 const names = ["e1", "e2", "e3"]
 
-/** Killed when the scope closes. */
-const started = (command: string, ...line: ReadonlyArray<string>) =>
+/** Starts a process, and kills it when the scope closes. */
+const startProcess = (command: string, ...line: ReadonlyArray<string>) =>
   Effect.acquireRelease(
     Effect.sync(() => spawn(command, line, { stdio: ["pipe", "pipe", "ignore"] })),
     (child) => Effect.sync(() => child.kill("SIGKILL"))
   )
 
-const built = (directory: string) =>
+const buildClient = (directory: string) =>
   Effect.try({
     try: () => {
       const program = join(directory, "load")
-      // The packages of Debian, and nothing from elsewhere.
+      // Build only from Debian's Go packages, without downloading modules.
       const env = { ...process.env, GO111MODULE: "off", GOPATH: "/usr/share/gocode", GOFLAGS: "" }
       const cwd = import.meta.dirname
       execFileSync("go", ["build", "-o", program, "."], { cwd, env, stdio: ["ignore", 2, 2] })
@@ -45,13 +45,13 @@ export const start = Effect.gen(function* () {
     return yield* new EtcdMissing({ message: "there is no etcd here; install etcd-server" })
   }
   const directory = yield* TemporaryDirectory.make("cluster-bench-etcd")
-  const program = yield* built(directory)
+  const program = yield* buildClient(directory)
   const ports = yield* keptPorts(2 * names.length)
   const peerOf = (at: number) => `http://127.0.0.1:${ports[2 * at]}`
   const clientOf = (at: number) => `http://127.0.0.1:${ports[2 * at + 1]}`
   const cluster = names.map((name, at) => `${name}=${peerOf(at)}`).join(",")
   const nodes = yield* Effect.forEach(names, (name, at) =>
-    started(
+    startProcess(
       "etcd",
       ...["--name", name, "--data-dir", join(directory, name), "--logger", "zap"],
       ...["--listen-peer-urls", peerOf(at), "--initial-advertise-peer-urls", peerOf(at)],
@@ -76,15 +76,15 @@ export const start = Effect.gen(function* () {
       },
       catch: (cause) => new EtcdSilent({ message: `etcd shows no metrics: ${cause}` })
     })
-  const client = yield* started(program, names.map((_, at) => clientOf(at)).join(","))
+  const client = yield* startProcess(program, names.map((_, at) => clientOf(at)).join(","))
   const answers = createInterface({ input: client.stdout! })[Symbol.asyncIterator]()
   return {
-    /** Returns what the program answers. */
-    ask: <Found>(question: object) =>
+    /** Sends a request to the Go program, and returns its response. */
+    ask: <Response>(question: object) =>
       Effect.promise(async () => {
         client.stdin!.write(`${JSON.stringify(question)}\n`)
         const answer = await answers.next()
-        return JSON.parse(answer.value ?? "null") as Found
+        return JSON.parse(answer.value ?? "null") as Response
       }),
     nodePids: nodes.map(({ pid }) => pid!),
     clientPid: client.pid!,
@@ -97,7 +97,7 @@ export const start = Effect.gen(function* () {
 
 export type EtcdCluster = Effect.Success<typeof start>
 
-/** `undefined` without etcd on the machine, and a line that says so. */
+/** Starts the cluster. If etcd is not installed, prints the reason and returns `undefined`. */
 export const startIfThere = Effect.catchTag(start, "EtcdMissing", ({ message }) =>
   Effect.as(ScriptCommand.say(message), undefined)
 )

@@ -1,10 +1,10 @@
-/** Three real nodes of etcd, and callers in a program of their own. */
+/** The etcd side of the comparison: three real nodes, with the callers in a separate program. */
 import * as Effect from "effect/Effect"
 import { keyCount, valueBytes } from "./Callers.ts"
 import * as EtcdCluster from "./EtcdCluster.ts"
 import type { Load, Measured, Side } from "./Side.ts"
 
-/** `undefined` without etcd on the machine. */
+/** Returns `undefined` if etcd is not installed. */
 export const make = Effect.map(EtcdCluster.startIfThere, (cluster): Side | undefined => {
   if (cluster === undefined) return undefined
   const { ask, ...processes } = cluster

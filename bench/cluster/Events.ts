@@ -1,8 +1,8 @@
 /**
- * How soon who watches hears of a put, beside etcd, while 1,000 of them come every second.
+ * Measures how soon a watcher receives the event of a put at 1,000 puts per second, and compares with etcd.
  *
- * The event and the answer go their own ways, so an event may come first: its time counts from the beginning
- * of the put, and from the answer too, where it is less than nothing then.
+ * The event and the put's answer travel separately, so the event may arrive first. Its latency is measured
+ * both from the start of the put and from the answer. The second figure can be negative.
  */
 import * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
@@ -21,45 +21,45 @@ import * as Turns from "./Turns.ts"
 const perSecond = 1_000
 const prefix = "event/"
 
-/** Of each put, in milliseconds of one clock. */
-interface Told {
+/** For each put: when it was sent, answered and seen by the watcher, in milliseconds on one clock. */
+interface Timings {
   readonly askedAt: ReadonlyArray<number>
   readonly answeredAt: ReadonlyArray<number>
   readonly toldAt: ReadonlyArray<number>
   readonly errors: number
 }
 
-/** Hears of so many changes, each once; returns when it has begun to. */
-const listening = Effect.fnUntraced(function* (watch: Watch["Service"], toldAt: Array<number>) {
+/** Starts a watch that records arrival times in `toldAt`. Returns an effect that waits for all the events. */
+const startWatch = Effect.fnUntraced(function* (watch: Watch["Service"], toldAt: Array<number>) {
   const span = { _tag: "Prefix", prefix: Buffer.from(prefix) } as const
-  const begun = yield* Deferred.make<void>()
-  let left = toldAt.length
+  const hasStarted = yield* Deferred.make<void>()
+  let remaining = toldAt.length
   const all = watch.changes({ span, marks: true }).pipe(
     Stream.takeUntil(({ changes }) => {
       for (const { key } of changes) {
         toldAt[Number(Buffer.from(key).toString().slice(prefix.length))] = performance.now()
-        left -= 1
+        remaining -= 1
       }
-      return left === 0
+      return remaining === 0
     }),
-    Stream.runForEach(() => Deferred.succeed(begun, undefined))
+    Stream.runForEach(() => Deferred.succeed(hasStarted, undefined))
   )
-  const heard = yield* Effect.forkScoped(all)
-  yield* Deferred.await(begun)
-  return Fiber.join(heard)
+  const watcher = yield* Effect.forkScoped(all)
+  yield* Deferred.await(hasStarted)
+  return Fiber.join(watcher)
 })
 
 const zeros = (count: number) => new Array<number>(count).fill(0)
 
-/** Puts come when it is their time, whether or not others were answered. */
-const told = Effect.fnUntraced(function* (
+/** Sends puts at a fixed rate, without waiting for the answers to earlier puts. */
+const runRound = Effect.fnUntraced(function* (
   { put }: KvStore["Service"],
   watch: Watch["Service"],
   seconds: number
 ) {
   const count = Math.ceil(seconds * perSecond)
   const [askedAt, answeredAt, toldAt] = [zeros(count), zeros(count), zeros(count)]
-  const heard = yield* listening(watch, toldAt)
+  const allEvents = yield* startWatch(watch, toldAt)
   const value = Buffer.alloc(valueBytes, 0x5a)
   const putAt = (at: number) =>
     Effect.suspend(() => {
@@ -78,9 +78,9 @@ const told = Effect.fnUntraced(function* (
     yield* Effect.sleep(1)
   }
   yield* Effect.all(answers, { discard: true })
-  yield* heard
-  const found: Told = { askedAt, answeredAt, toldAt, errors: 0 }
-  return found
+  yield* allEvents
+  const timings: Timings = { askedAt, answeredAt, toldAt, errors: 0 }
+  return timings
 }, Effect.scoped)
 
 const spread = (from: ReadonlyArray<number>, until: ReadonlyArray<number>) => {
@@ -94,7 +94,7 @@ const mediansOf = (spreads: ReadonlyArray<Spread>): Spread => ({
   p99Millis: summaryOf(spreads.map(({ p99Millis }) => p99Millis)).median
 })
 
-const sideOf = (name: string, rounds: ReadonlyArray<Told>) => ({
+const sideOf = (name: string, rounds: ReadonlyArray<Timings>) => ({
   name,
   putToAnswer: mediansOf(rounds.map((round) => spread(round.askedAt, round.answeredAt))),
   putToEvent: mediansOf(rounds.map((round) => spread(round.askedAt, round.toldAt))),
@@ -102,29 +102,31 @@ const sideOf = (name: string, rounds: ReadonlyArray<Told>) => ({
   errors: rounds.reduce((sum, { errors }) => sum + errors, 0)
 })
 
-const said = ({ p50Millis, p99Millis }: Spread) =>
+const format = ({ p50Millis, p99Millis }: Spread) =>
   `${p50Millis.toFixed(2)} ms, p99 ${p99Millis.toFixed(2)} ms`
 
 export const run = Effect.fnUntraced(function* (
   { rounds, seconds, warmSeconds }: Options,
-  tell: Tell
+  say: Tell
 ) {
   const etcd = yield* EtcdCluster.startIfThere
   const cluster = yield* SealogCluster.start("members over TLS")
   const leader = cluster.endpointOf(cluster.leaderName)
   const watch = Context.get(yield* SealogCluster.clientAt(leader), Watch)
   const turnsOf = (seconds: number) => {
-    const asked = { operation: "events", seconds, perSecond, valueBytes }
-    const own = { name: "sealog", round: told(cluster.store, watch, seconds) }
-    return etcd === undefined ? [own] : [{ name: "etcd", round: etcd.ask<Told>(asked) }, own]
+    const request = { operation: "events", seconds, perSecond, valueBytes }
+    const sealog = { name: "sealog", round: runRound(cluster.store, watch, seconds) }
+    return etcd === undefined
+      ? [sealog]
+      : [{ name: "etcd", round: etcd.ask<Timings>(request) }, sealog]
   }
   yield* Turns.take(turnsOf(warmSeconds / 2), 1)
-  const found = yield* Turns.take(turnsOf(seconds), rounds)
-  const sides = found.map(({ name, rounds }) => sideOf(name, rounds))
-  yield* tell(`${perSecond} puts a second, and who watches them`)
+  const results = yield* Turns.take(turnsOf(seconds), rounds)
+  const sides = results.map(({ name, rounds }) => sideOf(name, rounds))
+  yield* say(`${perSecond} puts a second, and who watches them`)
   for (const { answerToEvent, name, putToAnswer, putToEvent } of sides) {
-    yield* tell(
-      `  ${name}: from the put to its answer ${said(putToAnswer)}; to the event ${said(putToEvent)}; from answer to event ${said(answerToEvent)}`
+    yield* say(
+      `  ${name}: from the put to its answer ${format(putToAnswer)}; to the event ${format(putToEvent)}; from answer to event ${format(answerToEvent)}`
     )
   }
   const errors = sides.reduce((sum, side) => sum + side.errors, 0)

@@ -1,4 +1,4 @@
-/** What a node takes of its machine: room on the disk, and memory. */
+/** Measures a node's disk and memory usage. */
 import { lstatSync, readdirSync, readFileSync } from "node:fs"
 import { join } from "node:path"
 
@@ -8,10 +8,10 @@ export interface Footprint {
   readonly residentBytes: number
 }
 
-/** Of all that the file system has given to what is under a folder: a file may have holes. */
+/** Counts allocated blocks instead of file sizes, because a file may be sparse. */
 const bytesUnder = (folder: string): number =>
   readdirSync(folder, { recursive: true, encoding: "utf8" })
-    // What has been removed meanwhile takes nothing.
+    // A file that was removed since the listing counts as 0.
     .map((name) => lstatSync(join(folder, name), { throwIfNoEntry: false })?.blocks ?? 0)
     .reduce((sum, blocks) => sum + 512 * blocks, 0)
 
@@ -20,7 +20,7 @@ export const residentBytesOf = (pid: number): number => {
   return 1_024 * Number(/^VmRSS:\s+(\d+) kB$/m.exec(status)?.[1])
 }
 
-/** `directory`: of its data. */
+/** `directory` is the node's data directory. */
 export const of = (directory: string, pid: number): Footprint => ({
   logBytes: bytesUnder(join(directory, "log")),
   stateBytes: bytesUnder(join(directory, "state")),

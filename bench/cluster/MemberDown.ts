@@ -1,4 +1,4 @@
-/** One follower of three is killed while callers write, and comes back: what they notice of it. */
+/** Measures what writing callers notice while a follower in a three-node cluster is killed and restarted. */
 import * as Effect from "effect/Effect"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as Cluster from "../../test/processes/Cluster.ts"
@@ -8,27 +8,27 @@ import { lineOf, type Options, type Tell } from "./Scenario.ts"
 import * as SealogCluster from "./SealogCluster.ts"
 
 /**
- * Returns when a node keeps pace with the leader: it has applied what was committed at the beginning of a
- * round, in rounds of which the last is shorter than an election time-out (Raft thesis §4.2.1).
+ * Waits until a node has caught up with the leader. In each round, the node applies what was committed when
+ * the round began. It has caught up when a round is shorter than an election timeout (Raft thesis §4.2.1).
  */
-const keepsPace = Effect.fnUntraced(function* (
+const awaitCatchUp = Effect.fnUntraced(function* (
   leader: RpcClientSocket.Client,
   node: RpcClientSocket.Client
 ) {
   for (;;) {
     const { commitIndex } = yield* leader.status
-    const begunAt = performance.now()
+    const startedAt = performance.now()
     yield* Cluster.until(
       "node that has caught up",
       Effect.map(node.status, ({ appliedIndex }) => (appliedIndex < commitIndex ? undefined : true))
     )
-    if (performance.now() - begunAt < electionMillis) return
+    if (performance.now() - startedAt < electionMillis) return
   }
 })
 
 export const run = Effect.fnUntraced(function* (
   { callers, seconds, warmSeconds }: Options,
-  tell: Tell
+  say: Tell
 ) {
   const cluster = yield* SealogCluster.start("members over TLS")
   const name = SealogCluster.names.find((each) => each !== cluster.leaderName)!
@@ -39,18 +39,18 @@ export const run = Effect.fnUntraced(function* (
   const catchingUp = yield* writing.during(
     Effect.gen(function* () {
       const { endpoint } = yield* cluster.restart(name)
-      yield* keepsPace(cluster.leaderClient, yield* RpcClientSocket.connect(endpoint))
+      yield* awaitCatchUp(cluster.leaderClient, yield* RpcClientSocket.connect(endpoint))
     })
   )
   const back = yield* writing.during(writing.pause(seconds))
   const { errors, firstFailure } = yield* writing.end
 
-  yield* tell(`member down, ${callers} callers, ${seconds} s each`)
-  yield* tell(lineOf("all members", all, all.perSecond))
-  yield* tell(lineOf("a follower killed", down, all.perSecond))
-  yield* tell(
+  yield* say(`member down, ${callers} callers, ${seconds} s each`)
+  yield* say(lineOf("all members", all, all.perSecond))
+  yield* say(lineOf("a follower killed", down, all.perSecond))
+  yield* say(
     lineOf(`catching up, for ${catchingUp.seconds.toFixed(1)} s`, catchingUp, all.perSecond)
   )
-  yield* tell(lineOf("all members again", back, all.perSecond))
+  yield* say(lineOf("all members again", back, all.perSecond))
   return { all, down, catchingUp, back, errors, firstFailure }
 })

@@ -1,28 +1,28 @@
-/** What is measured of a cluster in one run of `npm run -s bench:cluster`, and how that is told. */
+/** The options, results and output lines that the scenarios of `npm run -s bench:cluster` share. */
 import type * as Effect from "effect/Effect"
 import type { Stretch } from "./Callers.ts"
 
 export interface Options {
   readonly callers: number
-  /** Of a round, or of a stretch that is measured. */
+  /** The duration of a round, or of a measured interval. */
   readonly seconds: number
   readonly rounds: number
-  /** Before anything is measured: code has been compiled then. */
+  /** The warm-up before any measurement, which lets the JIT compile the code. */
   readonly warmSeconds: number
   readonly writes: number
 }
 
-/** A line for people; nobody hears it where programs read the result. */
+/** Prints a line of the text report. With `--json` it does nothing. */
 export type Tell = (line: string) => Effect.Effect<void>
 
-/** What every scenario finds, beside its own figures. */
+/** Every scenario returns these fields in addition to its own measurements. */
 export interface Found {
-  /** Calls that failed although their client repeats them: there must be none. */
+  /** The number of calls that failed even though their client retries. It must be 0. */
   readonly errors: number
   readonly firstFailure: string | undefined
 }
 
-/** `reference`: the calls a second that it is compared with. */
+/** `reference` is the rate, in calls per second, to compare the interval with. */
 export const lineOf = (name: string, stretch: Stretch, reference: number): string => {
   const { longestSilenceMillis, p99Millis, perSecond } = stretch
   const ratio = (perSecond / reference).toFixed(2)

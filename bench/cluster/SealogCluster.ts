@@ -13,11 +13,11 @@ import * as TemporaryDirectory from "../../test/processes/TemporaryDirectory.ts"
 
 export const names = ["n1", "n2", "n3"]
 
-/** How far the cluster has gone; each has what those before it have. */
+/** How far the cluster's encryption has progressed. Each stage includes the earlier stages. */
 const stages = ["state sealed", "log sealed", "members over TLS"] as const
 export type Stage = (typeof stages)[number]
 
-/** The default client of programs; it knows no other endpoint than this one. */
+/** Builds the default client that programs use, with this endpoint as its only seed. */
 export const clientAt = (endpoint: Endpoint.Endpoint) =>
   Layer.build(SealogClient.layer({ endpoints: [Endpoint.format(endpoint)] }))
 
@@ -31,7 +31,7 @@ export const start = Effect.fnUntraced(function* (stage: Stage) {
   const cluster = yield* Cluster.start({ directory, names, kekFile })
   const leaderName = yield* cluster.leader
   const leader = cluster.endpointOf(leaderName)
-  // With several nodes to turn to it gets over an election.
+  // The admin client gets all endpoints, so that it survives an election.
   const admin = yield* RpcClientSocket.connect(names.map(cluster.endpointOf))
   yield* admin.enableStorageEnvelope
   if (stage !== "state sealed") yield* admin.enableRaftEnvelope
@@ -40,9 +40,9 @@ export const start = Effect.fnUntraced(function* (stage: Stage) {
     ...cluster,
     admin,
     leaderName,
-    /** Asks the node that leads, without repeating anything. */
+    /** A client that sends to the leader and never retries. */
     leaderClient: yield* RpcClientSocket.connect(leader),
-    /** Of the default client, which asks it too. */
+    /** The store of a default client that is also connected to the leader. */
     store: yield* storeAt(leader)
   }
 })

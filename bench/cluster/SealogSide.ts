@@ -1,4 +1,4 @@
-/** Three real nodes of Sealog, sealed, and a client in this process. */
+/** The Sealog side of the comparison: three real sealed nodes, and a client in this process. */
 import * as Effect from "effect/Effect"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import type { KvStore } from "../../src/services/requests/KvStore.ts"
@@ -11,14 +11,14 @@ const callOf = (store: KvStore["Service"], operation: Load["operation"]): Caller
   const get = Effect.suspend(() => store.get(Callers.anyKey(), { stale: operation === "stale" }))
   if (operation === "put") return put
   if (operation !== "mix") return get
-  let asked = 0
-  return Effect.suspend((): Callers.Call => (asked++ % 2 === 0 ? put : get))
+  let callCount = 0
+  return Effect.suspend((): Callers.Call => (callCount++ % 2 === 0 ? put : get))
 }
 
-/** With keys of the members they talk over TLS; that takes a cluster whose upgrade is finished. */
+/** With `hasPins`, the members talk over TLS, which requires that the cluster's upgrade is finished. */
 export const make = Effect.fnUntraced(function* ({ hasPins }: { readonly hasPins: boolean }) {
   const cluster = yield* SealogCluster.start(hasPins ? "members over TLS" : "log sealed")
-  const each = yield* Effect.forEach(SealogCluster.names, (name) =>
+  const clients = yield* Effect.forEach(SealogCluster.names, (name) =>
     RpcClientSocket.connect(cluster.endpointOf(name))
   )
   const side: Side = {
@@ -28,7 +28,7 @@ export const make = Effect.fnUntraced(function* ({ hasPins }: { readonly hasPins
     nodePids: [...cluster.nodes.values()].map(({ pid }) => pid),
     clientPid: process.pid,
     syncs: Effect.map(
-      Effect.forEach(each, ({ nodeReport }) => nodeReport),
+      Effect.forEach(clients, ({ nodeReport }) => nodeReport),
       (reports) =>
         reports.reduce(
           (sum, { metrics }) => sum + counterIn(metrics, "sealog_log_sync_seconds_count"),

@@ -1,4 +1,4 @@
-/** Puts as the default client sends them, in frames, but each without a session: none may be repeated. */
+/** Sends puts in frames like the default client, but without a session. They must never be retried. */
 import * as Effect from "effect/Effect"
 import { RequestDied } from "../../src/domain/api/Errors.ts"
 import type { Endpoint } from "../../src/domain/Endpoint.ts"
@@ -11,10 +11,10 @@ import * as FramedCalls from "../../src/layers/wire/FramedCalls.ts"
 const unanswered = new RequestDied({ endpoint: "the cluster", cause: "it was not answered" })
 
 export const make = Effect.fnUntraced(function* (endpoint: Endpoint) {
-  const way = yield* RpcEndpoints.make([endpoint], {})
+  const endpoints = yield* RpcEndpoints.make([endpoint], {})
   const outbox = yield* Outbox.make<WriteFailure, WriteCall<WriteFailure>>({
     ask: (frame) =>
-      way.ask("never", (node) =>
+      endpoints.ask("never", (node) =>
         Effect.flatMap(FramedCalls.writeAll(node, frame), Outbox.orFailure)
       ),
     settle: (call, answer) => {

@@ -1,18 +1,18 @@
-/** One of the clusters that are compared, and what a round of it gives. */
+/** The interface of each cluster in the comparison, and the result of one round. */
 import type * as Effect from "effect/Effect"
 
 export const operations = ["put", "get", "stale", "mix"] as const
 export type Operation = (typeof operations)[number]
 
 export interface Load {
-  /** `get` is linearizable, `stale` not; `mix` is a put or a get. */
+  /** `get` is linearizable and `stale` is not. `mix` is half puts and half gets. */
   readonly operation: Operation
   readonly callers: number
   readonly seconds: number
 }
 
 export interface Measured {
-  /** That were answered. */
+  /** The number of calls that were answered. */
   readonly calls: number
   readonly perSecond: number
   readonly p50Millis: number
@@ -25,10 +25,10 @@ export interface Side {
   readonly run: (load: Load) => Effect.Effect<Measured>
   readonly nodePids: ReadonlyArray<number>
   readonly clientPid: number
-  /** Durable writes of all logs so far. */
+  /** The number of log syncs so far, summed over all nodes. */
   readonly syncs: Effect.Effect<number, { readonly message: string }>
 }
 
-/** One value of what Prometheus reads; no number if it is not there. */
+/** Returns one value from a Prometheus metrics page, or `NaN` if the metric is missing. */
 export const counterIn = (metrics: string, name: string): number =>
   Number(new RegExp(`^${name}(?:\\{.*\\})? (\\S+)$`, "m").exec(metrics)?.[1])

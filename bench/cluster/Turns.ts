@@ -1,4 +1,4 @@
-/** Several things measured in turns, so that what else the machine does hits all of them. */
+/** Measures several candidates in turn, so that other load on the machine affects them equally. */
 import * as Effect from "effect/Effect"
 
 export interface Turn<Round, E = never> {
@@ -6,16 +6,16 @@ export interface Turn<Round, E = never> {
   readonly round: Effect.Effect<Round, E>
 }
 
-/** Each of them so many times; every second time the last one first. */
+/** Runs each candidate `rounds` times, and reverses their order in every second round. */
 export const take = Effect.fnUntraced(function* <Round, E>(
   turns: ReadonlyArray<Turn<Round, E>>,
   rounds: number
 ) {
-  const taken = turns.map(({ name, round }) => ({ name, round, rounds: [] as Array<Round> }))
+  const results = turns.map(({ name, round }) => ({ name, round, rounds: [] as Array<Round> }))
   for (let at = 0; at < rounds; at++) {
-    for (const { round, rounds } of at % 2 === 0 ? taken : taken.toReversed()) {
+    for (const { round, rounds } of at % 2 === 0 ? results : results.toReversed()) {
       rounds.push(yield* round)
     }
   }
-  return taken.map(({ name, rounds }) => ({ name, rounds }))
+  return results.map(({ name, rounds }) => ({ name, rounds }))
 })

@@ -1,6 +1,6 @@
 /**
- * Many who watch one prefix, through one connection, beside etcd: what a change costs the nodes when all of
- * them hear of it, and what memory the watchers take.
+ * Measures many watchers of one prefix on one connection, and compares with etcd. It reports the CPU time
+ * that the nodes spend to deliver a change to all watchers, and the memory per watcher.
  */
 import * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
@@ -20,9 +20,9 @@ import * as Turns from "./Turns.ts"
 interface Side {
   readonly name: string
   readonly nodePids: ReadonlyArray<number>
-  /** Returns when so many watch. */
+  /** Starts all watchers, and returns when they are running. */
   readonly begin: Effect.Effect<unknown, { readonly message: string }>
-  /** One change after the other, each when all have heard of the last one. */
+  /** Makes one change at a time, each after all watchers have received the previous change. */
   readonly change: (seconds: number) => Effect.Effect<Measured>
 }
 
@@ -40,23 +40,23 @@ const sealogSide = Effect.fnUntraced(function* (watchers: number) {
   const client = yield* SealogCluster.clientAt(cluster.endpointOf(cluster.leaderName))
   const span = { _tag: "Prefix", prefix: Buffer.from("watched/") } as const
   const value = Buffer.alloc(Callers.valueBytes, 0x5a)
-  let left = 0
+  let remaining = 0
   let all = Deferred.makeUnsafe<void>()
-  const one = Effect.gen(function* () {
-    const begun = yield* Deferred.make<void>()
+  const startWatcher = Effect.gen(function* () {
+    const hasStarted = yield* Deferred.make<void>()
     const changes = Context.get(client, Watch).changes({ span, marks: true })
-    const hearing = Stream.runForEach(changes, (set) =>
+    const consume = Stream.runForEach(changes, (set) =>
       Effect.sync(() => {
-        Deferred.doneUnsafe(begun, Effect.void)
-        left -= set.changes.length
-        if (set.changes.length > 0 && left === 0) Deferred.doneUnsafe(all, Effect.void)
+        Deferred.doneUnsafe(hasStarted, Effect.void)
+        remaining -= set.changes.length
+        if (set.changes.length > 0 && remaining === 0) Deferred.doneUnsafe(all, Effect.void)
       })
     )
-    yield* Effect.forkIn(hearing, scope)
-    yield* Deferred.await(begun)
+    yield* Effect.forkIn(consume, scope)
+    yield* Deferred.await(hasStarted)
   })
   const put = Effect.suspend(() => {
-    left = watchers
+    remaining = watchers
     all = Deferred.makeUnsafe()
     return cluster.store.put(Buffer.from("watched/key"), value)
   })
@@ -68,7 +68,7 @@ const sealogSide = Effect.fnUntraced(function* (watchers: number) {
     name: "sealog",
     nodePids: [...cluster.nodes.values()].map(({ pid }) => pid),
     begin: Effect.all(
-      Array.from({ length: watchers }, () => one),
+      Array.from({ length: watchers }, () => startWatcher),
       { concurrency: 64, discard: true }
     ),
     change: (seconds) => Callers.runFor(seconds, { callers: 1, call })
@@ -79,7 +79,7 @@ const sealogSide = Effect.fnUntraced(function* (watchers: number) {
 const residentBytes = ({ nodePids }: Side) =>
   nodePids.reduce((sum, pid) => sum + Footprint.residentBytesOf(pid), 0)
 
-const changed = (side: Side, seconds: number) =>
+const measureChanges = (side: Side, seconds: number) =>
   Effect.gen(function* () {
     const before = ProcessCpu.microsOf(side.nodePids)
     const { calls, errors, p50Millis } = yield* side.change(seconds)
@@ -89,12 +89,12 @@ const changed = (side: Side, seconds: number) =>
 
 export const run = Effect.fnUntraced(function* (
   { callers: watchers, rounds, seconds, warmSeconds }: Options,
-  tell: Tell
+  say: Tell
 ) {
   const etcd = yield* EtcdCluster.startIfThere
   const sealog = yield* sealogSide(watchers)
-  const each = etcd === undefined ? [sealog] : [etcdSide(etcd, watchers), sealog]
-  const begun = yield* Effect.forEach(each, (side) =>
+  const candidates = etcd === undefined ? [sealog] : [etcdSide(etcd, watchers), sealog]
+  const startedSides = yield* Effect.forEach(candidates, (side) =>
     Effect.gen(function* () {
       const before = residentBytes(side)
       yield* side.begin
@@ -102,20 +102,20 @@ export const run = Effect.fnUntraced(function* (
     })
   )
   const turnsOf = (seconds: number) =>
-    begun.map(({ side }) => ({ name: side.name, round: changed(side, seconds) }))
+    startedSides.map(({ side }) => ({ name: side.name, round: measureChanges(side, seconds) }))
   yield* Turns.take(turnsOf(warmSeconds / 2), 1)
-  const found = yield* Turns.take(turnsOf(seconds), rounds)
-  const sides = found.map(({ name, rounds }, at) => ({
+  const results = yield* Turns.take(turnsOf(seconds), rounds)
+  const sides = results.map(({ name, rounds }, at) => ({
     name,
-    watcherBytes: begun[at]!.bytes / watchers,
+    watcherBytes: startedSides[at]!.bytes / watchers,
     nodeCpuMillis: summaryOf(rounds.map((round) => round.nodeCpuMillis)).median,
     allToldMillis: summaryOf(rounds.map((round) => round.p50Millis)).median,
     errors: rounds.reduce((sum, { errors }) => sum + errors, 0)
   }))
-  yield* tell(`${watchers} watchers of one prefix`)
+  yield* say(`${watchers} watchers of one prefix`)
   for (const { allToldMillis, name, nodeCpuMillis, watcherBytes } of sides) {
     const memory = `${(watcherBytes / 1_024).toFixed(1)} KiB of the nodes for each watcher`
-    yield* tell(
+    yield* say(
       `  ${name}: a change takes ${nodeCpuMillis.toFixed(0)} ms of CPU, and ${allToldMillis.toFixed(0)} ms until all have heard of it; ${memory}`
     )
   }

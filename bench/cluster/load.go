@@ -20,7 +20,7 @@ type measured struct {
 	Errors    int     `json:"errors"`
 }
 
-// So many callers, each of which calls again as soon as it is answered.
+// round runs the requested number of callers. Each calls again as soon as it is answered.
 func round(asked question, call func(caller int) error) measured {
 	begun := time.Now()
 	until := begun.Add(time.Duration(asked.Seconds * float64(time.Second)))
@@ -77,7 +77,7 @@ func ask(client *clientv3.Client, operation string, key string, value string) er
 	return err
 }
 
-// Puts and gets of any key.
+// load sends puts and gets for random keys.
 func load(client *clientv3.Client, asked question) measured {
 	value := strings.Repeat("Z", asked.Bytes)
 	numbers := make([]*rand.Rand, asked.Callers)

@@ -11,7 +11,7 @@ import (
 
 var errTwo = errors.New("two have the lock")
 
-// Contenders for one lock, each with a client and a session, as if they were processes.
+// locks runs contenders for one lock. Each has its own client and session, like a separate process.
 func locks(endpoint string, asked question) measured {
 	clients := make([]*clientv3.Client, asked.Callers)
 	sessions := make([]*concurrency.Session, asked.Callers)

@@ -1,7 +1,7 @@
-// Asks an etcd cluster through etcd's own client, as it is told to.
+// This program generates load on an etcd cluster through etcd's own client.
 //
-// A line of JSON on stdin asks for something, and a line on stdout has what it measured. Built and driven by
-// EtcdCluster.ts.
+// It reads one JSON request per line from stdin, and prints the measurements as one line on stdout.
+// EtcdCluster.ts builds and drives it.
 package main
 
 import (
@@ -16,7 +16,7 @@ import (
 	"go.etcd.io/etcd/clientv3"
 )
 
-// What is asked for; each kind of question looks at its own fields.
+// question is a request from stdin. Each operation uses only some of the fields.
 type question struct {
 	Operation string  `json:"operation"`
 	Callers   int     `json:"callers"`
@@ -37,7 +37,7 @@ func connected(endpoint string) *clientv3.Client {
 	return client
 }
 
-// The fastest way there is: no node in between that hands requests on.
+// leaderOf finds the leader's endpoint, which is the fastest route because no node has to forward requests.
 func leaderOf(endpoints []string) string {
 	client, err := clientv3.New(clientv3.Config{Endpoints: endpoints, DialTimeout: 3 * time.Second})
 	if err != nil {

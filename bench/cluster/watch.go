@@ -10,7 +10,7 @@ import (
 	"go.etcd.io/etcd/clientv3"
 )
 
-// Of each put, in milliseconds since the first one: when it was asked for, answered, and told to who watches.
+// told records when each put was sent, answered and seen by the watcher, in milliseconds since the first put.
 type told struct {
 	Asked    []float64 `json:"askedAt"`
 	Answered []float64 `json:"answeredAt"`
@@ -18,7 +18,7 @@ type told struct {
 	Errors   int       `json:"errors"`
 }
 
-// Puts at a steady rate, answered or not, and one who watches them with a client of its own.
+// events sends puts at a fixed rate without waiting for answers, and watches them with a separate client.
 func events(endpoint string, asked question) told {
 	writer, reader := connected(endpoint), connected(endpoint)
 	defer writer.Close()

@@ -8,7 +8,7 @@ import (
 	"go.etcd.io/etcd/clientv3"
 )
 
-// Many who watch one prefix, through one client; they stay until the program ends.
+// watchers are many watchers of one prefix that share one client. They run until the program ends.
 type watchers struct {
 	count int
 	told  sync.WaitGroup
@@ -37,7 +37,7 @@ func (all *watchers) begin(endpoint string, count int) int {
 	return count
 }
 
-// One change after the other, each when all of them have heard of the last one.
+// change makes one change at a time, each after all watchers have received the previous change.
 func (all *watchers) change(client *clientv3.Client, asked question) measured {
 	value := strings.Repeat("Z", asked.Bytes)
 	return round(asked, func(int) error {

@@ -1,4 +1,4 @@
-/** Three processes with a runner each, on one of the storages that are compared. */
+/** Starts three runner processes on one of the storages under comparison. */
 import { join } from "node:path"
 import * as Effect from "effect/Effect"
 import { keptPorts } from "../../test/processes/KeptPort.ts"
@@ -9,7 +9,7 @@ import type { Stretch } from "../cluster/Callers.ts"
 
 const names = ["n1", "n2", "n3"]
 
-/** What a runner is told; one of `postgres` and `sealog` is there. */
+/** A runner's settings. Exactly one of `postgres` and `sealog` is set. */
 export interface Settings {
   readonly runners: Readonly<Record<string, number>>
   readonly postgres?: string
@@ -24,7 +24,7 @@ const program = join(import.meta.dirname, "runner.ts")
 
 const start = (name: string, settings: Settings) =>
   Effect.map(AskedProcess.start<Stretch>(program, name, JSON.stringify(settings)), ({ ask }) => ({
-    /** What its callers were answered in so many seconds. */
+    /** Runs the callers in that process for `seconds`, and returns their measurements. */
     run: (callers: number, seconds: number) => ask(callers, seconds)
   }))
 

@@ -1,8 +1,8 @@
 /**
  * One of three processes with a runner of Effect's cluster: `node runner.ts NAME SETTINGS`.
  *
- * For each line on stdin, a number of callers and of seconds, it lets them send messages to entities anywhere
- * in the cluster, and prints what they were answered.
+ * Each line on stdin has a number of callers and a number of seconds. The callers send messages to entities
+ * across the cluster for that long, and the process prints their measurements.
  */
 import { join } from "node:path"
 import { createInterface } from "node:readline"
@@ -32,8 +32,8 @@ import type { Settings } from "./RunnerProcesses.ts"
 
 const entityCount = 1_000
 
-const [name = "", given = ""] = process.argv.slice(2)
-const settings: Settings = JSON.parse(given)
+const [name = "", settingsJson = ""] = process.argv.slice(2)
+const settings: Settings = JSON.parse(settingsJson)
 
 const Counter = Entity.make("Counter", [
   Rpc.make("Add", { payload: { amount: Schema.Int }, success: Schema.Int }).annotate(
@@ -93,8 +93,8 @@ const program = Effect.gen(function* () {
   yield* Stream.fromAsyncIterable(createInterface(process.stdin), String).pipe(
     Stream.runForEach((line) => {
       const [callers = 0, seconds = 0] = line.split(" ").map(Number)
-      return Effect.map(Callers.runFor(seconds, { callers, call }), (found) =>
-        console.log(JSON.stringify(found))
+      return Effect.map(Callers.runFor(seconds, { callers, call }), (stretch) =>
+        console.log(JSON.stringify(stretch))
       )
     })
   )

@@ -1,9 +1,10 @@
 /**
  * One process that writes to PostgreSQL: `node writer.ts URL NAME`.
  *
- * For each line on stdin, `logs COUNT CALLERS SECONDS` lets callers put values into so many logs of its own,
- * and `plain CALLERS SECONDS` lets them insert rows of the same size; it prints what they were answered.
- * `memory` tells how many logs are open, and how much lives in the heap.
+ * It reads one command per line from stdin, and prints one line of JSON for each:
+ * - `logs COUNT CALLERS SECONDS` measures puts into COUNT logs that belong to this process.
+ * - `plain CALLERS SECONDS` measures inserts of rows of the same size.
+ * - `memory` reports the number of open logs and the size of the live heap.
  */
 import { createInterface } from "node:readline"
 import { setFlagsFromString } from "node:v8"
@@ -27,14 +28,14 @@ const [url = "", name = ""] = process.argv.slice(2)
 setFlagsFromString("--expose-gc")
 const collect: () => void = runInNewContext("gc")
 
-const livingBytes = (): number => {
+const liveHeapBytes = (): number => {
   collect()
   return process.memoryUsage().heapUsed
 }
 
 const kek = KekProviderMemory.layer({ bytes: Buffer.alloc(32, 7) })
 
-/** Sealed, as it is where somebody else has the database. */
+/** Opens a sealed log, as you would if the database were run by a third party. */
 const openLog = (log: string) =>
   Effect.gen(function* () {
     const node = yield* Layer.build(
@@ -45,10 +46,10 @@ const openLog = (log: string) =>
     return Context.get(node, KvStore)
   })
 
-/** Adds the CPU time of this process for each call. */
-const measure = Effect.fnUntraced(function* (...given: Parameters<typeof Callers.runFor>) {
+/** Runs the callers, and adds this process's CPU time per call to their measurements. */
+const measure = Effect.fnUntraced(function* (...args: Parameters<typeof Callers.runFor>) {
   const before = process.cpuUsage()
-  const stretch = yield* Callers.runFor(...given)
+  const stretch = yield* Callers.runFor(...args)
   const { system, user } = process.cpuUsage(before)
   return { ...stretch, cpuMillis: (system + user) / 1_000 / Math.max(1, stretch.calls) }
 })
@@ -62,10 +63,10 @@ const program = Effect.gen(function* () {
     () => sql`INSERT INTO plain (name, body) VALUES (${`key-${numbers.below(1e9)}`}, ${value})`
   )
   const run = Effect.fnUntraced(function* (line: string) {
-    const [what, ...given] = line.split(" ")
-    const [first = 0, second = 0, third = 0] = given.map(Number)
-    if (what === "memory") return { openCount: stores.length, heapBytes: livingBytes() }
-    if (what === "plain") return yield* measure(second, { callers: first, call: insert })
+    const [command, ...args] = line.split(" ")
+    const [first = 0, second = 0, third = 0] = args.map(Number)
+    if (command === "memory") return { openCount: stores.length, heapBytes: liveHeapBytes() }
+    if (command === "plain") return yield* measure(second, { callers: first, call: insert })
     const missing = Array.from({ length: Math.max(0, first - stores.length) }, (_, at) =>
       openLog(`${name}/${stores.length + at}`)
     )
@@ -75,7 +76,7 @@ const program = Effect.gen(function* () {
   })
   yield* Stream.fromAsyncIterable(createInterface(process.stdin), String).pipe(
     Stream.runForEach((line) =>
-      Effect.map(run(line), (found) => console.log(JSON.stringify(found)))
+      Effect.map(run(line), (result) => console.log(JSON.stringify(result)))
     )
   )
 })
