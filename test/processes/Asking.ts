@@ -1,9 +1,9 @@
-/** How whoever watches a cluster from outside waits: by asking, because a process tells nothing by itself. */
+/** Waits for a condition by polling, which is the only way to observe a cluster from outside. */
 import * as Effect from "effect/Effect"
 
 const askMillis = 50
 
-/** Asks again until there is an answer, whatever goes wrong on the way; its bound is the caller's. */
+/** Polls until `ask` returns a value, ignoring its errors. The caller must add a timeout. */
 export const answered = <A, E, R>(
   ask: Effect.Effect<A | undefined, E, R>
 ): Effect.Effect<A, never, R> =>

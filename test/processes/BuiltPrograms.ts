@@ -1,10 +1,10 @@
 /**
- * The programs of this repository as tests and scripts start them: bundled, in a folder of `node_modules`,
- * which whoever imports this module first has built.
+ * Bundles the repository's programs for the tests and scripts that start them. The first process to import
+ * this module builds the bundles, in a folder under `node_modules`.
  *
- * What must never happen: a bundle of other sources than those that are there. The folder is named by a
- * digest of them all, and a module from elsewhere fails the build. `SEALOG_TEST_FROM_SOURCE=1` runs the
- * sources themselves: for a debugger, or after a change in `node_modules`.
+ * A bundle always matches the current sources: the folder is named after a digest of all of them, and a
+ * module from outside the digested folders fails the build. `SEALOG_TEST_FROM_SOURCE=1` runs the sources
+ * directly. Use it with a debugger, or after a change in `node_modules`.
  */
 import { createHash } from "node:crypto"
 import {
@@ -26,7 +26,7 @@ import { join } from "node:path"
 const root = join(import.meta.dirname, "../..")
 const cache = join(root, "node_modules/.cache/sealog-programs")
 
-/** What the programs may be made of. */
+/** The digested folders. The programs may import repository files only from these. */
 const folders = [
   ...["src", "scripts", "test/demo", "test/fuzz", "test/linearizability", "test/nemesis"],
   ...["test/power-loss", "test/processes", "test/simulation", "test/start", "test/support"]
@@ -53,24 +53,24 @@ const programs = [
 
 export type Program = (typeof programs)[number]
 
-/** Inherited by programs that start others, so that they need not look. */
+/** Child processes inherit the folder through this variable, so that they need not compute the digest. */
 const variable = "SEALOG_TEST_PROGRAMS"
 
-/** A folder that nobody has asked for in so long is removed. */
+/** A folder that has not been used for this long is removed. */
 const unusedMillisMax = 24 * 60 * 60_000
 
 const builtName = (program: string): string => program.replace(/\.ts$/, "")
 
 export const sourceOf = (program: Program): string => join(root, program)
 
-/** What to run; the source if there is no bundle, or none any more. */
+/** Returns the path of the program's bundle, or of its source if the bundle does not exist. */
 export const pathOf = (program: Program): string => {
-  const built = join(directory ?? "", `${builtName(program)}.js`)
-  return directory !== undefined && existsSync(built) ? built : sourceOf(program)
+  const bundlePath = join(directory ?? "", `${builtName(program)}.js`)
+  return directory !== undefined && existsSync(bundlePath) ? bundlePath : sourceOf(program)
 }
 
-/** Built if there is none of these sources. */
-async function prepared(): Promise<string | undefined> {
+/** Returns the folder of bundles for the current sources, and builds it if it does not exist. */
+async function prepare(): Promise<string | undefined> {
   if (process.env.SEALOG_TEST_FROM_SOURCE !== undefined) return undefined
   const inherited = process.env[variable]
   if (inherited !== undefined) return inherited
@@ -91,17 +91,17 @@ function digest(): string {
   return hash.digest("hex").slice(0, 32)
 }
 
-/** Appears at once and whole: others may be building the same. */
+/** The folder appears atomically, by a rename, because other processes may be building it too. */
 async function build(directory: string): Promise<void> {
-  // By its address: programs that are bundled are not to have the bundler in them.
+  // Import by a computed URL, so that the bundled programs do not include the bundler.
   const address = new URL("../../scripts/build/Bundle.ts", import.meta.url).href
   const Bundle = (await import(address)) as typeof import("../../scripts/build/Bundle.ts")
   mkdirSync(cache, { recursive: true })
-  const beside = mkdtempSync(join(cache, "new-"))
+  const staging = mkdtempSync(join(cache, "new-"))
   try {
     const modules = await Bundle.write({
       programs: Object.fromEntries(programs.map((name) => [builtName(name), sourceOf(name)])),
-      directory: beside,
+      directory: staging,
       isInPlace: true
     })
     const isKnown = (path: string) =>
@@ -109,13 +109,13 @@ async function build(directory: string): Promise<void> {
       [...folders, "node_modules"].some((folder) => path.startsWith(join(root, folder, "/")))
     const outside = modules.filter((path) => !isKnown(path))
     if (outside.length > 0) throw new Error(`${outside.join()} is in no folder of BuiltPrograms`)
-    writeFileSync(join(beside, "package.json"), JSON.stringify({ type: "module" }))
+    writeFileSync(join(staging, "package.json"), JSON.stringify({ type: "module" }))
     // Some processes run as another user.
-    chmodSync(beside, 0o755)
-    removeUnused(statSync(beside).mtimeMs)
-    renameSync(beside, directory)
+    chmodSync(staging, 0o755)
+    removeUnused(statSync(staging).mtimeMs)
+    renameSync(staging, directory)
   } catch (cause) {
-    rmSync(beside, { recursive: true, force: true })
+    rmSync(staging, { recursive: true, force: true })
     if (!existsSync(directory)) throw cause
   }
 }
@@ -128,4 +128,4 @@ function removeUnused(nowMillis: number): void {
   }
 }
 
-const directory = await prepared()
+const directory = await prepare()

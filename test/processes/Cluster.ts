@@ -1,8 +1,8 @@
 /**
- * A cluster of real processes on loopback, started, killed and restarted as an operator would.
+ * A cluster of real processes on loopback, which a test starts, kills and restarts as an operator would.
  *
- * The addresses for members and for clients are chosen once, so that a node that comes back is found
- * where it was. Waits on answers of the nodes, never on time alone.
+ * The peer and client addresses are chosen once, so a restarted node keeps its addresses. Every wait is for
+ * a response from the nodes, never just for a fixed time.
  */
 import { join } from "node:path"
 import * as Data from "effect/Data"
@@ -15,41 +15,41 @@ import { hangMillis } from "./HangGuard.ts"
 import { keptPorts } from "./KeptPort.ts"
 import * as NodeProcess from "./NodeProcess.ts"
 
-/** The cluster did not get where it should have within its time. */
+/** The cluster did not reach the expected state in time. */
 export class ClusterStuck extends Data.TaggedError("ClusterStuck")<{ readonly message: string }> {}
 
 export interface Options {
-  /** Each node has its data in a directory of its name under it. */
+  /** Each node keeps its data in a subdirectory with the node's name. */
   readonly directory: string
   readonly names: ReadonlyArray<string>
   readonly kekFile?: string
-  /** Further arguments of every `serve`. */
+  /** Extra arguments for every `serve`. */
   readonly flags?: ReadonlyArray<string>
-  /** Where each node is; on loopback if not given. */
+  /** Where each node runs. The default is loopback. */
   readonly places?: ReadonlyMap<string, Place>
 }
 
 export interface Place {
-  /** For its peers. */
+  /** The address at which its peers reach the node. */
   readonly peer: Endpoint.Endpoint
-  /** The way to its clients' port from here. */
+  /** The address at which this process reaches the node's client port. */
   readonly client: Endpoint.Endpoint
-  /** What it is told to listen on for clients, if that is not the same. */
+  /** The node's `--listen` address, if it differs from `client`. */
   readonly listen?: string
-  /** What runs a process there. */
+  /** The command prefix that runs a process on that host. */
   readonly wrapper?: ReadonlyArray<string>
 }
 
-/** How one node is started otherwise than the cluster was founded. */
+/** Overrides for starting one node differently from how the cluster was founded. */
 export interface Start {
-  /** In the place of the flags that found a cluster. */
+  /** Replaces the bootstrap flags and the cluster's extra flags. */
   readonly flags?: ReadonlyArray<string>
   readonly kekFile?: string
 }
 
 export type Running = Effect.Success<ReturnType<typeof NodeProcess.serve>>
 
-/** Asks until there is an answer. */
+/** Polls until `ask` returns a value. Fails after the hang timeout, with `what` in the message. */
 export const until = <A, E, R>(
   what: string,
   ask: Effect.Effect<A | undefined, E, R>
@@ -59,13 +59,13 @@ export const until = <A, E, R>(
     orElse: () => Effect.fail(new ClusterStuck({ message: `no ${what} in ${hangMillis} ms` }))
   })
 
-/** What a node says of itself; fails if it does not answer. */
+/** Returns a node's own status, or fails if the node does not answer within two seconds. */
 export const statusAt = (endpoint: Endpoint.Endpoint) =>
   Effect.scoped(Effect.flatMap(RpcClientSocket.connect(endpoint), ({ status }) => status)).pipe(
     Effect.timeout(2_000)
   )
 
-/** How often another node began to lead, as those tell that have ended. */
+/** Counts the elections won after the first, from the logs of processes that have ended. */
 export const leaderChanges = (ended: ReadonlyArray<NodeProcess.Ended>): number =>
   ended.reduce((sum, { stderr }) => sum + stderr.split("event=LeadershipGained").length - 1, -1)
 
@@ -80,7 +80,7 @@ const onLoopback = Effect.fnUntraced(function* (names: ReadonlyArray<string>) {
   )
 })
 
-/** Where each node is, and how it is started there. */
+/** Returns each node's addresses and `serve` options. */
 const makePlaces = Effect.fnUntraced(function* (options: Options) {
   const places = options.places ?? (yield* onLoopback(options.names))
   const peerOf = (nodeName: string) => Endpoint.format(places.get(nodeName)!.peer)
@@ -104,32 +104,32 @@ const makePlaces = Effect.fnUntraced(function* (options: Options) {
   }
 })
 
-/** Starts every node; returns when all of them serve. */
+/** Starts every node, and returns when all of them serve. */
 export const start = Effect.fnUntraced(function* (options: Options) {
   const { endpointOf, peerOf, serveOptions } = yield* makePlaces(options)
   const nodes = new Map<string, Running>()
   const ended: Array<NodeProcess.Ended> = []
   const scope = yield* Effect.scope
-  const serves = (nodeName: string, node: Running) => {
+  const register = (nodeName: string, node: Running) => {
     const running = { ...node, endpoint: endpointOf(nodeName) }
     nodes.set(nodeName, running)
     return running
   }
-  /** A node lives as long as the cluster, whoever has started it. */
+  /** Starts a node in the cluster's scope, so that it outlives the scope of the caller. */
   const begin = (nodeName: string, start?: Start) =>
     Effect.map(Scope.provide(NodeProcess.serve(serveOptions(nodeName, start)), scope), (node) =>
-      serves(nodeName, node)
+      register(nodeName, node)
     )
   const end = (nodeName: string, signal: NodeJS.Signals) =>
     Effect.suspend(() => {
       const node = nodes.get(nodeName)!
       nodes.delete(nodeName)
       node.kill(signal)
-      return Effect.tap(node.end, (how) => Effect.sync(() => ended.push(how)))
+      return Effect.tap(node.end, (result) => Effect.sync(() => ended.push(result)))
     })
   yield* Effect.forEach(options.names, (nodeName) => begin(nodeName), { concurrency: "unbounded" })
 
-  /** The node that leads, as itself and as a majority of the nodes that answer say. */
+  /** Waits for a leader that a majority of the cluster follows in the same term, and returns its name. */
   const leader = until(
     "leader",
     Effect.gen(function* () {
@@ -155,21 +155,24 @@ export const start = Effect.fnUntraced(function* (options: Options) {
     endpointOf,
     peerOf,
     directoryOf: (nodeName: string) => join(options.directory, nodeName),
-    /** How each process has ended that was killed or stopped, and all that it had said. */
+    /** The exit status and output of each process that was killed or stopped. */
     ended,
     /** Kills a node with SIGKILL and waits until it is gone. */
     kill: (nodeName: string) => end(nodeName, "SIGKILL"),
-    /** Tells a node to stop, and waits until it has. */
+    /** Stops a node with SIGTERM and waits until it has exited. */
     stop: (nodeName: string) => end(nodeName, "SIGTERM"),
     restart: begin,
-    /** A process of that node that may be refused, or has to wait. */
+    /** Starts the node without waiting until it serves, because it may be refused or have to wait. */
     attempt: (nodeName: string, start: Start) => {
-      const served = serveOptions(nodeName, start)
-      const started = NodeProcess.start(NodeProcess.serveArguments(served), served.launch)
-      return Scope.provide(started, scope)
+      const nodeOptions = serveOptions(nodeName, start)
+      const starting = NodeProcess.start(
+        NodeProcess.serveArguments(nodeOptions),
+        nodeOptions.launch
+      )
+      return Scope.provide(starting, scope)
     },
-    /** It serves after all. */
+    /** Waits until a process from `attempt` serves, and adds it to `nodes`. */
     admit: (nodeName: string, node: NodeProcess.Running) =>
-      Effect.map(NodeProcess.ready(node), (running) => serves(nodeName, running))
+      Effect.map(NodeProcess.ready(node), (running) => register(nodeName, running))
   }
 })

@@ -1,20 +1,20 @@
 /**
- * Looks for bytes in the raw files of a data directory, as somebody who stole the disk would.
+ * Searches the raw files of a data directory for bytes, as a thief with the disk would.
  *
- * Knows nothing of the formats. That it finds anything at all is proven by looking for a value that is
- * known to be there in clear.
+ * The search knows nothing of the file formats. Callers prove that it works by also searching for a value
+ * that is known to be stored in plaintext.
  */
 import { createReadStream } from "node:fs"
 import { readdir } from "node:fs/promises"
 import { join, relative, sep } from "node:path"
 
-/** Everything that is not the state counts as log. */
+/** Every file outside `state/` counts as part of the log. */
 export interface Found {
   readonly inLog: boolean
   readonly inState: boolean
 }
 
-/** For each needle: does it occur in a file of the log, and in one of the state? */
+/** Returns, for each needle, whether it occurs in a log file and whether it occurs in a state file. */
 export async function scan(
   directory: string,
   needles: ReadonlyArray<string>
@@ -45,18 +45,18 @@ async function scanOnce(directory: string, needles: ReadonlyArray<string>) {
   }))
 }
 
-/** Pieces overlap by the longest needle, so that one that spans two pieces is seen. */
+/** Reads the file in overlapping pieces, so that it also finds a needle that spans two pieces. */
 export async function scanFile(
   path: string,
   needles: ReadonlyArray<string>
 ): Promise<ReadonlyArray<boolean>> {
-  const found = needles.map(() => false)
+  const matches = needles.map(() => false)
   const overlap = Math.max(...needles.map((needle) => Buffer.byteLength(needle))) - 1
-  let carried = Buffer.alloc(0)
+  let tail = Buffer.alloc(0)
   for await (const piece of createReadStream(path, { highWaterMark: 4 << 20 })) {
-    const bytes = Buffer.concat([carried, piece])
-    for (const [at, needle] of needles.entries()) found[at] ||= bytes.includes(needle)
-    carried = bytes.subarray(Math.max(0, bytes.length - overlap))
+    const bytes = Buffer.concat([tail, piece])
+    for (const [at, needle] of needles.entries()) matches[at] ||= bytes.includes(needle)
+    tail = bytes.subarray(Math.max(0, bytes.length - overlap))
   }
-  return found
+  return matches
 }

@@ -1,4 +1,4 @@
-/** Times in election time-outs of a node as it is configured by default. */
+/** Expresses durations in multiples of a node's default election timeout. */
 import * as NodeConfigLive from "../../src/layers/node/NodeConfigLive.ts"
 
 export const electionMillis =

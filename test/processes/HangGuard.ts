@@ -1,8 +1,8 @@
 /**
- * How long tests and scripts wait for anything that must happen.
+ * How long tests and scripts wait for something that must eventually happen.
  *
- * It guards against a hang and says nothing about speed: what is right does not run into it, on however
- * slow a machine. `vitest.config.ts` derives the limit of a test from it, so that the wait which hangs is
- * told by its own name before the test is ended.
+ * The limit detects hangs and does not test speed: correct code stays below it even on a very slow machine.
+ * `vitest.config.ts` derives a longer test timeout from it, so that the wait that hangs can report its own
+ * name before the test is aborted.
  */
 export const hangMillis = 300_000

@@ -1,4 +1,4 @@
-/** Ports that are asked for are for processes that run together, and may end and come back. */
+/** Checks that `keptPorts` never hands out a port twice, within a process or across processes. */
 import { spawn } from "node:child_process"
 import { text } from "node:stream/consumers"
 import { expect, it } from "@effect/vitest"
@@ -7,15 +7,15 @@ import { keptPorts } from "./KeptPort.ts"
 
 it.effect("no port is given twice, however often it is asked", () =>
   Effect.gen(function* () {
-    const asked = yield* Effect.forEach(Array.from({ length: 300 }), () => keptPorts(2))
-    const ports = asked.flat()
+    const pairs = yield* Effect.forEach(Array.from({ length: 300 }), () => keptPorts(2))
+    const ports = pairs.flat()
     expect(ports).toHaveLength(600)
     expect(new Set(ports).size).toBe(ports.length)
   })
 )
 
-/** Keeps 400 ports until it is ended. */
-const another = `
+/** A program that holds 400 ports until it is killed. */
+const holderProgram = `
   import * as Effect from "effect/Effect"
   import { keptPorts } from "${new URL("./KeptPort.ts", import.meta.url)}"
   process.stdout.end(JSON.stringify(await Effect.runPromise(keptPorts(400))))
@@ -24,12 +24,12 @@ const another = `
 it.live("no port is given to two processes, though nobody listens there", () =>
   Effect.gen(function* () {
     const child = yield* Effect.acquireRelease(
-      Effect.sync(() => spawn(process.execPath, ["--input-type=module", "--eval", another])),
+      Effect.sync(() => spawn(process.execPath, ["--input-type=module", "--eval", holderProgram])),
       (child) => Effect.sync(() => child.kill("SIGKILL"))
     )
     const others = new Set(JSON.parse(yield* Effect.promise(() => text(child.stdout))))
     expect(others.size).toBe(400)
-    // By chance alone some would be the same but for once in 20,000,000 times.
+    // With randomly chosen ports, the two sets would be disjoint only once in 20,000,000 runs.
     const ports = yield* keptPorts(800)
     expect(ports.filter((port) => others.has(port))).toEqual([])
   })

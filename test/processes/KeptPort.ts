@@ -1,9 +1,10 @@
 /**
- * Ports for processes that end and come back to them, for as long as the process lives that asked.
+ * Reserves ports for child processes that stop and restart on them. A reservation lasts as long as the
+ * requesting process.
  *
- * They are taken in blocks: who listens on the first port of a block has all of it, so that no other run on
- * the machine finds one of them free while its node is down. They lie below those from which systems take
- * the port of an outgoing connection (from 32,768 on under Linux).
+ * Ports are reserved in blocks. The process that listens on a block's first port owns the whole block, so no
+ * other run on the machine takes a port while its node is down. The blocks are below the ephemeral port
+ * range, which starts at 32,768 on Linux.
  */
 import { randomInt } from "node:crypto"
 import { createServer, type Server } from "node:net"
@@ -12,10 +13,10 @@ import * as Effect from "effect/Effect"
 const from = 12_000
 const blockSize = 100
 const blocks = 200
-/** A process that asks for more gives its oldest block back. */
+/** A process that needs more blocks than this releases its oldest block. */
 const heldMax = 10
 
-/** Where the members of the clusters in `test/releases` know each other: given to nobody. */
+/** The stored clusters in `test/releases` use these peer ports, so they are never handed out. */
 export const storedClusterPorts = [27_171, 27_172, 27_173] as const
 const isStored = (port: number) => storedClusterPorts.some((stored) => stored === port)
 
@@ -25,10 +26,10 @@ interface Block {
   next: number
 }
 
-/** Of this process; ports are given out of the last. */
-const held: Array<Block> = []
+/** This process's blocks. New ports come from the last block. */
+const ownBlocks: Array<Block> = []
 
-/** Listens on the loopback interface; `undefined` if somebody else does. */
+/** Listens on the loopback interface. Returns `undefined` if the port is in use. */
 const listen = (port: number): Effect.Effect<Server | undefined> =>
   Effect.callback((resume) => {
     const server = createServer()
@@ -41,14 +42,14 @@ const close = (server: Server): Effect.Effect<void> =>
     server.close(() => resume(Effect.void))
   })
 
-/** Can somebody listen there at this moment, on the loopback interface? */
+/** Whether the port is free on the loopback interface at this moment. */
 export const isFree = Effect.fnUntraced(function* (port: number) {
   const server = yield* listen(port)
   if (server !== undefined) yield* close(server)
   return server !== undefined
 })
 
-/** From a block chosen by chance on, the first that nobody has. */
+/** Takes the first free block, starting the search at a random block. */
 const takeBlock = Effect.gen(function* () {
   const first = randomInt(blocks)
   for (let nth = 0; nth < blocks; nth++) {
@@ -56,18 +57,18 @@ const takeBlock = Effect.gen(function* () {
     const door = yield* listen(start)
     if (door === undefined) continue
     door.unref()
-    held.push({ door, next: start + 1, end: start + blockSize })
-    if (held.length > heldMax) yield* close(held.shift()!.door)
+    ownBlocks.push({ door, next: start + 1, end: start + blockSize })
+    if (ownBlocks.length > heldMax) yield* close(ownBlocks.shift()!.door)
     return
   }
   return yield* Effect.die(new Error("all blocks of ports are taken by other processes"))
 })
 
-/** Free a moment ago, and not among the last 900 that this process was given. */
+/** Returns ports that were free a moment ago, and are not among the last 900 that this process received. */
 export const keptPorts = Effect.fnUntraced(function* (count: number) {
   const ports: Array<number> = []
   while (ports.length < count) {
-    const block = held.at(-1)
+    const block = ownBlocks.at(-1)
     if (block === undefined || block.next === block.end) {
       yield* takeBlock
       continue

@@ -1,4 +1,4 @@
-/** What is said of a log in which an entry is on the wrong side of the cutover marker. */
+/** Checks that `LogSides` reports an entry on the wrong side of the cutover marker. */
 import { describe, expect, it } from "vitest"
 import * as RaftEnvelope from "../../src/domain/encryption/RaftEnvelope.ts"
 import type { KeyId, LogIndex, ProposalId } from "../../src/domain/Ids.ts"
@@ -20,18 +20,18 @@ const payload = Payload.encode({
   _tag: "OpenSession",
   sessionId: SessionId.make("00".repeat(16))
 })
-const enabled = Payload.encode({ _tag: "EnableRaftEnvelope", raftKeyId: keyId })
+const markerBody = Payload.encode({ _tag: "EnableRaftEnvelope", raftKeyId: keyId })
 const plain = (index: number) => entry(index, payload)
 const sealed = (index: number) => {
   const place = { groupId, term: Samples.term(1), index: Samples.index(index) }
   return entry(index, RaftEnvelope.seal({ ...place, key }, payload))
 }
 const noop = { index: 72 as LogIndex, kind: "noop", data: new Uint8Array() } as const
-const good = [plain(68), plain(69), entry(70, enabled), sealed(71), noop, sealed(73)]
+const good = [plain(68), plain(69), entry(70, markerBody), sealed(71), noop, sealed(73)]
 
 const sidesOf = (entries: Parameters<typeof LogSides.sidesOf>[1], at = marker) =>
   LogSides.sidesOf("n1", entries, at)
-const findings = (...given: Parameters<typeof sidesOf>) => LogSides.findings([sidesOf(...given)])
+const findings = (...args: Parameters<typeof sidesOf>) => LogSides.findings([sidesOf(...args)])
 
 describe("a log of which each entry is what its index says", () => {
   it("has no finding, and has been looked at", () => {

@@ -1,10 +1,9 @@
 /**
- * The log of a stopped node against the cutover marker: what is below it is plain, what is above it is
- * sealed (SPEC §19: I7, I8), also what was written before the operator had an answer.
+ * Checks a stopped node's log against the cutover marker. Entries below the marker must be plaintext, and
+ * entries above it sealed (SPEC §19: I7, I8), even those written before the operator got an answer.
  *
- * Tells by the bytes of a body what it is, where a node only ever goes by the index. What must never
- * happen: a log without entries on both sides of the marker that counts as looked at. Proof:
- * `test/processes/LogSides.test.ts`.
+ * This check classifies each body by its bytes, whereas a node decides only by the index. A log counts as
+ * checked only if it has entries on both sides of the marker. Proof: `test/processes/LogSides.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
@@ -19,20 +18,20 @@ import * as Position from "../../src/domain/raft/Position.ts"
 import * as StoppedNode from "../../src/layers/node/StoppedNode.ts"
 import { RaftLogStore } from "../../src/services/storage/RaftLogStore.ts"
 
-/** Where the log changes, and the key it names from there on. */
+/** The index of the cutover marker, and the key that seals the entries above it. */
 export interface Marker {
   readonly cutoverIndex: number
   readonly raftKeyId: number
 }
 
-/** Of one node. */
+/** The result for one node's log. */
 export interface Sides {
   readonly nodeName: string
   readonly hasMarker: boolean
-  /** Normal entries below the marker and above it, whatever their bodies are. */
+  /** The number of normal entries below and above the marker, regardless of their bodies. */
   readonly below: number
   readonly above: number
-  /** Entries that are not what their index says, one phrase each. */
+  /** One phrase for each entry whose body does not match its side of the marker. */
   readonly misplaced: ReadonlyArray<string>
 }
 
@@ -43,7 +42,7 @@ const shownMax = 5
 export function sidesOf(nodeName: string, entries: ReadonlyArray<Part>, marker: Marker): Sides {
   const { cutoverIndex } = marker
   const normal = entries.filter(({ kind }) => kind === "normal")
-  const isMisplaced = (entry: Part) => bodyKind(entry, marker) !== meant(entry, marker)
+  const isMisplaced = (entry: Part) => bodyKind(entry, marker) !== expectedKind(entry, marker)
   return {
     nodeName,
     hasMarker: entries.some(({ index }) => index === cutoverIndex),
@@ -58,12 +57,12 @@ export function sidesOf(nodeName: string, entries: ReadonlyArray<Part>, marker: 
 
 type BodyKind = "the marker" | "plain" | "sealed" | "neither plain nor sealed under the raft key"
 
-const meant = ({ index }: Part, { cutoverIndex }: Marker): BodyKind => {
+const expectedKind = ({ index }: Part, { cutoverIndex }: Marker): BodyKind => {
   if (index === cutoverIndex) return "the marker"
   return index < cutoverIndex ? "plain" : "sealed"
 }
 
-/** A sealed body is no payload: as a batch it would be an empty one, which there is not. */
+/** A sealed body never decodes as a payload: it would read as an empty batch, which is invalid. */
 function bodyKind({ data, index, kind }: Part, { cutoverIndex, raftKeyId }: Marker): BodyKind {
   const body = (kind === "normal" && ProposalEnvelope.bodyOf(data)) || new Uint8Array()
   if (Result.isSuccess(Payload.decode(body))) {
@@ -76,7 +75,7 @@ function bodyKind({ data, index, kind }: Part, { cutoverIndex, raftKeyId }: Mark
   return isSealed ? "sealed" : "neither plain nor sealed under the raft key"
 }
 
-/** One sentence for each node whose log is not as it must be. */
+/** Returns one sentence for each node that has misplaced entries. */
 export const findings = (all: ReadonlyArray<Sides>): ReadonlyArray<string> =>
   all.flatMap(({ misplaced, nodeName }) =>
     misplaced.length === 0
@@ -86,7 +85,7 @@ export const findings = (all: ReadonlyArray<Sides>): ReadonlyArray<string> =>
         ]
   )
 
-/** Why nothing is said, if no log has the marker and entries on both sides of it. */
+/** Returns why the check is inconclusive, if no log has the marker with entries on both sides of it. */
 export const undecided = (all: ReadonlyArray<Sides>): ReadonlyArray<string> =>
   all.some(({ above, below, hasMarker }) => hasMarker && above > 0 && below > 0)
     ? []
@@ -94,7 +93,7 @@ export const undecided = (all: ReadonlyArray<Sides>): ReadonlyArray<string> =>
 
 const pieceBytesMax = 4 * Limits.mebibyte
 
-/** What is in the log of a node that has stopped. */
+/** Reads and classifies the log of a stopped node. */
 export const read = ({ directory, nodeName }: Named, marker: Marker) =>
   Effect.gen(function* () {
     const { reader } = yield* RaftLogStore

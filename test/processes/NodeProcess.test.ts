@@ -1,4 +1,4 @@
-/** What is said of a process that does not do what it should, by a clock that the test holds. */
+/** Checks the errors for a process that hangs, using the test clock. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -6,7 +6,7 @@ import * as TestClock from "effect/testing/TestClock"
 import { hangMillis } from "./HangGuard.ts"
 import * as NodeProcess from "./NodeProcess.ts"
 
-/** Runs, and never says a word. */
+/** A process that keeps running and prints nothing. */
 const silent: NodeProcess.Launch = {
   wrapper: [process.execPath, "-e", "setInterval(() => {}, 1000)"]
 }

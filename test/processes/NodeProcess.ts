@@ -1,8 +1,8 @@
 /**
- * A real node in a process of its own: started, killed, restarted as an operator would.
+ * Runs a real node in a child process, which a test starts, kills and restarts as an operator would.
  *
- * No child process outlives its scope: it is killed when the scope closes, and when this process exits
- * for whatever reason it can still act on.
+ * No child outlives its scope. It is killed when the scope closes, and also when this process exits in any
+ * way that runs exit handlers.
  */
 import { type ChildProcess, spawn } from "node:child_process"
 import * as Data from "effect/Data"
@@ -11,7 +11,7 @@ import * as Endpoint from "../../src/domain/Endpoint.ts"
 import * as BuiltPrograms from "./BuiltPrograms.ts"
 import { hangMillis } from "./HangGuard.ts"
 
-/** A sealog process did not do what it should have. */
+/** A `sealog` process timed out, ended early or printed something unexpected. */
 export class ProcessFailure extends Data.TaggedError("ProcessFailure")<{
   readonly command: string
   readonly reason: string
@@ -29,30 +29,30 @@ export interface Ended {
   readonly stderr: string
 }
 
-/** How tests start a process otherwise than a user would. */
+/** Options that only tests need when they start a process. */
 export interface Launch {
-  /** A program and its arguments that runs the process and lets it keep its process id. */
+  /** A command prefix that runs the process and lets it keep the same process id. */
   readonly wrapper?: ReadonlyArray<string>
   readonly environment?: Readonly<Record<string, string>>
-  /** Of another release (`ReleasedPrograms`). */
+  /** The command of another release (see `ReleasedPrograms`). */
   readonly program?: string | undefined
-  /** What is on its stdin; nothing if left out. */
+  /** The text for its stdin, which is empty by default. */
   readonly input?: string
 }
 
-/** A cluster that this node founds begins at this level, and `upgrade finish` ends there. */
+/** A cluster that this node founds starts at this level, and `upgrade finish` goes no higher. */
 export const atLevel = (level: number): Launch => ({
   environment: { SEALOG_TEST_LEVEL: String(level) }
 })
 
-/** Most tests encrypt a cluster themselves. */
-const beginning = { SEALOG_BEGIN_IN_PLAINTEXT: "true" }
+/** Clusters start in plaintext, because most tests enable encryption themselves. */
+const defaultEnvironment = { SEALOG_BEGIN_IN_PLAINTEXT: "true" }
 
-/** One `sealog` process; killed with SIGKILL when the scope closes, if it still runs. */
+/** Starts one `sealog` process. If it still runs when the scope closes, it is killed with SIGKILL. */
 export const start = (commandArguments: ReadonlyArray<string>, launch: Launch = {}) =>
   Effect.acquireRelease(
-    Effect.sync(() => running(commandArguments, launch)),
-    // Waits until it is gone: whoever removes its directory next must be alone with it.
+    Effect.sync(() => spawnProcess(commandArguments, launch)),
+    // Wait for the exit, so that a later finalizer can remove the directory safely.
     ({ end, kill }) =>
       Effect.andThen(
         Effect.sync(() => kill("SIGKILL")),
@@ -60,16 +60,16 @@ export const start = (commandArguments: ReadonlyArray<string>, launch: Launch = 
       )
   )
 
-export type Running = ReturnType<typeof running>
+export type Running = ReturnType<typeof spawnProcess>
 
-const running = (commandArguments: ReadonlyArray<string>, launch: Launch) => {
+const spawnProcess = (commandArguments: ReadonlyArray<string>, launch: Launch) => {
   const program = [process.execPath, launch.program ?? BuiltPrograms.pathOf("src/main.ts")]
   const [command, ...rest] = [...(launch.wrapper ?? []), ...program]
   const child = spawn(command!, [...rest, ...commandArguments], {
-    env: { ...beginning, ...process.env, ...launch.environment },
+    env: { ...defaultEnvironment, ...process.env, ...launch.environment },
     stdio: "pipe"
   })
-  // A process that refuses its input may be gone before it has been written.
+  // A process that rejects its input may exit before the input has been written.
   child.stdin.on("error", () => {}).end(launch.input)
   const killWithUs = () => child.kill("SIGKILL")
   process.on("exit", killWithUs)
@@ -88,22 +88,22 @@ const running = (commandArguments: ReadonlyArray<string>, launch: Launch) => {
   const failure = (reason: string) =>
     new ProcessFailure({ command: `sealog ${commandArguments[0]}`, reason })
 
-  /** Without a bound: for who waits for something else, which its end would be the end of. */
-  const gone = Effect.callback<Ended>((resume) => {
+  /** Waits for the exit without a timeout. Other waits race against it, to fail early if the process dies. */
+  const exited = Effect.callback<Ended>((resume) => {
     if (ended !== undefined) return resume(Effect.succeed(ended))
-    const closed = (code: Ended["code"], signal: Ended["signal"]) =>
+    const onClose = (code: Ended["code"], signal: Ended["signal"]) =>
       resume(Effect.succeed({ code, signal, ...output }))
-    child.once("close", closed)
-    return Effect.sync(() => child.off("close", closed))
+    child.once("close", onClose)
+    return Effect.sync(() => child.off("close", onClose))
   })
-  const end = Effect.timeoutOrElse(gone, {
+  const end = Effect.timeoutOrElse(exited, {
     duration: hangMillis,
     orElse: () => Effect.fail(failure(`has not ended within ${hangMillis} ms`))
   })
   const lines = (count: number) =>
     linesOf(child, output, count).pipe(
       Effect.raceFirst(
-        Effect.flatMap(gone, ({ stderr }) =>
+        Effect.flatMap(exited, ({ stderr }) =>
           Effect.fail(failure(`ended before it was ready: ${stderr.trim()}`))
         )
       ),
@@ -113,68 +113,67 @@ const running = (commandArguments: ReadonlyArray<string>, launch: Launch) => {
       })
     )
   return {
-    /** Returns when the process has ended and all it printed is read. */
+    /** Waits until the process has exited and all its output has been read. */
     end,
-    /** How it has ended; `undefined` while it runs. */
+    /** Returns the exit status and output, or `undefined` while the process runs. */
     ended: () => ended,
     kill: (signal: NodeJS.Signals) => child.kill(signal),
-    /** Of the process. */
     pid: child.pid ?? 0,
-    /** Returns all of stderr once it has this in it. */
-    said: (what: RegExp) =>
-      saidOn(child, output, what).pipe(
+    /** Waits until stderr matches the pattern, and returns all of stderr so far. */
+    said: (pattern: RegExp) =>
+      awaitStderr(child, output, pattern).pipe(
         Effect.raceFirst(
-          Effect.flatMap(gone, ({ stderr }) =>
-            Effect.fail(failure(`ended without saying ${what}: ${stderr.trim()}`))
+          Effect.flatMap(exited, ({ stderr }) =>
+            Effect.fail(failure(`ended without saying ${pattern}: ${stderr.trim()}`))
           )
         ),
         Effect.timeoutOrElse({
           duration: hangMillis,
           orElse: () =>
-            Effect.fail(failure(`has not said ${what} in ${hangMillis} ms: ${output.stderr}`))
+            Effect.fail(failure(`has not said ${pattern} in ${hangMillis} ms: ${output.stderr}`))
         })
       ),
-    /** The first so many lines on stdout. */
+    /** Waits for the first `count` lines on stdout, and returns them. */
     lines,
     firstLine: Effect.map(lines(1), ([line]) => line!),
     failure
   }
 }
 
-const saidOn = (child: ChildProcess, output: { readonly stderr: string }, what: RegExp) =>
+const awaitStderr = (child: ChildProcess, output: { readonly stderr: string }, pattern: RegExp) =>
   Effect.callback<string>((resume) => {
-    const look = () => {
-      if (!what.test(output.stderr)) return
-      child.stderr?.off("data", look)
+    const check = () => {
+      if (!pattern.test(output.stderr)) return
+      child.stderr?.off("data", check)
       resume(Effect.succeed(output.stderr))
     }
-    child.stderr?.on("data", look)
-    look()
-    return Effect.sync(() => child.stderr?.off("data", look))
+    child.stderr?.on("data", check)
+    check()
+    return Effect.sync(() => child.stderr?.off("data", check))
   })
 
 const linesOf = (child: ChildProcess, output: { readonly stdout: string }, count: number) =>
   Effect.callback<ReadonlyArray<string>>((resume) => {
-    const look = () => {
+    const check = () => {
       const lines = output.stdout.split("\n")
       if (lines.length <= count) return
-      child.stdout?.off("data", look)
+      child.stdout?.off("data", check)
       resume(Effect.succeed(lines.slice(0, count)))
     }
-    child.stdout?.on("data", look)
-    look()
-    return Effect.sync(() => child.stdout?.off("data", look))
+    child.stdout?.on("data", check)
+    check()
+    return Effect.sync(() => child.stdout?.off("data", check))
   })
 
 /** Runs one command to its end. */
 export const run = (...commandArguments: ReadonlyArray<string>) =>
   Effect.scoped(Effect.flatMap(start(commandArguments), ({ end }) => end))
 
-/** The same, by the command of another release (`ReleasedPrograms`). */
+/** Like `run`, but with the command of another release (see `ReleasedPrograms`). */
 export const runReleased = (program: string, ...commandArguments: ReadonlyArray<string>) =>
   Effect.scoped(Effect.flatMap(start(commandArguments, { program }), ({ end }) => end))
 
-/** The same, with something on stdin. */
+/** Like `run`, but with `input` on stdin. */
 export const runWithInput = (input: string, ...commandArguments: ReadonlyArray<string>) =>
   Effect.scoped(Effect.flatMap(start(commandArguments, { input }), ({ end }) => end))
 
@@ -183,9 +182,9 @@ export interface ServeOptions {
   readonly nodeName: string
   readonly kekFile?: string
   readonly listen?: string
-  /** None if left out: 64 MiB more to write for every node of a test. */
+  /** The default is 0, because ballast would make every node of a test write 64 MiB more. */
   readonly ballastBytes?: number
-  /** Further arguments of `serve`. */
+  /** Extra arguments for `serve`. */
   readonly flags?: ReadonlyArray<string>
   readonly launch?: Launch
 }
@@ -201,7 +200,7 @@ export const serveArguments = (options: ServeOptions): ReadonlyArray<string> => 
   ]
 }
 
-/** A node that serves. */
+/** Starts a node, and waits until it serves. */
 export const serve = (options: ServeOptions) =>
   Effect.flatMap(start(serveArguments(options), options.launch), ready)
 

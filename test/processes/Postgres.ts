@@ -1,6 +1,6 @@
 /**
- * A real PostgreSQL as Debian has it, durable as it comes, for as long as the scope is open: alone, or with a
- * standby that can take its place.
+ * Runs Debian's PostgreSQL with its default durability until the scope closes, either alone or with standbys
+ * that can be promoted.
  */
 import { type ChildProcess, execFileSync, spawn, spawnSync } from "node:child_process"
 import { chownSync, existsSync, readdirSync } from "node:fs"
@@ -16,13 +16,13 @@ class PostgresMissing extends Data.TaggedError("PostgresMissing")<{ readonly mes
 
 const home = "/usr/lib/postgresql"
 
-/** Why there is none; `undefined` if there is. */
+/** Why PostgreSQL is not available, or `undefined` if it is installed. */
 export const missing: string | undefined =
   existsSync(home) && readdirSync(home).length > 0
     ? undefined
     : "there is no PostgreSQL here; install postgresql"
 
-/** It refuses to run as root. */
+/** PostgreSQL refuses to run as root, so root runs it as the user `postgres`. */
 const userOf = (): { uid?: number; gid?: number } => {
   if (process.getuid?.() !== 0) return {}
   const idOf = (kind: string) =>
@@ -30,7 +30,7 @@ const userOf = (): { uid?: number; gid?: number } => {
   return { uid: idOf("-u"), gid: idOf("-g") }
 }
 
-/** The newest that is installed. */
+/** The `bin` folder of the newest installed version. */
 const programs = Effect.suspend(() => {
   if (missing !== undefined) return Effect.fail(new PostgresMissing({ message: missing }))
   const version = readdirSync(home).toSorted((one, other) => Number(other) - Number(one))[0]!
@@ -39,25 +39,25 @@ const programs = Effect.suspend(() => {
 
 interface Place {
   readonly bin: string
-  /** Ours alone, of the user that runs it. */
+  /** A private directory, owned by the user that runs the server. */
   readonly directory: string
   readonly user: ReturnType<typeof userOf>
 }
 
 export interface Server {
   readonly port: number
-  /** Where programs connect. */
+  /** The connection URL for clients. */
   readonly url: string
-  /** Ends all of its processes with SIGKILL. */
+  /** Kills all of the server's processes with SIGKILL. */
   readonly kill: Effect.Effect<void>
-  /** It keeps its connections and does nothing, until the effect is run that this one returns. */
+  /** Freezes the server with its connections open. Returns the effect that resumes it. */
   readonly pause: Effect.Effect<Effect.Effect<void>>
-  /** Runs a program of PostgreSQL's in the directory of the data, which has the name that was given. */
+  /** Runs a PostgreSQL program in the folder that holds the data directories. */
   readonly run: (program: string, ...line: ReadonlyArray<string>) => Effect.Effect<void>
   readonly query: (...statements: ReadonlyArray<string>) => Effect.Effect<void>
 }
 
-const running = ({ bin, directory, user }: Place): Server["run"] => {
+const runnerFor = ({ bin, directory, user }: Place): Server["run"] => {
   const options = { ...user, cwd: directory, stdio: "ignore" } as const
   return (program, ...line) =>
     Effect.sync(() => {
@@ -65,7 +65,7 @@ const running = ({ bin, directory, user }: Place): Server["run"] => {
     })
 }
 
-/** Returns when it is gone. */
+/** Calls `signal`, and waits until the process has exited. */
 const end = (child: ChildProcess, signal: () => void) =>
   Effect.callback<void>((resume) => {
     if (child.exitCode !== null || child.signalCode !== null) return resume(Effect.void)
@@ -73,7 +73,7 @@ const end = (child: ChildProcess, signal: () => void) =>
     signal()
   })
 
-/** One server on the data of this name; killed with the scope. */
+/** Starts a server on the data directory `data`, and stops it when the scope closes. */
 const serve = Effect.fnUntraced(function* (place: Place, data: string) {
   const { bin, directory, user } = place
   const [port] = yield* keptPorts(1)
@@ -82,33 +82,37 @@ const serve = Effect.fnUntraced(function* (place: Place, data: string) {
   const options = { ...user, cwd: directory, stdio: "ignore" } as const
   const child = yield* Effect.acquireRelease(
     Effect.sync(() => spawn(join(bin, "postgres"), line, options)),
-    // It ends at once, and takes its own processes with it.
+    // SIGQUIT is an immediate shutdown, which also ends the server's child processes.
     (child) => end(child, () => child.kill("SIGQUIT"))
   )
-  /** To all of its processes, which are no group: the first one stops before it can start another. */
+  /** Signals each server process, as they share no group. Stops the parent first so that it cannot fork. */
   const signalAll = (signal: NodeJS.Signals) => {
     const pid = child.pid!
     process.kill(pid, "SIGSTOP")
-    const found = spawnSync("ps", ["-o", "pid=", "--ppid", `${pid}`], { encoding: "utf8" }).stdout
-    for (const each of [
-      ...found
+    const childPids = spawnSync("ps", ["-o", "pid=", "--ppid", `${pid}`], {
+      encoding: "utf8"
+    }).stdout
+    for (const target of [
+      ...childPids
         .split("\n")
         .map(Number)
-        .filter((one) => one > 0),
+        .filter((childPid) => childPid > 0),
       pid
     ]) {
-      process.kill(each, signal)
+      process.kill(target, signal)
     }
   }
   const isReady = Effect.sync(() => {
-    const asked = spawnSync(join(bin, "pg_isready"), ["-h", "127.0.0.1", "-p", String(port)])
-    return asked.status === 0 ? true : undefined
+    const probe = spawnSync(join(bin, "pg_isready"), ["-h", "127.0.0.1", "-p", String(port)])
+    return probe.status === 0 ? true : undefined
   })
   yield* Effect.orDie(Effect.timeout(answered(isReady), hangMillis))
   const url = `postgres://postgres@127.0.0.1:${port}/postgres`
-  const run = running(place)
+  const run = runnerFor(place)
   const query: Server["query"] = (...statements) =>
-    Effect.forEach(statements, (each) => run("psql", "-d", url, "-c", each), { discard: true })
+    Effect.forEach(statements, (statement) => run("psql", "-d", url, "-c", statement), {
+      discard: true
+    })
   return {
     port: port!,
     url,
@@ -122,41 +126,41 @@ const serve = Effect.fnUntraced(function* (place: Place, data: string) {
   }
 })
 
-/** On a new directory. */
+/** Starts a primary on a new data directory. */
 const startAlone = Effect.gen(function* () {
   const bin = yield* programs
   const directory = yield* TemporaryDirectory.make("postgres")
   const user = userOf()
   if (user.uid !== undefined) chownSync(directory, user.uid, user.gid!)
   const place = { bin, directory, user }
-  const how = ["--auth=trust", "--username=postgres", "--encoding=UTF8", "--locale=C"]
-  yield* running(place)("initdb", "--pgdata=primary", ...how)
+  const initFlags = ["--auth=trust", "--username=postgres", "--encoding=UTF8", "--locale=C"]
+  yield* runnerFor(place)("initdb", "--pgdata=primary", ...initFlags)
   return { place, primary: yield* serve(place, "primary") }
 })
 
-/** With a standby that has each commit before it is answered, or follows as fast as it can. */
+/** Starts a primary and a standby. A synchronous standby has each commit before the client is answered. */
 export const startPair = Effect.fnUntraced(function* (standbyIs: "synchronous" | "asynchronous") {
   const { place, primary } = yield* startAlone
-  const copying = ["-D", "standby", "--write-recovery-conf", "--checkpoint=fast"]
-  yield* primary.run("pg_basebackup", "-d", primary.url, ...copying)
+  const backupFlags = ["-D", "standby", "--write-recovery-conf", "--checkpoint=fast"]
+  yield* primary.run("pg_basebackup", "-d", primary.url, ...backupFlags)
   const standby = yield* serve(place, "standby")
   if (standbyIs === "synchronous") {
     const setting = "ALTER SYSTEM SET synchronous_standby_names = '*'"
     yield* primary.query(setting, "SELECT pg_reload_conf()")
   }
-  /** Returns when it takes writes. */
+  /** Promotes the standby, and returns when it accepts writes. */
   const promote = standby.run("pg_ctl", "promote", "-D", "standby", "--wait")
   return { primary, standby, promote }
 })
 
-/** With the standbys `a` and `b`, and this value of `synchronous_standby_names`. */
+/** Starts a primary and the standbys `a` and `b`, with this value of `synchronous_standby_names`. */
 export const startThree = Effect.fnUntraced(function* (standbyNames: string) {
   const { place, primary } = yield* startAlone
   const startStandby = (name: string) => {
     const source = `${primary.url}?application_name=${name}`
-    const copying = ["-D", name, "--write-recovery-conf", "--checkpoint=fast", "--no-sync"]
+    const backupFlags = ["-D", name, "--write-recovery-conf", "--checkpoint=fast", "--no-sync"]
     return Effect.andThen(
-      primary.run("pg_basebackup", "-d", source, ...copying),
+      primary.run("pg_basebackup", "-d", source, ...backupFlags),
       serve(place, name)
     )
   }
@@ -166,7 +170,7 @@ export const startThree = Effect.fnUntraced(function* (standbyNames: string) {
   return { primary, a, b }
 })
 
-/** Returns where programs connect. */
+/** Starts a server, and returns its connection URL. */
 export const start = ({ hasStandby }: { readonly hasStandby: boolean }) =>
   hasStandby
     ? Effect.map(startPair("synchronous"), ({ primary }) => primary.url)

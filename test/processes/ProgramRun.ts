@@ -1,4 +1,4 @@
-/** Runs a program to its end. The other tests of the same file go on meanwhile. */
+/** Runs a program to its end asynchronously, so that other tests in the same file can run meanwhile. */
 import { execFile } from "node:child_process"
 import { join } from "node:path"
 import { hangMillis } from "./HangGuard.ts"
@@ -6,7 +6,7 @@ import { hangMillis } from "./HangGuard.ts"
 const root = join(import.meta.dirname, "../..")
 
 export interface Ended {
-  /** The reason if the program has no exit code. */
+  /** The exit code, or an error message if the program has no exit code. */
   readonly code: number | string | undefined
   readonly stdout: string
   readonly stderr: string
@@ -20,24 +20,24 @@ export interface Options {
 
 export const run = (
   command: string,
-  given: ReadonlyArray<string>,
+  args: ReadonlyArray<string>,
   { cwd = root, variables }: Options = {}
 ) =>
   new Promise<Ended>((resolve) => {
     const options = { cwd, env: { ...process.env, ...variables }, timeout: hangMillis }
-    const child = execFile(command, given, options, (error, stdout, stderr) =>
+    const child = execFile(command, args, options, (error, stdout, stderr) =>
       resolve({ code: child.exitCode ?? error?.message, stdout, stderr })
     )
   })
 
 /**
- * For programs that are not bundled: Node keeps the modules that it has compiled, so that the next process
- * starts in two thirds of the time.
+ * Enables Node's compile cache for programs that are not bundled. With it, the next process starts in two
+ * thirds of the time.
  */
 export const keepsCompiled = {
   NODE_COMPILE_CACHE: join(root, "node_modules/.cache/sealog-compiled")
 }
 
 /** Runs a source file of the repository, as a user does in a checkout. */
-export const runSource = (path: string, ...given: ReadonlyArray<string>) =>
-  run(process.execPath, [join(root, path), ...given], { variables: keepsCompiled })
+export const runSource = (path: string, ...args: ReadonlyArray<string>) =>
+  run(process.execPath, [join(root, path), ...args], { variables: keepsCompiled })

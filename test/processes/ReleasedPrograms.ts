@@ -1,9 +1,8 @@
 /**
- * The command of an earlier release, built from the history of this repository: for clusters of two
- * releases.
+ * Builds the command of an earlier release from the git history, for clusters that mix two releases.
  *
- * It is bundled with the packages that are installed now. What must never happen: sources of two releases
- * in one command.
+ * The command is bundled with the packages that are installed now, but all its own sources come from that
+ * one commit.
  */
 import { spawnSync } from "node:child_process"
 import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from "node:fs"
@@ -12,32 +11,32 @@ import { join } from "node:path"
 const root = join(import.meta.dirname, "../..")
 const cache = join(root, "node_modules/.cache/sealog-released")
 
-/** `undefined` where the history is not there, as in a shallow clone. */
+/** Returns the command's path, or `undefined` if the commit is missing, as in a shallow clone. */
 export async function commandOf(commit: string): Promise<string | undefined> {
-  const built = join(cache, commit)
-  const program = join(built, "command/main.js")
+  const directory = join(cache, commit)
+  const program = join(directory, "command/main.js")
   if (existsSync(program)) return program
   mkdirSync(cache, { recursive: true })
-  const beside = mkdtempSync(join(cache, "new-"))
+  const staging = mkdtempSync(join(cache, "new-"))
   try {
     const archive = spawnSync("git", ["archive", commit, "src", "package.json"], {
       cwd: root,
       maxBuffer: 1 << 28
     })
     if (archive.status !== 0) return undefined
-    const unpacked = spawnSync("tar", ["-x", "-C", beside], { input: archive.stdout })
-    if (unpacked.status !== 0) throw new Error(String(unpacked.stderr))
-    // By its address: what is bundled itself is not to have the bundler in it.
+    const tar = spawnSync("tar", ["-x", "-C", staging], { input: archive.stdout })
+    if (tar.status !== 0) throw new Error(String(tar.stderr))
+    // Import by a computed URL, so that a bundle of this module does not include the bundler.
     const address = new URL("../../scripts/build/Bundle.ts", import.meta.url).href
     const Bundle = (await import(address)) as typeof import("../../scripts/build/Bundle.ts")
     await Bundle.write({
-      programs: { main: join(beside, "src/main.ts") },
-      directory: join(beside, "command")
+      programs: { main: join(staging, "src/main.ts") },
+      directory: join(staging, "command")
     })
-    writeFileSync(join(beside, "package.json"), JSON.stringify({ type: "module" }))
-    renameSync(beside, built)
+    writeFileSync(join(staging, "package.json"), JSON.stringify({ type: "module" }))
+    renameSync(staging, directory)
     return program
   } finally {
-    rmSync(beside, { recursive: true, force: true })
+    rmSync(staging, { recursive: true, force: true })
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Clients of real nodes that write without pause, some keys in each turn, and read back what they have
- * written: whatever happens to the nodes, every write is applied once, and no client sees an error.
+ * Clients of real nodes that continuously write a few keys at a time and read them back. Whatever happens to
+ * the nodes, every write must be applied exactly once, and no client may see an error.
  */
 import { assert } from "@effect/vitest"
 import * as Context from "effect/Context"
@@ -15,7 +15,7 @@ import * as SealogClient from "../../src/layers/client/SealogClient.ts"
 import { KvStore } from "../../src/services/requests/KvStore.ts"
 import { hangMillis } from "./HangGuard.ts"
 
-/** What one client was answered, and who waits for more of that. */
+/** The revisions that one client's writes received, and the waiter, if any, for more of them. */
 class Answered {
   readonly revisions: Array<number> = []
   private waiting: { readonly until: number; readonly reached: Deferred.Deferred<void> } | undefined
@@ -37,62 +37,62 @@ class Answered {
 }
 
 /**
- * One client for each of these ways to the nodes. They end with the scope, or when they are told to.
- * `access`: the content of the access file that all of them use.
+ * Starts one client for each endpoint or list of endpoints. The clients stop when the scope closes or
+ * `wroteOnce` runs. `access` is the content of the access file that they all use.
  */
 export const start = Effect.fnUntraced(function* (
-  ways: ReadonlyArray<Endpoint.Endpoint | ReadonlyArray<Endpoint.Endpoint>>,
+  endpointLists: ReadonlyArray<Endpoint.Endpoint | ReadonlyArray<Endpoint.Endpoint>>,
   { access }: { readonly access?: Redacted.Redacted<string> } = {}
 ) {
   let isOver = false
-  const writers = yield* Effect.forEach(ways, (endpoints, id) =>
+  const writers = yield* Effect.forEach(endpointLists, (endpoints, id) =>
     Effect.gen(function* () {
-      const named = [endpoints].flat().map(Endpoint.format)
-      const client = SealogClient.layer({ endpoints: named, access, deadline: hangMillis })
+      const addresses = [endpoints].flat().map(Endpoint.format)
+      const client = SealogClient.layer({ endpoints: addresses, access, deadline: hangMillis })
       const store = Context.get(yield* Layer.build(Layer.fresh(client)), KvStore)
       const answered = new Answered()
       const keys = ["a", "b", "c"].map((key) => Buffer.from(`client-${id}/${key}`))
       const writing = Effect.gen(function* () {
         for (let at = 0; !isOver; at++) {
           const value = Buffer.from(`${at}`)
-          const inTurn = { concurrency: "unbounded" } as const
-          const written = yield* Effect.forEach(keys, (key) => store.put(key, value), inTurn)
-          for (const { revision } of written) answered.add(revision)
-          const found = yield* Effect.forEach(keys, (key) => store.get(key), inTurn)
-          for (const each of found) assert.isTrue(value.equals(each!.value))
+          const concurrently = { concurrency: "unbounded" } as const
+          const results = yield* Effect.forEach(keys, (key) => store.put(key, value), concurrently)
+          for (const { revision } of results) answered.add(revision)
+          const entries = yield* Effect.forEach(keys, (key) => store.get(key), concurrently)
+          for (const entry of entries) assert.isTrue(value.equals(entry!.value))
         }
       })
       return { answered, fibre: yield* Effect.forkScoped(writing) }
     })
   )
-  const ended = Effect.forEach(writers, ({ fibre }) => Fiber.join(fibre), {
+  const joinAll = Effect.forEach(writers, ({ fibre }) => Fiber.join(fibre), {
     concurrency: "unbounded",
     discard: true
   })
 
   return {
-    /** Everybody is answered so many writes more. `after`: what they have to get over. */
+    /** Waits until every client has `count` more answers. `after` names the fault for the timeout error. */
     more: (count: number, after: string) =>
       Effect.forEach(writers, ({ answered }) => answered.more(count), {
         concurrency: "unbounded",
         discard: true
       }).pipe(
-        Effect.raceFirst(Effect.andThen(ended, Effect.never)),
+        Effect.raceFirst(Effect.andThen(joinAll, Effect.never)),
         Effect.timeoutOrElse({
           duration: hangMillis,
           orElse: () => Effect.die(new Error(`a client is answered no more after ${after}`))
         })
       ),
     /**
-     * They end. Every write takes a revision: one that was applied twice would have taken two. Nobody else
-     * has written anything, but for what took the revisions of others.
+     * Stops the clients, and asserts that each write was applied once. Every write takes one revision, so a
+     * write that was applied twice would leave a gap. `others` lists the revisions of all other writes.
      */
     wroteOnce: Effect.fnUntraced(function* (
       client: RpcClientSocket.Client,
       others: ReadonlyArray<number> = []
     ) {
       isOver = true
-      yield* ended
+      yield* joinAll
       yield* client.get("client-0/a")
       const { revision } = yield* client.status
       const revisions = [...others, ...writers.flatMap(({ answered }) => answered.revisions)]

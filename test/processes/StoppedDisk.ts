@@ -1,6 +1,6 @@
 /**
- * What is on the disk of a node that does not run: its raw bytes, searched as somebody who stole the disk
- * would (`DiskScan`), and every row of its state. Its log is read by `cluster/LogSides`.
+ * Inspects the disk of a stopped node. It searches the raw bytes as a thief would (`DiskScan`), and digests
+ * every row of the state. `LogSides` reads the log's entries.
  */
 import { createHash } from "node:crypto"
 import * as Effect from "effect/Effect"
@@ -18,7 +18,7 @@ export interface Needles {
   readonly control: { readonly key: string; readonly value: string }
   /** Written after the cutover was answered. */
   readonly canary: { readonly key: string; readonly value: string }
-  /** In every value that clients wrote after the cutover was answered. */
+  /** A string in every value that clients wrote after the cutover was answered. */
   readonly sealedMark: string
 }
 
@@ -26,11 +26,11 @@ export interface Searched {
   readonly controlInLog: boolean
   readonly controlInState: boolean
   readonly canaryInLog: boolean
-  /** Of the value: keys are in clear in the state. */
+  /** Considers only values, because the state stores keys in plaintext. */
   readonly canaryInState: boolean
 }
 
-/** What is there in clear. */
+/** Reports which of the needles are on the disk in plaintext. */
 export const search = (directory: string, { canary, control, sealedMark }: Needles) =>
   Effect.map(
     Effect.promise(() =>
@@ -44,7 +44,7 @@ export const search = (directory: string, { canary, control, sealedMark }: Needl
     })
   )
 
-/** The applied index, and a digest of every row of the state. */
+/** Returns the applied index, and a digest of every row of the state. */
 export const readState = (directory: string) =>
   Effect.gen(function* () {
     const { reader } = yield* StateStore

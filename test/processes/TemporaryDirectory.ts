@@ -1,10 +1,10 @@
-/** A directory under the system's temporary one, of which nothing is left when the scope closes. */
+/** Creates a temporary directory that is removed when the scope closes. */
 import { mkdtemp, rm } from "node:fs/promises"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import * as Effect from "effect/Effect"
 
-/** `purpose` is in its name, so that what a killed process has left behind can be told. */
+/** The name includes `purpose`, so that you can identify a directory that a killed process left behind. */
 export const make = (purpose: string) =>
   Effect.acquireRelease(
     Effect.promise(() => mkdtemp(join(tmpdir(), `sealog-${purpose}-`))),
