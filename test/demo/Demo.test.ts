@@ -1,4 +1,4 @@
-/** `npm run demo` as a program reads it: one line of JSON, in which everything is as it must be. */
+/** Runs `npm run demo -- --json`, and checks the one-line JSON report. */
 import { execFile } from "node:child_process"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -6,13 +6,13 @@ import * as BuiltPrograms from "../processes/BuiltPrograms.ts"
 
 const program = BuiltPrograms.pathOf("scripts/demo.ts")
 
-interface Ended {
+interface RunResult {
   readonly code: number | null
   readonly stdout: string
   readonly stderr: string
 }
 
-const run = Effect.callback<Ended>((resume) => {
+const run = Effect.callback<RunResult>((resume) => {
   const child = execFile(process.execPath, [program, "--json"], (_, stdout, stderr) =>
     resume(Effect.succeed({ code: child.exitCode, stdout, stderr }))
   )

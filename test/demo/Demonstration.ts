@@ -1,5 +1,5 @@
 /**
- * The play of `npm run demo`: three nodes, clients, the cutover, and everything that happens to them.
+ * The script of `npm run demo`: three nodes, their clients, the cutover, and the faults that follow it.
  * Proof: `test/demo/Demo.test.ts`.
  */
 import { join } from "node:path"
@@ -26,12 +26,12 @@ const demoMillisMax = 2 * hangMillis
 
 type Say = Scenes.Stage["say"]
 
-/** Where it is played, if not on loopback, and what is added. */
+/** Options for running the demo on other hosts than loopback, and with extra scenes. */
 export interface Setting {
   readonly cluster?: Pick<Cluster.Options, "flags" | "places">
-  /** On hosts of their own, where nodes come in by invitation. */
+  /** Whether the nodes run on separate hosts, where they join by invitation. */
   readonly isApart?: boolean
-  /** While the clients write. */
+  /** Extra scenes, which run while the clients are still writing. */
   readonly beforeTheEnd?: (
     stage: Scenes.Stage
   ) => Effect.Effect<void, { readonly _tag: string; readonly message: string }, Scope.Scope>
@@ -43,7 +43,7 @@ const generateKek = Effect.fnUntraced(function* (path: string) {
   return path
 })
 
-/** Three nodes, and nobody who writes yet. */
+/** Starts the three nodes. No client writes yet. */
 const openStage = Effect.fnUntraced(function* (say: Say, { cluster: options, isApart }: Setting) {
   const directory = yield* TemporaryDirectory.make("demo")
   const [kekFile, wrongKekFile] = yield* Effect.all(
@@ -62,7 +62,7 @@ const openStage = Effect.fnUntraced(function* (say: Say, { cluster: options, isA
   return stage
 })
 
-/** All that happens while the clients write. */
+/** Runs all the scenes that happen while the clients write. */
 const play = Effect.fnUntraced(function* (stage: Scenes.Stage, { beforeTheEnd }: Setting) {
   const { cluster, ledger, say } = stage
   const control = yield* Scenes.enterPhaseOne(stage)
@@ -77,20 +77,20 @@ const play = Effect.fnUntraced(function* (stage: Scenes.Stage, { beforeTheEnd }:
   yield* say(`${cutover.leader} is back`)
 
   const wrongKek = yield* Scenes.giveWrongKek(stage, cutover.leader)
-  const last = names.find((name) => name !== cutover.leader && name !== wrongKek.nodeName)!
-  yield* cluster.stop(last)
-  yield* disks.inspect(cluster.directoryOf(last), { hasWholeLog: true })
-  yield* Scenes.wipe(stage, last)
-  const hasCaughtUp = yield* Scenes.rejoin(stage, last)
+  const lastNode = names.find((name) => name !== cutover.leader && name !== wrongKek.nodeName)!
+  yield* cluster.stop(lastNode)
+  yield* disks.inspect(cluster.directoryOf(lastNode), { hasWholeLog: true })
+  yield* Scenes.wipe(stage, lastNode)
+  const hasCaughtUp = yield* Scenes.rejoin(stage, lastNode)
   if (beforeTheEnd !== undefined) yield* beforeTheEnd(stage)
   yield* ledger.until(() => ledger.acknowledged.length >= Report.acknowledgedMin)
   ledger.isOver = true
   const isWrongKekRefused = wrongKek.isRefused
-  const shown = { isRehearsed, isWrongKekRefused, hasCaughtUp }
-  return { again, control, cutover, disks, markedWrites: 2, ...shown }
+  const checks = { isRehearsed, isWrongKekRefused, hasCaughtUp }
+  return { again, control, cutover, disks, markedWrites: 2, ...checks }
 })
 
-/** Says what happens while it happens; fails if it cannot be played to its end. */
+/** Runs the demo, printing its progress with `say`. Fails if the demo cannot run to its end. */
 export const run = Effect.fnUntraced(
   function* (say: Say, setting: Setting = {}) {
     const startedAt = performance.now()
@@ -99,7 +99,7 @@ export const run = Effect.fnUntraced(
     const writing = yield* Effect.forkScoped(
       Writers.run(names.map(cluster.endpointOf), clientCount, ledger)
     )
-    const played = yield* Effect.raceFirst(
+    const outcome = yield* Effect.raceFirst(
       play(stage, setting),
       Effect.andThen(Fiber.join(writing), new NotAsItMustBe({ message: "all clients have ended" }))
     )
@@ -108,10 +108,10 @@ export const run = Effect.fnUntraced(
     yield* say(
       `${ledger.acknowledged.length} writes were acknowledged; each is read back on every node`
     )
-    const verdict = yield* Verification.verify(stage, played)
+    const verdict = yield* Verification.verify(stage, outcome)
     yield* say("all nodes have stopped; their files were compared and searched")
-    const wholeWay = stage.isApart ? {} : yield* WholeWay.go(stage, played.control, names)
-    const { again, cutover } = played
+    const wholeWay = stage.isApart ? {} : yield* WholeWay.go(stage, outcome.control, names)
+    const { again, cutover } = outcome
     const { slowest } = ledger
     const before = ledger.countBefore(cutover.interval)
     const after = ledger.countAfter(cutover.interval)
@@ -127,7 +127,7 @@ export const run = Effect.fnUntraced(
       lost: verdict.lost,
       wrong: verdict.wrong,
       barrierClosedMillis: cutover.barrierClosedMillis,
-      ...played.disks.findings(),
+      ...outcome.disks.findings(),
       wasAlreadyActiveOnRetry:
         again.wasAlreadyActive &&
         again.cutoverIndex === cutover.cutoverIndex &&
@@ -137,9 +137,9 @@ export const run = Effect.fnUntraced(
       clientErrors: ledger.clientErrors,
       pauseMillisMax: slowest.answeredAt - slowest.sentAt,
       pauseBeganAtMillis: slowest.sentAt - startedAt,
-      dryRunAccepted: played.isRehearsed,
-      wrongKekRefused: played.isWrongKekRefused,
-      learnerCaughtUp: played.hasCaughtUp,
+      dryRunAccepted: outcome.isRehearsed,
+      wrongKekRefused: outcome.isWrongKekRefused,
+      learnerCaughtUp: outcome.hasCaughtUp,
       twice: verdict.twice,
       statesEqual: verdict.statesEqual,
       ...wholeWay,

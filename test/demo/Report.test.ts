@@ -1,4 +1,4 @@
-/** What the demonstration counts, and what it does not let pass. */
+/** Checks that the demo's report rejects every deviation, and that its clients count every error. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { keptPorts } from "../processes/KeptPort.ts"
@@ -17,7 +17,7 @@ const inClear = (
   }
 ]
 
-const right: Report.Report = {
+const validReport: Report.Report = {
   ...{ phase: 2, cutoverIndex: 300, nodes: 3, leaderChanges: 2 },
   ...{ acknowledged: 3_000, acknowledgedBeforeCutover: 1_500, acknowledgedAfterCutover: 1_400 },
   ...{ acknowledgedDuringCutover: 100, clientErrors: 0, refused: 0, unanswered: 0 },
@@ -65,11 +65,11 @@ const deviations: ReadonlyArray<Partial<Report.Report>> = [
 
 describe("the report of the demonstration", () => {
   it("has nothing to say against what is right", () => {
-    assert.deepStrictEqual(Report.shortcomings(right), [])
+    assert.deepStrictEqual(Report.shortcomings(validReport), [])
   })
 
   it.each(deviations)("does not let pass %o", (deviation) => {
-    assert.lengthOf(Report.shortcomings({ ...right, ...deviation }), 1)
+    assert.lengthOf(Report.shortcomings({ ...validReport, ...deviation }), 1)
   })
 })
 

@@ -1,6 +1,6 @@
-/** What the demonstration observed, for people and for programs, and whether it is what it must be. */
+/** The demo's observations, their text and JSON forms, and the checks that they must pass. */
 
-/** Of one node: what the audit counts, and whether the value from phase 0 is in any of its raw files. */
+/** The plaintext on one node: the audit's counts, and whether any raw file has the phase 0 control value. */
 export interface InClear {
   readonly entries: number
   readonly values: number
@@ -10,7 +10,7 @@ export interface InClear {
 
 export interface NodeInClear {
   readonly nodeName: string
-  /** `sealog encryption enable` has gone the rest of the way. */
+  /** The plaintext before and after `sealog encryption enable`. */
   readonly before: InClear
   readonly after: InClear
 }
@@ -19,17 +19,17 @@ export interface Report {
   readonly phase: number
   readonly cutoverIndex: number
   readonly acknowledged: number
-  /** Answered before the cutover was asked for. */
+  /** Writes that were answered before the cutover was requested. */
   readonly acknowledgedBeforeCutover: number
-  /** Sent after the cutover was answered. */
+  /** Writes that were sent after the cutover was answered. */
   readonly acknowledgedAfterCutover: number
-  /** On their way while the cutover ran: on either side of it. */
+  /** Writes that overlapped the cutover. Each may be on either side of the marker. */
   readonly acknowledgedDuringCutover: number
-  /** Errors that a client got in the end and that say that nothing was written. */
+  /** Final client errors which guarantee that nothing was written. */
   readonly refused: number
-  /** Errors that leave open whether it was. */
+  /** Final client errors that leave the outcome of the write unknown. */
   readonly unanswered: number
-  /** Of the node where most are lost; so are the two below. */
+  /** `lost`, `wrong` and `twice` are each the maximum over all nodes. */
   readonly lost: number
   readonly wrong: number
   readonly barrierClosedMillis: number
@@ -37,28 +37,28 @@ export interface Report {
   readonly canaryInLog: boolean
   readonly canaryInState: boolean
   readonly wasAlreadyActiveOnRetry: boolean
-  /** That serve in the end. */
+  /** The number of nodes that serve at the end. */
   readonly nodes: number
   readonly leaderChanges: number
-  /** Every error that a client got instead of an acknowledgement, whatever it was. */
+  /** The number of errors of any kind that clients got instead of an acknowledgement. */
   readonly clientErrors: number
-  /** The longest that any write took until it was acknowledged. */
+  /** The longest time that any write waited for its acknowledgement. */
   readonly pauseMillisMax: number
-  /** Since the demonstration began: which of its scenes that was. */
+  /** When that write was sent, measured from the start of the demo. It identifies the scene. */
   readonly pauseBeganAtMillis: number
-  /** By every node, and nothing was done. */
+  /** Whether every node accepted the dry run, and the phase stayed the same. */
   readonly dryRunAccepted: boolean
   readonly wrongKekRefused: boolean
   readonly learnerCaughtUp: boolean
   /** Writes that were applied more than once. */
   readonly twice: number
-  /** Log, values, keys, writers, sessions and members: the same bytes on all nodes. */
+  /** Whether the log, values, keys, writers, sessions and members are byte-identical on all nodes. */
   readonly statesEqual: boolean
-  /** Normal entries that are sealed and should not be, or the other way round, in any log. */
+  /** Normal entries in any log that are sealed but should be plaintext, or the reverse. */
   readonly misplacedEntries: number
-  /** Of each node; absent on hosts of their own, where the play ends before. */
+  /** One element per node. Absent on separate hosts, where the demo ends before this step. */
   readonly inClear?: ReadonlyArray<NodeInClear>
-  /** What was written in phase 0 is there still, for who asks for it. */
+  /** Whether a client can still read the value that was written in phase 0. */
   readonly isControlReadable?: boolean
   readonly elapsedMillis: number
 }
@@ -70,7 +70,7 @@ export const nodeCount = 3
 const isNothing = ({ entries, hasControl, results, values }: InClear) =>
   entries === 0 && values === 0 && results === 0 && !hasControl
 
-/** What is in clear before must be gone afterwards, on each node. */
+/** On each node, the plaintext must be found before `sealog encryption enable` and be gone afterwards. */
 const shortcomingsInClear = ({ inClear, isControlReadable }: Report): ReadonlyArray<string> => {
   if (inClear === undefined) return []
   const isFound = inClear.every(({ before }) => before.values > 0 && before.hasControl)
@@ -82,7 +82,7 @@ const shortcomingsInClear = ({ inClear, isControlReadable }: Report): ReadonlyAr
   ]
 }
 
-/** One sentence for each thing that is not as it must be. */
+/** Returns one sentence for each failed check. */
 export const shortcomings = (report: Report): ReadonlyArray<string> => {
   const { acknowledgedAfterCutover: after, acknowledgedBeforeCutover: before } = report
   const expectations: ReadonlyArray<readonly [holds: boolean, otherwise: string]> = [
@@ -112,20 +112,20 @@ export const shortcomings = (report: Report): ReadonlyArray<string> => {
   ]
 }
 
-/** The report as one line of JSON: what programs read; the rest is for people. */
+/** Returns the report as one line of JSON, without the fields that only the text report shows. */
 export const json = (report: Report): string => {
-  const { acknowledgedDuringCutover, elapsedMillis, pauseBeganAtMillis, unanswered, ...read } =
+  const { acknowledgedDuringCutover, elapsedMillis, pauseBeganAtMillis, unanswered, ...fields } =
     report
-  return JSON.stringify(read)
+  return JSON.stringify(fields)
 }
 
 const yesNo = (value: boolean) => (value ? "yes" : "no")
 
-/** What the audit and a search of the raw files have found, before and after. */
+/** Tabulates what the audit and the search of the raw files found, before and after. */
 const tableOf = (inClear: ReadonlyArray<NodeInClear>): ReadonlyArray<string> => {
   const row = (name: string, cells: ReadonlyArray<string>) =>
     `  ${name.padEnd(26)}${cells.map((cell) => cell.padEnd(12)).join("")}`.trimEnd()
-  const change = (name: string, of: (found: InClear) => string | number) =>
+  const change = (name: string, of: (counts: InClear) => string | number) =>
     row(
       name,
       inClear.map(({ after, before }) => `${of(before)} → ${of(after)}`)

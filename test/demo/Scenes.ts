@@ -1,8 +1,8 @@
 /**
- * What happens to the cluster while its clients write, one scene after the other.
+ * The scenes of the demo: what happens to the cluster while its clients write.
  *
- * Everything is done as an operator would: processes are started, killed and wiped, nodes are asked.
- * Each scene waits on what nodes and clients answer, never on time alone.
+ * The scenes act as an operator would: they start, kill and wipe processes, and send requests to nodes.
+ * Each scene waits for responses from nodes and clients, never just for a fixed time.
  */
 import { randomBytes } from "node:crypto"
 import { rm } from "node:fs/promises"
@@ -16,7 +16,7 @@ import * as Cluster from "../processes/Cluster.ts"
 import * as NodeProcess from "../processes/NodeProcess.ts"
 import type * as Writers from "./Writers.ts"
 
-/** The demonstration did not show what it is to show. */
+/** A step or a check of the demo failed. */
 export class NotAsItMustBe extends Data.TaggedError("NotAsItMustBe")<{
   readonly message: string
 }> {}
@@ -24,23 +24,26 @@ export class NotAsItMustBe extends Data.TaggedError("NotAsItMustBe")<{
 export interface Stage {
   readonly cluster: Effect.Success<ReturnType<typeof Cluster.start>>
   readonly ledger: Writers.Ledger
-  /** Asks whichever node answers. */
+  /** A client that sends to any node that answers. */
   readonly operator: RpcClientSocket.Client
   readonly say: (text: string) => Effect.Effect<void>
   readonly wrongKekFile: string
-  /** Nodes come in by invitation, and nobody adds them. */
+  /** Whether nodes join by invitation instead of being added by the operator. */
   readonly isApart: boolean
 }
 
 const secret = (name: string) => `${name}-${randomBytes(24).toString("hex")}`
-/** A write whose bytes are looked for on disk. */
-const marked = (name: string) => ({ key: secret(`${name}-key`), value: secret(`${name}-value`) })
+/** Returns a unique key and value to search for on disk. */
+const searchableWrite = (name: string) => ({
+  key: secret(`${name}-key`),
+  value: secret(`${name}-value`)
+})
 
-/** Each part before the cutover lasts at least this many writes. */
+/** Each phase before the cutover lasts for at least this many writes. */
 const writesPerPart = 550
-/** Of the scenes after the cutover. */
+/** Each scene after the cutover lasts for at least this many writes. */
 const writesPerScene = 120
-/** The log of a node that was restarted forgets what is older: who joins then needs a snapshot. */
+/** Restarted nodes compact their log after this many entries, so a joining node needs a snapshot. */
 const compactionEntries = 150
 const compacting = [
   ...["--compaction-entries", `${compactionEntries}`],
@@ -50,14 +53,14 @@ const compacting = [
 export const otherThan = ({ cluster }: Stage, ...names: ReadonlyArray<string>) =>
   [...cluster.nodes.keys()].filter((name) => !names.includes(name))
 
-/** Of that node, as it says itself. */
+/** Asks one node for its own encryption status. */
 export const encryptionAt = ({ cluster }: Stage, nodeName: string) =>
   RpcClientSocket.connect(cluster.endpointOf(nodeName)).pipe(
     Effect.flatMap(({ encryptionStatus }) => encryptionStatus),
     Effect.scoped
   )
 
-/** The key that entries above the marker are sealed under. */
+/** Returns the id of the key that seals the entries above the marker. */
 export const raftKeyOf = Effect.fnUntraced(function* ({ operator }: Stage) {
   const { keys } = yield* operator.encryptionStatus
   const active = keys.find(({ isActive, purpose }) => isActive && purpose === "raft")
@@ -65,40 +68,40 @@ export const raftKeyOf = Effect.fnUntraced(function* ({ operator }: Stage) {
   return { raftKeyId: active.id }
 })
 
-/** On a machine that is too busy, members do not answer in time: then nothing was done. */
-const isForNow = ({ _tag }: { readonly _tag: string }) =>
+/** On an overloaded machine, members may not answer in time. These errors mean that nothing was changed. */
+const isTemporary = ({ _tag }: { readonly _tag: string }) =>
   _tag === "CapabilityCheckFailed" || _tag === "DrainTimedOut"
 const commandsMax = 10
 
-/** As an operator would who is told to try again; nothing else is tried again. */
-const insist = <A, E extends { readonly _tag: string; readonly message: string }>(
+/** Retries a command after a temporary error, as an operator would. It retries no other error. */
+const retryTemporary = <A, E extends { readonly _tag: string; readonly message: string }>(
   { say }: Stage,
   command: Effect.Effect<A, E>
 ) =>
   command.pipe(
     Effect.tapError(({ message }) => say(`refused: ${message}`)),
-    Effect.retry({ while: isForNow, times: commandsMax })
+    Effect.retry({ while: isTemporary, times: commandsMax })
   )
 
-/** Returns what is to be looked for on disks later. */
+/** Enters phase 1. Returns the control key and value, which the demo later searches for on disk. */
 export const enterPhaseOne = Effect.fnUntraced(function* (stage: Stage) {
   const { ledger, operator, say } = stage
-  const control = marked("control")
+  const control = searchableWrite("control")
   yield* operator.put(control.key, control.value)
   yield* say("phase 0: all is in clear, also a control value; the clients write on")
   yield* ledger.more(writesPerPart)
-  const { index } = yield* insist(stage, operator.enableStorageEnvelope)
+  const { index } = yield* retryTemporary(stage, operator.enableStorageEnvelope)
   yield* say(`phase 1: storage envelope enabled at index ${index}; the writes go on`)
   yield* ledger.more(writesPerPart)
   return control
 })
 
-/** As an operator would, on the command line: may it be done? Nothing is, whatever the answer. */
+/** Runs a dry run of the cutover from the command line. Returns whether all accept it and nothing changed. */
 export const rehearse = Effect.fnUntraced(function* (stage: Stage) {
   const { cluster, operator, say } = stage
-  const asked = Endpoint.format(cluster.endpointOf(otherThan(stage, yield* cluster.leader)[0]!))
+  const endpoint = Endpoint.format(cluster.endpointOf(otherThan(stage, yield* cluster.leader)[0]!))
   const { stdout } = yield* NodeProcess.run(
-    ...["encryption", "enable-raft-envelope", "--dry-run", "--json", "--endpoint", asked]
+    ...["encryption", "enable-raft-envelope", "--dry-run", "--json", "--endpoint", endpoint]
   ).pipe(
     Effect.tap(({ code, stderr }) => (code === 0 ? Effect.void : say(`refused: ${stderr.trim()}`))),
     Effect.repeat({ until: ({ code }) => code === 0, times: commandsMax })
@@ -110,23 +113,24 @@ export const rehearse = Effect.fnUntraced(function* (stage: Stage) {
   const { phase } = yield* operator.encryptionStatus
   const answers = nodes.map(({ answer, nodeName }) => `${nodeName} ${answer}`).join(", ")
   yield* say(`dry run of the cutover: ${answers}; still phase ${phase}`)
-  const isByAll = cluster.nodes.size === nodes.filter(({ answer }) => answer === "ok").length
-  return accepted && isByAll && phase === 1
+  const isAcceptedByAll =
+    cluster.nodes.size === nodes.filter(({ answer }) => answer === "ok").length
+  return accepted && isAcceptedByAll && phase === 1
 })
 
-/** Cuts over, asked of a follower, and kills the leader as soon as it is answered. */
+/** Requests the cutover through a follower, and kills the leader as soon as the answer arrives. */
 export const cutOver = Effect.fnUntraced(function* (stage: Stage) {
   const { cluster, ledger, say } = stage
   const leader = yield* cluster.leader
   const follower = otherThan(stage, leader)[0]!
   const operator = yield* RpcClientSocket.connect(cluster.endpointOf(follower))
   const askedAt = performance.now()
-  const done = yield* insist(stage, operator.enableRaftEnvelope)
+  const result = yield* retryTemporary(stage, operator.enableRaftEnvelope)
   const interval = { askedAt, answeredAt: performance.now() }
   const sealedMark = secret("sealed")
   ledger.mark = sealedMark
   yield* cluster.kill(leader)
-  const { barrierClosedMillis, cutoverIndex } = done
+  const { barrierClosedMillis, cutoverIndex } = result
   yield* say(
     `phase 2: asked of ${follower}, cut over at index ${cutoverIndex}, barrier closed for ${barrierClosedMillis.toFixed(1)} ms`
   )
@@ -134,10 +138,10 @@ export const cutOver = Effect.fnUntraced(function* (stage: Stage) {
   return { cutoverIndex, barrierClosedMillis, interval, leader, sealedMark }
 }, Effect.scoped)
 
-/** The others go on; the killed node comes back. */
+/** Checks that the other nodes carry on. The returned `restart` effect brings the killed node back. */
 export const survive = Effect.fnUntraced(function* (stage: Stage, killed: string) {
   const { cluster, ledger, operator, say } = stage
-  const canary = marked("canary")
+  const canary = searchableWrite("canary")
   // The killed leader may have taken the request with it; the same value may be written twice.
   yield* Effect.retry(operator.put(canary.key, canary.value), {
     while: ({ _tag }) => _tag === "ConnectionLost",
@@ -150,7 +154,7 @@ export const survive = Effect.fnUntraced(function* (stage: Stage, killed: string
   return { canary, again, restart: cluster.restart(killed, { flags: compacting }) }
 })
 
-/** A node is stopped, and started with a KEK that its keys are not wrapped under; then with the right one. */
+/** Stops a node, starts it with the wrong KEK, and then starts it with the right KEK. */
 export const giveWrongKek = Effect.fnUntraced(function* (stage: Stage, spared: string) {
   const { cluster, ledger, say, wrongKekFile } = stage
   const leader = yield* cluster.leader
@@ -163,7 +167,7 @@ export const giveWrongKek = Effect.fnUntraced(function* (stage: Stage, spared: s
   yield* ledger.more(writesPerScene)
   yield* cluster.restart(nodeName, { flags: compacting })
   yield* say(`${nodeName} serves again, under the right one`)
-  // Whoever leads then has forgotten the beginning of the log.
+  // Wait until the log is long enough for any leader to have compacted its beginning.
   const isLongEnough = Effect.map(
     Cluster.statusAt(cluster.endpointOf(nodeName)),
     ({ lastIndex }) => (lastIndex > 2 * compactionEntries ? lastIndex : undefined)
@@ -172,7 +176,7 @@ export const giveWrongKek = Effect.fnUntraced(function* (stage: Stage, spared: s
   return { nodeName, isRefused }
 })
 
-/** A node that was stopped loses its disk, and is no member any more. */
+/** Deletes the data of a stopped node, and removes the node from the cluster. */
 export const wipe = Effect.fnUntraced(function* (stage: Stage, nodeName: string) {
   const { cluster, ledger, operator, say } = stage
   yield* Effect.promise(() => rm(cluster.directoryOf(nodeName), { recursive: true }))
@@ -181,7 +185,7 @@ export const wipe = Effect.fnUntraced(function* (stage: Stage, nodeName: string)
   yield* ledger.more(writesPerScene)
 })
 
-/** What a node is started with that this member has invited. */
+/** Has the member `by` create an invitation, and returns the flags that start a node with it. */
 export const invitedFlags = Effect.fnUntraced(function* (
   { cluster }: Stage,
   nodeName: string,
@@ -192,17 +196,17 @@ export const invitedFlags = Effect.fnUntraced(function* (
   return ["--join", join, "--peer-listen", cluster.peerOf(nodeName)]
 }, Effect.scoped)
 
-/** Returns once it does. */
+/** Waits until the node is a voter. */
 export const votes = ({ operator }: Stage, nodeName: string) =>
   Cluster.until(
     `vote of ${nodeName}`,
     Effect.map(operator.members, (members) => {
-      const member = members.find((known) => known.nodeName === nodeName)
+      const member = members.find((candidate) => candidate.nodeName === nodeName)
       return member?.role === "voter" ? true : undefined
     })
   )
 
-/** With an empty disk it joins as a learner, gets a snapshot, and votes in the end. */
+/** The wiped node joins as a learner, installs a snapshot, and becomes a voter again. */
 export const rejoin = Effect.fnUntraced(function* (stage: Stage, nodeName: string) {
   const { cluster, isApart, ledger, operator, say } = stage
   const member = otherThan(stage, nodeName)[0]!
@@ -232,13 +236,13 @@ export const rejoin = Effect.fnUntraced(function* (stage: Stage, nodeName: strin
   return appliedIndex >= commitIndex
 })
 
-/** Has it applied that index? */
+/** Returns the node's applied index if it has reached `index`, and `undefined` otherwise. */
 const appliedAt = ({ cluster }: Stage, nodeName: string, index: number) =>
   Effect.map(Cluster.statusAt(cluster.endpointOf(nodeName)), ({ appliedIndex }) =>
     appliedIndex >= index ? appliedIndex : undefined
   )
 
-/** Returns once nobody writes any more and all nodes have applied the same. */
+/** Waits until all nodes have the same last index and have applied it. */
 export const settle = Effect.fnUntraced(function* ({ cluster }: Stage) {
   yield* Cluster.until(
     "equal applied indexes",

@@ -1,6 +1,4 @@
-/**
- * What the demonstration looks at in the end: every node by itself, while it runs and when it has stopped.
- */
+/** The demo's final checks. Each node is checked separately, first running and then stopped. */
 import { basename } from "node:path"
 import * as Effect from "effect/Effect"
 import * as Cluster from "../processes/Cluster.ts"
@@ -9,7 +7,7 @@ import * as StoppedDisk from "../processes/StoppedDisk.ts"
 import * as Scenes from "./Scenes.ts"
 import * as Writers from "./Writers.ts"
 
-/** Mutable: what was found on the disks of stopped nodes. */
+/** Accumulates what was found on the disks of stopped nodes. */
 export class Disks {
   private readonly searched: Array<StoppedDisk.Searched & { readonly hasWholeLog: boolean }> = []
   private readonly logs: Array<LogSides.Sides> = []
@@ -21,7 +19,7 @@ export class Disks {
     this.marker = marker
   }
 
-  /** One that has its whole log must have the control value in it; each must have it in its state. */
+  /** Every node must have the control value in its state. With `hasWholeLog`, it must be in the log too. */
   inspect(directory: string, { hasWholeLog }: { readonly hasWholeLog: boolean }) {
     return Effect.gen({ self: this }, function* () {
       const searched = yield* StoppedDisk.search(directory, this.needles)
@@ -43,21 +41,21 @@ export class Disks {
     }
   }
 
-  /** Why nothing can be said of the logs, if so. */
+  /** Returns the reason why the inspected logs prove nothing, or an empty array if they are conclusive. */
   unread(): ReadonlyArray<string> {
     return LogSides.undecided(this.logs)
   }
 }
 
-/** Reads back, stops the nodes so that they stay where they are, and compares their disks. */
+/** Reads back all writes, stops the nodes without moving their logs on, and compares their disks. */
 export const verify = Effect.fnUntraced(function* (
   stage: Scenes.Stage,
-  played: { readonly disks: Disks; readonly markedWrites: number }
+  outcome: { readonly disks: Disks; readonly markedWrites: number }
 ) {
   const { cluster, ledger } = stage
   const leader = yield* cluster.leader
   const nodeNames = [...cluster.nodes.keys()]
-  const seen = yield* Effect.forEach(
+  const readBacks = yield* Effect.forEach(
     nodeNames,
     Effect.fnUntraced(function* (nodeName) {
       const read = yield* Writers.readBack(cluster.endpointOf(nodeName), ledger.acknowledged)
@@ -65,7 +63,7 @@ export const verify = Effect.fnUntraced(function* (
       return { ...read, cutoverIndex, phase }
     })
   )
-  // Without followers the leader, which is asked last, appends nothing when it hands over to nobody.
+  // Stop the leader last. With no follower left to hand over to, its shutdown appends nothing.
   for (const nodeName of [...nodeNames.filter((name) => name !== leader), leader]) {
     const { code } = yield* cluster.stop(nodeName)
     if (code !== 0) {
@@ -77,22 +75,24 @@ export const verify = Effect.fnUntraced(function* (
     StoppedDisk.readState(cluster.directoryOf(nodeName))
   )
   for (const nodeName of nodeNames) {
-    yield* played.disks.inspect(cluster.directoryOf(nodeName), { hasWholeLog: false })
+    yield* outcome.disks.inspect(cluster.directoryOf(nodeName), { hasWholeLog: false })
   }
-  const [message] = played.disks.unread()
+  const [message] = outcome.disks.unread()
   if (message !== undefined) return yield* new Scenes.NotAsItMustBe({ message })
   const distinct = new Set(states.map((state) => JSON.stringify(state)))
   const isWhole = states.every(({ rowCount }) => rowCount > ledger.acknowledged.length)
-  const most = (of: (one: (typeof seen)[number]) => number) => Math.max(...seen.map(of))
-  const asked = ledger.acknowledged.length + ledger.unanswered + played.markedWrites
+  const maxOf = (of: (node: (typeof readBacks)[number]) => number) => Math.max(...readBacks.map(of))
+  const writeCountMax = ledger.acknowledged.length + ledger.unanswered + outcome.markedWrites
   return {
-    nodes: seen.length,
-    lost: most(({ lost }) => lost),
-    wrong: most(({ wrong }) => wrong),
-    twice: most(({ repeated, revision }) => Math.max(repeated, revision - asked, 0)),
-    phase: Math.min(...seen.map(({ phase }) => phase)),
+    nodes: readBacks.length,
+    lost: maxOf(({ lost }) => lost),
+    wrong: maxOf(({ wrong }) => wrong),
+    twice: maxOf(({ repeated, revision }) => Math.max(repeated, revision - writeCountMax, 0)),
+    phase: Math.min(...readBacks.map(({ phase }) => phase)),
     cutoverIndex:
-      new Set(seen.map(({ cutoverIndex }) => cutoverIndex)).size === 1 ? seen[0]!.cutoverIndex : 0,
+      new Set(readBacks.map(({ cutoverIndex }) => cutoverIndex)).size === 1
+        ? readBacks[0]!.cutoverIndex
+        : 0,
     statesEqual: isWhole && distinct.size === 1,
     leaderChanges: Cluster.leaderChanges(cluster.ended)
   }

@@ -1,9 +1,9 @@
 /**
- * How the demonstration ends: the nodes come back, `sealog encryption enable` goes the rest of the way, and
- * what was written in clear before the cutover is in no file any more.
+ * The last step of the demo: the nodes restart, `sealog encryption enable` finishes encrypting, and no file
+ * holds the plaintext from before the cutover any more.
  *
- * Told by the audit, which counts, and by a search of the raw files, which knows nothing of formats. Proof:
- * `test/demo/Demo.test.ts`.
+ * Two independent checks show this: the audit's counts, and a search of the raw files that knows nothing of
+ * their formats. Proof: `test/demo/Demo.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
@@ -13,33 +13,33 @@ import * as NodeProcess from "../processes/NodeProcess.ts"
 import type * as Report from "./Report.ts"
 import * as Scenes from "./Scenes.ts"
 
-interface Counted {
+interface Counts {
   readonly clearCount: number
 }
 
 interface Audit {
   readonly members: ReadonlyArray<{
     readonly nodeName: string
-    readonly entries?: Counted
-    readonly values?: Counted
-    readonly results?: Counted
+    readonly entries?: Counts
+    readonly values?: Counts
+    readonly results?: Counts
   }>
 }
 
 type Stage = Pick<Scenes.Stage, "cluster" | "say">
 
-/** Every node is stopped, and is so again in the end. */
+/** All nodes must be stopped when this starts, and are stopped again when it returns. */
 export const go = Effect.fnUntraced(function* (
   { cluster, say }: Stage,
   control: { readonly key: string; readonly value: string },
   nodeNames: ReadonlyArray<string>
 ) {
   const endpoints = nodeNames.map(cluster.endpointOf)
-  const at = ["--json", "--endpoint", endpoints.map(Endpoint.format).join()]
+  const flags = ["--json", "--endpoint", endpoints.map(Endpoint.format).join()]
   const controlIn = Effect.forEach(nodeNames, (name) =>
     Effect.map(
       Effect.promise(() => DiskScan.scan(cluster.directoryOf(name), [control.value])),
-      ([found]) => found!.inLog || found!.inState
+      ([match]) => match!.inLog || match!.inState
     )
   )
   const foundBefore = yield* controlIn
@@ -47,14 +47,16 @@ export const go = Effect.fnUntraced(function* (
     concurrency: "unbounded"
   })
   yield* cluster.leader
-  const before = JSON.parse((yield* NodeProcess.run("encryption", "audit", ...at)).stdout) as Audit
+  const before = JSON.parse(
+    (yield* NodeProcess.run("encryption", "audit", ...flags)).stdout
+  ) as Audit
   yield* say("all nodes are back; `sealog encryption enable` goes the rest of the way")
-  const enabled = yield* NodeProcess.run("encryption", "enable", "--yes", ...at)
-  if (enabled.code !== 0) {
-    const message = `encryption enable: exit code ${enabled.code}, ${enabled.stderr.trim()}`
+  const enableRun = yield* NodeProcess.run("encryption", "enable", "--yes", ...flags)
+  if (enableRun.code !== 0) {
+    const message = `encryption enable: exit code ${enableRun.code}, ${enableRun.stderr.trim()}`
     return yield* new Scenes.NotAsItMustBe({ message })
   }
-  const { audit: after } = JSON.parse(enabled.stdout) as { readonly audit: Audit }
+  const { audit: after } = JSON.parse(enableRun.stdout) as { readonly audit: Audit }
   const reader = yield* RpcClientSocket.connect(endpoints)
   const stored = yield* reader.get(control.key)
   for (const name of nodeNames) yield* cluster.stop(name)
@@ -70,7 +72,7 @@ export const go = Effect.fnUntraced(function* (
   }
 }, Effect.scoped)
 
-/** Of a member that did not answer nobody knows anything: then this is no number. */
+/** The counts of a member that did not answer are `NaN`, so that they cannot pass for zero. */
 const countsOf = ({ members }: Audit, name: string): Omit<Report.InClear, "hasControl"> => {
   const member = members.find(({ nodeName }) => nodeName === name)
   const { entries, results, values } = member ?? {}

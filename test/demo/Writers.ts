@@ -1,9 +1,8 @@
 /**
- * Clients that write without pause through all nodes, and the record of what they were told.
+ * Clients that write continuously through all nodes, and the record of the responses.
  *
- * Each is a `SealogClient`, which repeats a write until it is answered. A write is counted as
- * acknowledged only after its answer has arrived, and everything else that a caller was told is an
- * error, whatever it was. What must never happen: an error that is not counted.
+ * Each client is a `SealogClient`, which retries a write until it is answered. A write counts as acknowledged
+ * only after its answer has arrived. Every other outcome, of any kind, is counted as an error.
  */
 import { randomBytes } from "node:crypto"
 import { performance } from "node:perf_hooks"
@@ -20,7 +19,7 @@ export interface Acknowledged {
   readonly key: string
   readonly value: string
   readonly revision: number
-  /** Of this process's clock, in milliseconds: when the request was sent and when its answer came. */
+  /** When the request was sent and when it was answered, in milliseconds on this process's clock. */
   readonly sentAt: number
   readonly answeredAt: number
 }
@@ -31,17 +30,17 @@ export interface Interval {
   readonly answeredAt: number
 }
 
-/** What every key of the writers begins with. */
+/** The prefix of every key that these clients write. */
 export const prefix = "client-"
 
-/** Between two writes of a client: what is shown is that nothing fails, not how much can be written. */
+/** The pause between two writes of a client. The demo shows that nothing fails, not peak throughput. */
 const pauseMillis = 20
 
 export class Ledger {
   readonly acknowledged: Array<Acknowledged> = []
-  /** How often each error was what a caller got in the end. */
+  /** Counts the errors that reached a caller after all retries, by tag. */
   readonly errors = new Map<string, number>()
-  /** Is in every value that is sent from now on, so that its bytes can be looked for on disk. */
+  /** Every value sent from now on contains this mark, so that the disk can be searched for it. */
   mark = ""
   isOver = false
   private waiting: Array<{ readonly isDue: () => boolean; readonly resume: () => void }> = []
@@ -65,7 +64,7 @@ export class Ledger {
     })
   }
 
-  /** Returns once so many more have been acknowledged. */
+  /** Returns once `count` more writes have been acknowledged. */
   more(count: number) {
     const start = this.acknowledged.length
     return this.until(() => this.acknowledged.length - start >= count)
@@ -75,13 +74,13 @@ export class Ledger {
     return [...this.errors.values()].reduce((sum, count) => sum + count, 0)
   }
 
-  /** Nobody knows whether these are applied. */
+  /** The number of failed writes that may or may not have been applied. */
   get unanswered(): number {
     const open = [...this.errors].filter(([_tag]) => FailureMeaning.isOpen({ _tag }))
     return open.reduce((sum, [, count]) => sum + count, 0)
   }
 
-  /** The write that took longest until it was acknowledged. */
+  /** The write that waited longest for its acknowledgement. */
   get slowest(): Pick<Acknowledged, "sentAt" | "answeredAt"> {
     const none = { sentAt: 0, answeredAt: 0 }
     return this.acknowledged.reduce(
@@ -91,18 +90,18 @@ export class Ledger {
     )
   }
 
-  /** Acknowledged before the cutover was even asked for. */
+  /** Counts the writes that were acknowledged before the cutover was requested. */
   countBefore({ askedAt }: Interval) {
     return this.acknowledged.filter((write) => write.answeredAt < askedAt).length
   }
 
-  /** Sent only after the answer of the cutover had come. */
+  /** Counts the writes that were sent after the cutover was answered. */
   countAfter({ answeredAt }: Interval) {
     return this.acknowledged.filter((write) => write.sentAt > answeredAt).length
   }
 }
 
-/** One client, one write at a time, until it is over; it begins with the first of the endpoints. */
+/** Runs one client, one write at a time, until `ledger.isOver`. It tries the first endpoint first. */
 const client = Effect.fnUntraced(function* (
   endpoints: ReadonlyArray<Endpoint.Endpoint>,
   name: string,
@@ -125,7 +124,7 @@ const client = Effect.fnUntraced(function* (
   }
 }, Effect.scoped)
 
-/** Returns when every client has its last answer, after `ledger.isOver`. They share the nodes evenly. */
+/** Spreads the clients evenly over the nodes. Returns after `ledger.isOver`, once all have their answers. */
 export const run = (
   endpoints: ReadonlyArray<Endpoint.Endpoint>,
   clientCount: number,
@@ -144,46 +143,46 @@ export const run = (
   )
 
 export interface ReadBack {
-  /** Acknowledged, and not there. */
+  /** Acknowledged writes that are missing. */
   readonly lost: number
-  /** There with another value than was acknowledged. */
+  /** Writes whose stored value differs from the acknowledged value. */
   readonly wrong: number
-  /** There, but written at another revision than was answered, or more than once. */
+  /** Writes that are stored at a different revision than acknowledged, or were applied more than once. */
   readonly repeated: number
-  /** Of the store of that node. */
+  /** The revision of that node's store. */
   readonly revision: number
 }
 
 const pageRows = 500
 
-/** Reads everything at this one node, as that node has it, and compares. */
+/** Reads everything from one node's local state, and compares it with the acknowledged writes. */
 export const readBack = Effect.fnUntraced(function* (
   endpoint: Endpoint.Endpoint,
   acknowledged: ReadonlyArray<Acknowledged>
 ) {
   const connection = yield* RpcClientSocket.connect(endpoint)
   const { revision } = yield* connection.status
-  const found = new Map<string, { readonly value: string; readonly at: ReadonlyArray<number> }>()
+  const rows = new Map<string, { readonly value: string; readonly at: ReadonlyArray<number> }>()
   const span = { _tag: "Prefix", prefix: new TextEncoder().encode(prefix) } as const
   let continuation: Uint8Array | undefined
   do {
     const page = yield* connection.range({ span, limit: pageRows, continuation, stale: true })
     for (const row of page.entries) {
-      found.set(Buffer.from(row.key).toString(), {
+      rows.set(Buffer.from(row.key).toString(), {
         value: Buffer.from(row.value).toString(),
         at: [row.createRevision, row.revision]
       })
     }
     continuation = page.continuation
   } while (continuation !== undefined)
-  const count = (isSo: (write: Acknowledged) => boolean) => acknowledged.filter(isSo).length
-  const read: ReadBack = {
-    lost: count(({ key }) => !found.has(key)),
-    wrong: count(({ key, value }) => found.has(key) && found.get(key)?.value !== value),
+  const count = (matches: (write: Acknowledged) => boolean) => acknowledged.filter(matches).length
+  const result: ReadBack = {
+    lost: count(({ key }) => !rows.has(key)),
+    wrong: count(({ key, value }) => rows.has(key) && rows.get(key)?.value !== value),
     repeated: count(
-      ({ key, revision }) => found.get(key)?.at.some((at) => at !== revision) ?? false
+      ({ key, revision }) => rows.get(key)?.at.some((at) => at !== revision) ?? false
     ),
     revision
   }
-  return read
+  return result
 }, Effect.scoped)

@@ -1,4 +1,4 @@
-/** `npm run disaster`, as it is without options: everything that is lost comes back. */
+/** Runs the scenarios of `npm run disaster` with its defaults, and checks that all data is recovered. */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Disaster from "./Disaster.ts"
@@ -8,7 +8,7 @@ it.live("all disks, the majority and a machine are lost, and every value comes b
   Effect.gen(function* () {
     const steps: Array<string> = []
     const report = yield* Disaster.run(64, (text) => Effect.sync(() => void steps.push(text)))
-    // Three times, with the pair.
+    // The 1,024 values and the pair are compared three times.
     assert.strictEqual(report.compared, 3 * (1_024 + 2))
     assert.lengthOf(steps, 5)
   })

@@ -1,7 +1,7 @@
 /**
- * What an operator does on the day everything is lost, with real processes (SPEC §16): a cluster is saved
- * under load, all its disks are gone, and it is restored; then its majority is lost, and it is recovered;
- * then a machine dies, and is replaced. After each step every value is read back.
+ * An operator's disaster recovery, with real processes (SPEC §16). A cluster is saved under load, loses all
+ * its disks, and is restored. Then it loses its majority and is recovered. Then a machine dies and is
+ * replaced. Every value is read back after each step.
  *
  * Proof: `test/disaster/Disaster.test.ts`.
  */
@@ -22,11 +22,11 @@ export class DisasterWon extends Data.TaggedError("DisasterWon")<{ readonly mess
 
 export interface Report {
   readonly mebibytes: number
-  /** Values compared with what was written, all times together. */
+  /** The total number of values compared with what was written, over all steps. */
   readonly compared: number
   readonly savedMebibytesPerSecond: number
   readonly restoredMebibytesPerSecond: number
-  /** At most meanwhile, of the member that was saved, beside its maps of the disk. */
+  /** The peak memory of the member during the save, not counting its memory-mapped files. */
   readonly memoryMebibytes: number
   readonly slowestWriteMillis: number
 }
@@ -35,47 +35,49 @@ const valueBytes = 64 * Limits.kibibyte
 const names = ["n1", "n2", "n3"] as const
 
 const keyOf = (at: number) => `value-${at}`
-/** Differs from every other one in each of its pages. */
+/** Every page of a value differs from the pages of all other values. */
 const valueOf = (at: number) => Buffer.alloc(valueBytes, `value ${at} of the disaster; `)
 
 const command = Effect.fnUntraced(function* (...line: ReadonlyArray<string>) {
-  const ended = yield* CommandInProcess.run(line)
-  if (ended.code === 0) return ended.stdout
-  return yield* new DisasterWon({ message: `sealog ${line[0]} ${line[1]}: ${ended.stderr.trim()}` })
+  const result = yield* CommandInProcess.run(line)
+  if (result.code === 0) return result.stdout
+  return yield* new DisasterWon({
+    message: `sealog ${line[0]} ${line[1]}: ${result.stderr.trim()}`
+  })
 })
 
-/** Two keys, one after the other with the same number: at any moment they differ by one at most. */
+/** Writes the same counter to two keys in turn, so at any moment they differ by at most one. */
 const makePairWriter = (client: RpcClientSocket.Client) => {
   const written = { count: 0, slowestMillis: 0 }
-  const timed = Effect.fnUntraced(function* (key: string, count: number) {
-    const began = performance.now()
+  const timedPut = Effect.fnUntraced(function* (key: string, count: number) {
+    const startedAt = performance.now()
     yield* client.put(key, String(count))
-    written.slowestMillis = Math.max(written.slowestMillis, performance.now() - began)
+    written.slowestMillis = Math.max(written.slowestMillis, performance.now() - startedAt)
   })
   const next = Effect.gen(function* () {
     const count = written.count + 1
-    yield* timed("pair-first", count)
-    yield* timed("pair-second", count)
+    yield* timedPut("pair-first", count)
+    yield* timedPut("pair-second", count)
     written.count = count
   })
   return { written, writing: Effect.forever(next) }
 }
 
-/** Reads everything back; returns how many values were compared. */
-const checked = Effect.fnUntraced(function* (
+/** Reads everything back, and returns the number of values compared. */
+const readBack = Effect.fnUntraced(function* (
   client: RpcClientSocket.Client,
   count: number,
   pairsMin: number
 ) {
   const compare = Effect.fnUntraced(function* (at: number) {
-    const found = yield* client.get(keyOf(at))
-    if (found !== undefined && valueOf(at).equals(found.value)) return
-    const how = found === undefined ? "lost" : "another one"
+    const entry = yield* client.get(keyOf(at))
+    if (entry !== undefined && valueOf(at).equals(entry.value)) return
+    const how = entry === undefined ? "lost" : "another one"
     return yield* new DisasterWon({ message: `${keyOf(at)} is ${how}` })
   })
   yield* Effect.forEach(Array(count).keys(), compare, { concurrency: 8, discard: true })
   const [first, second] = yield* Effect.forEach(["pair-first", "pair-second"], (key) =>
-    Effect.map(client.get(key), (found) => Number(Buffer.from(found?.value ?? []).toString()))
+    Effect.map(client.get(key), (entry) => Number(Buffer.from(entry?.value ?? []).toString()))
   )
   const isOneMoment = first! - second! === 0 || first! - second! === 1
   if (!isOneMoment || second! < pairsMin) {
@@ -85,7 +87,7 @@ const checked = Effect.fnUntraced(function* (
   return count + 2
 })
 
-/** What the process has of its own. */
+/** Returns the process's private memory, without its memory-mapped files. */
 const anonymousMebibytes = (pid: number): number =>
   Math.round(
     Number(/^RssAnon:\s+(\d+)/m.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1]) / 1024
@@ -103,16 +105,16 @@ export const run = Effect.fnUntraced(function* (
   const cluster = yield* Cluster.start({
     ...{ directory, names, kekFile, flags: ["--bootstrap-secret", secret] }
   })
-  const connected = (name: string) => RpcClientSocket.connect(cluster.endpointOf(name))
+  const connect = (name: string) => RpcClientSocket.connect(cluster.endpointOf(name))
   const count = Math.ceil((mebibytes * Limits.mebibyte) / valueBytes)
-  const client = yield* connected("n1")
+  const client = yield* connect("n1")
   yield* client.enableStorageEnvelope
   yield* client.enableRaftEnvelope
   const put = (at: number) => client.put(keyOf(at), valueOf(at))
   yield* Effect.forEach(Array(count).keys(), put, { concurrency: 8, discard: true })
   yield* say(`${count} values of 64 KiB written`)
 
-  // Saved from a follower, while somebody writes.
+  // Save from n2 while a client writes through n1.
   const pair = makePairWriter(client)
   const writer = yield* Effect.forkChild(pair.writing, { startImmediately: true })
   yield* Cluster.until(
@@ -124,13 +126,15 @@ export const run = Effect.fnUntraced(function* (
   const at = (name: string) => ["--endpoint", join(cluster.directoryOf(name), "SOCKET")]
   const { pid } = cluster.nodes.get(savedFrom)!
   let memoryMebibytes = 0
-  const looking = Effect.sync(() => {
+  const sampleMemory = Effect.sync(() => {
     memoryMebibytes = Math.max(memoryMebibytes, anonymousMebibytes(pid))
   })
-  const looks = yield* Effect.forkChild(Effect.forever(Effect.andThen(looking, Effect.sleep(50))))
+  const sampler = yield* Effect.forkChild(
+    Effect.forever(Effect.andThen(sampleMemory, Effect.sleep(50)))
+  )
   yield* command("snapshot", "save", "--out", file, ...at(savedFrom))
   const savedSeconds = (performance.now() - savingAt) / 1000
-  yield* Fiber.interruptAll([writer, looks])
+  yield* Fiber.interruptAll([writer, sampler])
   const fileMebibytes = statSync(file).size / Limits.mebibyte
   yield* say(`saved ${Math.round(fileMebibytes)} MiB under load`)
 
@@ -144,19 +148,19 @@ export const run = Effect.fnUntraced(function* (
   const restoredSeconds = (performance.now() - restoringAt) / 1000
   const alone = (name: string) => ({ flags: ["--peer-listen", cluster.peerOf(name)] })
   yield* cluster.restart("n1", alone("n1"))
-  let compared = yield* checked(yield* connected("n1"), count, pairsMin)
+  let compared = yield* readBack(yield* connect("n1"), count, pairsMin)
   yield* say("all disks were lost; restored, and every value is there")
 
-  /** In an empty directory, by what a member has printed for it. */
-  const joins = Effect.fnUntraced(function* (name: string, printed: string) {
+  /** Starts a node in an empty directory, with the invitation that a member has printed. */
+  const joinWith = Effect.fnUntraced(function* (name: string, printed: string) {
     const { join: invitation } = JSON.parse(printed) as { readonly join: string }
     yield* cluster.restart(name, { flags: [...alone(name).flags, "--join", invitation] })
   })
-  const invited = command("member", "invite", "--json", ...at("n1"))
-  for (const name of ["n2", "n3"]) yield* joins(name, yield* invited)
-  const third = yield* connected("n3")
-  yield* (yield* connected("n1")).put("after", "the restore")
-  // It serves before it has the snapshot.
+  const invite = command("member", "invite", "--json", ...at("n1"))
+  for (const name of ["n2", "n3"]) yield* joinWith(name, yield* invite)
+  const third = yield* connect("n3")
+  yield* (yield* connect("n1")).put("after", "the restore")
+  // The node serves before it has installed the snapshot, so wait for the data.
   yield* Cluster.until("whole copy", third.get("after"))
 
   yield* Effect.forEach(names, cluster.kill)
@@ -164,28 +168,28 @@ export const run = Effect.fnUntraced(function* (
   const survivor = cluster.directoryOf("n3")
   yield* command("recover", "--data-dir", survivor, "--into", cluster.directoryOf("n1"), ...kek)
   rmSync(survivor, { recursive: true })
-  // It keeps the name of the member that is left.
-  const left = { directory: cluster.directoryOf("n1"), nodeName: "n3", kekFile }
-  const recovered = yield* NodeProcess.serve({ ...left, ...alone("n1") })
-  const goesOn = yield* RpcClientSocket.connect(recovered.endpoint)
-  compared += yield* checked(goesOn, count, pairsMin)
-  if ((yield* goesOn.get("after")) === undefined) {
+  // The recovered node keeps the name of the surviving member.
+  const survivorOptions = { directory: cluster.directoryOf("n1"), nodeName: "n3", kekFile }
+  const recovered = yield* NodeProcess.serve({ ...survivorOptions, ...alone("n1") })
+  const recoveredClient = yield* RpcClientSocket.connect(recovered.endpoint)
+  compared += yield* readBack(recoveredClient, count, pairsMin)
+  if ((yield* recoveredClient.get("after")) === undefined) {
     return yield* new DisasterWon({ message: "a write after the restore is lost" })
   }
   yield* say("the majority was lost; recovered, and every value is there")
 
-  const asked = ["--endpoint", recovered.address]
-  yield* joins("n2", yield* command("member", "invite", "--json", ...asked))
+  const endpointFlags = ["--endpoint", recovered.address]
+  yield* joinWith("n2", yield* command("member", "invite", "--json", ...endpointFlags))
   yield* cluster.kill("n2")
   rmSync(cluster.directoryOf("n2"), { recursive: true })
-  const replaced = yield* Cluster.until(
+  const replaceOutput = yield* Cluster.until(
     "replacement",
-    command("member", "replace", "n2", "--json", ...asked)
+    command("member", "replace", "n2", "--json", ...endpointFlags)
   )
-  yield* joins("n2", replaced)
-  const newest = yield* connected("n2")
+  yield* joinWith("n2", replaceOutput)
+  const newest = yield* connect("n2")
   yield* Cluster.until("whole copy", newest.get("after"))
-  compared += yield* checked(newest, count, pairsMin)
+  compared += yield* readBack(newest, count, pairsMin)
   yield* say("a machine died; replaced, and every value is there")
   return {
     ...{ mebibytes, compared, memoryMebibytes },

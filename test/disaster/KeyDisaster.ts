@@ -1,7 +1,7 @@
 /**
- * What an operator does about his KEK, with real processes (SPEC §18): it is replaced while the cluster
- * serves; it is lost, and the key on paper opens everything; and its custodian is slow, refuses, or gives
- * another one.
+ * An operator's KEK procedures, with real processes (SPEC §18). The KEK is replaced while the cluster serves.
+ * Then it is lost, and the recovery key unlocks everything. Then its custodian refuses, returns the wrong
+ * KEK, and is slow.
  *
  * Proof: `test/disaster/Disaster.test.ts`.
  */
@@ -22,10 +22,10 @@ export class KeyDisasterWon extends Data.TaggedError("KeyDisasterWon")<{
 const names = ["n1", "n2", "n3"] as const
 
 const command = Effect.fnUntraced(function* (...line: ReadonlyArray<string>) {
-  const ended = yield* CommandInProcess.run(line)
-  if (ended.code === 0) return ended.stdout
+  const result = yield* CommandInProcess.run(line)
+  if (result.code === 0) return result.stdout
   return yield* new KeyDisasterWon({
-    message: `sealog ${line.slice(0, 3).join(" ")}: ${ended.stderr.trim()}`
+    message: `sealog ${line.slice(0, 3).join(" ")}: ${result.stderr.trim()}`
   })
 })
 
@@ -37,70 +37,81 @@ export const run = Effect.fnUntraced(function* (say: (text: string) => Effect.Ef
   const cluster = yield* Cluster.start({ directory, names, flags: ["--kek-file", kekFile] })
   const endpoints = names.map(cluster.endpointOf)
   const at = ["--endpoint", endpoints.map(Endpoint.format).join(",")]
-  const connected = RpcClientSocket.connect(endpoints)
-  const client = yield* connected
+  const connect = RpcClientSocket.connect(endpoints)
+  const client = yield* connect
   yield* client.enableStorageEnvelope
   yield* client.enableRaftEnvelope
   yield* client.put("first", "written under the first KEK")
 
-  /** A node that is started so, and must be refused. */
-  const refused = Effect.fnUntraced(function* (what: RegExp, ...flags: ReadonlyArray<string>) {
+  /** Starts n3 with these flags, and fails unless it refuses to start with a matching error. */
+  const expectRefusal = Effect.fnUntraced(function* (
+    pattern: RegExp,
+    ...flags: ReadonlyArray<string>
+  ) {
     const node = yield* cluster.attempt("n3", { flags })
     const { code, stderr } = yield* node.end
-    if (code === 1 && what.test(stderr)) return
+    if (code === 1 && pattern.test(stderr)) return
     return yield* new KeyDisasterWon({ message: `n3 ended with ${code}, and said ${stderr}` })
   })
-  const replaced = Effect.fnUntraced(function* (slot: string) {
+  const replaceKek = Effect.fnUntraced(function* (slot: string) {
     yield* command("kek", "generate", "--out", next)
     yield* command("encryption", "slot", "add", slot, "--kek-file", next, ...at)
     renameSync(next, kekFile)
     yield* command("encryption", "rotate-kek", slot, "--kek-file", kekFile, ...at)
   })
-  const everywhere = (start: Cluster.Start) =>
+  const restartAll = (start: Cluster.Start) =>
     Effect.forEach(names, (name) => cluster.restart(name, start), { concurrency: "unbounded" })
-  const holds = Effect.fnUntraced(function* (key: string) {
-    const found = yield* (yield* connected).get(key)
-    if (found === undefined) return yield* new KeyDisasterWon({ message: `${key} is lost` })
+  const expectKey = Effect.fnUntraced(function* (key: string) {
+    const entry = yield* (yield* connect).get(key)
+    if (entry === undefined) return yield* new KeyDisasterWon({ message: `${key} is lost` })
   })
 
   copyFileSync(kekFile, before)
-  yield* replaced("second")
+  yield* replaceKek("second")
   yield* cluster.kill("n3")
-  yield* refused(/KekMismatch/, "--kek-file", before)
+  yield* expectRefusal(/KekMismatch/, "--kek-file", before)
   yield* cluster.restart("n3", { flags: ["--kek-file", kekFile] })
-  yield* holds("first")
+  yield* expectKey("first")
   yield* say("the KEK was replaced; the old one opens nothing, and every value is there")
 
-  const added = yield* command("encryption", "slot", "add", "safe", "--recovery", "--json", ...at)
-  const { recoveryKey } = JSON.parse(added) as { readonly recoveryKey: string }
+  const addOutput = yield* command(
+    "encryption",
+    "slot",
+    "add",
+    "safe",
+    "--recovery",
+    "--json",
+    ...at
+  )
+  const { recoveryKey } = JSON.parse(addOutput) as { readonly recoveryKey: string }
   yield* client.put("second", "written before the KEK was lost")
   yield* Effect.forEach(names, cluster.kill)
   rmSync(kekFile)
-  yield* refused(/KekUnavailable/, "--kek-file", kekFile)
+  yield* expectRefusal(/KekUnavailable/, "--kek-file", kekFile)
   writeFileSync(paper, recoveryKey, { mode: 0o600 })
-  yield* everywhere({ flags: ["--kek-file", paper] })
-  yield* holds("second")
+  yield* restartAll({ flags: ["--kek-file", paper] })
+  yield* expectKey("second")
   yield* say("the KEK was lost; the recovery key opened everything")
 
-  // From then on a custodian has it, who is asked through a program of his own.
+  // From here on, a custodian holds the KEK, and nodes fetch it by running a command.
   yield* command("kek", "generate", "--out", kekFile)
   const custodian = of("custodian")
-  const answers = (script: string) => writeFileSync(custodian, script)
-  answers(`cat ${kekFile}`)
-  const asked = ["--kek-command", `sh ${custodian}`]
-  yield* command("encryption", "slot", "add", "custodian", ...asked, ...at)
+  const setCustodianScript = (script: string) => writeFileSync(custodian, script)
+  setCustodianScript(`cat ${kekFile}`)
+  const commandFlags = ["--kek-command", `sh ${custodian}`]
+  yield* command("encryption", "slot", "add", "custodian", ...commandFlags, ...at)
   yield* Effect.forEach(names, cluster.kill)
-  yield* everywhere({ flags: asked })
-  yield* command("encryption", "rotate-kek", "custodian", ...asked, ...at)
+  yield* restartAll({ flags: commandFlags })
+  yield* command("encryption", "rotate-kek", "custodian", ...commandFlags, ...at)
   yield* cluster.kill("n3")
-  answers("echo no >&2; exit 3")
-  yield* refused(/exited with code 3.*KekUnavailable/, ...asked)
-  answers(`cat ${before}`)
-  yield* refused(/KekMismatch/, ...asked)
-  answers(`sleep 2; cat ${kekFile}`)
-  // The others have been asked once, and go on.
-  yield* (yield* connected).put("third", "written meanwhile")
-  yield* cluster.restart("n3", { flags: asked })
-  yield* holds("third")
+  setCustodianScript("echo no >&2; exit 3")
+  yield* expectRefusal(/exited with code 3.*KekUnavailable/, ...commandFlags)
+  setCustodianScript(`cat ${before}`)
+  yield* expectRefusal(/KekMismatch/, ...commandFlags)
+  setCustodianScript(`sleep 2; cat ${kekFile}`)
+  // The other nodes fetched the KEK when they started, so they keep serving.
+  yield* (yield* connect).put("third", "written meanwhile")
+  yield* cluster.restart("n3", { flags: commandFlags })
+  yield* expectKey("third")
   yield* say("a custodian refused, gave another KEK, and was slow; the cluster went on")
 }, Effect.scoped)

@@ -1,4 +1,4 @@
-/** SPEC §19, I10: what a node has acknowledged survives SIGKILL, in every phase and between them. */
+/** SPEC §19, I10: an acknowledged write survives SIGKILL, in every phase and during each phase change. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as KillRounds from "./KillRounds.ts"
@@ -19,7 +19,8 @@ describe("kill rounds", () => {
   )
 
   it("are a function of their seed, and reach every course in every life", async () => {
-    const planOf = (given: string) => Effect.runPromise(Plan.make({ rounds: 50, seed: given }))
+    const planOf = (planSeed: string) =>
+      Effect.runPromise(Plan.make({ rounds: 50, seed: planSeed }))
     const lives = await planOf("a")
     assert.deepStrictEqual(await planOf("a"), lives)
     assert.notDeepEqual(await planOf("b"), lives)

@@ -1,10 +1,10 @@
 /**
- * Kills a real node with SIGKILL again and again while clients write, and reads everything back each
- * time (SPEC §19, I10): nothing acknowledged is lost, and a write without an answer is applied or not.
+ * Repeatedly kills a real node with SIGKILL while clients write, and reads everything back each time
+ * (SPEC §19, I10). No acknowledged write may be lost. An unanswered write may or may not be applied.
  *
- * An acknowledged change of phase is held to the same: it is still there, at the same index. At the end
- * of a life the raw files are searched for what was written in phase 2. The kills go where the plan
- * says; which system call they hit is up to the machine, so a seed repeats a run only roughly.
+ * An acknowledged phase change must survive too, at the same index. At the end of a life, the raw files are
+ * searched for data written in phase 2. The plan decides when to kill, but which system call the kill
+ * interrupts depends on the machine. A seed therefore repeats a run only roughly.
  */
 import { join } from "node:path"
 import * as Data from "effect/Data"
@@ -27,7 +27,7 @@ export interface Options {
   readonly say: (line: string) => Effect.Effect<void>
 }
 
-/** The rounds cannot go on: this says nothing about what was acknowledged. */
+/** The rounds cannot continue. This error does not imply that an acknowledged write was lost. */
 export class RoundsEnded extends Data.TaggedError("RoundsEnded")<{ readonly message: string }> {}
 
 const clientCount = 8
@@ -55,10 +55,10 @@ interface Life {
   readonly seed: string
   readonly ledger: Ledger
   readonly tally: Tally
-  /** Of the changes of phase that were acknowledged, or seen after a restart; they never move. */
+  /** The indexes of phase changes that were acknowledged or seen after a restart. They must never change. */
   storageIndex: number | undefined
   cutoverIndex: number | undefined
-  /** What may be found in the log, and what may not. */
+  /** The log must contain `plainToken`, and must not contain the sealed keys and values. */
   plainToken: string | undefined
   readonly sealedKeys: Array<string>
   readonly sealedValues: Array<string>
@@ -77,7 +77,7 @@ const cutOver = (life: Life, client: Client) =>
     life.cutoverIndex = cutoverIndex
   })
 
-/** Everything that was acknowledged before the last kill; answers the phase. */
+/** Checks everything that was acknowledged before the last kill. Returns the node's phase. */
 const judge = Effect.fnUntraced(function* (life: Life, node: Node, client: Client) {
   const { tally } = life
   const { examples, lost, wrong } = yield* Load.readBack(node.endpoint, life.ledger)
@@ -89,19 +89,19 @@ const judge = Effect.fnUntraced(function* (life: Life, node: Node, client: Clien
     ["storage envelope", life.storageIndex, status.storageEnvelopeIndex],
     ["cutover", life.cutoverIndex, status.cutoverIndex]
   ] as const
-  for (const [name, acknowledged, found] of changes) {
-    if (acknowledged === undefined || acknowledged === found) continue
-    if (found === 0) tally.lost += 1
+  for (const [name, acknowledged, observedIndex] of changes) {
+    if (acknowledged === undefined || acknowledged === observedIndex) continue
+    if (observedIndex === 0) tally.lost += 1
     else tally.wrong += 1
-    tally.examples.push(`the ${name} was at index ${acknowledged}, and is at ${found}`)
+    tally.examples.push(`the ${name} was at index ${acknowledged}, and is at ${observedIndex}`)
   }
-  // What was read stays, acknowledged or not.
+  // A phase change that has been observed must persist, even if it was never acknowledged.
   if (status.storageEnvelopeIndex !== 0) life.storageIndex = status.storageEnvelopeIndex
   if (status.cutoverIndex !== 0) life.cutoverIndex = status.cutoverIndex
   return status.phase
 })
 
-/** What this round kills, given the phase it finds; a steady course brings its phase about first. */
+/** Picks this round's course, given the node's current phase, and enters the phase that the course needs. */
 const courseOf = Effect.fnUntraced(function* (
   life: Life,
   client: Client,
@@ -125,7 +125,7 @@ const courseOf = Effect.fnUntraced(function* (
   }
 })
 
-/** A start that is killed before, while or after it replays. */
+/** Starts the node and kills it before, during or after its log replay. */
 const killStart = Effect.fnUntraced(function* (life: Life, afterMillis: number) {
   const node = yield* NodeProcess.start(NodeProcess.serveArguments(life.options))
   yield* Effect.sleep(afterMillis)
@@ -163,8 +163,8 @@ const playRound = Effect.fnUntraced(function* (life: Life, round: Plan.Round) {
   }
   const load = { endpoint: node.endpoint, clientCount, seed, valueToken, keyToken, ledger }
   const writing = yield* Effect.forkChild(Load.run({ ...load, onAcknowledged }))
-  const ended = new RoundsEnded({ message: "the clients ended before the kill" })
-  yield* Effect.raceFirst(enough, Effect.andThen(Fiber.join(writing), ended))
+  const clientsEnded = new RoundsEnded({ message: "the clients ended before the kill" })
+  yield* Effect.raceFirst(enough, Effect.andThen(Fiber.join(writing), clientsEnded))
   if (course === "enabling storage") yield* Effect.forkChild(enableStorage(life, client))
   if (course === "cutting over") yield* Effect.forkChild(cutOver(life, client))
   yield* Effect.sleep(delayMillis)
@@ -181,38 +181,38 @@ const playRound = Effect.fnUntraced(function* (life: Life, round: Plan.Round) {
   return { course, acknowledged }
 }, Effect.scoped)
 
-/** The last restart, read back once more, and a stop in good order. */
-const lastWord = Effect.fnUntraced(function* (life: Life) {
+/** Restarts the node a last time, reads everything back, and stops it cleanly. */
+const finalCheck = Effect.fnUntraced(function* (life: Life) {
   const node = yield* NodeProcess.serve(life.options)
   const client = yield* RpcClientSocket.connect(node.endpoint)
   yield* judge(life, node, client)
-  // Once more: a write without an answer stays what it was read as.
+  // Read twice, to check that an unanswered write keeps the outcome that was first observed.
   yield* judge(life, node, client)
   node.kill("SIGTERM")
   const { code, signal } = yield* node.end
   if (code !== 0) life.tally.complaints.push(`ended with ${code ?? signal} on SIGTERM`)
 }, Effect.scoped)
 
-/** Of a node that does not run: what was written in phase 2 is in clear in no file of the log. */
+/** Checks that a stopped node has no plaintext phase 2 key in its log, and no such value in any file. */
 const searchFiles = Effect.fnUntraced(function* (life: Life) {
   const { plainToken, sealedKeys, sealedValues, tally } = life
   const scan = (needles: ReadonlyArray<string>) =>
     Effect.promise(() => DiskScan.scan(life.options.directory, needles))
   const plain = plainToken === undefined ? [] : yield* scan([plainToken])
-  const found = yield* scan([...sealedKeys, ...sealedValues])
-  const say = (is: boolean, complaint: string) => {
-    if (is) tally.complaints.push(complaint)
+  const matches = yield* scan([...sealedKeys, ...sealedValues])
+  const complainIf = (condition: boolean, complaint: string) => {
+    if (condition) tally.complaints.push(complaint)
   }
-  say(
+  complainIf(
     plain.some(({ inLog }) => !inLog),
     "a value of phase 0 is not found in the log: the search proves nothing"
   )
-  say(
-    found.some(({ inLog }) => inLog),
+  complainIf(
+    matches.some(({ inLog }) => inLog),
     "a key or value of phase 2 is in clear in a file of the log"
   )
-  say(
-    found.slice(sealedKeys.length).some(({ inState }) => inState),
+  complainIf(
+    matches.slice(sealedKeys.length).some(({ inState }) => inState),
     "a value of phase 2 is in clear in a file of the state"
   )
 })
@@ -220,8 +220,8 @@ const searchFiles = Effect.fnUntraced(function* (life: Life) {
 const playLife = Effect.fnUntraced(function* (rounds: Plan.Life, options: Options, tally: Tally) {
   const directory = yield* TemporaryDirectory.make("kill-rounds")
   const kekFile = join(directory, "kek")
-  const generated = yield* CommandInProcess.run(["kek", "generate", "--out", kekFile])
-  if (generated.code !== 0) return yield* new RoundsEnded({ message: generated.stderr })
+  const kekRun = yield* CommandInProcess.run(["kek", "generate", "--out", kekFile])
+  if (kekRun.code !== 0) return yield* new RoundsEnded({ message: kekRun.stderr })
   const life: Life = {
     options: { directory: join(directory, "data"), nodeName: "killed", kekFile },
     seed: options.seed,
@@ -245,7 +245,7 @@ const playLife = Effect.fnUntraced(function* (rounds: Plan.Life, options: Option
     )
   }
   yield* searchFiles(life)
-  yield* lastWord(life)
+  yield* finalCheck(life)
   yield* searchFiles(life)
   return life.ledger
 }, Effect.scoped)
@@ -256,9 +256,9 @@ export const run = Effect.fnUntraced(function* (options: Options) {
   const ledgers = yield* Effect.forEach(lives, (rounds) => playLife(rounds, options, tally))
   const sum = (count: (ledger: Ledger) => number) =>
     ledgers.reduce((total, ledger) => total + count(ledger), 0)
-  const { acknowledgedInRounds, ...counted } = tally
+  const { acknowledgedInRounds, ...counts } = tally
   const report: Report = {
-    ...counted,
+    ...counts,
     rounds: acknowledgedInRounds.length,
     lives: lives.length,
     acknowledged: sum((ledger) => ledger.acknowledged),

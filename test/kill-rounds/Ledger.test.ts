@@ -1,4 +1,4 @@
-/** The judge of the kill rounds: what may be read, given what was answered. */
+/** Tests the ledger of the kill rounds, which decides what a read may return given the earlier answers. */
 import { describe, expect, it } from "vitest"
 import { Ledger } from "./Ledger.ts"
 
@@ -10,8 +10,8 @@ const acknowledging = (...values: ReadonlyArray<string | undefined>) => {
 
 describe("the ledger of the kill rounds", () => {
   it("an acknowledged value is right, an earlier one or none is lost, any other is wrong", () => {
-    const found = (value: string | undefined) => acknowledging("a", "b").judge("k", value)
-    expect([found("b"), found("a"), found(undefined), found("c")]).toEqual([
+    const verdictOn = (value: string | undefined) => acknowledging("a", "b").judge("k", value)
+    expect([verdictOn("b"), verdictOn("a"), verdictOn(undefined), verdictOn("c")]).toEqual([
       "right",
       "lost",
       "lost",
@@ -20,24 +20,28 @@ describe("the ledger of the kill rounds", () => {
   })
 
   it("a deleted key that is back is lost, and wrong if it has a value it never had", () => {
-    const found = (value: string | undefined) => acknowledging("a", undefined).judge("k", value)
-    expect([found(undefined), found("a"), found("b")]).toEqual(["right", "lost", "wrong"])
+    const verdictOn = (value: string | undefined) => acknowledging("a", undefined).judge("k", value)
+    expect([verdictOn(undefined), verdictOn("a"), verdictOn("b")]).toEqual([
+      "right",
+      "lost",
+      "wrong"
+    ])
   })
 
   it("a write without an answer leaves the old and the new value, and no other", () => {
-    const found = (value: string | undefined) => {
+    const verdictOn = (value: string | undefined) => {
       const ledger = acknowledging("a", "b")
       ledger.leaveOpen("k", "c")
       expect(ledger.mayBe("k")).toBe("b or c")
       return ledger.judge("k", value)
     }
-    expect([found("b"), found("c"), found("a"), found(undefined), found("d")]).toEqual([
-      "right",
-      "right",
-      "lost",
-      "lost",
-      "wrong"
-    ])
+    expect([
+      verdictOn("b"),
+      verdictOn("c"),
+      verdictOn("a"),
+      verdictOn(undefined),
+      verdictOn("d")
+    ]).toEqual(["right", "right", "lost", "lost", "wrong"])
   })
 
   it("what was read of an open write stays", () => {
@@ -54,13 +58,16 @@ describe("the ledger of the kill rounds", () => {
   })
 
   it("a first write without an answer leaves the key missing or written", () => {
-    const opened = () => {
+    const withOpenWrite = () => {
       const ledger = new Ledger()
       ledger.leaveOpen("k", "a")
       return ledger
     }
-    expect([opened().judge("k", undefined), opened().judge("k", "a")]).toEqual(["right", "right"])
-    expect(opened().judge("k", "b")).toBe("wrong")
+    expect([withOpenWrite().judge("k", undefined), withOpenWrite().judge("k", "a")]).toEqual([
+      "right",
+      "right"
+    ])
+    expect(withOpenWrite().judge("k", "b")).toBe("wrong")
   })
 
   it("a refused write may never be read", () => {

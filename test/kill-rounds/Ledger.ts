@@ -1,20 +1,20 @@
 /**
- * What clients were told, and what may therefore be read: the judge of the kill rounds.
+ * Records the answers that clients got in the kill rounds, and decides what a read may return.
  *
- * A key has one settled value, which was acknowledged or has been read since; besides it at most one
- * write without an answer, which may be applied or not. What must never happen here: a write taken for
- * acknowledged before its answer came, a read that widens what may be read later.
+ * Each key has one settled value, which was acknowledged or has been read since. It also has at most one open
+ * write, which got no answer and may or may not be applied. A write never counts as acknowledged before its
+ * answer arrives, and a read never widens the set of values that later reads may return.
  * Proof: `test/kill-rounds/Ledger.test.ts`.
  */
 
-/** `undefined`: there is no such key. */
+/** `undefined` means that the key does not exist. */
 export type Value = string | undefined
 
 export type Verdict = "right" | "lost" | "wrong"
 
 interface History {
   settled: Value
-  /** Acknowledged before the settled one. */
+  /** The values that the key had before the settled value. */
   readonly earlier: Set<Value>
   /** The write whose answer never came. */
   open: { readonly value: Value } | undefined
@@ -33,7 +33,7 @@ export class Ledger {
     return [...this.histories.keys()]
   }
 
-  /** What may be read of this key, in words. */
+  /** Describes the values that a read of this key may return. */
   mayBe(key: string): string {
     const { open, settled } = this.historyOf(key)
     const values = open === undefined ? [settled] : [settled, open.value]
@@ -45,13 +45,13 @@ export class Ledger {
     this.acknowledged += 1
   }
 
-  /** The answer says that nothing happened: what was to be written may never be read. */
+  /** Records a definite refusal. The refused value must never be read. */
   refuse(key: string): void {
     this.historyOf(key)
     this.refused += 1
   }
 
-  /** No answer, or one that leaves it open. */
+  /** Records a write that got no answer, or an error that leaves its outcome unknown. */
   leaveOpen(key: string, value: Value): void {
     const history = this.historyOf(key)
     if (history.open !== undefined) throw new Error(`two writes are open for ${key}`)
@@ -59,21 +59,21 @@ export class Ledger {
     this.open += 1
   }
 
-  /** Whether this may be read now; from then on it is the value of that key. */
-  judge(key: string, found: Value): Verdict {
+  /** Judges the result of a read, which then becomes the key's settled value. */
+  judge(key: string, actual: Value): Verdict {
     const history = this.historyOf(key)
     const { earlier, open, settled } = history
     history.open = undefined
-    if (found === settled) {
+    if (actual === settled) {
       if (open !== undefined) this.openFoundOld += 1
       return "right"
     }
-    this.settle(history, found)
-    if (open !== undefined && found === open.value) {
+    this.settle(history, actual)
+    if (open !== undefined && actual === open.value) {
       this.openFoundNew += 1
       return "right"
     }
-    return found === undefined || earlier.has(found) ? "lost" : "wrong"
+    return actual === undefined || earlier.has(actual) ? "lost" : "wrong"
   }
 
   private settle(history: History, value: Value): void {
@@ -82,10 +82,10 @@ export class Ledger {
   }
 
   private historyOf(key: string): History {
-    const known = this.histories.get(key)
-    if (known !== undefined) return known
-    const created: History = { settled: undefined, earlier: new Set(), open: undefined }
-    this.histories.set(key, created)
-    return created
+    const existing = this.histories.get(key)
+    if (existing !== undefined) return existing
+    const history: History = { settled: undefined, earlier: new Set(), open: undefined }
+    this.histories.set(key, history)
+    return history
   }
 }

@@ -1,8 +1,8 @@
 /**
- * Clients that write until their node dies, and the reading back of all they were told.
+ * Clients that write until their node dies, and the check that reads all their keys back.
  *
- * Each client has keys of its own and one write under way at a time: it creates a key, overwrites one
- * or deletes one. So at most one write of a key is without an answer when the node is killed.
+ * Each client has its own keys and one write in flight, which creates, overwrites or deletes a key. A key
+ * therefore has at most one unanswered write when the node is killed.
  */
 import * as Effect from "effect/Effect"
 import * as Random from "effect/Random"
@@ -22,7 +22,7 @@ export interface LoadOptions {
   readonly onAcknowledged: () => void
 }
 
-/** A new key every other time; else a known one is overwritten, or deleted now and then. */
+/** Half of the writes create a key, 40% overwrite an existing key, and 10% delete a key. */
 const nextWrite = (options: LoadOptions, keys: Array<string>, client: number, sequence: number) =>
   Effect.gen(function* () {
     const draw = yield* Random.next
@@ -62,7 +62,7 @@ export const run = (options: LoadOptions) =>
   Effect.forEach(
     Array.from({ length: options.clientCount }, (_, client) => client),
     (client) =>
-      // Nothing was sent by a client that has not connected before the kill.
+      // A client that did not connect before the kill has sent nothing.
       Effect.catchTag(clientOf(options, client), "EndpointUnreachable", () => Effect.void).pipe(
         Random.withSeed(`${options.seed}/${options.valueToken}/${client}`)
       ),
@@ -72,7 +72,7 @@ export const run = (options: LoadOptions) =>
 export interface Judgement {
   readonly lost: number
   readonly wrong: number
-  /** The first few of both, in words. */
+  /** Descriptions of the first few lost or wrong keys. */
   readonly examples: ReadonlyArray<string>
 }
 
@@ -86,8 +86,8 @@ export const readBack = Effect.fnUntraced(function* (endpoint: Endpoint, ledger:
   yield* Effect.forEach(
     ledger.keys,
     Effect.fnUntraced(function* (key) {
-      const found = yield* connection.get(key)
-      const value: Value = found === undefined ? undefined : Buffer.from(found.value).toString()
+      const entry = yield* connection.get(key)
+      const value: Value = entry === undefined ? undefined : Buffer.from(entry.value).toString()
       const expected = ledger.mayBe(key)
       const verdict = ledger.judge(key, value)
       counts[verdict] += 1

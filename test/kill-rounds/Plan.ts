@@ -1,15 +1,15 @@
 /**
- * When each node of the kill rounds is killed: all of it drawn from the seed before anything starts.
+ * The plan of when to kill the node. The whole plan is drawn from the seed before anything starts.
  *
- * The rounds are divided into lives. A life begins with an empty directory in phase 0 and ends in
- * phase 2, and its rounds kill the node in each phase and in the middle of each change of phase.
+ * The rounds are divided into lives. A life begins with an empty directory in phase 0 and ends in phase 2.
+ * Its rounds kill the node in each phase and during each phase change.
  */
 import * as Effect from "effect/Effect"
 import * as Random from "effect/Random"
 
 export type Course = "phase 0" | "enabling storage" | "phase 1" | "cutting over" | "phase 2"
 
-/** In the order of a life; each takes the same share of its rounds. */
+/** The courses in the order in which a life runs them. Each gets an equal share of the rounds. */
 export const courses: ReadonlyArray<Course> = [
   "phase 0",
   "enabling storage",
@@ -19,17 +19,17 @@ export const courses: ReadonlyArray<Course> = [
 ]
 
 export interface Round {
-  /** From 1, over all lives. */
+  /** Counts from 1, across all lives. */
   readonly number: number
   readonly course: Course
-  /** In every value, and in every key, written in this round and nowhere else. */
+  /** Every value and key of this round contains its token. No other round uses these tokens. */
   readonly valueToken: string
   readonly keyToken: string
-  /** A start that is killed this long after its process began; `undefined`: none is. */
+  /** If set, the round begins with an extra start that is killed after this long. */
   readonly startKilledAfterMillis: number | undefined
-  /** So many writes are acknowledged before the kill, or before the change of phase is asked for. */
+  /** The number of writes to acknowledge before the kill, or before the phase change is requested. */
   readonly acknowledgedMin: number
-  /** From then to the kill. */
+  /** The delay from that point to the kill. */
   readonly delayMillis: number
 }
 
@@ -40,7 +40,7 @@ const roundsPerLife = 10
 export const acknowledgedPerRoundMin = 25
 const acknowledgedSpread = 125
 const startMillisMax = 400
-/** A commit takes about a millisecond, a change of phase some tens of them. */
+/** A commit takes about a millisecond, and a phase change takes tens of milliseconds. */
 const commitMillisMax = 5
 const changeMillisMax = 40
 

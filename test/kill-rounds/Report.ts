@@ -1,13 +1,13 @@
-/** What the kill rounds observed, and whether it is what it must be. */
+/** The observations of the kill rounds, and the checks that they must pass. */
 import * as Plan from "./Plan.ts"
 
 export interface Report {
   readonly rounds: number
   readonly lives: number
   readonly acknowledged: number
-  /** Of the round in which the fewest were. */
+  /** The fewest writes that any round acknowledged. */
   readonly acknowledgedInRoundMin: number
-  /** Writes without an answer at a kill, and what was found of those whose key was read. */
+  /** Writes that were unanswered at a kill, and how many of them a later read found applied or not. */
   readonly open: number
   readonly openFoundNew: number
   readonly openFoundOld: number
@@ -17,14 +17,14 @@ export interface Report {
   readonly lost: number
   readonly wrong: number
   readonly examples: ReadonlyArray<string>
-  /** Everything else that is not as it must be, one sentence each. */
+  /** One sentence for each other failed check. */
   readonly complaints: ReadonlyArray<string>
 }
 
-/** One sentence for each thing that is not as it must be. */
+/** Returns one sentence for each failed check. */
 export const shortcomings = (report: Report): ReadonlyArray<string> => {
   const { acknowledgedPerRoundMin: least } = Plan
-  const missed = Plan.courses.filter((course) => report.kills[course] === 0)
+  const missedCourses = Plan.courses.filter((course) => report.kills[course] === 0)
   const isLongEnough = report.rounds >= Plan.courses.length
   return [
     ...report.examples,
@@ -33,7 +33,7 @@ export const shortcomings = (report: Report): ReadonlyArray<string> => {
     ...(report.acknowledgedInRoundMin < least
       ? [`a round had only ${report.acknowledgedInRoundMin} acknowledged writes, not ${least}`]
       : []),
-    ...(isLongEnough ? missed.map((course) => `no kill in ${course}`) : []),
+    ...(isLongEnough ? missedCourses.map((course) => `no kill in ${course}`) : []),
     ...report.complaints
   ]
 }

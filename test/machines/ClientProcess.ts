@@ -1,6 +1,6 @@
 /**
- * A client as a program has it: one connection, and write after write, until one is refused. Started by
- * `Clients.ts` with an access file and the beginning of its keys.
+ * A client process that writes over one connection until a write fails. `Clients.ts` starts it with an access
+ * file and a key prefix.
  */
 import { readFileSync } from "node:fs"
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
@@ -10,26 +10,26 @@ import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 
 const [path, prefix] = process.argv.slice(2) as [string, string]
 
-/** Of writes, between two signs of life. */
+/** The number of writes between two progress lines. */
 const stride = 10
 
 const program = Effect.gen(function* () {
   const file = AccessFile.parse(readFileSync(path))
   if (file === undefined) return yield* Effect.die(`${path} is no access file`)
   const client = yield* RpcClientSocket.connect(file.endpoints, { credentials: file })
-  let written = 0
-  const write = Effect.suspend(() => client.put(`${prefix}${written}`, `said-by-${prefix}`))
-  const ended = yield* Effect.flip(
+  let writeCount = 0
+  const write = Effect.suspend(() => client.put(`${prefix}${writeCount}`, `said-by-${prefix}`))
+  const failure = yield* Effect.flip(
     Effect.forever(
       Effect.tap(write, () =>
         Effect.sync(() => {
-          written += 1
-          if (written % stride === 0) console.error(`wrote ${written}`)
+          writeCount += 1
+          if (writeCount % stride === 0) console.error(`wrote ${writeCount}`)
         })
       )
     )
   )
-  console.log(JSON.stringify({ written, error: ended._tag }))
+  console.log(JSON.stringify({ written: writeCount, error: failure._tag }))
 })
 
 NodeRuntime.runMain(Effect.scoped(program))

@@ -1,6 +1,6 @@
 /**
- * Clients on hosts of their own, of a cluster that listens for them: both write, then one of them loses its
- * access in the middle of its work, and the other goes on.
+ * Two clients write to a cluster from their own hosts. One loses its access while it is writing, and the
+ * other keeps going.
  */
 import { join } from "node:path"
 import * as Effect from "effect/Effect"
@@ -17,14 +17,14 @@ export interface Parts {
   readonly directory: string
   readonly hosts: Hosts
   readonly nodes: ReadonlyArray<string>
-  /** Hosts without a node; the first is the one that loses its access. */
+  /** Two hosts without a node. The client on the first host loses its access. */
   readonly clients: readonly [string, string]
   readonly secret: string
   readonly say: Stage["say"]
 }
 
-/** Fails with what the command has said. */
-const done = Effect.fnUntraced(function* (...line: ReadonlyArray<string>) {
+/** Runs a `sealog` command and returns its stdout, or fails with its stderr. */
+const runCommand = Effect.fnUntraced(function* (...line: ReadonlyArray<string>) {
   const { code, stderr, stdout } = yield* CommandInProcess.run(line)
   if (code !== 0) return yield* new NotAsItMustBe({ message: stderr.trim() })
   return stdout.trim()
@@ -35,37 +35,37 @@ export const run = Effect.fnUntraced(function* (parts: Parts) {
   const at = (name: string) => hosts.places.get(name)!
   const on = (name: string) => ({ wrapper: at(name).wrapper ?? [] })
   const kekFile = join(directory, "clients.kek")
-  yield* done("kek", "generate", "--out", kekFile)
+  yield* runCommand("kek", "generate", "--out", kekFile)
   const list = nodes.map((name) => `${name}=${Endpoint.format(at(name).peer)}`).join(",")
   yield* Effect.forEach(
     nodes,
     (nodeName) => {
-      const reachedAt = Endpoint.format({ ...at(nodeName).peer, port: clientPort })
+      const advertised = Endpoint.format({ ...at(nodeName).peer, port: clientPort })
       return NodeProcess.serve({
         directory: join(directory, `clients-${nodeName}`),
         nodeName,
         kekFile,
         listen: `0.0.0.0:${clientPort}`,
-        flags: ["--advertise", reachedAt, "--bootstrap", list, "--bootstrap-secret", secret],
+        flags: ["--advertise", advertised, "--bootstrap", list, "--bootstrap-secret", secret],
         launch: on(nodeName)
       })
     },
     { concurrency: "unbounded" }
   )
   const operator = ["--endpoint", join(directory, `clients-${nodes[0]}`, "SOCKET")]
-  yield* done("encryption", "enable-storage-envelope", ...operator)
-  const running = yield* Effect.forEach(clients, (name) =>
+  yield* runCommand("encryption", "enable-storage-envelope", ...operator)
+  const clientProcesses = yield* Effect.forEach(clients, (name) =>
     Effect.gen(function* () {
       const file = join(directory, `${name}.access`)
       const grant = ["--role", "write", "--prefix", `${name}/`, "--out", file]
-      yield* done("access", "add", name, ...grant, ...operator)
+      yield* runCommand("access", "add", name, ...grant, ...operator)
       return yield* NodeProcess.start([file, `${name}/`], { ...on(name), program })
     })
   )
-  const [first, second] = running as [NodeProcess.Running, NodeProcess.Running]
-  yield* Effect.forEach(running, (client) => client.said(/wrote 20\n/))
+  const [first, second] = clientProcesses as [NodeProcess.Running, NodeProcess.Running]
+  yield* Effect.forEach(clientProcesses, (client) => client.said(/wrote 20\n/))
   yield* say(`${clients.join(" and ")} write from hosts of their own`)
-  yield* done("access", "remove", clients[0], ...operator)
+  yield* runCommand("access", "remove", clients[0], ...operator)
   const { stdout } = yield* first.end
   const { error, written } = JSON.parse(stdout) as { error: string; written: number }
   if (error !== "AccessDenied") {
@@ -74,7 +74,7 @@ export const run = Effect.fnUntraced(function* (parts: Parts) {
   const before = /wrote (\d+)\n$/.exec(yield* second.said(/wrote \d+\n$/))
   yield* second.said(new RegExp(`wrote ${Number(before?.[1]) + 20}\n`))
   const range = ["kv", "range", "--prefix", `${clients[0]}/`, "--limit", "10000", "--json"]
-  const { entries } = JSON.parse(yield* done(...range, ...operator)) as {
+  const { entries } = JSON.parse(yield* runCommand(...range, ...operator)) as {
     readonly entries: ReadonlyArray<unknown>
   }
   if (entries.length !== written) {

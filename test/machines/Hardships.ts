@@ -1,6 +1,6 @@
 /**
- * What happens to a cluster on several hosts beside the demonstration: a host is cut off, two get other
- * addresses, and a member is removed that goes on as if it were one.
+ * The extra scenes for a cluster on several hosts: a host is partitioned, two hosts change their address, and
+ * a removed member keeps running as if it were still a member.
  */
 import * as Effect from "effect/Effect"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
@@ -12,15 +12,15 @@ import type { Hosts } from "./Hosts.ts"
 
 const writesPerScene = 120
 
-/** Returns once the others reach it there. */
-const found = ({ cluster, operator }: Stage, nodeName: string, address: string) =>
+/** Waits until the node is listed at this address and has caught up with another node that leads. */
+const awaitReachable = ({ cluster, operator }: Stage, nodeName: string, address: string) =>
   Cluster.until(
     `way to ${nodeName}`,
     Effect.gen(function* () {
       const leader = yield* cluster.leader
       if (leader === nodeName) return undefined
       const members = yield* operator.members
-      const member = members.find((known) => known.nodeName === nodeName)
+      const member = members.find((candidate) => candidate.nodeName === nodeName)
       const status = yield* Cluster.statusAt(cluster.endpointOf(nodeName))
       const { commitIndex } = yield* Cluster.statusAt(cluster.endpointOf(leader))
       const hasCaughtUp = status.appliedIndex + writesPerScene > commitIndex
@@ -36,7 +36,7 @@ const cutOff = Effect.fnUntraced(function* (stage: Stage, hosts: Hosts) {
   yield* ledger.more(writesPerScene)
   yield* say(`${yield* cluster.leader} leads now; the writes went on`)
   yield* hosts.cut(leader, false)
-  yield* found(stage, leader, cluster.peerOf(leader))
+  yield* awaitReachable(stage, leader, cluster.peerOf(leader))
   yield* say(`${leader} is back among them`)
 })
 
@@ -47,7 +47,7 @@ const moveHosts = Effect.fnUntraced(function* (stage: Stage, hosts: Hosts) {
   yield* cluster.stop(renumbered)
   yield* hosts.move(renumbered, "10.77.0.101")
   yield* cluster.restart(renumbered, { flags: [] })
-  yield* found(stage, renumbered, cluster.peerOf(renumbered))
+  yield* awaitReachable(stage, renumbered, cluster.peerOf(renumbered))
   yield* say(`${renumbered} has another address, and was found by its name`)
   yield* ledger.more(writesPerScene)
 
@@ -55,7 +55,7 @@ const moveHosts = Effect.fnUntraced(function* (stage: Stage, hosts: Hosts) {
   yield* hosts.move(moved, "10.77.0.102")
   const address = Endpoint.format({ host: "10.77.0.102", port: 7171 })
   yield* cluster.restart(moved, { flags: ["--peer-listen", address] })
-  yield* found(stage, moved, address)
+  yield* awaitReachable(stage, moved, address)
   yield* say(`${moved} was started at ${address}, and has told the others`)
   yield* ledger.more(writesPerScene)
 })
@@ -81,7 +81,7 @@ const removeOne = Effect.fnUntraced(function* (stage: Stage, nodeName: string) {
   yield* say(`${nodeName} was removed; it went on trying, and nobody heard it`)
 })
 
-/** While the clients write. `spare`: a host without a node. */
+/** Runs these scenes while the clients write. `spare` is a host without a node. */
 export const endure = Effect.fnUntraced(function* (stage: Stage, hosts: Hosts, spare: string) {
   yield* removeOne(stage, spare)
   yield* cutOff(stage, hosts)

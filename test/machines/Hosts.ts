@@ -1,9 +1,9 @@
 /**
- * Several hosts on one machine: network namespaces of their own, each with an address and a name, and a
- * wire between them that takes its time and records everything (`Wire.ts`).
+ * Simulates several hosts on one machine. Each host is a network namespace with an address and a name. The
+ * wire between them (`Wire.ts`) delays and records every packet.
  *
- * Needs root, `ip` and `socat`. Nothing is left when the scope closes, and nothing of the machine's own
- * network is touched.
+ * Needs root, `ip` and `socat`. Closing the scope removes everything. The machine's own network configuration
+ * is not changed.
  */
 import { execFile, spawn } from "node:child_process"
 import { existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs"
@@ -16,23 +16,23 @@ import { answered } from "../processes/Asking.ts"
 import type { Place } from "../processes/Cluster.ts"
 import { keptPorts } from "../processes/KeptPort.ts"
 
-/** A command that makes or changes hosts has failed. */
+/** A command that creates or changes a host failed. */
 export class HostFailure extends Data.TaggedError("HostFailure")<{ readonly message: string }> {}
 
 export interface WireSettings {
   readonly port: number
-  /** From one host to another. */
+  /** The one-way delay between two hosts. */
   readonly millis: number
-  /** File. */
+  /** The path of the packet capture. */
   readonly record: string
 }
 
-/** Where the packets for each address go from now on. */
+/** A message to the wire: either stop, or use this new routing table. */
 export type WireOrder =
   | "end"
   | ReadonlyArray<readonly [string, { readonly port: number; readonly isCut: boolean }]>
 
-/** Why there can be no hosts here; `undefined` if there can. */
+/** Returns why this machine cannot simulate hosts, or `undefined` if it can. */
 export const missing = (): string | undefined => {
   if (process.getuid?.() !== 0) return "network namespaces need root"
   const paths = (process.env.PATH ?? "").split(":")
@@ -48,8 +48,8 @@ const run = (command: string, ...rest: ReadonlyArray<string>) =>
     catch: (cause) => new HostFailure({ message: `${command} ${rest.join(" ")}: ${cause}` })
   })
 
-/** Until the scope closes. */
-const running = (command: string, ...rest: ReadonlyArray<string>) =>
+/** Starts a process, and kills it when the scope closes. */
+const startProcess = (command: string, ...rest: ReadonlyArray<string>) =>
   Effect.acquireRelease(
     Effect.sync(() => spawn(command, rest, { stdio: "ignore" })),
     (child) => Effect.sync(() => void child.kill("SIGKILL"))
@@ -68,7 +68,7 @@ interface Host {
   readonly name: string
   readonly space: string
   readonly device: string
-  /** Of its end of the wire. */
+  /** The UDP port of this host's end of the wire. */
   readonly port: number
   address: string
   isCut: boolean
@@ -77,7 +77,7 @@ interface Host {
 const peerPort = 7170
 const clientPort = 7070
 
-/** The files that a process there sees below /etc. */
+/** `ip netns exec` mounts the files in this folder over the same names in /etc. */
 const filesOf = ({ space }: Host) => `/etc/netns/${space}`
 
 const makeHost = Effect.fnUntraced(function* (host: Host, wirePort: number) {
@@ -90,29 +90,29 @@ const makeHost = Effect.fnUntraced(function* (host: Host, wirePort: number) {
     () => Effect.sync(() => rmSync(filesOf(host), { recursive: true }))
   )
   const wire = `UDP4-DATAGRAM:127.0.0.1:${wirePort},bind=127.0.0.1:${port}`
-  yield* running("socat", `TUN,tun-name=${device},tun-type=tun,iff-no-pi,iff-up`, wire)
-  // That it is up is the last thing that `socat` does to it, which would end if it had moved before.
+  yield* startProcess("socat", `TUN,tun-name=${device},tun-type=tun,iff-no-pi,iff-up`, wire)
+  // Wait until the device is up, which is `socat`'s last set-up step. Moving it earlier would kill `socat`.
   const up = Effect.map(
     run("ip", "link", "show", device, "up"),
     ({ stdout }) => stdout || undefined
   )
   yield* answered(up)
-  // It is not there at once after it has moved.
+  // Retry, because the device does not appear in the namespace immediately after the move.
   yield* answered(Effect.as(run("ip", "link", "set", device, "netns", space), true))
-  const added = run("ip", "-n", space, "address", "add", `${address}/24`, "dev", device)
-  yield* answered(Effect.as(added, true))
+  const addAddress = run("ip", "-n", space, "address", "add", `${address}/24`, "dev", device)
+  yield* answered(Effect.as(addAddress, true))
   yield* run("ip", "-n", space, "link", "set", device, "up")
   yield* run("ip", "-n", space, "link", "set", "lo", "up")
 })
 
-/** Clients are served on the host only; this is the way there from here. */
-const wayToClients = Effect.fnUntraced(function* ({ name, space }: Host, directory: string) {
+/** A node serves clients only on its host's loopback. This forwards a local port to that address. */
+const forwardClientPort = Effect.fnUntraced(function* ({ name, space }: Host, directory: string) {
   const [port] = yield* keptPorts(1)
   const path = join(directory, `${name}.sock`)
-  const there = ["socat", `UNIX-LISTEN:${path},fork`, `TCP4:127.0.0.1:${clientPort}`]
-  yield* running("ip", "netns", "exec", space, ...there)
-  const here = `TCP4-LISTEN:${port},bind=127.0.0.1,fork,reuseaddr`
-  yield* running("socat", here, `UNIX-CONNECT:${path}`)
+  const insideCommand = ["socat", `UNIX-LISTEN:${path},fork`, `TCP4:127.0.0.1:${clientPort}`]
+  yield* startProcess("ip", "netns", "exec", space, ...insideCommand)
+  const localListener = `TCP4-LISTEN:${port},bind=127.0.0.1,fork,reuseaddr`
+  yield* startProcess("socat", localListener, `UNIX-CONNECT:${path}`)
   return { host: "127.0.0.1", port: port! }
 })
 
@@ -120,11 +120,11 @@ export interface Options {
   readonly directory: string
   readonly names: ReadonlyArray<string>
   readonly millis: number
-  /** What a host is called: its name in each of them. */
+  /** Each host resolves as `NAME.DOMAIN` for each of these domains. */
   readonly domains?: readonly [string, ...ReadonlyArray<string>]
 }
 
-/** Until the scope closes. */
+/** Creates the hosts, which exist until the scope closes. */
 export const make = Effect.fnUntraced(function* (options: Options) {
   const { directory, domains = ["example"], millis, names } = options
   const [wirePort, ...ports] = yield* keptPorts(1 + names.length)
@@ -140,42 +140,42 @@ export const make = Effect.fnUntraced(function* (options: Options) {
       isCut: false
     })
   )
-  /** Tells the wire, and every host, who is where. */
-  const tell = Effect.sync(() => {
+  /** Sends the current addresses to the wire, and writes them to every host's hosts file. */
+  const publishAddresses = Effect.sync(() => {
     wire.postMessage(hosts.map(({ address, isCut, port }) => [address, { port, isCut }]))
     const namesOf = (name: string) => domains.map((domain) => `${name}.${domain}`).join(" ")
     const text = hosts.map(({ address, name }) => `${address} ${namesOf(name)}\n`).join("")
-    // In place: who runs there sees this very file.
+    // Overwrite in place, because running processes have this very file mounted.
     for (const host of hosts) {
       writeFileSync(join(filesOf(host), "hosts"), `127.0.0.1 localhost\n${text}`)
     }
   })
   for (const host of hosts) yield* makeHost(host, wirePort!)
-  yield* tell
+  yield* publishAddresses
   const places = new Map<string, Place>()
   for (const host of hosts) {
     places.set(host.name, {
       peer: { host: `${host.name}.${domains[0]}`, port: peerPort },
-      client: yield* wayToClients(host, directory),
+      client: yield* forwardClientPort(host, directory),
       listen: `127.0.0.1:${clientPort}`,
       wrapper: ["ip", "netns", "exec", host.space]
     })
   }
   const at = (name: string) => hosts.find((host) => host.name === name)!
-  const ended = Effect.callback<void>((resume) => {
+  const stopWire = Effect.callback<void>((resume) => {
     wire.once("message", () => resume(Effect.void))
     wire.postMessage("end" satisfies WireOrder)
   })
   return {
     places,
     addressOf: (name: string) => at(name).address,
-    /** Nothing comes to this host or leaves it, until it is mended. */
+    /** Drops all packets to and from this host while `isCut` is true. */
     cut: (name: string, isCut: boolean) =>
       Effect.suspend(() => {
         at(name).isCut = isCut
-        return tell
+        return publishAddresses
       }),
-    /** The host has another address, and its name leads there. */
+    /** Gives the host a new address, and points its name at that address. */
     move: Effect.fnUntraced(function* (name: string, address: string) {
       const host = at(name)
       const change = (verb: string, which: string) =>
@@ -183,13 +183,13 @@ export const make = Effect.fnUntraced(function* (options: Options) {
       yield* change("delete", host.address)
       yield* change("add", address)
       host.address = address
-      yield* tell
+      yield* publishAddresses
     }),
     /** Runs a command on a host. */
     on: (name: string, ...command: ReadonlyArray<string>) =>
       run("ip", "netns", "exec", at(name).space, ...command),
-    /** Ends the wire; answers the file with every packet. */
-    packets: Effect.as(ended, record)
+    /** Stops the wire, and returns the path of the packet capture. */
+    packets: Effect.as(stopWire, record)
   }
 })
 

@@ -1,4 +1,4 @@
-/** `npm run -s machines`: a cluster over several hosts, and nothing in clear between them. */
+/** Runs `npm run -s machines`, and checks that no plaintext travels between the hosts of a cluster. */
 import { execFile } from "node:child_process"
 import { join } from "node:path"
 import { assert, it } from "@effect/vitest"

@@ -1,4 +1,4 @@
-/** The play of `npm run -s machines`: the demonstration on several hosts, and what only they meet. */
+/** The script of `npm run -s machines`: the demo on several hosts, plus the scenes that need such hosts. */
 import { statSync } from "node:fs"
 import { join } from "node:path"
 import * as Effect from "effect/Effect"
@@ -15,13 +15,13 @@ import * as Hosts from "./Hosts.ts"
 const millis = 20
 const spare = "n4"
 const clients = ["c1", "c2"] as const
-/** Said between two hosts in clear: that it is found shows that the search works. */
+/** One host sends this to another in plaintext. Finding it proves that the search works. */
 const control = "said-in-clear-by-the-hosts"
 
-/** What every key and value that is written begins with, or has in it. */
+/** Every key and value that is written contains one of these strings. */
 const needles = [Writers.prefix, "control-", "canary-", "sealed-", "said-by-"]
 
-/** The packets are there until the scope closes. */
+/** Runs all scenes. The packet capture exists until the scope closes. */
 export const run = Effect.fnUntraced(function* (say: Stage["say"]) {
   const directory = yield* TemporaryDirectory.make("machines")
   const hosts = yield* Hosts.make({
@@ -32,8 +32,8 @@ export const run = Effect.fnUntraced(function* (say: Stage["say"]) {
   const secret = join(directory, "secret")
   const { code, stderr } = yield* CommandInProcess.run(["secret", "generate", "--out", secret])
   if (code !== 0) return yield* new NotAsItMustBe({ message: stderr.trim() })
-  const told = `echo ${control} > /dev/udp/${hosts.addressOf("n2")}/9`
-  yield* hosts.on("n1", "bash", "-c", told)
+  const sendControl = `echo ${control} > /dev/udp/${hosts.addressOf("n2")}/9`
+  yield* hosts.on("n1", "bash", "-c", sendControl)
   yield* say(`${hosts.places.size} hosts, ${millis} ms apart; one secret for the founders`)
   const { errors, report } = yield* Demonstration.run(say, {
     cluster: { places: hosts.places, flags: ["--bootstrap-secret", secret] },
@@ -42,10 +42,10 @@ export const run = Effect.fnUntraced(function* (say: Stage["say"]) {
   })
   yield* Clients.run({ directory, hosts, nodes: Demonstration.names, clients, secret, say })
   const path = yield* hosts.packets
-  const [isFound, ...found] = yield* Effect.promise(() =>
+  const [isFound, ...matches] = yield* Effect.promise(() =>
     DiskScan.scanFile(path, [control, ...needles])
   )
   if (!isFound) return yield* new NotAsItMustBe({ message: "the search for packets finds nothing" })
   const packets = { path, bytes: statSync(path).size }
-  return { errors, report, packets, inClear: needles.filter((_, at) => found[at]) }
+  return { errors, report, packets, inClear: needles.filter((_, at) => matches[at]) }
 })

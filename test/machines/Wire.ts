@@ -1,8 +1,8 @@
 /**
- * The wire between hosts, in a thread of its own: takes each packet from one host to the one that has its
- * address, so many milliseconds later, and records it.
+ * The wire between the hosts, which runs in a worker thread. It records each packet, and delivers it after a
+ * fixed delay to the host that has the destination address.
  *
- * The record is a pcap file, which tcpdump and Wireshark read. Every packet is in it, also one that is lost
+ * The record is a pcap file that tcpdump and Wireshark can read. It includes the packets that are dropped
  * because a host is cut off.
  */
 import { createSocket } from "node:dgram"
@@ -12,7 +12,7 @@ import type { WireOrder, WireSettings } from "./Hosts.ts"
 
 const { millis, port, record } = workerData as WireSettings
 
-/** Where the packets for an address go, and whether any come and go there. */
+/** Maps each address to its host's UDP port, and to whether that host is cut off. */
 const hosts = new Map<string, { readonly port: number; readonly isCut: boolean }>()
 
 const linkTypeRaw = 101
@@ -26,7 +26,7 @@ header.writeUInt32LE(packetBytesMax, 16)
 header.writeUInt32LE(linkTypeRaw, 20)
 file.write(header)
 
-const recorded = (packet: Buffer): void => {
+const recordPacket = (packet: Buffer): void => {
   const now = Math.round(performance.timeOrigin + performance.now())
   const head = Buffer.alloc(16)
   head.writeUInt32LE(Math.floor(now / 1000), 0)
@@ -42,7 +42,7 @@ let isOver = false
 socket.on("message", (packet, { port: from }) => {
   const isIpv4 = packet.length >= 20 && packet[0]! >> 4 === 4
   if (!isIpv4) return
-  recorded(packet)
+  recordPacket(packet)
   const to = hosts.get([...packet.subarray(16, 20)].join("."))
   const isFromCut = [...hosts.values()].some((host) => host.port === from && host.isCut)
   if (to === undefined || to.isCut || isFromCut) return

@@ -1,4 +1,4 @@
-/** Three nodes on this machine under one supervisor, and what it says of them. */
+/** Runs three supervised nodes on this machine, and prints their output. */
 import { existsSync } from "node:fs"
 import { mkdir, rm } from "node:fs/promises"
 import { dirname, relative } from "node:path"
@@ -11,19 +11,19 @@ import * as ReadableLine from "./ReadableLine.ts"
 import * as Supervisor from "./Supervisor.ts"
 
 const width = 8
-const say = (text: string, who = "cluster") => {
-  process.stdout.write(`${who.padEnd(width)}| ${text}\n`)
+const say = (text: string, source = "cluster") => {
+  process.stdout.write(`${source.padEnd(width)}| ${text}\n`)
 }
 
-/** Only what the nodes have made; anything else in the directory stays. */
+/** Removes only the nodes' directories and the KEK. Anything else in the data directory stays. */
 const reset = Effect.fnUntraced(function* ({ kekFile, nodes }: Plan.Plan) {
-  const made = [...nodes.map(({ directory }) => directory), kekFile]
-  const there = made.filter((path) => existsSync(path))
-  for (const path of there) {
+  const paths = [...nodes.map(({ directory }) => directory), kekFile]
+  const existingPaths = paths.filter((path) => existsSync(path))
+  for (const path of existingPaths) {
     yield* Effect.promise(() => rm(path, { recursive: true, force: true }))
     say(`removed ${relative(process.cwd(), path)}`)
   }
-  if (there.length === 0) say("there was nothing to remove")
+  if (existingPaths.length === 0) say("there was nothing to remove")
 })
 
 const generateKek = Effect.fnUntraced(function* ({ kekFile }: Plan.Plan) {
@@ -44,7 +44,7 @@ const announce = ({ nodes }: Plan.Plan) => {
   say("Ctrl-C stops them; `npm start -- --reset` begins anew")
 }
 
-/** Runs until it is interrupted, or no node is left. */
+/** Runs until it is interrupted or no node is left. */
 export const run = Effect.fnUntraced(function* (options: Options.Options) {
   const plan = Plan.planOf(options)
   if (options.reset) yield* reset(plan)

@@ -1,10 +1,10 @@
-/** What may follow `npm start --`. Proof: `test/start/Plan.test.ts`. */
+/** The options of `npm start`. Proof: `test/start/Plan.test.ts`. */
 import { parseArgs } from "node:util"
 import * as Data from "effect/Data"
 import * as Plan from "./Plan.ts"
 
 export interface Options extends Plan.PlanOptions {
-  /** Begin anew: what the nodes have stored is removed first. */
+  /** Whether to remove the nodes' data before starting. */
   readonly reset: boolean
 }
 
@@ -18,11 +18,11 @@ export const usage = `usage: npm start -- [--reset] [--port PORT] [--data-dir DI
               metrics PORT+20 to PORT+22
   --data-dir  where the nodes store, ./data if not given`
 
-/** The options, or why not. */
-export function parse(given: ReadonlyArray<string>): Options | OptionsRefused {
+/** Returns the parsed options, or the reason why they are invalid. */
+export function parse(args: ReadonlyArray<string>): Options | OptionsRefused {
   try {
     const { values } = parseArgs({
-      args: [...given],
+      args: [...args],
       options: {
         reset: { type: "boolean", default: false },
         port: { type: "string", default: `${Plan.portDefault}` },

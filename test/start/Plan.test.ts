@@ -1,4 +1,4 @@
-/** `npm start`: what it is asked for, which nodes it runs, and what it does when one of them ends. */
+/** Tests the options, node plan, restart policy and log format of `npm start`. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Options from "./Options.ts"
 import * as Plan from "./Plan.ts"
@@ -8,15 +8,15 @@ import * as Restart from "./Restart.ts"
 describe("the options", () => {
   it("have defaults", () => {
     assert.deepStrictEqual(Options.parse([]), { reset: false, port: 7070, directory: "data" })
-    const given = ["--reset", "--port", "9000", "--data-dir", "/tmp/d"]
-    assert.deepStrictEqual(Options.parse(given), { reset: true, port: 9000, directory: "/tmp/d" })
+    const args = ["--reset", "--port", "9000", "--data-dir", "/tmp/d"]
+    assert.deepStrictEqual(Options.parse(args), { reset: true, port: 9000, directory: "/tmp/d" })
   })
 
   it("are refused with the usage", () => {
-    for (const given of [["--port", "65530"], ["--port", "x"], ["--rest"], ["again"]]) {
-      const refused = Options.parse(given)
-      assert(refused instanceof Options.OptionsRefused)
-      assert.include(refused.message, "usage: npm start")
+    for (const args of [["--port", "65530"], ["--port", "x"], ["--rest"], ["again"]]) {
+      const result = Options.parse(args)
+      assert(result instanceof Options.OptionsRefused)
+      assert.include(result.message, "usage: npm start")
     }
   })
 })
@@ -24,17 +24,17 @@ describe("the options", () => {
 describe("the plan", () => {
   it("has three nodes with ports and directories of their own, and one list", () => {
     const plan = Plan.planOf({ port: 7070, directory: "data" })
-    const taken = plan.nodes.flatMap(({ clients, metrics, peers }) => [clients, metrics, peers])
-    assert.strictEqual(new Set(taken).size, 9)
+    const addresses = plan.nodes.flatMap(({ clients, metrics, peers }) => [clients, metrics, peers])
+    assert.strictEqual(new Set(addresses).size, 9)
     assert.deepStrictEqual(
       plan.nodes.map(({ directory }) => directory),
       ["data/n1", "data/n2", "data/n3"]
     )
     const list = "n1=127.0.0.1:7080,n2=127.0.0.1:7081,n3=127.0.0.1:7082"
     for (const node of plan.nodes) {
-      const given = Plan.serveArguments(plan, node)
-      assert.strictEqual(given[given.indexOf("--bootstrap") + 1], list)
-      assert.strictEqual(given[given.indexOf("--name") + 1], node.name)
+      const args = Plan.serveArguments(plan, node)
+      assert.strictEqual(args[args.indexOf("--bootstrap") + 1], list)
+      assert.strictEqual(args[args.indexOf("--name") + 1], node.name)
     }
   })
 })

@@ -1,8 +1,8 @@
-/** The three nodes of `npm start`: their names, directories, ports, and how each is served. */
+/** The three nodes of `npm start`: their names, directories, ports and `serve` arguments. */
 import { join } from "node:path"
 
 export interface PlanOptions {
-  /** Of the first node's clients; the other ports follow from it. */
+  /** The first node's client port. All other ports are derived from it. */
   readonly port: number
   readonly directory: string
 }
@@ -18,12 +18,12 @@ export interface PlannedNode {
 
 export interface Plan {
   readonly nodes: ReadonlyArray<PlannedNode>
-  /** Beside the nodes' directories: a node's key is never among its data. */
+  /** The KEK is next to the nodes' directories, because a key must never be stored with the node's data. */
   readonly kekFile: string
 }
 
 export const portDefault = 7070
-/** Between the ports of one purpose and those of the next. */
+/** The offsets of the peer ports and the metrics ports from the client ports. */
 const peersOffset = 10
 const metricsOffset = 20
 const nodeCount = 3
@@ -41,13 +41,13 @@ export function planOf({ directory, port }: PlanOptions): Plan {
   return { nodes, kekFile: join(directory, "kek") }
 }
 
-/** Of the page that shows them; it takes any port. */
+/** The arguments that start the web page for these nodes, on any free port. */
 export const pageArguments = ({ nodes }: Plan) => [
   "ui",
   ...["--endpoint", nodes.map(({ clients }) => clients).join(",")]
 ]
 
-/** The list is the same for every node; a node that was admitted before ignores it. */
+/** Every node gets the same bootstrap list. A node that is already a member ignores it. */
 export const serveArguments = ({ kekFile, nodes }: Plan, node: PlannedNode) => [
   "serve",
   ...["--name", node.name, "--data-dir", node.directory, "--kek-file", kekFile],

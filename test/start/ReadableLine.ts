@@ -1,8 +1,8 @@
 /**
- * A line of a node's log, for people who watch several nodes at once: time, message, and the fields that
- * are not the same in every line.
+ * Formats a node's JSON log line for a reader who follows several nodes at once. It keeps the time, the
+ * message, and the fields that vary between lines.
  *
- * What is no line of JSON is passed on as it is. Proof: `test/start/Plan.test.ts`.
+ * Any other line is passed through unchanged. Proof: `test/start/Plan.test.ts`.
  */
 
 interface LogLine {
@@ -12,8 +12,8 @@ interface LogLine {
   readonly annotations: Readonly<Record<string, unknown>>
 }
 
-/** The prefix names the node, and the message the event. */
-const leftOut: ReadonlySet<string> = new Set(["node", "group", "event"])
+/** These fields are redundant: the line's prefix names the node, and the message describes the event. */
+const omittedFields: ReadonlySet<string> = new Set(["node", "group", "event"])
 
 export function readable(line: string): string {
   const parsed = parse(line)
@@ -22,7 +22,7 @@ export function readable(line: string): string {
   const time = timestamp.slice("2026-01-01T".length, -1)
   const severity = level === "INFO" ? [] : [level]
   const fields = Object.entries(annotations)
-    .filter(([name]) => !leftOut.has(name))
+    .filter(([name]) => !omittedFields.has(name))
     .map(([name, value]) => `${name}=${typeof value === "string" ? value : JSON.stringify(value)}`)
   return [time, ...severity, message, ...fields].join("  ")
 }

@@ -1,5 +1,5 @@
 /**
- * What is done about a node that has ended: started again after a pause, or left alone because another
+ * Decides whether to restart a node that has exited. The node is restarted after a pause, unless another
  * start would end the same way. Proof: `test/start/Plan.test.ts`.
  */
 
@@ -14,17 +14,17 @@ export type Decision =
   | { readonly _tag: "Leave"; readonly because: string }
 
 /** Exit codes of `serve` (docs/REFERENCE.md). */
-const refused = 1
-const halted = 70
+const refusedCode = 1
+const haltedCode = 70
 
 const pauseMillis = { min: 500, max: 10_000 }
-/** A node that ran for this long is not one that fails at once. */
+/** A node that ran for this long counts as steady, which resets the back-off. */
 export const steadyMillis = 30_000
 
-/** `quickEnds`: how often it has ended in a row before it was steady, this time included. */
+/** `quickEnds` counts the consecutive exits before the node was steady, including this exit. */
 export function decide(end: NodeEnd, quickEnds: number): Decision {
-  if (end.code === refused) return { _tag: "Leave", because: "refused to start" }
-  if (end.code === halted) return { _tag: "Leave", because: "halted" }
+  if (end.code === refusedCode) return { _tag: "Leave", because: "refused to start" }
+  if (end.code === haltedCode) return { _tag: "Leave", because: "halted" }
   const because =
     end.signal === null ? `ended with exit code ${end.code}` : `was ended by ${end.signal}`
   const afterMillis = Math.min(pauseMillis.min * 2 ** Math.max(0, quickEnds - 1), pauseMillis.max)

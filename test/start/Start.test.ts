@@ -1,6 +1,6 @@
 /**
- * `npm start` as a user runs it: three real nodes, a write through a follower, a node that is killed and
- * comes back, Ctrl-C, and a new beginning.
+ * Runs `npm start` as a user would: three real nodes, a write through a follower, a killed node that comes
+ * back, Ctrl-C, and a reset.
  */
 import { type ChildProcess, execFileSync, spawn } from "node:child_process"
 import { existsSync } from "node:fs"
@@ -16,14 +16,14 @@ import * as Process from "../support/ProcessSealog.ts"
 
 const program = BuiltPrograms.pathOf("scripts/start.ts")
 
-/** `npm start` under way, and what it has printed. */
+/** A running `npm start`, and its output so far. */
 class Running {
   output = ""
   code: number | null | undefined = undefined
   readonly child: ChildProcess
 
-  constructor(given: ReadonlyArray<string>) {
-    this.child = spawn(process.execPath, [program, ...given], { stdio: "pipe" })
+  constructor(args: ReadonlyArray<string>) {
+    this.child = spawn(process.execPath, [program, ...args], { stdio: "pipe" })
     for (const stream of [this.child.stdout, this.child.stderr]) {
       stream?.setEncoding("utf8").on("data", (text) => {
         this.output += text
@@ -36,16 +36,16 @@ class Running {
     })
   }
 
-  /** Returns once it is so; looked at whenever something was printed, and at the end. */
-  private once(isSo: () => boolean): Effect.Effect<void> {
+  /** Waits for the condition, checking it after each output and at exit. Dies if the process exits first. */
+  private once(condition: () => boolean): Effect.Effect<void> {
     return Effect.callback((resume) => {
-      const look = () => {
-        if (isSo()) resume(Effect.void)
+      const check = () => {
+        if (condition()) resume(Effect.void)
         else if (this.code !== undefined) resume(Effect.die(new Error(this.output)))
       }
-      this.child.on("progress", look)
-      look()
-      return Effect.sync(() => this.child.off("progress", look))
+      this.child.on("progress", check)
+      check()
+      return Effect.sync(() => this.child.off("progress", check))
     })
   }
 
@@ -53,14 +53,14 @@ class Running {
     return this.once(() => text.test(this.output))
   }
 
-  /** How often a line of this kind was printed. */
+  /** Waits until `count` lines match the pattern. */
   saysTimes(count: number, text: RegExp): Effect.Effect<void> {
     return this.once(
       () => this.output.split("\n").filter((line) => text.test(line)).length >= count
     )
   }
 
-  /** Returns its exit code; without a signal it is to end by itself. */
+  /** Sends the signal, if one is given, and waits for the exit code. */
   end(signal?: NodeJS.Signals): Effect.Effect<number | null | undefined> {
     if (signal !== undefined && this.code === undefined) this.child.kill(signal)
     return Effect.map(
@@ -70,16 +70,16 @@ class Running {
   }
 }
 
-/** Ended when the scope closes, so that no node is left behind. */
-const start = (...given: ReadonlyArray<string>) =>
+/** Starts `npm start`, and interrupts it when the scope closes so that no node is left behind. */
+const start = (...args: ReadonlyArray<string>) =>
   Effect.acquireRelease(
-    Effect.sync(() => new Running(given)),
+    Effect.sync(() => new Running(args)),
     (running) => Effect.asVoid(running.end("SIGINT"))
   )
 
 /**
- * The first of the ports that `npm start` takes, all free a moment ago; below those that the system gives
- * to whoever asks for any, so that none is taken meanwhile.
+ * Finds a base port for `npm start` whose whole range was free a moment ago. The range is below the ephemeral
+ * ports, so the system does not assign any of them in the meantime.
  */
 const freeBase = Effect.gen(function* () {
   for (let at = process.pid; ; at += 1) {
@@ -93,10 +93,10 @@ const freeBase = Effect.gen(function* () {
 
 const portsTaken = 23
 
-/** The process that has this data directory. */
+/** Returns the id of the process that uses this data directory, or `NaN` if there is none. */
 const processOf = (directory: string): number => {
-  const listed = execFileSync("ps", ["-eo", "pid,args"], { encoding: "utf8" })
-  const line = listed.split("\n").find((text) => text.includes(`--data-dir ${directory} `))
+  const processList = execFileSync("ps", ["-eo", "pid,args"], { encoding: "utf8" })
+  const line = processList.split("\n").find((text) => text.includes(`--data-dir ${directory} `))
   return Number(line?.trim().split(" ")[0])
 }
 
@@ -106,8 +106,8 @@ describe("npm start", () => {
       const temporary = yield* Process.temporaryDirectory
       const directory = join(temporary, "data")
       const port = yield* freeBase
-      const given = ["--port", `${port}`, "--data-dir", directory]
-      const first = yield* start(...given)
+      const args = ["--port", `${port}`, "--data-dir", directory]
+      const first = yield* start(...args)
       yield* first.says(/all three nodes serve/)
       const endpoints = [0, 1, 2].map((at) => ({ host: "127.0.0.1", port: port + at }))
       const client = yield* RpcClientSocket.connect(endpoints)
@@ -115,29 +115,31 @@ describe("npm start", () => {
         Effect.map(client.members, (members) => members.find(({ isLeader }) => isLeader))
       )
       const follower = endpoints.find((_, at) => at + 1 !== leading.id)!
-      const one = yield* RpcClientSocket.connect(follower)
-      assert.deepStrictEqual(yield* one.put("k", "v"), { revision: 1 })
+      const followerClient = yield* RpcClientSocket.connect(follower)
+      assert.deepStrictEqual(yield* followerClient.put("k", "v"), { revision: 1 })
 
       const name = leading.nodeName
       process.kill(processOf(join(directory, name)), "SIGKILL")
       yield* first.says(new RegExp(`${name} was ended by SIGKILL; starting it again`))
       yield* first.saysTimes(2, new RegExp(`^${name} +\\| serves clients`))
       assert.deepStrictEqual(yield* client.put("k", "again"), { revision: 2 })
-      const back = Endpoint.parse(`127.0.0.1:${port + leading.id - 1}`)!
-      const found = yield* answered(
-        Effect.scoped(Effect.flatMap(RpcClientSocket.connect(back), (node) => node.get("k")))
+      const restartedEndpoint = Endpoint.parse(`127.0.0.1:${port + leading.id - 1}`)!
+      const entry = yield* answered(
+        Effect.scoped(
+          Effect.flatMap(RpcClientSocket.connect(restartedEndpoint), (node) => node.get("k"))
+        )
       )
-      assert.strictEqual(Buffer.from(found.value).toString(), "again")
+      assert.strictEqual(Buffer.from(entry.value).toString(), "again")
 
       assert.strictEqual(yield* first.end("SIGINT"), 0)
       assert.match(first.output, /all nodes have stopped\n$/)
       assert.isNaN(processOf(join(directory, "n1")), "nothing is left")
 
-      const second = yield* start(...given, "--reset")
+      const second = yield* start(...args, "--reset")
       yield* second.says(/removed .*n1[\s\S]*removed .*n2[\s\S]*removed .*n3[\s\S]*removed .*kek/)
       yield* second.says(/all three nodes serve/)
-      const anew = yield* RpcClientSocket.connect(endpoints)
-      assert.isUndefined(yield* anew.get("k"))
+      const freshClient = yield* RpcClientSocket.connect(endpoints)
+      assert.isUndefined(yield* freshClient.get("k"))
       assert.isTrue(existsSync(join(directory, "n1")))
       assert.strictEqual(yield* second.end("SIGTERM"), 0)
     })

@@ -1,10 +1,10 @@
 /**
- * Runs one node as a child process: started again when it ends by accident, stopped in good order when
+ * Runs one node as a child process. The supervisor restarts the node after a crash, and stops it cleanly when
  * the supervisor is interrupted.
  *
- * No child outlives its supervisor, as far as that can still act. The child is in a process group of
- * its own: Ctrl-C reaches the supervisor alone, which passes it on once. Proof:
- * `test/start/Start.test.ts`.
+ * No child outlives its supervisor, provided that the supervisor's exit handlers run. The child has its own
+ * process group, so Ctrl-C reaches only the supervisor, which signals the child once.
+ * Proof: `test/start/Start.test.ts`.
  */
 import { type ChildProcess, spawn } from "node:child_process"
 import { join } from "node:path"
@@ -17,44 +17,46 @@ import * as Restart from "./Restart.ts"
 
 const root = join(import.meta.dirname, "../..")
 
-/** Requests that were begun get 10 s of it. */
+/** How long a node may take to stop. It spends up to 10 s of that on requests in flight. */
 const stopMillisMax = 20_000
 
 export interface Told {
-  /** A line of its log. */
+  /** Called with each line of the node's log. */
   readonly log: (line: string) => void
-  /** It serves. */
+  /** Called when the node serves. */
   readonly ready: () => void
-  /** What the supervisor did. */
+  /** Called with a description of each decision of the supervisor. */
   readonly note: (text: string) => void
 }
 
-/** Returns when the node has ended for good, with the reason; interruption stops it. */
+/** Returns the reason once the node has ended for good. Interrupting this effect stops the node. */
 export const supervise = Effect.fnUntraced(function* (
   plan: Plan.Plan,
   node: Plan.PlannedNode,
-  told: Told
+  callbacks: Told
 ) {
   for (let quickEnds = 1; ; quickEnds += 1) {
     const startedAt = yield* Clock.currentTimeMillis
-    const end = yield* runOnce(Plan.serveArguments(plan, node), told)
+    const end = yield* runOnce(Plan.serveArguments(plan, node), callbacks)
     if ((yield* Clock.currentTimeMillis) - startedAt >= Restart.steadyMillis) quickEnds = 1
     const decision = Restart.decide(end, quickEnds)
     if (decision._tag === "Leave") {
-      told.note(
+      callbacks.note(
         `${node.name} ${decision.because} and is not started again: mend what it says, then stop and start all`
       )
       return decision.because
     }
-    told.note(`${node.name} ${decision.because}; starting it again in ${decision.afterMillis} ms`)
+    callbacks.note(
+      `${node.name} ${decision.because}; starting it again in ${decision.afterMillis} ms`
+    )
     yield* Effect.sleep(decision.afterMillis)
   }
 })
 
-/** One life of a process of `sealog`, with these arguments. */
-export const runOnce = (serveArguments: ReadonlyArray<string>, told: Told) =>
+/** Runs one `sealog` process with these arguments until it exits. */
+export const runOnce = (serveArguments: ReadonlyArray<string>, callbacks: Told) =>
   Effect.acquireUseRelease(
-    Effect.sync(() => launch(serveArguments, told)),
+    Effect.sync(() => launch(serveArguments, callbacks)),
     ({ ended }) => ended,
     stop
   )
@@ -64,7 +66,7 @@ interface Running {
   readonly ended: Effect.Effect<Restart.NodeEnd>
 }
 
-function launch(serveArguments: ReadonlyArray<string>, told: Told): Running {
+function launch(serveArguments: ReadonlyArray<string>, callbacks: Told): Running {
   const program = BuiltPrograms.pathOf("src/main.ts")
   const child = spawn(process.execPath, [program, ...serveArguments], {
     cwd: root,
@@ -74,32 +76,32 @@ function launch(serveArguments: ReadonlyArray<string>, told: Told): Running {
   const killWithUs = () => child.kill("SIGKILL")
   process.on("exit", killWithUs)
   let end: Restart.NodeEnd | undefined
-  const settle = (how: Restart.NodeEnd) => {
-    end ??= how
+  const settle = (status: Restart.NodeEnd) => {
+    end ??= status
     process.off("exit", killWithUs)
   }
   child.once("error", ({ message }) => {
-    told.log(message)
+    callbacks.log(message)
     settle({ code: 1, signal: null })
     child.emit("close", 1, null)
   })
   child.once("close", (code, signal) => settle({ code, signal }))
   createInterface({ input: child.stdout }).on("line", (line) =>
-    line.startsWith('{"ready":true') ? told.ready() : told.log(line)
+    line.startsWith('{"ready":true') ? callbacks.ready() : callbacks.log(line)
   )
-  createInterface({ input: child.stderr }).on("line", told.log)
+  createInterface({ input: child.stderr }).on("line", callbacks.log)
   return {
     child,
     ended: Effect.callback<Restart.NodeEnd>((resume) => {
-      const done = () => resume(Effect.succeed(end ?? { code: 1, signal: null }))
-      if (end !== undefined) return done()
-      child.once("close", done)
-      return Effect.sync(() => child.off("close", done))
+      const onClose = () => resume(Effect.succeed(end ?? { code: 1, signal: null }))
+      if (end !== undefined) return onClose()
+      child.once("close", onClose)
+      return Effect.sync(() => child.off("close", onClose))
     })
   }
 }
 
-/** In good order, and by force after a while. */
+/** Stops the process with SIGTERM, and with SIGKILL if that takes too long. */
 const stop = ({ child, ended }: Running) =>
   Effect.suspend(() => {
     child.kill("SIGTERM")

@@ -52,7 +52,7 @@ export const make = Effect.fnUntraced(function* (options: Options) {
   return {
     eventOf,
     append: journal.append,
-    /** Bundles the runner with the Sealog of this folder `src`. */
+    /** Bundles the runner program with the Sealog sources in the folder `sources`. */
     build: (sources = join(import.meta.dirname, "../../src")) =>
       Effect.promise(() => bundle(directory, sources)),
     /** Returns once the runner has a shard. It gets a new address unless you pass a port. */
@@ -106,10 +106,10 @@ export const awaitForgotten = ({ recordOf }: Application, { name, port }: Runner
     Effect.map(recordOf(port), (record) => (record ? undefined : true))
   )
 
-const waitFor = <A, E>(what: string, look: Effect.Effect<A | undefined, E>) =>
+const waitFor = <A, E>(what: string, poll: Effect.Effect<A | undefined, E>) =>
   Effect.gen(function* () {
     for (;;) {
-      const value = yield* look
+      const value = yield* poll
       if (value !== undefined) return value
       yield* Effect.sleep(Journal.pollMillis)
     }

@@ -1,6 +1,6 @@
 /**
  * One file to which all processes of a run append their events. Each event is one synchronous append, so
- * the file has them in the order of time, and a kill loses none.
+ * the file has them in chronological order, and a kill loses none.
  */
 import { appendFileSync, closeSync, openSync, readSync } from "node:fs"
 import * as Effect from "effect/Effect"
@@ -36,7 +36,7 @@ export const open = Effect.fnUntraced(function* (path: string) {
   let position = 0
   return {
     append: (event: Event) => Effect.sync(() => appendFileSync(file, `${JSON.stringify(event)}\n`)),
-    /** The events since the last read. */
+    /** Returns the events that were appended since the last read. */
     read: Effect.sync(() => {
       const events: Array<Event> = []
       for (;;) {

@@ -30,7 +30,7 @@ export const run = Effect.fnUntraced(function* ({ rounds, say, seed, ...options 
   let runners = yield* Effect.replicateEffect(application.start(program), 3, { concurrency: 3 })
   const numbers = seededNumbers(seed)
   const counts = { rounds: 0, killed: 0, frozen: 0, replaced: 0 }
-  /** Every three rounds have each fault once. */
+  /** The faults left in the current cycle. Each cycle of three rounds uses every fault once. */
   const remaining: Array<Fault> = []
 
   const round = Effect.gen(function* () {
