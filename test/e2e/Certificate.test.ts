@@ -120,7 +120,7 @@ describe("a node that is watched from another machine", () => {
         )
       const both = (certificate: string, key: string) =>
         start("--tls-cert-file", of(certificate), "--tls-key-file", of(key))
-      assertRefused(yield* start("--tls-cert-file", of("tls.crt")), /give both .*TlsFileMissing/)
+      assertRefused(yield* start("--tls-cert-file", of("tls.crt")), /pass both .*TlsFileMissing/)
       assertRefused(yield* both("tls.crt", "tls.key"), /tls.key .*key of another certificate/)
       assertRefused(yield* both("tls.crt", "open.key"), /open.key .*mode to 0600/)
       assertRefused(yield* both("tls.key", "tls.key"), /tls.key .*BEGIN CERTIFICATE/)

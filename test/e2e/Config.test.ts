@@ -56,7 +56,7 @@ describe("a configuration file", () => {
       const [place] = (yield* ProcessCluster.places(1)) as [ProcessCluster.Place]
       const service = yield* ProcessCluster.serveAt(place)
       service.kill("SIGHUP")
-      yield* service.said(/there is nothing to read again/)
+      yield* service.said(/nothing to reload/)
       // Node would open a debugger.
       service.kill("SIGUSR1")
       yield* ProcessCluster.put([place], "k", "v")

@@ -76,8 +76,11 @@ describe("sealog kv", () => {
       ["kv", "gte", "k", "--endpoint", "127.0.0.1:7000"],
       /^sealog: Unknown subcommand "gte"[^-]*kv --/
     ],
-    [[], /^sealog: name a subcommand: serve, kv, .* \(usage: sealog --help\)$/m],
-    [["kv"], /^sealog: name a subcommand: put, get, .* \(usage: sealog kv --help\)$/m],
+    [[], /^sealog: missing subcommand; choose one of: serve, kv, .* \(usage: sealog --help\)$/m],
+    [
+      ["kv"],
+      /^sealog: missing subcommand; choose one of: put, get, .* \(usage: sealog kv --help\)$/m
+    ],
     [["log", "dump", "--data-dir", "x", "--from", "-1"], /--from/],
     [
       ["kv", "get", "k", "--endpoint", "127.0.0.1:1"],

@@ -35,7 +35,7 @@ describe("sealog kv range", () => {
         isComplete: false,
         continuation: base64("b2")
       })
-      assert.include(page.stderr, `there is more: go on with --continuation ${base64("b2")}`)
+      assert.include(page.stderr, `more keys remain: continue with --continuation ${base64("b2")}`)
       const goOn = ["--continuation", base64("b2")]
       const [rest, between, all, empty] = yield* Effect.all(
         [
@@ -152,7 +152,7 @@ describe("sealog kv txn", () => {
       )
       const lines: ReadonlyArray<readonly [ReadonlyArray<string>, RegExp]> = [
         [["range", "--limit", "0"], /must be 1\.\.10000 entries, not 0; use the continuation/],
-        [["range", "--prefix", "a", "--until", "b"], /--prefix was given together/],
+        [["range", "--prefix", "a", "--until", "b"], /--prefix cannot be combined/],
         [["range", "--continuation", "%"], /--continuation/],
         [["range", "--prefix", "k".repeat(1025)], /1025 bytes/],
         [

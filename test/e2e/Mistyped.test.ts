@@ -9,8 +9,8 @@ import * as Process from "../support/ProcessSealog.ts"
 
 it.effect.each([
   [["put", "a", "b"], /did you mean `sealog kv put`\?/],
-  [["lease", "keep", "x"], /what `lease grant` has printed: 32 hexadecimal digits/],
-  [["kv", "put", "k", "v", "--lease", "x"], /what `lease grant` has printed/]
+  [["lease", "keep", "x"], /a lease id from `lease grant`: 32 hexadecimal digits/],
+  [["kv", "put", "k", "v", "--lease", "x"], /a lease id from `lease grant`/]
 ] as const)("%j is answered in one sentence that helps", ([line, sentence]) =>
   Effect.gen(function* () {
     const refused = yield* Process.sealog(...line, "--endpoint", "127.0.0.1:1")

@@ -32,7 +32,7 @@ it.live("has versions, status, events, metrics and files, also of a node that is
 
     yield* stop(node, "SIGTERM")
     const down = ["report", "--out", of("two"), "--data-dir", options.directory, ...at]
-    expect((yield* sealog(...down)).stdout).toMatch(/it did not answer/)
+    expect((yield* sealog(...down)).stdout).toMatch(/the node did not answer/)
     expect(read(of("two"))).toMatchObject({ unanswered: { error: "EndpointUnreachable" } })
     expect(read(of("two")).files.length).toBeGreaterThan(3)
   })

@@ -172,7 +172,7 @@ it.live("sealog kv watch prints a line for each request, from a revision on", ()
       ],
       { concurrency: 2 }
     )
-    Process.assertRefused(both, /give the one or the others/)
+    Process.assertRefused(both, /pass either a key or a range/)
     Process.assertRefused(forgotten, /RevisionOutOfRange/)
   })
 )

@@ -168,7 +168,7 @@ describe("a log that moves to a database", () => {
         yield* put("a", "1")
         const refused = yield* Effect.flip(move)
         assert.strictEqual(refused._tag, "LogMoveRefused")
-        assert.match(refused.message, /has a log orders already/)
+        assert.match(refused.message, /already has a log named orders/)
         yield* put("a", "2")
       }).pipe(Effect.provide(openMovable(database, directory)))
       const own = Sealog.layerKv(options(directory)).pipe(Layer.provide([kek(), quiet]))

@@ -253,7 +253,7 @@ describe("a node on a log in a database", () => {
       const refused = yield* Effect.flip(Effect.provideContext(put("a", "2"), node))
       assert.strictEqual(refused._tag, "NodeStopped")
       const halted = yield* Effect.flip(Effect.provideContext(Sealog.halted, node))
-      assert.match(halted.message, /the database has lost what it had confirmed/)
+      assert.match(halted.message, /the database has lost committed data/)
       const replica = Context.get(node, Replica)
       assert.strictEqual((yield* Effect.flip(replica.caughtUp))._tag, "NodeStopped")
     }).pipe(Effect.scoped)
