@@ -13,6 +13,7 @@ import type { Introduction } from "../peer/Introduction.ts"
 import * as Membership from "../raft/Membership.ts"
 import type { MembershipChange } from "../raft/MembershipChange.ts"
 import * as Errors from "./Errors.ts"
+import * as Lag from "./Lag.ts"
 import type { Member } from "./Member.ts"
 import * as Members from "./Members.ts"
 
@@ -140,7 +141,7 @@ export const transferee = (
 
 /** Committed entries that the member is not known to have. */
 export const lagOf = ({ commit, matchOf }: Facts, { id }: Pick<Member, "id">): number =>
-  Math.max(0, commit - (matchOf(id) ?? 0))
+  Lag.of({ commitIndex: commit, lastIndex: matchOf(id) ?? 0 })
 
 export const isLearner = (
   { members }: Pick<Facts, "members">,

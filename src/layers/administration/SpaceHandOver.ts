@@ -7,6 +7,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Result from "effect/Result"
 import * as Decision from "../../domain/engine/SpaceHandOver.ts"
 import type { MemberId } from "../../domain/Ids.ts"
 import { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier.ts"
@@ -16,6 +17,7 @@ import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { FreeSpace } from "../../services/storage/FreeSpace.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as MonotonicClock from "../MonotonicClock.ts"
+import * as Survey from "../Survey.ts"
 
 const lookMillis = 1_000
 
@@ -24,7 +26,7 @@ const make = Effect.gen(function* () {
   const engine = yield* RaftEngine
   const space = yield* FreeSpace
   const telemetry = yield* Telemetry
-  const ask = yield* makeAsk
+  const askForRoom = yield* makeAskForRoom
   let memory = Decision.initial
 
   /** As the smallest request would find it. A cutover under way is left alone. */
@@ -39,7 +41,7 @@ const make = Effect.gen(function* () {
     const seen = Decision.look(memory, { status: engine.status(), isLow: isLow(), nowMillis })
     memory = seen.memory
     if (seen.asked.length === 0) return
-    const answers = yield* Effect.forEach(seen.asked, ask, { concurrency: "unbounded" })
+    const answers = yield* askForRoom(seen.asked)
     const to = Decision.chosen(memory, answers)
     if (to === undefined) return
     memory = Decision.begun(memory, nowMillis)
@@ -51,19 +53,17 @@ const make = Effect.gen(function* () {
   yield* Effect.forkScoped(Effect.forever(Effect.andThen(Effect.sleep(lookMillis), patient)))
 })
 
-const makeAsk = Effect.gen(function* () {
+const makeAskForRoom = Effect.gen(function* () {
   const connection = yield* MemberConnection
   const { capabilityTimeoutMillis } = yield* NodeConfig
-  return (member: MemberId): Effect.Effect<Decision.Answer> =>
-    connection
-      .ask(member, (node) => node.MemberRoom())
-      .pipe(
-        Effect.timeout(capabilityTimeoutMillis),
-        Effect.match({
-          onSuccess: ({ canLead }) => ({ member, canLead }),
-          onFailure: () => ({ member, canLead: undefined })
-        })
-      )
+  const ask = (member: MemberId) => connection.ask(member, (node) => node.MemberRoom())
+  return (members: ReadonlyArray<MemberId>): Effect.Effect<ReadonlyArray<Decision.Answer>> =>
+    Effect.map(Survey.run(members, ask, capabilityTimeoutMillis), (replies) =>
+      replies.map(({ answer, member }) => ({
+        member,
+        canLead: Result.getOrUndefined(answer)?.canLead
+      }))
+    )
 })
 
 export const layer: Layer.Layer<

@@ -1,22 +1,24 @@
 /**
- * Every member of a cluster, and how far each of them is, as the node that is asked finds out; who does not
- * answer it in time is shown as such. Of a node that cannot ask the others they are asked from here.
+ * The table of members in `sealog status`: every member of the cluster, and its progress.
  *
- * What must never happen: a node that is down taken for one that is not a member, or one that holds
- * up the answers of the others. Proof: `test/e2e/Members.test.ts`.
+ * The connected node surveys the other members. If that fails, this process asks them directly. A member that
+ * does not answer in time is still listed. Proof: `test/e2e/Members.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
+import * as Result from "effect/Result"
 import type { NodeStatus } from "../../domain/api/AdminApi.ts"
 import type { MemberStatus } from "../../domain/api/MemberApi.ts"
 import * as Endpoint from "../../domain/Endpoint.ts"
+import * as Lag from "../../domain/members/Lag.ts"
 import * as RpcClientSocket from "../client/RpcClientSocket.ts"
+import * as Survey from "../Survey.ts"
 import * as Output from "./Output.ts"
 
 /** How long one member may take to answer. */
 const answerMillisMax = 2_000
 
-/** A member, and what it says of itself; `undefined` if it does not answer. */
+/** A member and its own report; `status` is `undefined` if the member did not answer. */
 export interface Surveyed {
   readonly member: MemberStatus
   readonly endpoint: string | undefined
@@ -25,64 +27,43 @@ export interface Surveyed {
 
 export type WaitingNode = NonNullable<NodeStatus["waiting"]>[number]
 
-/** Nodes that have introduced themselves to any of the members, each once. */
+/** Returns the nodes that have introduced themselves to any member, without duplicates. */
 export const waitingOf = (survey: ReadonlyArray<Surveyed>): ReadonlyArray<WaitingNode> => {
   const all = survey.flatMap(({ status }) => status?.waiting ?? [])
   return [...new Map(all.map((node) => [`${node.nodeName}=${node.address}`, node])).values()]
 }
 
-/** `asked`: the node that the list is of. */
+/** `own` is the status of the node that `client` is connected to. */
 export const survey = Effect.fnUntraced(function* (
   client: RpcClientSocket.Client,
-  asked: NodeStatus
+  own: NodeStatus
 ) {
   const members = yield* client.members
-  const answers = yield* Effect.option(Effect.timeout(client.statusSurvey, 2 * answerMillisMax))
-  const answerOf = (member: MemberStatus, endpoint: string | undefined) => {
-    if (Option.isSome(answers)) {
-      const answer = answers.value.find(({ incarnation }) => incarnation === member.incarnation)
-      return Effect.succeed(answer)
-    }
-    return endpoint === undefined ? Effect.undefined : statusAt(endpoint, member)
+  const relayed = yield* Effect.option(Effect.timeout(client.statusSurvey, 2 * answerMillisMax))
+  const statusOf = (member: MemberStatus): Effect.Effect<NodeStatus | undefined, unknown> => {
+    if (member.id === own.memberId) return Effect.succeed(own)
+    if (Option.isNone(relayed)) return askDirectly(member)
+    return Effect.succeed(relayed.value.find((each) => each.incarnation === member.incarnation))
   }
-  return yield* Effect.forEach(
-    members,
-    Effect.fnUntraced(function* (member) {
-      if (member.id === asked.memberId) {
-        return {
-          member,
-          endpoint: client.endpoint() ?? member.endpoint,
-          status: asked
-        } satisfies Surveyed
-      }
-      const { endpoint } = member
-      const status = yield* answerOf(member, endpoint)
-      return { member, endpoint, status } satisfies Surveyed
-    }),
-    { concurrency: "unbounded" }
+  const replies = yield* Survey.run(members, statusOf, answerMillisMax)
+  return replies.map(
+    ({ answer, member }): Surveyed => ({
+      member,
+      endpoint: (member.id === own.memberId ? client.endpoint() : undefined) ?? member.endpoint,
+      status: Result.getOrUndefined(answer)
+    })
   )
 })
 
-/** Another node may have the address by now. */
-const statusAt = (text: string, { incarnation }: MemberStatus) =>
-  Effect.gen(function* () {
-    const endpoint = Endpoint.parse(text)
-    if (endpoint === undefined) return undefined
-    const client = yield* RpcClientSocket.connect(endpoint)
-    const status = yield* client.status
-    return status.incarnation === incarnation ? status : undefined
-  }).pipe(
-    Effect.scoped,
-    Effect.catch(() => Effect.succeed(undefined)),
-    Effect.timeoutOrElse({
-      duration: answerMillisMax,
-      orElse: () => Effect.succeed(undefined)
-    })
-  )
+const askDirectly = Effect.fnUntraced(function* (member: MemberStatus) {
+  const endpoint = member.endpoint === undefined ? undefined : Endpoint.parse(member.endpoint)
+  if (endpoint === undefined) return undefined
+  const client = yield* RpcClientSocket.connect(endpoint)
+  return yield* Survey.verifySender(member, client.status)
+}, Effect.scoped)
 
-/** Entries that are committed, by whoever is furthest, and not in the log of this one. */
-const lagOf = (survey: ReadonlyArray<Surveyed>, { lastIndex }: NodeStatus): number =>
-  Math.max(0, ...survey.map(({ status }) => (status?.commitIndex ?? 0) - lastIndex))
+const statusesOf = (survey: ReadonlyArray<Surveyed>): ReadonlyArray<NodeStatus> =>
+  survey.flatMap(({ status }) => status ?? [])
 
 export const jsonOf = (survey: ReadonlyArray<Surveyed>): ReadonlyArray<object> =>
   survey.map(({ endpoint, member, status }) => ({
@@ -100,7 +81,7 @@ export const jsonOf = (survey: ReadonlyArray<Surveyed>): ReadonlyArray<object> =
           lastIndex: status.lastIndex,
           commitIndex: status.commitIndex,
           appliedIndex: status.appliedIndex,
-          lag: lagOf(survey, status),
+          lag: Lag.among(statusesOf(survey), status),
           ...(status.unready === undefined ? {} : { unready: status.unready })
         })
   }))
@@ -120,7 +101,7 @@ export const textOf = (survey: ReadonlyArray<Surveyed>): string =>
             status.lastIndex,
             status.commitIndex,
             status.appliedIndex,
-            lagOf(survey, status)
+            Lag.among(statusesOf(survey), status)
           ]),
       endpoint ?? "unknown"
     ])

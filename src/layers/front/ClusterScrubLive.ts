@@ -1,11 +1,12 @@
 /**
- * Asks the leader for the plan, and each member for its part (SPEC §18).
+ * Asks the leader for the plan of a scrub, and each member to scrub its own files (SPEC §18).
  *
- * What must never happen: a member that does not answer taken for one that is clean; one of an earlier
- * release taken for a bug. Proof: `test/layers/front/ClusterScrub.test.ts`, `test/e2e/Scrub.test.ts`.
+ * A member that does not answer never counts as clean. A member that runs an earlier release is reported as
+ * outdated, not as a bug. Proof: `test/layers/front/ClusterScrub.test.ts`, `test/e2e/Scrub.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Result from "effect/Result"
 import * as Schedule from "effect/Schedule"
 import { NotLeader } from "../../domain/engine/Errors.ts"
 import type { LogIndex, MemberId, NodeName } from "../../domain/Ids.ts"
@@ -20,18 +21,18 @@ import type { LeaderConnection } from "../../services/front/LeaderConnection.ts"
 import { type AskFailure, MemberConnection } from "../../services/front/MemberConnection.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { NodeStatus } from "../../services/node/NodeStatus.ts"
-import * as RunningClock from "../RunningClock.ts"
+import * as Survey from "../Survey.ts"
 import * as RpcConnection from "../wire/Connection.ts"
 import * as Routes from "./Routes.ts"
 
-/** Why a member gives no answer, in the words of the refusal that names it. */
+/** Translates a failure into the reason that `ScrubHeldUp` reports for the member. */
 const unansweredOf = (failure: { readonly message: string }) =>
   RpcConnection.saysUnknownRequest(failure.message)
     ? ({ reason: "outdated" } as const)
     : ({ reason: "silent", detail: failure.message } as const)
 
-/** How often a member that is behind is looked at again, within the time of a survey. */
-const catchUpLooks = 4
+/** How often the plan is retried for a lagging member. The pauses add up to one survey time-out. */
+const catchUpRetries = 4
 
 const make = Effect.gen(function* () {
   const admin = yield* EncryptionAdmin
@@ -44,35 +45,32 @@ const make = Effect.gen(function* () {
   const { memberId: self } = node.read()
   const cutoverIndex = () => admin.status().cutoverIndex
 
-  const answerOf = (id: MemberId): Effect.Effect<ScrubPlan.Seen["answer"]> =>
+  const readinessOf = ({ id }: MemberStatus) =>
     id === self
       ? Effect.sync(scrub.readiness)
-      : connection
-          .ask(id, (member) => member.ScrubReadiness())
-          .pipe(
-            RunningClock.timeout(surveyTimeoutMillis),
-            Effect.catch((failure) => Effect.succeed(unansweredOf(failure)))
-          )
-  const seen = ({ id, isLeader, match, nodeName }: MemberStatus) =>
-    Effect.map(
-      answerOf(id),
-      (answer): ScrubPlan.Seen => ({
-        ...{ id, isLeader, nodeName, answer },
+      : connection.ask(id, (member) => member.ScrubReadiness())
+  const surveyMembers = Effect.gen(function* () {
+    const replies = yield* Survey.run(cluster.members(), readinessOf, surveyTimeoutMillis)
+    return replies.map(
+      ({ answer, member: { id, isLeader, match, nodeName } }): ScrubPlan.Seen => ({
+        ...{ id, isLeader, nodeName },
+        answer: Result.getOrElse(answer, unansweredOf),
         match: id === self ? node.read().lastIndex : (match ?? (0 as LogIndex))
       })
     )
-  /** One that is only behind may catch up: after an election the leader does not know yet. */
-  const planned = (again: boolean) =>
-    Effect.retry(plannedNow(again), {
+  })
+  /** Retries while members only lag: they may catch up, and a new leader does not know their progress yet. */
+  const planWithRetries = (again: boolean) =>
+    Effect.retry(planOnce(again), {
       while: (refusal) =>
         refusal._tag === "ScrubHeldUp" && refusal.nodes.every(({ reason }) => reason === "lagging"),
-      times: catchUpLooks,
-      schedule: Schedule.spaced(surveyTimeoutMillis / catchUpLooks)
+      times: catchUpRetries,
+      schedule: Schedule.spaced(surveyTimeoutMillis / catchUpRetries)
     })
-  const plannedNow = Effect.fnUntraced(function* (again: boolean) {
+  const planOnce = Effect.fnUntraced(function* (again: boolean) {
     const { leader, role } = node.read()
     if (role !== "Leader") return yield* new NotLeader({ leader })
-    const members = yield* Effect.forEach(cluster.members(), seen, { concurrency: "unbounded" })
+    const members = yield* surveyMembers
     const { cutoverIndex, keys } = admin.status()
     const active = keys.find(({ isActive, purpose }) => isActive && purpose === "raft")
     const through = ScrubPlan.forgottenThrough(cutoverIndex, active?.createdIndex ?? cutoverIndex)
@@ -95,7 +93,7 @@ const make = Effect.gen(function* () {
 
   return ClusterScrub.of({
     readiness: scrub.readiness,
-    plan: ({ again }) => atLeader("ScrubPlan", { again }, planned(again)),
+    plan: ({ again }) => atLeader("ScrubPlan", { again }, planWithRetries(again)),
     member: (id, options) =>
       id === self
         ? scrub.run(options)
@@ -112,7 +110,7 @@ const make = Effect.gen(function* () {
   })
 })
 
-/** Stands in front of the node's own scrub, which it requires. */
+/** Wraps the node's own `Scrub`. */
 export const layer: Layer.Layer<
   ClusterScrub,
   never,

@@ -7,6 +7,7 @@
  */
 import type { EncryptionStatus, NodeStatus, SurveyedNode } from "../../domain/api/AdminApi.ts"
 import type { MemberStatus } from "../../domain/api/MemberApi.ts"
+import * as Lag from "../../domain/members/Lag.ts"
 import * as PrintableText from "../../domain/PrintableText.ts"
 import * as ShellCommand from "../../domain/ShellCommand.ts"
 
@@ -62,14 +63,13 @@ const nodeOf = (member: MemberStatus, answers: Answers): NodeView => {
   const own = { name, votes: member.role === "voter" }
   const keys = answers.encryption.find(({ id }) => id === member.id)?.status?.keys ?? []
   if (status === undefined) return { ...own, isReachable: false, keys: [] }
-  const committed = Math.max(...answers.statuses.map(({ commitIndex }) => commitIndex))
   const freeBytes = answers.space.get(name)?.freeBytes
   return {
     ...own,
     isReachable: true,
     role: status.role,
     term: status.term,
-    lag: Math.max(0, committed - status.lastIndex),
+    lag: Lag.among(answers.statuses, status),
     appliedIndex: status.appliedIndex,
     phase: status.phase,
     keys: keys.map(({ ageEntries, id, isActive, purpose }) => ({

@@ -12,6 +12,7 @@ import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import type * as RpcClientSocket from "../client/RpcClientSocket.ts"
 import * as MonotonicClock from "../MonotonicClock.ts"
+import * as Survey from "../Survey.ts"
 import * as ClusterView from "./ClusterView.ts"
 
 /** Between two looks. */
@@ -63,26 +64,19 @@ const inTime = <A, E, R>(effect: Effect.Effect<A, E, R>) =>
     orElse: () => Effect.fail({ message: `no node did within ${answerMillisMax / 1_000} seconds` })
   })
 
-/** Of each node that answers. */
-const spaceOf = ({ connectTo }: Options, endpoints: ReadonlyMap<string, string>) =>
-  Effect.map(
-    Effect.forEach(
-      endpoints,
-      ([name, endpoint]) =>
-        Effect.flatMap(connectTo(endpoint), ({ nodeReport }) => nodeReport).pipe(
-          Effect.scoped,
-          inTime,
-          Effect.map(({ metrics }) => {
-            const freeBytes = seriesOf(metrics, "sealog_free_bytes")
-            const refuseBytes = seriesOf(metrics, "sealog_free_bytes_mark", 'mark="refuse"')
-            return [[name, { freeBytes, refuseBytes }] as const]
-          }),
-          Effect.orElseSucceed(() => [])
-        ),
-      { concurrency: "unbounded" }
-    ),
-    (found) => new Map(found.flat())
-  )
+/** Returns the disk space of each node that answers, by node name. */
+const spaceOf = Effect.fnUntraced(function* (
+  { connectTo }: Options,
+  endpoints: ReadonlyMap<string, string>
+) {
+  const ask = Effect.fnUntraced(function* ([name, endpoint]: readonly [string, string]) {
+    const { metrics } = yield* (yield* connectTo(endpoint)).nodeReport
+    const freeBytes = seriesOf(metrics, "sealog_free_bytes")
+    const refuseBytes = seriesOf(metrics, "sealog_free_bytes_mark", 'mark="refuse"')
+    return [name, { freeBytes, refuseBytes }] as const
+  }, Effect.scoped)
+  return new Map(Survey.answersOf(yield* Survey.run(endpoints, ask, answerMillisMax)))
+})
 
 /** Nobody, before the cutover and while somebody is in the way of a scrub. */
 const unscrubbedOf = ({ scrubPlan }: Options["client"]) =>

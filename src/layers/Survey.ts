@@ -1,0 +1,73 @@
+/**
+ * Asks several members the same question at once, and collects each member's answer or the reason why there
+ * is none (SPEC §12, §18). Nodes, the command line and the web page all use it.
+ *
+ * A survey has one reply for each member, in the order of the members. A member that fails or stays silent
+ * does not fail the survey, and does not use up the time of the others. Proof: `test/layers/Survey.test.ts`.
+ */
+import * as Data from "effect/Data"
+import * as Effect from "effect/Effect"
+import type * as Result from "effect/Result"
+import type { Incarnation, NodeName } from "../domain/Ids.ts"
+import * as RunningClock from "./RunningClock.ts"
+
+export interface Reply<Member, A, E> {
+  readonly member: Member
+  readonly answer: Result.Result<A, E>
+}
+
+/** The member did not answer within the time limit. */
+export class TimedOut extends Data.TaggedError("TimedOut")<{ readonly message: string }> {}
+
+/** The node that answered at the member's address is not that member. */
+export class OtherNode extends Data.TaggedError("OtherNode")<{ readonly message: string }> {}
+
+/** Asks all members, and interrupts each question that is not answered within `answerMillisMax`. */
+export const run = <Member, A, E, R>(
+  members: Iterable<Member>,
+  ask: (member: Member) => Effect.Effect<A, E, R>,
+  answerMillisMax: number
+): Effect.Effect<ReadonlyArray<Reply<Member, A, E | TimedOut>>, never, R> =>
+  runWithoutTimeLimit(members, (member) =>
+    RunningClock.timeoutOrElse(ask(member), {
+      duration: answerMillisMax,
+      orElse: () => Effect.fail(new TimedOut({ message: `no answer within ${answerMillisMax} ms` }))
+    })
+  )
+
+/** Asks all members and waits as long as they need. `ask` itself must detect a member that is gone. */
+export const runWithoutTimeLimit = <Member, A, E, R>(
+  members: Iterable<Member>,
+  ask: (member: Member) => Effect.Effect<A, E, R>
+): Effect.Effect<ReadonlyArray<Reply<Member, A, E>>, never, R> =>
+  Effect.forEach(
+    members,
+    (member) => Effect.map(Effect.result(ask(member)), (answer) => ({ member, answer })),
+    // The size of the cluster is the bound.
+    { concurrency: "unbounded" }
+  )
+
+/** Returns the answers and leaves out the members that gave none. */
+export const answersOf = <A>(
+  replies: ReadonlyArray<Reply<unknown, A, unknown>>
+): ReadonlyArray<A> =>
+  replies.flatMap(({ answer }) => (answer._tag === "Success" ? [answer.success] : []))
+
+/**
+ * Rejects an answer that is not from the member's data directory. Another node may have taken over the
+ * member's address, or the member may have been wiped and restarted under the same name.
+ */
+export const verifySender = <A extends Sender, E, R>(
+  member: Pick<Sender, "incarnation">,
+  question: Effect.Effect<A, E, R>
+): Effect.Effect<A, E | OtherNode, R> =>
+  Effect.flatMap(question, (answer) => {
+    if (answer.incarnation === member.incarnation) return Effect.succeed(answer)
+    const message = `node ${answer.nodeName} answers at its address, with a different data directory; the member was wiped, or its address was reassigned`
+    return Effect.fail(new OtherNode({ message }))
+  })
+
+interface Sender {
+  readonly nodeName: NodeName
+  readonly incarnation: Incarnation
+}
