@@ -48,7 +48,11 @@ const make = Effect.gen(function* () {
   const statuses = Effect.gen(function* () {
     const { memberId: self } = admin.status()
     const others = cluster.members().filter(({ id }) => id !== self)
-    const ask = (member: MemberStatus) => connection.ask(member.id, (node) => node.AdminStatus())
+    const ask = (member: MemberStatus) =>
+      Survey.verifySender(
+        member,
+        connection.ask(member.id, (node) => node.AdminStatus())
+      )
     return Survey.answersOf(yield* Survey.run(others, ask, surveyTimeoutMillis))
   })
   return EncryptionSurvey.of({ read, statuses })

@@ -89,6 +89,14 @@ describe("the survey of encryption", () => {
     })
   )
 
+  it.effect("leaves out the status of another node that answers at a member's address", () =>
+    Effect.gen(function* () {
+      const others = [Effect.succeed(statusOf(9)), Effect.succeed(statusOf(3))]
+      const statuses = Effect.flatMap(EncryptionSurvey, (service) => service.statuses)
+      expect(yield* Effect.provide(statuses, surveyOver(others))).toEqual([statusOf(3)])
+    })
+  )
+
   it.effect(
     "is the same at every node of a cluster, through the phases, and without one of them",
     () =>
