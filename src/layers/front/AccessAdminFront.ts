@@ -6,7 +6,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { AccessAdmin } from "../../services/administration/AccessAdmin.ts"
 import type { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier.ts"
-import type { LeaderConnection } from "../../services/front/LeaderConnection.ts"
+import type { MemberConnection } from "../../services/front/MemberConnection.ts"
 import type { NodeConfig } from "../../services/node/NodeConfig.ts"
 import type { NodeStatus } from "../../services/node/NodeStatus.ts"
 import * as Routes from "./Routes.ts"
@@ -36,5 +36,5 @@ const make = Effect.gen(function* () {
 export const layer: Layer.Layer<
   AccessAdmin,
   never,
-  AccessAdmin | LeaderConnection | NodeConfig | NodeStatus | QuiescenceBarrier
+  AccessAdmin | MemberConnection | NodeConfig | NodeStatus | QuiescenceBarrier
 > = Layer.effect(AccessAdmin, make)

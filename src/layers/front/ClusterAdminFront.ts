@@ -9,7 +9,7 @@ import type { PayloadOf } from "../../domain/api/Operations.ts"
 import * as Endpoint from "../../domain/Endpoint.ts"
 import { type AddRequest, ClusterAdmin } from "../../services/administration/ClusterAdmin.ts"
 import type { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier.ts"
-import type { LeaderConnection } from "../../services/front/LeaderConnection.ts"
+import type { MemberConnection } from "../../services/front/MemberConnection.ts"
 import type { NodeConfig } from "../../services/node/NodeConfig.ts"
 import type { NodeStatus } from "../../services/node/NodeStatus.ts"
 import * as Routes from "./Routes.ts"
@@ -44,5 +44,5 @@ const forwarded = ({
 export const layer: Layer.Layer<
   ClusterAdmin,
   never,
-  ClusterAdmin | LeaderConnection | NodeConfig | NodeStatus | QuiescenceBarrier
+  ClusterAdmin | MemberConnection | NodeConfig | NodeStatus | QuiescenceBarrier
 > = Layer.effect(ClusterAdmin, make)

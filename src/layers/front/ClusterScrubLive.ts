@@ -17,7 +17,6 @@ import { ClusterScrub } from "../../services/cleanup/ClusterScrub.ts"
 import { Scrub } from "../../services/cleanup/Scrub.ts"
 import type { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier.ts"
 import { EncryptionAdmin } from "../../services/encryption/EncryptionAdmin.ts"
-import type { LeaderConnection } from "../../services/front/LeaderConnection.ts"
 import { type AskFailure, MemberConnection } from "../../services/front/MemberConnection.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { NodeStatus } from "../../services/node/NodeStatus.ts"
@@ -116,7 +115,6 @@ export const layer: Layer.Layer<
   never,
   | ClusterAdmin
   | EncryptionAdmin
-  | LeaderConnection
   | MemberConnection
   | NodeConfig
   | NodeStatus

@@ -11,7 +11,7 @@ import * as Layer from "effect/Layer"
 import { CutoverOutcomeUnknown } from "../../domain/encryption/Errors.ts"
 import { Cutover } from "../../services/cutover/Cutover.ts"
 import type { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier.ts"
-import type { LeaderConnection } from "../../services/front/LeaderConnection.ts"
+import type { MemberConnection } from "../../services/front/MemberConnection.ts"
 import type { NodeConfig } from "../../services/node/NodeConfig.ts"
 import type { NodeStatus } from "../../services/node/NodeStatus.ts"
 import * as Routes from "./Routes.ts"
@@ -41,5 +41,5 @@ const make = Effect.gen(function* () {
 export const layer: Layer.Layer<
   Cutover,
   never,
-  Cutover | LeaderConnection | NodeConfig | NodeStatus | QuiescenceBarrier
+  Cutover | MemberConnection | NodeConfig | NodeStatus | QuiescenceBarrier
 > = Layer.effect(Cutover, make)

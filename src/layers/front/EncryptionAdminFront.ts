@@ -12,7 +12,7 @@ import type { KeyPurpose } from "../../domain/encryption/DataKey.ts"
 import { RotationOutcomeUnknown } from "../../domain/encryption/Errors.ts"
 import type { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier.ts"
 import { EncryptionAdmin } from "../../services/encryption/EncryptionAdmin.ts"
-import type { LeaderConnection } from "../../services/front/LeaderConnection.ts"
+import type { MemberConnection } from "../../services/front/MemberConnection.ts"
 import type { NodeConfig } from "../../services/node/NodeConfig.ts"
 import type { NodeStatus } from "../../services/node/NodeStatus.ts"
 import * as Patience from "./Patience.ts"
@@ -48,5 +48,5 @@ const make = Effect.gen(function* () {
 export const layer: Layer.Layer<
   EncryptionAdmin,
   never,
-  EncryptionAdmin | LeaderConnection | NodeConfig | NodeStatus | QuiescenceBarrier
+  EncryptionAdmin | MemberConnection | NodeConfig | NodeStatus | QuiescenceBarrier
 > = Layer.effect(EncryptionAdmin, make)

@@ -11,9 +11,10 @@ import { LeaderLost, NotLeader } from "../../domain/engine/Errors.ts"
 import type { AccessDenied } from "../../domain/grants/Errors.ts"
 import type { MemberId } from "../../domain/Ids.ts"
 import { ForwardedRequest } from "../../services/front/ForwardedRequest.ts"
-import { type Leader, LeaderConnection } from "../../services/front/LeaderConnection.ts"
+import { type Member, MemberConnection } from "../../services/front/MemberConnection.ts"
 import { NodeStatus } from "../../services/node/NodeStatus.ts"
 import { stillAllowed } from "../../services/rpc/RequestCaller.ts"
+import * as LeaderAnswer from "./LeaderAnswer.ts"
 
 /** This node follows, and knows whom. */
 export const isElsewhere = (error: unknown): error is NotLeader & { readonly leader: number } =>
@@ -61,12 +62,12 @@ const lost = Effect.fnUntraced(function* (
 
 /** `boundMillis`: how long an answer of the leader is waited for, who has bounds of its own. */
 export const make = Effect.fnUntraced(function* (boundMillis: number) {
-  const connection = yield* LeaderConnection
+  const connection = yield* MemberConnection
   const node = yield* NodeStatus
   const unlessRemoved = yield* makeUnlessRemoved
   return <A, E, F>(
     here: Effect.Effect<A, E>,
-    atLeader: (leader: Leader) => Effect.Effect<A, F | RpcClientError>
+    atLeader: (leader: Member) => Effect.Effect<A, F | RpcClientError>
   ): Effect.Effect<A, E | Exclude<F, RpcClientError | AccessDenied> | LeaderLost | NotLeader> =>
     Effect.catch(
       Effect.andThen(Effect.flatten(stillAllowed), unlessRemoved(here)),
@@ -81,7 +82,10 @@ export const make = Effect.fnUntraced(function* (boundMillis: number) {
         return Effect.flatMap(ForwardedRequest, (isForwarded) =>
           isForwarded
             ? Effect.fail(refusal)
-            : Effect.raceFirst(connection.ask(leader, atLeader), lost(node, leader, boundMillis))
+            : Effect.raceFirst(
+                LeaderAnswer.ask(connection, leader, atLeader),
+                lost(node, leader, boundMillis)
+              )
         )
       }
     )

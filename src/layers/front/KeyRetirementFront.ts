@@ -15,7 +15,7 @@ import type { KeyId } from "../../domain/Ids.ts"
 import { AuditSurvey } from "../../services/cleanup/AuditSurvey.ts"
 import { KeyRetirement, type RetireOptions } from "../../services/cleanup/KeyRetirement.ts"
 import type { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier.ts"
-import type { LeaderConnection } from "../../services/front/LeaderConnection.ts"
+import type { MemberConnection } from "../../services/front/MemberConnection.ts"
 import type { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { NodeStatus } from "../../services/node/NodeStatus.ts"
 import * as Routes from "./Routes.ts"
@@ -65,5 +65,5 @@ const make = Effect.gen(function* () {
 export const layer: Layer.Layer<
   KeyRetirement,
   never,
-  AuditSurvey | KeyRetirement | LeaderConnection | NodeConfig | NodeStatus | QuiescenceBarrier
+  AuditSurvey | KeyRetirement | MemberConnection | NodeConfig | NodeStatus | QuiescenceBarrier
 > = Layer.effect(KeyRetirement, make)

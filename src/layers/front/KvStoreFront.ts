@@ -12,7 +12,7 @@ import type * as KvFrame from "../../domain/api/KvFrame.ts"
 import { NotLeader } from "../../domain/engine/Errors.ts"
 import type { MemberId } from "../../domain/Ids.ts"
 import type { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier.ts"
-import type { LeaderConnection } from "../../services/front/LeaderConnection.ts"
+import type { MemberConnection } from "../../services/front/MemberConnection.ts"
 import type { NodeConfig } from "../../services/node/NodeConfig.ts"
 import type { NodeStatus } from "../../services/node/NodeStatus.ts"
 import { KvStore, type Together, type WriteOptions } from "../../services/requests/KvStore.ts"
@@ -101,5 +101,5 @@ const sessionOf = ({ session }: WriteOptions = {}) => (session === undefined ? {
 export const layer: Layer.Layer<
   KvStore,
   never,
-  KvStore | LeaderConnection | NodeConfig | NodeStatus | QuiescenceBarrier
+  KvStore | MemberConnection | NodeConfig | NodeStatus | QuiescenceBarrier
 > = Layer.effect(KvStore, make)

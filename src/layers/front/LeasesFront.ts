@@ -6,7 +6,7 @@
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier.ts"
-import type { LeaderConnection } from "../../services/front/LeaderConnection.ts"
+import type { MemberConnection } from "../../services/front/MemberConnection.ts"
 import type { NodeConfig } from "../../services/node/NodeConfig.ts"
 import type { NodeStatus } from "../../services/node/NodeStatus.ts"
 import { Leases } from "../../services/requests/Leases.ts"
@@ -27,5 +27,5 @@ const make = Effect.gen(function* () {
 export const layer: Layer.Layer<
   Leases,
   never,
-  LeaderConnection | Leases | NodeConfig | NodeStatus | QuiescenceBarrier
+  MemberConnection | Leases | NodeConfig | NodeStatus | QuiescenceBarrier
 > = Layer.effect(Leases, make)

@@ -1,7 +1,7 @@
 /**
  * The memory twin of the way to another member: the same handlers and the same mark, no socket.
  *
- * Proof: `test/contracts/LeaderConnection.ts`.
+ * Proof: `test/contracts/MemberConnection.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"

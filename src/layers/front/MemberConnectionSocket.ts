@@ -8,7 +8,7 @@
  *
  * What must never happen: a request sent again after its answer was lost, or sent to a node that answers
  * nothing; connections without bound, or kept to a node that is gone. Proof:
- * `test/contracts/LeaderConnection.ts`, `test/layers/front/Forwarding.test.ts`,
+ * `test/contracts/MemberConnection.ts`, `test/layers/front/Forwarding.test.ts`,
  * `test/layers/front/ForwardingAddressee.test.ts`.
  */
 import * as Effect from "effect/Effect"

@@ -35,7 +35,6 @@ import * as EncryptionAdminFront from "./EncryptionAdminFront.ts"
 import * as EncryptionSurveyLive from "./EncryptionSurveyLive.ts"
 import * as KeyRetirementFront from "./KeyRetirementFront.ts"
 import * as KvStoreFront from "./KvStoreFront.ts"
-import * as LeaderConnectionLive from "./LeaderConnectionLive.ts"
 import * as LeasesFront from "./LeasesFront.ts"
 import * as MemberConnectionSocket from "./MemberConnectionSocket.ts"
 import * as ReplicaFront from "./ReplicaFront.ts"
@@ -60,11 +59,7 @@ const administrationOver = Layer.mergeAll(
   SnapshotSaverFront.layer,
   ClusterScrubLive.layer,
   KeyRetirementFront.layer
-).pipe(
-  Layer.provide(LeaderConnectionLive.layer),
-  Layer.provideMerge(AuditSurveyLive.layer),
-  Layer.merge(EncryptionSurveyLive.layer)
-)
+).pipe(Layer.provideMerge(AuditSurveyLive.layer), Layer.merge(EncryptionSurveyLive.layer))
 
 /** Stands in front of the services that it requires. */
 export const administration: Layer.Layer<Answers, never, Administration | Needs | Transport> =
@@ -74,10 +69,7 @@ export const administration: Layer.Layer<Answers, never, Administration | Needs 
 export const replicaOver = <R>(
   connection: Layer.Layer<MemberConnection, never, R>
 ): Layer.Layer<Answers | Replica, never, Administration | Needs | R | Replica> =>
-  Layer.merge(
-    administrationOver,
-    Layer.provide(ReplicaFront.layerOver, LeaderConnectionLive.layer)
-  ).pipe(Layer.provide(connection))
+  Layer.merge(administrationOver, ReplicaFront.layerOver).pipe(Layer.provide(connection))
 
 /** The key-value store, and what is built on it. */
 type Store = KvStore | Leases | Watch
@@ -88,10 +80,7 @@ const storeOver = Layer.mergeAll(KvStoreFront.layer, WatchFront.layer, LeasesFro
 export const layerOver = <R>(
   connection: Layer.Layer<MemberConnection, never, R>
 ): Layer.Layer<Answers | Replica | Store, never, Administration | Needs | R | Replica | Store> =>
-  Layer.merge(
-    replicaOver(connection),
-    storeOver.pipe(Layer.provide(LeaderConnectionLive.layer), Layer.provide(connection))
-  )
+  Layer.merge(replicaOver(connection), Layer.provide(storeOver, connection))
 
 /** Over RPC. */
 export const replica = replicaOver(MemberConnectionSocket.layer)

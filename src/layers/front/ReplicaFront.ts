@@ -8,13 +8,12 @@
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier.ts"
-import type { LeaderConnection } from "../../services/front/LeaderConnection.ts"
+import type { MemberConnection } from "../../services/front/MemberConnection.ts"
 import type { NodeConfig } from "../../services/node/NodeConfig.ts"
 import type { NodeStatus } from "../../services/node/NodeStatus.ts"
 import type { Transport } from "../../services/peer/Transport.ts"
 import { Replica } from "../../services/requests/Replica.ts"
 import * as Forwarding from "./Forwarding.ts"
-import * as LeaderConnectionLive from "./LeaderConnectionLive.ts"
 import * as MemberConnectionSocket from "./MemberConnectionSocket.ts"
 import * as Patience from "./Patience.ts"
 import * as Routes from "./Routes.ts"
@@ -41,13 +40,13 @@ const make = Effect.gen(function* () {
 type Needs = NodeConfig | NodeStatus | QuiescenceBarrier | Replica
 
 /** Stands in front of the replica that it requires, over some way to the leader. */
-export const layerOver: Layer.Layer<Replica, never, LeaderConnection | Needs> = Layer.effect(
+export const layerOver: Layer.Layer<Replica, never, MemberConnection | Needs> = Layer.effect(
   Replica,
   make
 )
 
 /** The same over RPC. */
-export const layer: Layer.Layer<Replica, never, Needs | Transport> = layerOver.pipe(
-  Layer.provide(LeaderConnectionLive.layer),
-  Layer.provide(MemberConnectionSocket.layer)
+export const layer: Layer.Layer<Replica, never, Needs | Transport> = Layer.provide(
+  layerOver,
+  MemberConnectionSocket.layer
 )

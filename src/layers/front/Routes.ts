@@ -16,7 +16,7 @@ import {
 } from "../../domain/api/Operations.ts"
 import type { LeaderLost, NotLeader } from "../../domain/engine/Errors.ts"
 import type { AccessDenied } from "../../domain/grants/Errors.ts"
-import type { Leader } from "../../services/front/LeaderConnection.ts"
+import type { Member } from "../../services/front/MemberConnection.ts"
 import { NodeConfig, type NodeSettings } from "../../services/node/NodeConfig.ts"
 import * as Forwarding from "./Forwarding.ts"
 import * as Patience from "./Patience.ts"
@@ -29,7 +29,7 @@ export type LeaderTag = {
 type Failure<T extends Tag, E> = E | Exclude<FailureOf<T>, AccessDenied> | LeaderLost | NotLeader
 
 /** Sends one operation to a member. */
-const send = <T extends LeaderTag>(leader: Leader, tag: T, payload: PayloadOf<T>) =>
+const send = <T extends LeaderTag>(leader: Member, tag: T, payload: PayloadOf<T>) =>
   (leader[tag] as unknown as (payload: PayloadOf<T>) => Sent<T>)(payload)
 type Sent<T extends Tag> = Effect.Effect<SuccessOf<T>, FailureOf<T> | RpcClientError>
 
@@ -93,7 +93,7 @@ export const make = Effect.gen(function* () {
     ): Effect.Effect<A, Failure<T, E>> => {
       const [decode] = decoded as [((answer: SuccessOf<T>) => A)?]
       const { takes, waitsFor } = operations[tag]
-      const atLeader = (leader: Leader) =>
+      const atLeader = (leader: Member) =>
         Effect.map(send(leader, tag, payload), (answer) =>
           decode === undefined ? (answer as A) : decode(answer)
         )

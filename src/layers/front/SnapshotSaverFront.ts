@@ -3,7 +3,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier.ts"
 import { SnapshotSaver } from "../../services/engine/SnapshotSaver.ts"
-import type { LeaderConnection } from "../../services/front/LeaderConnection.ts"
+import type { MemberConnection } from "../../services/front/MemberConnection.ts"
 import type { NodeConfig } from "../../services/node/NodeConfig.ts"
 import type { NodeStatus } from "../../services/node/NodeStatus.ts"
 import * as Routes from "./Routes.ts"
@@ -18,5 +18,5 @@ const make = Effect.gen(function* () {
 export const layer: Layer.Layer<
   SnapshotSaver,
   never,
-  LeaderConnection | NodeConfig | NodeStatus | QuiescenceBarrier | SnapshotSaver
+  MemberConnection | NodeConfig | NodeStatus | QuiescenceBarrier | SnapshotSaver
 > = Layer.effect(SnapshotSaver, make)

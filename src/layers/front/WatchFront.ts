@@ -8,7 +8,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Stream from "effect/Stream"
 import type { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier.ts"
-import type { LeaderConnection } from "../../services/front/LeaderConnection.ts"
+import type { MemberConnection } from "../../services/front/MemberConnection.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import type { NodeStatus } from "../../services/node/NodeStatus.ts"
 import { Replica } from "../../services/requests/Replica.ts"
@@ -67,5 +67,5 @@ const make = Effect.gen(function* () {
 export const layer: Layer.Layer<
   Watch,
   never,
-  LeaderConnection | NodeConfig | NodeStatus | QuiescenceBarrier | Replica | Watch
+  MemberConnection | NodeConfig | NodeStatus | QuiescenceBarrier | Replica | Watch
 > = Layer.effect(Watch, make)

@@ -2,7 +2,7 @@
  * The way from this node to another member, as its client (SPEC §9, §12).
  *
  * What must never happen: a request sent twice; one told as not sent that may have been. Proof:
- * `test/contracts/LeaderConnection.ts`, `test/layers/front/EncryptionSurvey.test.ts`.
+ * `test/contracts/MemberConnection.ts`, `test/layers/front/EncryptionSurvey.test.ts`.
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"

@@ -14,7 +14,7 @@ import { EncryptionAdmin } from "../../../src/services/encryption/EncryptionAdmi
 import { Keystore } from "../../../src/services/encryption/Keystore.ts"
 import { Applier } from "../../../src/services/engine/Applier.ts"
 import { RaftEngine } from "../../../src/services/engine/RaftEngine.ts"
-import { LeaderConnection } from "../../../src/services/front/LeaderConnection.ts"
+import { MemberConnection } from "../../../src/services/front/MemberConnection.ts"
 import * as Stages from "../../support/CutoverStages.ts"
 import { administer, cutOver, get, put, status } from "../../support/NodeCalls.ts"
 
@@ -104,7 +104,7 @@ describe("the raft DEK is rotated while a cutover is under way", () => {
           _tag: "CutoverInFlight"
         })
         const patient = yield* Layer.build(
-          Layer.provide(EncryptionAdminFront.layer, Layer.mock(LeaderConnection, {}))
+          Layer.provide(EncryptionAdminFront.layer, Layer.mock(MemberConnection, {}))
         )
         const operator = yield* Effect.forkChild(
           Context.get(patient, EncryptionAdmin).rotateDek(asked),

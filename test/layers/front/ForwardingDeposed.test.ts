@@ -6,7 +6,7 @@ import * as TestClock from "effect/testing/TestClock"
 import { NotLeader } from "../../../src/domain/engine/Errors.ts"
 import type { MemberId } from "../../../src/domain/Ids.ts"
 import * as Forwarding from "../../../src/layers/front/Forwarding.ts"
-import { LeaderConnection } from "../../../src/services/front/LeaderConnection.ts"
+import { MemberConnection } from "../../../src/services/front/MemberConnection.ts"
 import { NodeStatus } from "../../../src/services/node/NodeStatus.ts"
 import { start } from "../../support/Fibers.ts"
 
@@ -15,7 +15,7 @@ it.effect(
   () => {
     let leader: number | undefined = 1
     const parts = Layer.mergeAll(
-      Layer.succeed(LeaderConnection, { ask: () => Effect.never }),
+      Layer.succeed(MemberConnection, { ask: () => Effect.never }),
       Layer.succeed(NodeStatus, { read: () => ({ leader }) } as unknown as NodeStatus["Service"])
     )
     return Effect.gen(function* () {

@@ -20,7 +20,7 @@ import * as KvResult from "../../../src/domain/kv/Result.ts"
 import * as QuiescenceBarrierLive from "../../../src/layers/cutover/QuiescenceBarrierLive.ts"
 import * as KvStoreFront from "../../../src/layers/front/KvStoreFront.ts"
 import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
-import { LeaderConnection } from "../../../src/services/front/LeaderConnection.ts"
+import { MemberConnection } from "../../../src/services/front/MemberConnection.ts"
 import { NodeStatus } from "../../../src/services/node/NodeStatus.ts"
 import { KvStore, type Together } from "../../../src/services/requests/KvStore.ts"
 
@@ -56,7 +56,7 @@ const fronted = (script: Script, leader: object) => {
   const layer = KvStoreFront.layer.pipe(
     Layer.provide([
       Layer.mock(KvStore, { together }),
-      Layer.mock(LeaderConnection, {
+      Layer.mock(MemberConnection, {
         ask: (id, request) => {
           asked.push(`leader ${id}`)
           return request(leader as never) as never

@@ -9,12 +9,12 @@ import * as Layer from "effect/Layer"
 import * as Scope from "effect/Scope"
 import type { MemberId, NodeName } from "../../../src/domain/Ids.ts"
 import { PeerRefused } from "../../../src/domain/peer/Errors.ts"
-import * as LeaderConnectionLive from "../../../src/layers/front/LeaderConnectionLive.ts"
+import * as LeaderAnswer from "../../../src/layers/front/LeaderAnswer.ts"
 import * as MemberConnectionSocket from "../../../src/layers/front/MemberConnectionSocket.ts"
 import * as PeerRequests from "../../../src/layers/socket/PeerRequests.ts"
-import { LeaderConnection } from "../../../src/services/front/LeaderConnection.ts"
+import { MemberConnection } from "../../../src/services/front/MemberConnection.ts"
 import { Transport } from "../../../src/services/peer/Transport.ts"
-import { describeLeaderConnection } from "../../contracts/LeaderConnection.ts"
+import { describeMemberConnection } from "../../contracts/MemberConnection.ts"
 import { allKnown, until } from "../../contracts/Transport.ts"
 import { identityOf } from "../../support/NodeIdentities.ts"
 import { peerOf } from "../../support/PeerIdentities.ts"
@@ -44,21 +44,20 @@ const open = Effect.fnUntraced(function* (script: Stub.Script) {
     proposalTimeoutMillis
   })
   const context = yield* Layer.build(
-    LeaderConnectionLive.layer.pipe(
-      Layer.provide(MemberConnectionSocket.layer),
+    MemberConnectionSocket.layer.pipe(
       Layer.provide(Layer.succeed(Transport, one.post.transport)),
       Layer.provide(asking)
     )
   ).pipe(Effect.provideContext(ofOne))
-  const connection = Context.get(context, LeaderConnection)
+  const connection = Context.get(context, MemberConnection)
   const asked = Context.get(ofOne, PeerRequests.PeerRequests)
   return { one, two, connection, asked, stop: Scope.close(scope, Exit.void) }
 })
 
-describeLeaderConnection("the way to the leader behind the keys of both", open)
+describeMemberConnection("the way to the leader behind the keys of both", open)
 
-const put = (connection: LeaderConnection["Service"]) =>
-  connection.ask(2 as never, (rpc) =>
+const put = (connection: MemberConnection["Service"]) =>
+  LeaderAnswer.ask(connection, 2 as never, (rpc) =>
     rpc.KvPut({ key: new Uint8Array([1]), value: new Uint8Array([2]) })
   )
 

@@ -5,12 +5,11 @@ import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
 import * as Scope from "effect/Scope"
 import * as Endpoint from "../../../src/domain/Endpoint.ts"
-import * as LeaderConnectionLive from "../../../src/layers/front/LeaderConnectionLive.ts"
 import * as MemberConnectionMemory from "../../../src/layers/front/MemberConnectionMemory.ts"
 import * as MemberConnectionSocket from "../../../src/layers/front/MemberConnectionSocket.ts"
 import { MemoryMembers } from "../../../src/layers/front/MemoryMembers.ts"
-import { LeaderConnection } from "../../../src/services/front/LeaderConnection.ts"
-import { describeLeaderConnection } from "../../contracts/LeaderConnection.ts"
+import { MemberConnection } from "../../../src/services/front/MemberConnection.ts"
+import { describeMemberConnection } from "../../contracts/MemberConnection.ts"
 import * as Stub from "../../support/ProcessStubServices.ts"
 import { serve } from "../../support/StubNode.ts"
 
@@ -20,26 +19,23 @@ const proposalTimeoutMillis = 50
 const asking = (peers: Stub.Script["peers"] = () => []) =>
   Stub.layer({ script: { memberId: 1, beforeWrite: Effect.void, peers }, proposalTimeoutMillis })
 
-describeLeaderConnection("the way to the leader over a socket", (script) =>
+describeMemberConnection("the way to the leader over a socket", (script) =>
   Effect.gen(function* () {
     const scope = yield* Scope.make()
     const at = yield* Scope.provide(serve(script, { proposalTimeoutMillis }), scope)
     const peers = () => [{ peer: 2, endpoint: Endpoint.format(at) }]
     const context = yield* Layer.build(
-      LeaderConnectionLive.layer.pipe(
-        Layer.provide(MemberConnectionSocket.layer),
-        Layer.provide(asking(peers))
-      )
+      MemberConnectionSocket.layer.pipe(Layer.provide(asking(peers)))
     )
     yield* Effect.addFinalizer(() => Scope.close(scope, Exit.void))
     return {
-      connection: Context.get(context, LeaderConnection),
+      connection: Context.get(context, MemberConnection),
       stop: Scope.close(scope, Exit.void)
     }
   })
 )
 
-describeLeaderConnection("the way to the leader in memory", (script) =>
+describeMemberConnection("the way to the leader in memory", (script) =>
   Effect.gen(function* () {
     const members = new MemoryMembers()
     const scope = yield* Scope.make()
@@ -47,14 +43,11 @@ describeLeaderConnection("the way to the leader in memory", (script) =>
     const served = Layer.provide(MemberConnectionMemory.served({ members }), node)
     yield* Layer.buildWithScope(served, scope)
     const context = yield* Layer.build(
-      LeaderConnectionLive.layer.pipe(
-        Layer.provide(MemberConnectionMemory.layer({ members })),
-        Layer.provide(asking())
-      )
+      MemberConnectionMemory.layer({ members }).pipe(Layer.provide(asking()))
     )
     yield* Effect.addFinalizer(() => Scope.close(scope, Exit.void))
     return {
-      connection: Context.get(context, LeaderConnection),
+      connection: Context.get(context, MemberConnection),
       stop: Scope.close(scope, Exit.void)
     }
   })

@@ -7,14 +7,15 @@ import type * as Scope from "effect/Scope"
 import { CutoverInFlight } from "../../src/domain/encryption/Errors.ts"
 import { LeaderLost, NodeStopped, NotLeader } from "../../src/domain/engine/Errors.ts"
 import type { MemberId } from "../../src/domain/Ids.ts"
+import * as LeaderAnswer from "../../src/layers/front/LeaderAnswer.ts"
 import { ForwardedRequest } from "../../src/services/front/ForwardedRequest.ts"
-import type { LeaderConnection } from "../../src/services/front/LeaderConnection.ts"
+import type { MemberConnection } from "../../src/services/front/MemberConnection.ts"
 import type * as Stub from "../support/ProcessStubServices.ts"
 
 /** The way to member 2, which serves by this script until it is stopped. */
 export type Open = (script: Stub.Script) => Effect.Effect<
   {
-    readonly connection: LeaderConnection["Service"]
+    readonly connection: MemberConnection["Service"]
     readonly stop: Effect.Effect<void>
   },
   unknown,
@@ -24,8 +25,8 @@ export type Open = (script: Stub.Script) => Effect.Effect<
 const pair = { key: new Uint8Array([1]), value: new Uint8Array([2]) }
 const leaderId = 2 as MemberId
 
-const put = (connection: LeaderConnection["Service"], leader: MemberId = leaderId) =>
-  connection.ask(leader, (rpc) => rpc.KvPut(pair))
+const put = (connection: MemberConnection["Service"], leader: MemberId = leaderId) =>
+  LeaderAnswer.ask(connection, leader, (rpc) => rpc.KvPut(pair))
 
 /** A write that has begun, and is held. */
 const held = Effect.gen(function* () {
@@ -44,7 +45,7 @@ const held = Effect.gen(function* () {
   }
 })
 
-export const describeLeaderConnection = (title: string, open: Open) =>
+export const describeMemberConnection = (title: string, open: Open) =>
   describe(title, () => {
     it.live("asks the leader, marked as forwarded", () =>
       Effect.gen(function* () {
@@ -124,7 +125,7 @@ export const describeLeaderConnection = (title: string, open: Open) =>
           cutover: Effect.fail(stopped)
         })
         const failure = yield* Effect.flip(
-          connection.ask(leaderId, (rpc) => rpc.EnableRaftEnvelope())
+          LeaderAnswer.ask(connection, leaderId, (rpc) => rpc.EnableRaftEnvelope())
         )
         assert.instanceOf(failure, LeaderLost)
         assert.match(failure.message, /node \w+ has stopped: its disk failed/)
