@@ -21,7 +21,6 @@ import type { SnapshotSaver } from "../../services/engine/SnapshotSaver.ts"
 import type { MemberConnection } from "../../services/front/MemberConnection.ts"
 import type { NodeConfig } from "../../services/node/NodeConfig.ts"
 import type { NodeStatus } from "../../services/node/NodeStatus.ts"
-import type { Transport } from "../../services/peer/Transport.ts"
 import type { KvStore } from "../../services/requests/KvStore.ts"
 import type { Leases } from "../../services/requests/Leases.ts"
 import type { Replica } from "../../services/requests/Replica.ts"
@@ -61,27 +60,23 @@ const administrationOver = Layer.mergeAll(
   KeyRetirementFront.layer
 ).pipe(Layer.provideMerge(AuditSurveyLive.layer), Layer.merge(EncryptionSurveyLive.layer))
 
-/** Stands in front of the services that it requires. */
-export const administration: Layer.Layer<Answers, never, Administration | Needs | Transport> =
-  Layer.provide(administrationOver, MemberConnectionSocket.layer)
-
-/** The same, with the replica of a state machine, over some way to the other members. */
-export const replicaOver = <R>(
+/** Wraps a node's services, and reaches the other members by `connection`. `More` is wrapped as well. */
+export type FrontOver<More> = <R>(
   connection: Layer.Layer<MemberConnection, never, R>
-): Layer.Layer<Answers | Replica, never, Administration | Needs | R | Replica> =>
-  Layer.merge(administrationOver, ReplicaFront.layerOver).pipe(Layer.provide(connection))
+) => Layer.Layer<Answers | More | Replica, never, Administration | More | Needs | R | Replica>
 
-/** The key-value store, and what is built on it. */
-type Store = KvStore | Leases | Watch
+/** The front of a node with any state machine. */
+export const replicaOver: FrontOver<never> = (connection) =>
+  Layer.provide(Layer.merge(administrationOver, ReplicaFront.layerOver), connection)
+
+/** The key-value store and the services that are built on it. */
+export type Store = KvStore | Leases | Watch
 
 const storeOver = Layer.mergeAll(KvStoreFront.layer, WatchFront.layer, LeasesFront.layer)
 
-/** The same, with the key-value store too. */
-export const layerOver = <R>(
-  connection: Layer.Layer<MemberConnection, never, R>
-): Layer.Layer<Answers | Replica | Store, never, Administration | Needs | R | Replica | Store> =>
+/** The front of a node with the key-value store. */
+export const layerOver: FrontOver<Store> = (connection) =>
   Layer.merge(replicaOver(connection), Layer.provide(storeOver, connection))
 
-/** Over RPC. */
-export const replica = replicaOver(MemberConnectionSocket.layer)
+/** {@link layerOver} with sockets. */
 export const layer = layerOver(MemberConnectionSocket.layer)

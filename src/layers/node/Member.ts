@@ -26,14 +26,13 @@ import type { StateMachine } from "../../services/requests/StateMachine.ts"
 import type * as PeerAddressLive from "../admission/PeerAddressLive.ts"
 import * as WayIn from "../admission/WayIn.ts"
 import * as CertificateFile from "../encryption/CertificateFile.ts"
-import * as NodeFront from "../front/NodeFront.ts"
-import * as KvStoreNone from "../requests/KvStoreNone.ts"
+import * as MemberConnectionSocket from "../front/MemberConnectionSocket.ts"
+import * as MachineKind from "./MachineKind.ts"
 import * as MemberMemory from "./MemberMemory.ts"
 import type { MemoryCluster } from "./MemoryCluster.ts"
 import * as Node from "./Node.ts"
 import * as NodeOptions from "./NodeOptions.ts"
 import { OptionInvalid } from "./OptionInvalid.ts"
-import * as ProgramServices from "./ProgramServices.ts"
 import type * as Sealog from "./Sealog.ts"
 import * as Serving from "./Serving.ts"
 
@@ -79,23 +78,13 @@ export interface Options extends Sealog.LmdbOptions {
 export const layer = (
   options: Options
 ): Layer.Layer<Services, StartFailure, StateMachine | KekProvider> =>
-  opened(options, (member) =>
-    ProgramServices.layer.pipe(
-      Layer.provideMerge(Layer.merge(NodeFront.replica, KvStoreNone.layer)),
-      Layer.provideMerge(Node.layerMember(member))
-    )
-  )
+  opened(options, (member) => onLmdb(MachineKind.custom, member))
 
 /** A member that runs the key-value store. */
 export const layerKv = (
   options: Options
 ): Layer.Layer<Services | Sealog.Store, StartFailure, KekProvider> =>
-  opened(options, (member) =>
-    ProgramServices.layerKv.pipe(
-      Layer.provideMerge(NodeFront.layer),
-      Layer.provideMerge(Node.layerPeer(member))
-    )
-  )
+  opened(options, (member) => onLmdb(MachineKind.kv, member))
 
 /** {@link layer}, with options that are read from the configuration: `Config.String("DATA")`. */
 export const layerConfig = (
@@ -123,21 +112,23 @@ export interface MemoryOptions extends Sealog.Options {
 export const layerMemory = (
   options: MemoryOptions
 ): Layer.Layer<Services, Sealog.StartFailure, StateMachine | KekProvider> =>
-  ProgramServices.layer.pipe(
-    Layer.provideMerge(MemberMemory.inFront(options, NodeFront.replicaOver)),
-    Layer.provideMerge(KvStoreNone.layer),
-    Layer.provideMerge(Node.replicaOver(MemberMemory.peered(options))),
-    MemberMemory.grounded(options)
-  )
+  MemberMemory.layer(MachineKind.custom, options)
 
 /** The memory twin of {@link layerKv}. */
 export const layerKvMemory = (
   options: MemoryOptions
 ): Layer.Layer<Services | Sealog.Store, Sealog.StartFailure, KekProvider> =>
-  ProgramServices.layerKv.pipe(
-    Layer.provideMerge(MemberMemory.inFront(options, NodeFront.layerOver)),
-    Layer.provideMerge(Node.replicaKvOver(MemberMemory.peered(options))),
-    MemberMemory.grounded(options)
+  MemberMemory.layer(MachineKind.kv, options)
+
+const onLmdb = <Machine, Store>(
+  kind: MachineKind.MachineKind<Machine, Store>,
+  member: Node.MemberOptions<WayInError>
+) =>
+  kind.program.pipe(
+    Layer.provideMerge(
+      Layer.merge(kind.frontOver(MemberConnectionSocket.layer), kind.missingStore)
+    ),
+    Layer.provideMerge(Node.layerMember(kind, member))
   )
 
 /** A member with what stands in front of it. */

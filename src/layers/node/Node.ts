@@ -14,7 +14,7 @@ import { PeerAddress } from "../../services/admission/PeerAddress.ts"
 import type { PeerOpenings } from "../../services/admission/PeerOpenings.ts"
 import type { Keystore } from "../../services/encryption/Keystore.ts"
 import type { LogCompaction } from "../../services/engine/LogCompaction.ts"
-import type { RaftEngine } from "../../services/engine/RaftEngine.ts"
+import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { ClientEndpoint } from "../../services/node/ClientEndpoint.ts"
 import type { Csprng } from "../../services/node/Csprng.ts"
 import type { NodeConfig, NodeSettingsInput } from "../../services/node/NodeConfig.ts"
@@ -53,10 +53,8 @@ import * as NewcomersLive from "../peer/NewcomersLive.ts"
 import * as TransportNone from "../peer/TransportNone.ts"
 import * as TransportSocket from "../peer/TransportSocket.ts"
 import * as CoordinatorLive from "../requests/CoordinatorLive.ts"
-import * as KvServices from "../requests/KvServices.ts"
 import * as ReplicaLive from "../requests/ReplicaLive.ts"
 import * as SessionExpiryLive from "../requests/SessionExpiryLive.ts"
-import * as StateMachineKv from "../requests/StateMachineKv.ts"
 import * as PeerRequests from "../socket/PeerRequests.ts"
 import * as DataDirectoryLock from "../storage/DataDirectoryLock.ts"
 import * as FileSystemGuard from "../storage/FileSystemGuard.ts"
@@ -70,6 +68,7 @@ import * as FaultReportLive from "../telemetry/FaultReportLive.ts"
 import * as NodeMetrics from "../telemetry/NodeMetrics.ts"
 import * as TelemetryLive from "../telemetry/TelemetryLive.ts"
 import * as CsprngNode from "./CsprngNode.ts"
+import * as MachineKind from "./MachineKind.ts"
 import * as NodeConfigLive from "./NodeConfigLive.ts"
 import * as NodeParts from "./NodeParts.ts"
 import * as NodeStatusLive from "./NodeStatusLive.ts"
@@ -189,11 +188,7 @@ export const replica = (options: Named) =>
   replicaOn(options, ownLog).pipe(Layer.provideMerge(NodeParts.layer))
 
 /** A replica whose state machine is the key-value store, with that store as a service. */
-export const replicaKv = (options: Named) =>
-  KvServices.layer.pipe(
-    Layer.provideMerge(replica(options)),
-    Layer.provideMerge(StateMachineKv.layer)
-  )
+export const replicaKv = (options: Named) => MachineKind.around(MachineKind.kv, replica(options))
 
 /** {@link replica} over peers that have to know who this node is, and what it has applied. */
 export const replicaOver = <E, R>(options: Named & { readonly peers: Layer.Layer<Peers, E, R> }) =>
@@ -204,11 +199,10 @@ export const replicaOver = <E, R>(options: Named & { readonly peers: Layer.Layer
 /** The same with the key-value store. */
 export const replicaKvOver = <E, R>(
   options: Named & { readonly peers: Layer.Layer<Peers, E, R> }
-) =>
-  KvServices.layer.pipe(
-    Layer.provideMerge(replicaOver(options)),
-    Layer.provideMerge(StateMachineKv.layer)
-  )
+) => MachineKind.around(MachineKind.kv, replicaOver(options))
+
+/** Waits for the replay of the log, so that the first caller sees every write that the node acknowledged. */
+export const replayed = Layer.effectDiscard(Effect.flatMap(RaftEngine, (engine) => engine.replayed))
 
 type LogOptions = Pick<LogEnvironmentLmdb.Options, "mayBeMoved" | "over">
 
@@ -312,22 +306,19 @@ const grounded = <E>(options: MemberOptions<E>) =>
 export const layerMemberWithParts = <E>(options: MemberOptions<E>) =>
   member(options).pipe(Layer.provideMerge(grounded(options)), isolatedAs(options))
 
-/** The same with parts of its own; requires a KEK provider for them. */
-export const layerMember = <E>(options: MemberOptions<E>) =>
-  member(options).pipe(
+/** A member of a cluster with the default parts, on LMDB in one directory. Requires a KEK provider. */
+export const layerMember = <Machine, Store, E>(
+  kind: MachineKind.MachineKind<Machine, Store>,
+  options: MemberOptions<E>
+) =>
+  MachineKind.around(kind, member(options)).pipe(
     Layer.provideMerge(NodeParts.layer),
     Layer.provideMerge(grounded(options)),
     isolatedAs(options)
   )
 
-/** The same with the key-value store. */
-export const layerPeer = <E>(options: MemberOptions<E>) =>
-  KvServices.layer.pipe(
-    Layer.provideMerge(member(options)),
-    Layer.provideMerge(Layer.merge(NodeParts.layer, StateMachineKv.layer)),
-    Layer.provideMerge(grounded(options)),
-    isolatedAs(options)
-  )
+/** {@link layerMember} with the key-value store. */
+export const layerPeer = <E>(options: MemberOptions<E>) => layerMember(MachineKind.kv, options)
 
 const withoutPeers = (
   options: Named & { readonly directory: string },

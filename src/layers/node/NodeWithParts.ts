@@ -6,23 +6,19 @@
  * handed in and not used, because the node has brought one. Proof: `test/layers/node/NodeParts.test.ts`,
  * `test/examples/OwnParts.test.ts`.
  */
-import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import type { StateMachine } from "../../services/requests/StateMachine.ts"
 import * as AdmissionAlone from "../admission/AdmissionAlone.ts"
-import * as NodeFront from "../front/NodeFront.ts"
+import * as MemberConnectionSocket from "../front/MemberConnectionSocket.ts"
 import * as TransportNone from "../peer/TransportNone.ts"
-import * as KvServices from "../requests/KvServices.ts"
-import * as StateMachineKv from "../requests/StateMachineKv.ts"
 import * as NodeIdentityFile from "../storage/NodeIdentityFile.ts"
 import * as NodeIdentityMemory from "../storage/NodeIdentityMemory.ts"
 import * as CsprngNode from "./CsprngNode.ts"
+import * as MachineKind from "./MachineKind.ts"
 import * as Node from "./Node.ts"
 import * as NodeMemory from "./NodeMemory.ts"
 import * as NodeOptions from "./NodeOptions.ts"
 import type { NodeParts } from "./NodeParts.ts"
-import * as ProgramServices from "./ProgramServices.ts"
 import type {
   LmdbOptions,
   MemoryOptions,
@@ -56,22 +52,23 @@ export const layerKvMemory = (
 ): Layer.Layer<Services | Store, StartFailure, NodeParts> =>
   ownKv(options, Node.ownLog).pipe(Layer.provide(inMemory(options)), Node.isolatedAs(options))
 
-/** Whoever is given the node finds in it what was acknowledged before it was opened. */
-const replayed = Layer.effectDiscard(Effect.flatMap(RaftEngine, (engine) => engine.replayed))
-
-/** A program's own calls are as patient as those of RPC clients. `log`: what drives it, wherever it is. */
+/** The services of a node with your own state machine, over any log. Requires the stores and a transport. */
 export const own = <Need>(options: Pick<Options, "nodeName">, log: Node.LogParts<Need>) =>
-  ProgramServices.layer.pipe(
-    Layer.provideMerge(Layer.merge(NodeFront.replica, replayed)),
-    Layer.provideMerge(Node.replicaOn(options, log))
-  )
+  assemble(MachineKind.custom, options, log)
 
+/** {@link own} with the key-value store. */
 export const ownKv = <Need>(options: Pick<Options, "nodeName">, log: Node.LogParts<Need>) =>
-  ProgramServices.layerKv.pipe(
-    Layer.provideMerge(Layer.merge(NodeFront.layer, replayed)),
-    Layer.provideMerge(KvServices.layer),
-    Layer.provideMerge(Node.replicaOn(options, log)),
-    Layer.provideMerge(StateMachineKv.layer)
+  assemble(MachineKind.kv, options, log)
+
+/** The program's calls pass through the same front as RPC requests, so they are retried in the same way. */
+const assemble = <Machine, Store, Need>(
+  kind: MachineKind.MachineKind<Machine, Store>,
+  options: Pick<Options, "nodeName">,
+  log: Node.LogParts<Need>
+) =>
+  kind.program.pipe(
+    Layer.provideMerge(Layer.merge(kind.frontOver(MemberConnectionSocket.layer), Node.replayed)),
+    Layer.provideMerge(MachineKind.around(kind, Node.replicaOn(options, log)))
   )
 
 /** One voter, no peers. */

@@ -1,0 +1,67 @@
+/**
+ * The option that every assembly of a node takes: whether the node runs the program's own state machine or
+ * the key-value store. This file has all the layers in which the two kinds differ.
+ *
+ * Proof: `test/layers/node/Sealog.test.ts`, `test/layers/ServiceSpans.test.ts`.
+ */
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import type { Leases } from "../../services/requests/Leases.ts"
+import { Replica } from "../../services/requests/Replica.ts"
+import type { StateMachine } from "../../services/requests/StateMachine.ts"
+import * as LeadershipLive from "../administration/LeadershipLive.ts"
+import * as NodeFront from "../front/NodeFront.ts"
+import * as GivenBytes from "../GivenBytes.ts"
+import * as KvServices from "../requests/KvServices.ts"
+import * as KvStoreNone from "../requests/KvStoreNone.ts"
+import * as StateMachineKv from "../requests/StateMachineKv.ts"
+import * as ServiceSpans from "../ServiceSpans.ts"
+
+/** `Machine` and `Store` are the services that the kind adds below and above the replica. */
+export interface MachineKind<Machine, Store> {
+  readonly machine: Layer.Layer<Machine>
+  readonly store: Layer.Layer<Store, never, Layer.Services<typeof KvServices.layer>>
+  /** Rejects the RPCs of the services that `store` lacks. Only a node that serves RPCs needs it. */
+  readonly missingStore: Layer.Layer<Exclude<NodeFront.Store, Store>>
+  /** Wraps the node's services with forwarding and retries. */
+  readonly frontOver: NodeFront.FrontOver<Store>
+  /** Wraps the services that the embedding program calls with spans, and adds `Leadership`. */
+  readonly program: Layer.Layer<
+    Layer.Success<typeof program> | Exclude<Store, Leases>,
+    never,
+    Layer.Services<typeof program> | Store
+  >
+}
+
+const program = Layer.mergeAll(
+  LeadershipLive.layer,
+  ServiceSpans.administration,
+  Layer.effect(
+    Replica,
+    Effect.map(Replica, (service) => GivenBytes.replica(ServiceSpans.replica(service)))
+  )
+)
+
+/** The program provides the `StateMachine`. */
+export const custom: MachineKind<never, never> = {
+  machine: Layer.empty,
+  store: Layer.empty,
+  missingStore: KvStoreNone.layer,
+  frontOver: NodeFront.replicaOver,
+  program
+}
+
+/** The node runs the key-value store, with leases and watches. */
+export const kv: MachineKind<StateMachine, NodeFront.Store> = {
+  machine: StateMachineKv.layer,
+  store: KvServices.layer,
+  missingStore: Layer.empty,
+  frontOver: NodeFront.layerOver,
+  program: Layer.merge(program, ServiceSpans.store)
+}
+
+/** Provides the kind's state machine to a replica, and builds the kind's store on that replica. */
+export const around = <Machine, Store, A, E, R>(
+  kind: MachineKind<Machine, Store>,
+  replica: Layer.Layer<A, E, R>
+) => kind.store.pipe(Layer.provideMerge(replica), Layer.provideMerge(kind.machine))
