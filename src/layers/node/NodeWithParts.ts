@@ -14,11 +14,6 @@ import * as TransportNone from "../peer/TransportNone.ts"
 import * as NodeIdentityFile from "../storage/NodeIdentityFile.ts"
 import * as NodeIdentityMemory from "../storage/NodeIdentityMemory.ts"
 import * as CsprngNode from "./CsprngNode.ts"
-import * as MachineKind from "./MachineKind.ts"
-import * as Node from "./Node.ts"
-import * as NodeMemory from "./NodeMemory.ts"
-import * as NodeOptions from "./NodeOptions.ts"
-import type { NodeParts } from "./NodeParts.ts"
 import type {
   LmdbOptions,
   MemoryOptions,
@@ -26,7 +21,12 @@ import type {
   Services,
   StartFailure,
   Store
-} from "./Sealog.ts"
+} from "./EmbeddedNode.ts"
+import * as MachineKind from "./MachineKind.ts"
+import * as Node from "./Node.ts"
+import * as NodeMemory from "./NodeMemory.ts"
+import * as NodeOptions from "./NodeOptions.ts"
+import type { NodeParts } from "./NodeParts.ts"
 
 /** A node with your own state machine on LMDB, with one voter. */
 export const layer = (
