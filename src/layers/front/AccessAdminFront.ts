@@ -1,5 +1,5 @@
 /**
- * The administration of access as its users call it, at a node that may not lead (SPEC §9, §21).
+ * `AccessAdmin` on any member: changes are forwarded to the leader, and reads stay local (SPEC §9, §21).
  * Proof: `test/e2e/Access.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -32,7 +32,7 @@ const make = Effect.gen(function* () {
   })
 })
 
-/** Stands in front of the administration that it requires. */
+/** Wraps the node's own `AccessAdmin`. */
 export const layer: Layer.Layer<
   AccessAdmin,
   never,

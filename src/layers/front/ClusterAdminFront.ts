@@ -1,6 +1,6 @@
 /**
- * The administration of the cluster as its users call it, at a node that may not lead: changes go to the
- * leader, and an election is a pause (SPEC §9, §13). The list is this node's own.
+ * `ClusterAdmin` on any member: changes are forwarded to the leader and wait out an election (SPEC §9, §13).
+ * The list of members comes from this node.
  * Proof: `test/layers/front/Forwarding.test.ts`, `test/layers/administration/ClusterAdmin.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -20,7 +20,7 @@ const make = Effect.gen(function* () {
   return ClusterAdmin.of({
     members: admin.members,
     readMembers: admin.readMembers,
-    add: (request) => leader("MemberAdd", forwarded(request), admin.add(request)),
+    add: (request) => leader("MemberAdd", payloadOf(request), admin.add(request)),
     promote: (nodeName) => leader("MemberPromote", { nodeName }, admin.promote(nodeName)),
     remove: (nodeName) => leader("MemberRemove", { nodeName }, admin.remove(nodeName)),
     raiseLevel: leader("UpgradeFinish", undefined, admin.raiseLevel),
@@ -29,18 +29,18 @@ const make = Effect.gen(function* () {
   })
 })
 
-const forwarded = ({
+const payloadOf = ({
   address,
   introduction,
   learner,
   nodeName
 }: AddRequest): PayloadOf<"MemberAdd"> => {
-  const asked = { nodeName, learner, address: Endpoint.format(address) }
+  const payload = { nodeName, learner, address: Endpoint.format(address) }
   const pin = introduction?.pin
-  return pin === undefined ? asked : { ...asked, introduced: { ...introduction!, pin } }
+  return pin === undefined ? payload : { ...payload, introduced: { ...introduction!, pin } }
 }
 
-/** Stands in front of the administration that it requires. */
+/** Wraps the node's own `ClusterAdmin`. */
 export const layer: Layer.Layer<
   ClusterAdmin,
   never,

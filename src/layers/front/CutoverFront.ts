@@ -1,10 +1,10 @@
 /**
- * The cutover as its users call it, at a node that may not lead: the leader runs it, whole, and an election
- * is a pause. A second cutover is refused at once (SPEC §9, §12, §13).
+ * `Cutover` on any member: the leader runs the whole cutover, and the call waits out an election. A second
+ * cutover is rejected at once (SPEC §9, §12, §13).
  *
- * A caller who goes away interrupts its wait at the leader, and the cutover goes on there by the release
- * rule. What must never happen: a leader that is lost told as an answer, when its marker may be in the log
- * of the others. Proof: `test/layers/front/Forwarding.test.ts`, `CutoverCluster.test.ts`.
+ * If the caller goes away, only its wait ends; the leader continues by the release rule. A lost leader is
+ * reported as `CutoverOutcomeUnknown`, because its marker may already be in the logs of other members.
+ * Proof: `test/layers/front/Forwarding.test.ts`, `CutoverCluster.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -37,7 +37,7 @@ const make = Effect.gen(function* () {
   })
 })
 
-/** Stands in front of the cutover that it requires. */
+/** Wraps the node's own `Cutover`. */
 export const layer: Layer.Layer<
   Cutover,
   never,

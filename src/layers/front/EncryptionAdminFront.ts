@@ -1,9 +1,8 @@
 /**
- * The encryption administration as its users call it, at a node that may not lead: what changes something
- * goes to the leader, and an election is a pause (SPEC §9, §13). The status is this node's own.
+ * `EncryptionAdmin` on any member: changes are forwarded to the leader and wait out an election
+ * (SPEC §9, §13). The status comes from this node.
  *
- * What comes to be once, however often it is proposed, is asked for until it is known what became of it.
- * What must never happen: another attempt that rotates another DEK. Proof:
+ * An idempotent change is retried until its outcome is known. A retry never rotates a second DEK. Proof:
  * `test/layers/front/Forwarding.test.ts`, `test/layers/front/ForwardingLeftOpen.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -31,9 +30,9 @@ const make = Effect.gen(function* () {
     rewrite: leader("Rewrite", undefined, admin.rewrite),
     addSlot: (slot) => leader("SlotAdd", { slot }, admin.addSlot(slot)),
     removeSlots: (names) => leader("SlotsRemove", { names }, admin.removeSlots(names)),
-    rotateDek: Effect.fnUntraced(function* ({ purpose, ...given }) {
-      // The first attempt fixes the key, so that a repetition cannot rotate another one.
-      const replaces = given.replaces ?? (yield* activeDek(purpose))
+    rotateDek: Effect.fnUntraced(function* ({ purpose, ...options }) {
+      // All attempts name the same key, so that a retry cannot rotate its successor.
+      const replaces = options.replaces ?? (yield* activeDek(purpose))
       const request = { purpose, replaces }
       return yield* leader("RotateDek", request, admin.rotateDek(request)).pipe(
         Effect.catchTag("LeaderLost", ({ cause }) =>
@@ -44,7 +43,7 @@ const make = Effect.gen(function* () {
   })
 })
 
-/** Stands in front of the administration that it requires. */
+/** Wraps the node's own `EncryptionAdmin`. */
 export const layer: Layer.Layer<
   EncryptionAdmin,
   never,

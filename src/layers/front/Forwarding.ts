@@ -1,9 +1,9 @@
 /**
- * Asks the leader where this node does not lead (SPEC §9).
+ * Forwards a request to the leader if this node is not the leader (SPEC §9).
  *
- * The leader takes in, counts, seals and proposes; this node only carries. What must never happen: a
- * forwarded request forwarded again; a request repeated here, which is the caller's to decide
- * (`LeaderLost`). Proof: `test/layers/front/Forwarding.test.ts`.
+ * The leader admits, counts, seals and proposes the request; this node only relays it. A forwarded request is
+ * never forwarded again. This module never retries either: after `LeaderLost`, the caller decides.
+ * Proof: `test/layers/front/Forwarding.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import type { RpcClientError } from "effect/rpc/RpcClientError"
@@ -16,13 +16,13 @@ import { NodeStatus } from "../../services/node/NodeStatus.ts"
 import { stillAllowed } from "../../services/rpc/RequestCaller.ts"
 import * as LeaderAnswer from "./LeaderAnswer.ts"
 
-/** This node follows, and knows whom. */
+/** Whether the error is a `NotLeader` that names the leader. */
 export const isElsewhere = (error: unknown): error is NotLeader & { readonly leader: number } =>
   error instanceof NotLeader && error.leader !== undefined
 
 /**
- * What a member that was removed answers instead of sending its callers on, or letting them wait. It may
- * still know a leader, which would serve them.
+ * On a removed member, replaces `NotLeader` with an error that explains the removal. The member may still
+ * know a leader, but it must neither forward requests nor keep its callers waiting.
  */
 export const makeUnlessRemoved = Effect.map(
   NodeStatus,
@@ -36,31 +36,31 @@ export const makeUnlessRemoved = Effect.map(
       })
 )
 
-/** How often a request that waits for long looks whether its leader still leads. */
-const lookMillis = 250
-/** One that was deposed, and is there, answers within this time what becomes of its requests. */
+/** How often a pending request checks that the leader has not changed. */
+const pollMillis = 250
+/** How long a deposed leader that is still reachable gets to report the outcome of its requests. */
 const deposedMillisMax = 500
 
-/** The only sign that a leader was cut off is that another member leads. */
-const lost = Effect.fnUntraced(function* (
+/** Fails at the time limit, or once another member leads: the only sign that the leader was cut off. */
+const failWhenLost = Effect.fnUntraced(function* (
   node: NodeStatus["Service"],
   leader: MemberId,
   boundMillis: number
 ) {
   let deposedMillis = 0
-  for (let waited = 0; waited < boundMillis; waited += lookMillis) {
-    yield* Effect.sleep(Math.min(lookMillis, boundMillis - waited))
+  for (let waitedMillis = 0; waitedMillis < boundMillis; waitedMillis += pollMillis) {
+    yield* Effect.sleep(Math.min(pollMillis, boundMillis - waitedMillis))
     const successor = node.read().leader
     const isDeposed = successor !== undefined && successor !== leader
-    deposedMillis = isDeposed ? deposedMillis + lookMillis : 0
+    deposedMillis = isDeposed ? deposedMillis + pollMillis : 0
     if (deposedMillis > deposedMillisMax) {
-      return yield* new LeaderLost({ leader, cause: `member ${successor} leads by now` })
+      return yield* new LeaderLost({ leader, cause: `member ${successor} is the leader now` })
     }
   }
   return yield* new LeaderLost({ leader, cause: `no answer within ${boundMillis} ms` })
 })
 
-/** `boundMillis`: how long an answer of the leader is waited for, who has bounds of its own. */
+/** `boundMillis` limits the wait for the leader's answer. The leader has its own time-outs as well. */
 export const make = Effect.fnUntraced(function* (boundMillis: number) {
   const connection = yield* MemberConnection
   const node = yield* NodeStatus
@@ -84,7 +84,7 @@ export const make = Effect.fnUntraced(function* (boundMillis: number) {
             ? Effect.fail(refusal)
             : Effect.raceFirst(
                 LeaderAnswer.ask(connection, leader, atLeader),
-                lost(node, leader, boundMillis)
+                failWhenLost(node, leader, boundMillis)
               )
         )
       }

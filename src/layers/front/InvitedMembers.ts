@@ -1,8 +1,8 @@
 /**
- * Lets in who was invited: asks whoever leads to add it, as an operator would (SPEC §15).
+ * Adds invited nodes to the cluster, with the same request to the leader that an operator sends (SPEC §15).
  *
- * A node that cannot be let in now introduces itself again, and is tried again. What must never happen: one
- * that dies on the way in holds up another; one let in for somebody who may not do that any more. Proof:
+ * If that fails, the node introduces itself again, which starts a new attempt. A node that dies while joining
+ * does not block the others. A node is not added if its inviter has lost the right to add members. Proof:
  * `test/e2e/Invited.test.ts`, `test/e2e/Access.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -15,47 +15,48 @@ import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import { judge, refusalFails, whileAllowed } from "../rpc/OnBehalf.ts"
 
-/** Each takes half a minute. */
-const lagsMax = 120
+/** Retries while the learner catches up. Each attempt waits half a minute by default. */
+const catchUpRetriesMax = 120
 
 const make = Effect.gen(function* () {
   const admin = yield* ClusterAdmin
   const { current } = yield* AccessAdmin
   const { next } = yield* Invitations
   const { report } = yield* Telemetry
-  /** As many as invitations may be open. */
-  const underWay = new Set<Incarnation>()
-  let told = ""
-  const letIn = ({ introduction, invitedBy, isIn, isNotIn }: Guest) => {
+  /** Bounded by the number of open invitations. */
+  const inProgress = new Set<Incarnation>()
+  let lastReportedDetail = ""
+  const admit = ({ introduction, invitedBy, isIn, isNotIn }: Guest) => {
     const { address, incarnation, nodeName } = introduction
-    const judged = judge(current, {
+    const permission = judge(current, {
       caller: invitedBy,
       request: "MemberAdd",
       payload: introduction
     })
-    const added = Effect.retry(
+    const addition = Effect.retry(
       admin.add({ nodeName, address, learner: false, introduction }),
-      // It is a member by then, and asks no more.
-      { while: ({ _tag }) => _tag === "LearnerLagging", times: lagsMax }
-    ).pipe(whileAllowed(judged), refusalFails, Effect.provideService(RequestCaller, invitedBy))
-    return Effect.matchEffect(added, {
+      // The node is already a learner and no longer introduces itself, so the retry must come from here.
+      { while: ({ _tag }) => _tag === "LearnerLagging", times: catchUpRetriesMax }
+    ).pipe(whileAllowed(permission), refusalFails, Effect.provideService(RequestCaller, invitedBy))
+    return Effect.matchEffect(addition, {
       onSuccess: () => Effect.sync(isIn),
       onFailure: ({ message: detail }) =>
         Effect.sync(() => {
           isNotIn(detail)
-          if (detail !== told) report({ _tag: "InvitedNotAdded", name: nodeName, detail })
-          told = detail
+          if (detail !== lastReportedDetail)
+            report({ _tag: "InvitedNotAdded", name: nodeName, detail })
+          lastReportedDetail = detail
         })
-    }).pipe(Effect.ensuring(Effect.sync(() => void underWay.delete(incarnation))))
+    }).pipe(Effect.ensuring(Effect.sync(() => void inProgress.delete(incarnation))))
   }
-  const received = Effect.gen(function* () {
+  const admitNext = Effect.gen(function* () {
     const guest = yield* next
     const { incarnation } = guest.introduction
-    if (underWay.has(incarnation)) return
-    underWay.add(incarnation)
-    yield* Effect.forkScoped(letIn(guest))
+    if (inProgress.has(incarnation)) return
+    inProgress.add(incarnation)
+    yield* Effect.forkScoped(admit(guest))
   })
-  yield* Effect.forkScoped(Effect.forever(received))
+  yield* Effect.forkScoped(Effect.forever(admitNext))
 })
 
 export const layer: Layer.Layer<

@@ -1,9 +1,9 @@
 /**
- * Retiring a DEK as users call it: at the leader, once every member has looked through its own files and
- * found nothing under that key (SPEC §18).
+ * `KeyRetirement` on any member. The leader retires a DEK only after every member has audited its own files
+ * and found nothing sealed under that key (SPEC §18).
  *
- * A member that does not answer may need it. What must never happen: a key that is forgotten while something
- * is sealed under it. Proof: `test/e2e/RetireDek.test.ts`.
+ * A key is never retired while data needs it, so a member that does not answer blocks the retirement.
+ * Proof: `test/e2e/RetireDek.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -23,14 +23,14 @@ import * as Routes from "./Routes.ts"
 const countOf = ({ sealed }: SealCount, keyId: KeyId): number =>
   sealed.find((key) => key.keyId === keyId)?.count ?? 0
 
-/** Who needs the key for what, or may need it. */
+/** Returns every place where the key is still needed, or may be. */
 export const placesOf = (
   { isConfirmed, members }: ClusterAudit,
   keyId: KeyId
 ): ReadonlyArray<DekPlace> => {
   const places = members.flatMap(({ audit, nodeName, unanswered }): ReadonlyArray<DekPlace> => {
     if (audit === undefined) {
-      return [{ nodeName, reason: "unanswered", detail: unanswered?.message ?? "it said nothing" }]
+      return [{ nodeName, reason: "unanswered", detail: unanswered?.message ?? "no reason given" }]
     }
     return (["entries", "values", "results"] as const).flatMap((reason) => {
       const count = countOf(audit[reason], keyId)
@@ -45,10 +45,10 @@ const make = Effect.gen(function* () {
   const survey = yield* AuditSurvey
   const node = yield* NodeStatus
   const { leader: atLeader } = yield* Routes.make
-  const here = Effect.fnUntraced(function* (keyId: KeyId, options: RetireOptions) {
+  const retireHere = Effect.fnUntraced(function* (keyId: KeyId, options: RetireOptions) {
     const { leader, role } = node.read()
     if (role !== "Leader") return yield* new NotLeader({ leader })
-    // A survey takes long, and what it finds under an active key cannot be removed.
+    // Checked first: the survey is slow, and an active key cannot be retired whatever the survey finds.
     yield* own.requireReplaced(keyId)
     const places = placesOf(yield* survey.read, keyId)
     if (places.length > 0) return yield* new DekNeeded({ keyId, places })
@@ -57,11 +57,11 @@ const make = Effect.gen(function* () {
   return KeyRetirement.of({
     requireReplaced: own.requireReplaced,
     retire: (keyId, options = {}) =>
-      atLeader("RetireDek", { keyId, ...options }, Effect.asVoid(here(keyId, options)))
+      atLeader("RetireDek", { keyId, ...options }, Effect.asVoid(retireHere(keyId, options)))
   })
 })
 
-/** Stands in front of the retirement that it requires. */
+/** Wraps the node's own `KeyRetirement`. */
 export const layer: Layer.Layer<
   KeyRetirement,
   never,

@@ -1,10 +1,10 @@
 /**
- * The KV store as its users call it, at a node that may not lead: writes and sessions go to the leader, and
- * what means "not yet" is a pause (SPEC §9, §13).
+ * `KvStore` on any member: writes and sessions are forwarded to the leader, and temporary rejections are
+ * retried (SPEC §9, §13).
  *
- * Reads stay here: a follower's read index makes them linearizable. What must never happen: a request
- * repeated that may be applied; {@link Patience} does not. Proof: `test/layers/front/Forwarding.test.ts`,
- * `test/layers/node/Sealog.test.ts`.
+ * Reads stay local; the read index makes them linearizable on a follower. {@link Patience} never retries a
+ * write that could then be applied twice.
+ * Proof: `test/layers/front/Forwarding.test.ts`, `test/layers/node/Sealog.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -27,7 +27,7 @@ const make = Effect.gen(function* () {
   const { here, leader, orAtLeader } = yield* Routes.make
   const { eachDuringCutover } = yield* Patience.make
   const { together } = store
-  const writtenAll = together && makeWriteAll(together.writeAll, orAtLeader.proposal)
+  const attemptWrites = together && makeWriteAll(together.writeAll, orAtLeader.proposal)
   return KvStore.of({
     get: (key, options) => here("KvGet", store.get(key, options)),
     range: (options) => here("KvRange", store.range(options)),
@@ -51,14 +51,15 @@ const make = Effect.gen(function* () {
       leader("KvCloseSession", { sessionId }, store.closeSession(sessionId)),
     together: together && {
       getAll: (keys, options) => here("KvGetAll", together.getAll(keys, options)),
-      writeAll: (writes, judge) => eachDuringCutover(writes, (left) => writtenAll!(left, judge))
+      writeAll: (writes, judge) =>
+        eachDuringCutover(writes, (pending) => attemptWrites!(pending, judge))
     }
   })
 })
 
 type WriteAll = Together["writeAll"]
 
-/** One attempt: here, and what only the leader takes in goes to it as one frame. */
+/** Makes one attempt: tries the writes locally, then sends those that need the leader to it in one frame. */
 const makeWriteAll =
   (writeHere: WriteAll, orAtLeader: Effect.Success<ReturnType<typeof Forwarding.make>>): WriteAll =>
   (writes, judge) =>
@@ -68,36 +69,40 @@ const makeWriteAll =
       const fill = (places: ReadonlyArray<number>, ask: WriteAll) =>
         places.length === 0
           ? Effect.void
-          : Effect.map(ask(places.map((place) => writes[place]!)), (answered) => {
-              for (const [at, place] of places.entries()) answers[place] = answered[at]
+          : Effect.map(ask(places.map((place) => writes[place]!)), (results) => {
+              for (const [at, place] of places.entries()) answers[place] = results[at]
             })
-      const placesOf = (isMeant: (answer: KvFrame.Answer) => boolean) =>
-        [...answers.keys()].filter((place) => isMeant(answers[place]))
+      const placesOf = (matches: (answer: KvFrame.Answer) => boolean) =>
+        [...answers.keys()].filter((place) => matches(answers[place]))
       const allowed = placesOf((answer) => answer === undefined)
       return Effect.andThen(
         fill(allowed, writeHere),
         Effect.suspend(() => {
-          // Also of a leader that is not known: a member that was removed has more to say then.
+          // This includes `NotLeader` without a leader, to which a removed member adds its explanation.
           const elsewhere = placesOf((answer) => answer instanceof NotLeader)
           const refusals = elsewhere.map((place) => answers[place])
           const refusal = refusals.find(Forwarding.isElsewhere) ?? refusals[0]
           if (!(refusal instanceof NotLeader)) return Effect.succeed(answers)
-          // No leader is asked where the refusal names none.
+          // `orAtLeader` sends nothing if the rejection names no leader, so the id is unused in that case.
           const leaderId = refusal.leader as MemberId
-          const atLeader: WriteAll = (left) =>
-            orAtLeader(Effect.fail(refusal), (leader) => FramedCalls.writeAll(leader, left)).pipe(
-              Effect.map((told) => told.map((answer) => LeaderAnswer.ofCall(leaderId, answer))),
-              Effect.catch((failure) => Effect.succeed(left.map(() => failure)))
+          const atLeader: WriteAll = (pending) =>
+            orAtLeader(Effect.fail(refusal), (leader) =>
+              FramedCalls.writeAll(leader, pending)
+            ).pipe(
+              Effect.map((leaderAnswers) =>
+                leaderAnswers.map((answer) => LeaderAnswer.ofCall(leaderId, answer))
+              ),
+              Effect.catch((failure) => Effect.succeed(pending.map(() => failure)))
             )
           return Effect.as(fill(elsewhere, atLeader), answers)
         })
       )
     })
 
-/** A field that is absent, not undefined, without a session. */
+/** Omits the field if there is no session, instead of setting it to `undefined`. */
 const sessionOf = ({ session }: WriteOptions = {}) => (session === undefined ? {} : { session })
 
-/** Stands in front of the store that it requires. */
+/** Wraps the node's own `KvStore`. */
 export const layer: Layer.Layer<
   KvStore,
   never,

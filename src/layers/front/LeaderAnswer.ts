@@ -1,8 +1,8 @@
 /**
- * What whoever forwarded a request makes of how it ended at the leader, or on the way there.
+ * Translates the outcome of a forwarded request for the original caller.
  *
- * What the leader refuses is the answer. What is said about the leader itself (it stopped, it does not
- * lead either) is not, because the one who asked did not ask that node. Proof:
+ * The leader's rejection of the request passes through unchanged. A failure of the connection or of the
+ * leader itself becomes `LeaderLost` or `NotLeader`, because the caller did not address that node. Proof:
  * `test/contracts/MemberConnection.ts`, `test/layers/front/FramesForwarded.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -20,10 +20,10 @@ import type { AccessDenied } from "../../domain/grants/Errors.ts"
 import type { MemberId } from "../../domain/Ids.ts"
 import type { Ask, AskFailure, MemberConnection } from "../../services/front/MemberConnection.ts"
 
-/** Nothing was sent, or where it was sent to nobody leads: another attempt does no harm. */
-const nobody = new NotLeader({ leader: undefined })
+/** Means that nothing was sent, or that the addressee is not the leader. A retry is safe. */
+const noLeader = new NotLeader({ leader: undefined })
 
-type OfTheWay = AskFailure | NodeStopped | NotLeader
+type ForwardingFailure = AskFailure | NodeStopped | NotLeader
 
 /**
  * Sends a request to the leader, once. Interrupting this effect interrupts the request at the leader.
@@ -37,16 +37,16 @@ export const ask = <A, E>(
   request: Ask<A, E>
 ): Effect.Effect<A, Rejection<E> | LeaderLost | NotLeader> =>
   Effect.mapError(connection.ask(leader, request), (failure) =>
-    isOfTheWay(failure) ? told(leader, failure) : (failure as Rejection<E>)
+    isForwardingFailure(failure) ? translate(leader, failure) : (failure as Rejection<E>)
   )
 
 type Rejection<E> = Exclude<E, RpcClientError | AccessDenied>
 
-/** The same of one call of a frame, which has its answer inside that of the frame. */
+/** Translates the answer to one call of a frame in the same way. */
 export const ofCall = (leader: MemberId, answer: KvFrame.Answer): KvFrame.Answer =>
-  isOfTheWay(answer) ? told(leader, answer) : answer
+  isForwardingFailure(answer) ? translate(leader, answer) : answer
 
-const isOfTheWay = (failure: unknown): failure is OfTheWay =>
+const isForwardingFailure = (failure: unknown): failure is ForwardingFailure =>
   failure instanceof NotLeader ||
   failure instanceof EndpointUnknown ||
   failure instanceof EndpointUnreachable ||
@@ -54,11 +54,11 @@ const isOfTheWay = (failure: unknown): failure is OfTheWay =>
   failure instanceof RequestDied ||
   failure instanceof NodeStopped
 
-/** Where the other node would have turned is no help: it may be back here. */
-const told = (leader: MemberId, failure: OfTheWay): LeaderLost | NotLeader =>
+/** Drops the other node's hint about the leader, which may point back to this node. */
+const translate = (leader: MemberId, failure: ForwardingFailure): LeaderLost | NotLeader =>
   FailureMeaning.isOpen(failure)
     ? new LeaderLost({
         leader,
         cause: "cause" in failure ? String(failure.cause) : failure.message
       })
-    : nobody
+    : noLeader

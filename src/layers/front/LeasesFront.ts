@@ -1,5 +1,5 @@
 /**
- * Leases as their users call them, at a node that may not lead (SPEC §9, §23). Each call can be repeated.
+ * `Leases` on any member: every call is forwarded to the leader, and is safe to repeat (SPEC §9, §23).
  *
  * Proof: `test/e2e/Leases.test.ts`.
  */
@@ -23,7 +23,7 @@ const make = Effect.gen(function* () {
   })
 })
 
-/** Stands in front of those that it requires. */
+/** Wraps the node's own `Leases`. */
 export const layer: Layer.Layer<
   Leases,
   never,

@@ -1,5 +1,5 @@
 /**
- * The memory twin of the way to another member: the same handlers and the same mark, no socket.
+ * The in-memory `MemberConnection`: it uses the real handlers and the forwarding header, but no socket.
  *
  * Proof: `test/contracts/MemberConnection.ts`.
  */
@@ -73,7 +73,7 @@ export const layer = ({ members }: Options): Layer.Layer<MemberConnection, never
     })
   )
 
-/** Lets the others ask this node, until the layer is released. */
+/** Serves requests from the other members until the layer is released. */
 export const served = ({
   members
 }: Options): Layer.Layer<
@@ -103,7 +103,7 @@ export const served = ({
     Effect.gen(function* () {
       const { memberId } = (yield* NodeStatus).read()
       const client = yield* RpcTest.makeClient(SealogApi, { disableFatalDefects: true })
-      // Without a socket a call fails with one thing less.
+      // The types differ only in that an in-memory call cannot fail with `RpcClientError`.
       const node = client as unknown as Member
       members.join(memberId, node)
       yield* Effect.addFinalizer(() => Effect.sync(() => members.leave(memberId, node)))
@@ -122,6 +122,6 @@ export const served = ({
       LeaseHandlers.layer,
       RpcJudged.layer
     ]),
-    // Below the handlers, which take it with them.
+    // Provided below the handlers, which capture these services when they are built.
     Layer.provide([RpcDrain.layer, ClientShares.layer, Layer.succeed(ConnectionKind, "member")])
   )

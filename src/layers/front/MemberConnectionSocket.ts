@@ -1,13 +1,12 @@
 /**
- * The way to another member over RPC, on one connection that all requests share: to its peer port, behind
- * the keys of both, or without pins to the client endpoint that it gave when it was last connected as a
- * peer.
+ * `MemberConnection` over RPC, with one connection per member that all requests share.
  *
- * That endpoint may be another node's by now: each request says whom it is meant for, and nobody else
- * serves it.
+ * The connection goes to the member's peer port, where both nodes authenticate with their keys. Without pins
+ * it goes to the client endpoint that the member last announced. Another node may have that endpoint by now,
+ * so each request names its addressee, and any other node rejects it.
  *
- * What must never happen: a request sent again after its answer was lost, or sent to a node that answers
- * nothing; connections without bound, or kept to a node that is gone. Proof:
+ * A request is never resent after its answer was lost, and never sent to an unresponsive node. The number of
+ * connections is bounded, and a connection to a node that is gone is dropped. Proof:
  * `test/contracts/MemberConnection.ts`, `test/layers/front/Forwarding.test.ts`,
  * `test/layers/front/ForwardingAddressee.test.ts`.
  */
@@ -26,28 +25,28 @@ import * as SocketDial from "../socket/Dial.ts"
 import * as PeerRequests from "../socket/PeerRequests.ts"
 import * as RpcConnection from "../wire/Connection.ts"
 
-/** Members that are asked at a time; more at once means that something else is wrong. */
+/** Far more than a cluster has members, so reaching this limit points to another problem. */
 const connectionsMax = 64
-/** A member that is asked whether it is there answers within this time, or is sent nothing. */
+/** A member that does not answer a ping within this time is not sent the request. */
 const answerMillisMax = 1_000
-/** Four of these without a sign are longer than an election takes: another one leads by then. */
+/** Four unanswered pings take longer than an election, so the cluster has a new leader by then. */
 const pingMillis = 1_000
-/** How long a connection that nobody uses is kept. */
+/** How long an unused connection stays open. */
 const idleMillis = 60_000
 
 const make = Effect.gen(function* () {
   const transport = yield* Transport
   const requests = Option.getOrUndefined(yield* Effect.serviceOption(PeerRequests.PeerRequests))
   const { clusterId } = (yield* NodeStatus).read()
-  const connected = yield* makeConnected(
-    (member) => requests?.wayTo(member) ?? inClear(transport, member)
+  const connectionTo = yield* makeConnections(
+    (member) => requests?.wayTo(member) ?? plaintextWayTo(transport, member)
   )
 
   return MemberConnection.of({
     ask: <A, E>(member: MemberId, request: Ask<A, E>) =>
       Effect.gen(function* () {
-        const connection = yield* connected(member)
-        yield* answering(connection)
+        const connection = yield* connectionTo(member)
+        yield* requireResponsive(connection)
         const addressee = { clusterId, memberId: member }
         const answer = connection.ask((rpc) => RpcConnection.marked(addressee, request(rpc)))
         return yield* Effect.raceFirst(answer, connection.silence)
@@ -55,8 +54,8 @@ const make = Effect.gen(function* () {
   })
 })
 
-/** Fails unless it is known, or found out at once, that the member answers. */
-const answering = ({ answers, endpoint }: RpcConnection.RpcConnection) =>
+/** Fails unless the member is known to be responsive, or proves it within `answerMillisMax`. */
+const requireResponsive = ({ answers, endpoint }: RpcConnection.RpcConnection) =>
   RunningClock.timeoutOrElse(answers, {
     duration: answerMillisMax,
     orElse: () => {
@@ -65,49 +64,49 @@ const answering = ({ answers, endpoint }: RpcConnection.RpcConnection) =>
     }
   })
 
-/** To where it serves clients. */
-const inClear = (
+/** Returns the unencrypted route to the member's client endpoint. */
+const plaintextWayTo = (
   transport: Transport["Service"],
   member: MemberId
 ): PeerRequests.Way | undefined => {
-  const known = transport.connections().find(({ peer }) => peer === member)?.endpoint
-  const at = known === undefined ? undefined : Endpoint.parse(known)
+  const endpoint = transport.connections().find(({ peer }) => peer === member)?.endpoint
+  const at = endpoint === undefined ? undefined : Endpoint.parse(endpoint)
   return at && { at, connect: SocketDial.inClear(at) }
 }
 
-interface Reached {
+interface Link {
   readonly connection: RpcConnection.RpcConnection
   readonly way: PeerRequests.Way
 }
 
-const openedOnce = (way: PeerRequests.Way) =>
+const openOnce = (way: PeerRequests.Way) =>
   Effect.map(
     RpcConnection.open(Endpoint.format(way.at), way.connect, { pingMillis }),
-    (connection): Reached => ({ connection, way })
+    (connection): Link => ({ connection, way })
   )
 
-/** One connection for each member, made when it is needed, and forgotten as soon as it has ended. */
-const makeConnected = Effect.fnUntraced(function* (
+/** Keeps one connection per member: opens it on demand, and drops it as soon as it ends. */
+const makeConnections = Effect.fnUntraced(function* (
   wayOf: (member: MemberId) => PeerRequests.Way | undefined
 ) {
   const scope = yield* Effect.scope
   let forget = (_member: MemberId): Effect.Effect<void> => Effect.void
 
-  /** Once more if the way has changed meanwhile: a member is refused whose key has just been replaced. */
-  const opened = (member: MemberId, way: PeerRequests.Way): ReturnType<typeof openedOnce> =>
-    Effect.catch(openedOnce(way), (failure) => {
-      const now = wayOf(member)
-      return now === undefined || PeerRequests.isSame(way, now)
+  /** Retries once if the route changed while dialling, for example because a key was just replaced. */
+  const open = (member: MemberId, way: PeerRequests.Way): ReturnType<typeof openOnce> =>
+    Effect.catch(openOnce(way), (failure) => {
+      const currentWay = wayOf(member)
+      return currentWay === undefined || PeerRequests.isSame(way, currentWay)
         ? Effect.fail(failure)
-        : openedOnce(now)
+        : openOnce(currentWay)
     })
   const connections = yield* RcMap.make({
     lookup: Effect.fnUntraced(function* (member: MemberId) {
       const way = wayOf(member)
       if (way === undefined) return yield* new EndpointUnknown({})
-      const reached = yield* opened(member, way)
-      yield* Effect.forkIn(Effect.andThen(reached.connection.ended, forget(member)), scope)
-      return reached
+      const link = yield* open(member, way)
+      yield* Effect.forkIn(Effect.andThen(link.connection.ended, forget(member)), scope)
+      return link
     }),
     capacity: connectionsMax,
     idleTimeToLive: idleMillis
@@ -116,7 +115,7 @@ const makeConnected = Effect.fnUntraced(function* (
 
   const get = (member: MemberId) =>
     RcMap.get(connections, member).pipe(
-      // What could not be opened is not kept either.
+      // A failed attempt must not stay in the cache.
       Effect.tapError(() => forget(member)),
       Effect.catchTag("ExceededCapacityError", () => {
         const endpoint = `member ${member}`
@@ -126,17 +125,17 @@ const makeConnected = Effect.fnUntraced(function* (
       })
     )
   /**
-   * As it is reached now: also a member that has moved is asked there. Once a key of the two has changed, the
-   * next request has a new connection, and those under way end on the old one.
+   * Whether the connection is open and still matches the member's address and both keys. If it does not, the
+   * next request opens a new connection, while requests in flight finish on the old connection.
    */
-  const isThere = (member: MemberId, { connection, way }: Reached) => {
-    const now = wayOf(member)
-    return connection.isOpen() && now !== undefined && PeerRequests.isSame(way, now)
+  const isCurrent = (member: MemberId, { connection, way }: Link) => {
+    const currentWay = wayOf(member)
+    return connection.isOpen() && currentWay !== undefined && PeerRequests.isSame(way, currentWay)
   }
   return (member: MemberId) =>
-    Effect.flatMap(get(member), (reached) =>
-      isThere(member, reached)
-        ? Effect.succeed(reached.connection)
+    Effect.flatMap(get(member), (link) =>
+      isCurrent(member, link)
+        ? Effect.succeed(link.connection)
         : Effect.map(Effect.andThen(forget(member), get(member)), ({ connection }) => connection)
     )
 })

@@ -1,12 +1,12 @@
 /**
- * The nodes of one process as they are asked by each other, where no socket is: what the memory member
- * connections ask. It outlives the nodes, so that one can be opened again.
+ * The registry in which `MemberConnectionMemory` finds the nodes of one process. It outlives the nodes, so
+ * that a node can be reopened.
  */
 import type { MemberId } from "../../domain/Ids.ts"
 import type { Member } from "../../services/front/MemberConnection.ts"
 
 export class MemoryMembers {
-  /** Does nothing pass between these two? */
+  /** Whether the link between two members is cut. */
   isCut: (from: MemberId, to: MemberId) => boolean = () => false
   private readonly nodes = new Map<MemberId, Member>()
 

@@ -1,8 +1,9 @@
 /**
- * Asks other members about a newcomer on their peer ports, behind the keys of both (SPEC §9).
+ * Asks other members about a newcomer, over their authenticated peer ports (SPEC §9).
  *
- * A member of an earlier release does not know the question; its list of members answers half of it: who is
- * not in the list may be newer than the list. Proof: `test/layers/front/NewcomerInquiry.test.ts`.
+ * A member of an earlier release lacks this RPC, so its list of members is used instead. That list can
+ * confirm a member but cannot prove a removal, because the newcomer may be newer than the list.
+ * Proof: `test/layers/front/NewcomerInquiry.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -17,7 +18,9 @@ const make = Effect.gen(function* () {
   const connection = yield* MemberConnection
   const newcomers = Option.getOrUndefined(yield* Effect.serviceOption(Newcomers))
   const ask: Ask = (member, { id, incarnation, pin }) => {
-    const listed = Effect.suspend(() => connection.ask(member, (node) => node.MemberList())).pipe(
+    const standingByList = Effect.suspend(() =>
+      connection.ask(member, (node) => node.MemberList())
+    ).pipe(
       Effect.map((rows): Standing => {
         const isListed = rows.some((row) => row.id === id && row.incarnation === incarnation)
         return isListed ? "member" : "unknown"
@@ -29,7 +32,7 @@ const make = Effect.gen(function* () {
         Effect.map(({ standing }): Standing => standing),
         Effect.catchIf(
           (failure) => failure instanceof RequestDied && RpcConnection.isUnknownRequest(failure),
-          () => listed
+          () => standingByList
         ),
         Effect.catchCause(() => Effect.undefined)
       )

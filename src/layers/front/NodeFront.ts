@@ -1,8 +1,8 @@
 /**
- * What the users of a node call, whoever they are: each service with patience in front, then
- * forwarding, then the node's own (SPEC §9, §13).
+ * The services that RPC handlers and embedding programs call. A call passes through retries (`Patience`),
+ * then through forwarding, and then reaches the node's own service (SPEC §9, §13).
  *
- * Patience is outermost, so that "the leader is another one by now" is tried again from the start.
+ * Retries are outermost, so that a call starts over and finds the new leader after an election.
  * Proof: `test/layers/front/Forwarding.test.ts`.
  */
 import * as Layer from "effect/Layer"
@@ -47,7 +47,7 @@ type Administration =
   | Cutover
   | KeyRetirement
   | SnapshotSaver
-type Answers = Administration | AuditSurvey | ClusterScrub | EncryptionSurvey
+type Front = Administration | AuditSurvey | ClusterScrub | EncryptionSurvey
 type Needs = Audit | NodeConfig | NodeStatus | QuiescenceBarrier | Scrub
 
 const administrationOver = Layer.mergeAll(
@@ -63,7 +63,7 @@ const administrationOver = Layer.mergeAll(
 /** Wraps a node's services, and reaches the other members by `connection`. `More` is wrapped as well. */
 export type FrontOver<More> = <R>(
   connection: Layer.Layer<MemberConnection, never, R>
-) => Layer.Layer<Answers | More | Replica, never, Administration | More | Needs | R | Replica>
+) => Layer.Layer<Front | More | Replica, never, Administration | More | Needs | R | Replica>
 
 /** The front of a node with any state machine. */
 export const replicaOver: FrontOver<never> = (connection) =>

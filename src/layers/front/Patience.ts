@@ -1,10 +1,11 @@
 /**
- * Rides out refusals that mean "not yet": a caller sees a pause, not an error (SPEC §9, §10, §13).
+ * Retries requests that were rejected only temporarily, so that the caller sees a pause instead of an error
+ * (SPEC §9, §10, §13).
  *
- * Only refusals after which nothing is applied are retried, as `domain/api/FailureMeaning` has them, so
- * that no write can be applied twice. The exceptions are `untilKnown` and
- * `acrossLeaders`, for what is applied once however often it is proposed. Nor may a refusal hide that
- * an earlier attempt may be applied: whoever is told "nothing happened" asks for another one.
+ * A request is retried only if `domain/api/FailureMeaning` says that nothing was applied, so no write is
+ * applied twice. `untilKnown` and `acrossLeaders` also retry unknown outcomes, and are only for idempotent
+ * requests. A later rejection never hides that an earlier attempt may have been applied: the caller would
+ * conclude that nothing happened, and send a new request.
  * Proof: `test/layers/front/Patience.test.ts`.
  */
 import * as Clock from "effect/Clock"
@@ -18,8 +19,8 @@ import * as RunningClock from "../RunningClock.ts"
 
 type Passing = NonNullable<FailureMeaning.Meaning["passes"]>
 
-/** What is said of a leader that is known, or of a node that was removed, does not pass by waiting here. */
-const isWaitedFor = (error: unknown, ...kinds: ReadonlyArray<Passing>): boolean => {
+/** Waiting does not help if `NotLeader` names a leader, or reports that this node was removed. */
+const isTemporary = (error: unknown, ...kinds: ReadonlyArray<Passing>): boolean => {
   if (error instanceof NotLeader && (error.leader ?? error.detail) !== undefined) return false
   const { passes } = FailureMeaning.of(error as Failure)
   return passes !== undefined && kinds.includes(passes)
@@ -31,21 +32,21 @@ interface Failure {
   readonly _tag: string
 }
 
-/** Of an answer, which else is bytes. */
+/** The answer to a call in a frame is either bytes or an error. */
 const isFailure = (answer: unknown): answer is Failure => answer instanceof Error
 
 const pauseMillisMax = 50
-/** Attempts that only let others go first: a node in memory gets ready without time passing. */
-const turnsMax = 32
+/** The first attempts only yield to other fibers, because an in-memory node gets ready in zero time. */
+const yieldsMax = 32
 
 const pause = (attempt: number): Effect.Effect<void> =>
-  attempt < turnsMax
+  attempt < yieldsMax
     ? Effect.yieldNow
-    : Effect.sleep(Math.min(2 ** (attempt - turnsMax), pauseMillisMax))
+    : Effect.sleep(Math.min(2 ** (attempt - yieldsMax), pauseMillisMax))
 
 /**
- * Until `NodeConfig.proposalTimeoutMillis` have passed, or a refusal does not pass: that is the answer,
- * unless an attempt was left open. Then it is what left it open; only a success is more than that.
+ * Retries until `NodeConfig.proposalTimeoutMillis` have passed or a rejection is permanent, and then returns
+ * that rejection. If an earlier attempt may have been applied, returns its error unless a later one succeeds.
  */
 export const make = Effect.gen(function* () {
   const clock = yield* Clock.Clock
@@ -53,34 +54,34 @@ export const make = Effect.gen(function* () {
   const { proposalTimeoutMillis } = yield* NodeConfig
   const now = () => RunningClock.nowMillisUnsafe(clock)
 
-  /** Returns when another attempt has a chance: at once when the barrier opens, else after a pause. */
-  const chance = (refusal: unknown, attempt: number) => {
+  /** Waits until a retry may succeed: for the barrier to open if it is closed, and otherwise for a pause. */
+  const awaitRetry = (refusal: unknown, attempt: number) => {
     const isHeldOff = refusal instanceof CutoverInFlight && barrier.state().isClosed
     return isHeldOff ? barrier.opened : pause(attempt)
   }
 
-  const patiently =
+  const retryWhile =
     (isPending: (error: unknown) => boolean) =>
     <A, E, R>(request: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
       Effect.suspend(() => {
         const deadline = now() + proposalTimeoutMillis
-        let open: E | undefined
-        const from = (attempt: number): Effect.Effect<A, E, R> =>
+        let unknownOutcome: E | undefined
+        const attemptFrom = (attempt: number): Effect.Effect<A, E, R> =>
           Effect.catch(request, (refusal) => {
-            if (isPending(refusal) && isOpen(refusal)) open = refusal
+            if (isPending(refusal) && isOpen(refusal)) unknownOutcome = refusal
             const remainingMillis = deadline - now()
             const isLast = !isPending(refusal) || remainingMillis <= 0
-            if (isLast) return Effect.fail(open ?? refusal)
-            return chance(refusal, attempt).pipe(
+            if (isLast) return Effect.fail(unknownOutcome ?? refusal)
+            return awaitRetry(refusal, attempt).pipe(
               Effect.timeoutOption(remainingMillis),
-              Effect.andThen(from(attempt + 1))
+              Effect.andThen(attemptFrom(attempt + 1))
             )
           })
-        return from(0)
+        return attemptFrom(0)
       })
 
-  /** The same of many calls, each answered for itself: asks again for those that were refused so. */
-  const eachPatiently =
+  /** Handles a batch of calls that are answered separately, and retries only the rejected calls. */
+  const retryEachWhile =
     (isPending: (error: unknown) => boolean) =>
     <Call, Answer>(
       calls: ReadonlyArray<Call>,
@@ -89,38 +90,38 @@ export const make = Effect.gen(function* () {
       Effect.suspend(() => {
         const deadline = now() + proposalTimeoutMillis
         const answers: Array<Answer> = []
-        const from = (
+        const attemptFrom = (
           attempt: number,
           places: ReadonlyArray<number>
         ): Effect.Effect<ReadonlyArray<Answer>> =>
-          Effect.flatMap(ask(places.map((place) => calls[place]!)), (answered) => {
-            for (const [at, place] of places.entries()) answers[place] = answered[at]!
-            const left = places.filter((place) => isPending(answers[place]))
+          Effect.flatMap(ask(places.map((place) => calls[place]!)), (results) => {
+            for (const [at, place] of places.entries()) answers[place] = results[at]!
+            const pending = places.filter((place) => isPending(answers[place]))
             const remainingMillis = deadline - now()
-            if (left.length === 0 || remainingMillis <= 0) return Effect.succeed(answers)
-            return chance(answers[left[0]!], attempt).pipe(
+            if (pending.length === 0 || remainingMillis <= 0) return Effect.succeed(answers)
+            return awaitRetry(answers[pending[0]!], attempt).pipe(
               Effect.timeoutOption(remainingMillis),
-              Effect.andThen(from(attempt + 1, left))
+              Effect.andThen(attemptFrom(attempt + 1, pending))
             )
           })
-        return from(0, [...calls.keys()])
+        return attemptFrom(0, [...calls.keys()])
       })
 
   const passesWithCutover = (error: unknown) =>
-    isWaitedFor(error, "cutover", "election") && !isOpen(error)
+    isTemporary(error, "cutover", "election") && !isOpen(error)
 
   return {
-    /** Rides out an election and a cutover: for reads and writes. */
-    duringCutover: patiently(passesWithCutover),
-    eachDuringCutover: eachPatiently((answer) => isFailure(answer) && passesWithCutover(answer)),
-    /** The same, and asks again what was not answered: only for what cannot be applied twice. */
-    untilKnown: patiently(
+    /** Waits out an election or a cutover. Reads and writes use this. */
+    duringCutover: retryWhile(passesWithCutover),
+    eachDuringCutover: retryEachWhile((answer) => isFailure(answer) && passesWithCutover(answer)),
+    /** Also retries a request whose outcome is unknown. Only for idempotent requests. */
+    untilKnown: retryWhile(
       (error) =>
-        isWaitedFor(error, "cutover", "election") || error instanceof RotationOutcomeUnknown
+        isTemporary(error, "cutover", "election") || error instanceof RotationOutcomeUnknown
     ),
-    /** The same without a cutover: another call of the kind is refused while one is in flight. */
-    acrossLeaders: patiently((error) => isWaitedFor(error, "election")),
-    /** Rides out an election only. */
-    duringElection: patiently((error) => isWaitedFor(error, "election") && !isOpen(error))
+    /** Like `untilKnown`, but fails at once while a cutover is in flight. */
+    acrossLeaders: retryWhile((error) => isTemporary(error, "election")),
+    /** Waits out an election only. */
+    duringElection: retryWhile((error) => isTemporary(error, "election") && !isOpen(error))
   }
 })

@@ -1,8 +1,8 @@
 /**
- * The replica as a program with a node inside it calls it, at a member that may not lead: requests go to
- * the leader, and what means "not yet" is a pause (SPEC §9, §13).
+ * `Replica` on any member, for an embedding program: proposals are forwarded to the leader, and temporary
+ * rejections are retried (SPEC §9, §13).
  *
- * Reads stay here: a follower's read index makes them linearizable. Proof:
+ * Reads stay local; the read index makes them linearizable on a follower. Proof:
  * `test/layers/requests/Replica.test.ts`, `test/layers/node/MemberMemory.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -39,13 +39,13 @@ const make = Effect.gen(function* () {
 
 type Needs = NodeConfig | NodeStatus | QuiescenceBarrier | Replica
 
-/** Stands in front of the replica that it requires, over some way to the leader. */
+/** Wraps the node's own `Replica`, over any `MemberConnection`. */
 export const layerOver: Layer.Layer<Replica, never, MemberConnection | Needs> = Layer.effect(
   Replica,
   make
 )
 
-/** The same over RPC. */
+/** {@link layerOver} with sockets. */
 export const layer: Layer.Layer<Replica, never, Needs | Transport> = Layer.provide(
   layerOver,
   MemberConnectionSocket.layer

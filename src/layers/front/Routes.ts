@@ -1,6 +1,6 @@
 /**
- * Runs an operation where its row in `Operations` says: at this node or at the leader, after the waits that
- * the row allows (SPEC §9, §13).
+ * Runs an operation as its row in `Operations` specifies: on this node or on the leader, and with the retries
+ * that the row allows (SPEC §9, §13).
  *
  * Proof: `test/layers/front/Forwarding.test.ts`, `test/layers/front/Patience.test.ts`.
  */
@@ -33,7 +33,7 @@ const send = <T extends LeaderTag>(leader: Member, tag: T, payload: PayloadOf<T>
   (leader[tag] as unknown as (payload: PayloadOf<T>) => Sent<T>)(payload)
 type Sent<T extends Tag> = Effect.Effect<SuccessOf<T>, FailureOf<T> | RpcClientError>
 
-/** The sum of the waits that the leader may need for an answer. */
+/** For each kind of operation, the sum of the time-outs that the leader may go through before it answers. */
 const answerMillisMax = (settings: NodeSettings): Readonly<Record<Takes, number>> => {
   const { capabilityTimeoutMillis, proposalTimeoutMillis, surveyTimeoutMillis } = settings
   // The leader waits for its turn, the latest configuration, the gate, a registration and the change.
@@ -42,7 +42,7 @@ const answerMillisMax = (settings: NodeSettings): Readonly<Record<Takes, number>
     // The leader waits for its turn, and then for the proposal.
     proposal: 2 * proposalTimeoutMillis,
     change,
-    // One change, the learner that catches up, and another change.
+    // Adding a member takes one change, the learner's catch-up, and a second change.
     admission: 2 * change + settings.learnerCatchUpTimeoutMillis,
     cutover:
       2 * proposalTimeoutMillis +
@@ -84,14 +84,14 @@ export const make = Effect.gen(function* () {
     /** Runs an operation at this node. A removed member rejects it instead of waiting. */
     here: <A, E, R>(tag: Exclude<Tag, LeaderTag>, request: Effect.Effect<A, E, R>) =>
       waits[operations[tag].waitsFor](unlessRemoved(request)),
-    /** Runs an operation of the leader: `here` if this node leads, else there. */
+    /** Runs `here` if this node is the leader, and otherwise sends the operation to the leader. */
     leader: <T extends LeaderTag, A, E>(
       tag: T,
       payload: PayloadOf<T>,
       here: Effect.Effect<A, E>,
-      ...decoded: SuccessOf<T> extends A ? [] : [decode: (answer: SuccessOf<T>) => A]
+      ...decoders: SuccessOf<T> extends A ? [] : [decode: (answer: SuccessOf<T>) => A]
     ): Effect.Effect<A, Failure<T, E>> => {
-      const [decode] = decoded as [((answer: SuccessOf<T>) => A)?]
+      const [decode] = decoders as [((answer: SuccessOf<T>) => A)?]
       const { takes, waitsFor } = operations[tag]
       const atLeader = (leader: Member) =>
         Effect.map(send(leader, tag, payload), (answer) =>

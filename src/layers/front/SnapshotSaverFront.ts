@@ -1,4 +1,4 @@
-/** Rides out an election before a snapshot file is begun (SPEC §9). Proof: `test/e2e/Snapshot.test.ts`. */
+/** Waits out an election before it starts a snapshot file (SPEC §9). Proof: `test/e2e/Snapshot.test.ts`. */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier.ts"
@@ -14,7 +14,7 @@ const make = Effect.gen(function* () {
   return SnapshotSaver.of({ save: here("SnapshotSave", save), saveOwn, prove })
 })
 
-/** Stands in front of the one that it requires. */
+/** Wraps the node's own `SnapshotSaver`. */
 export const layer: Layer.Layer<
   SnapshotSaver,
   never,

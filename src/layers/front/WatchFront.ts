@@ -1,6 +1,6 @@
 /**
- * Watching as its users call it, at any node: it has changes kept before somebody asks for them, and rides
- * out an election before it begins (SPEC §9, §22).
+ * `Watch` on any member. Before a watch starts, this layer waits out an election and asks the leader to keep
+ * the history. It renews that request for as long as this node has watchers (SPEC §9, §22).
  *
  * Proof: `test/contracts/Watch.ts`, `test/e2e/Watch.test.ts`.
  */
@@ -15,7 +15,7 @@ import { Replica } from "../../services/requests/Replica.ts"
 import { Watch } from "../../services/requests/Watch.ts"
 import * as Routes from "./Routes.ts"
 
-/** In the time after which changes are not kept any more. */
+/** How often the request is renewed within `historyIdleMillis`, after which the history is dropped. */
 const renewals = 4
 
 const make = Effect.gen(function* () {
@@ -31,9 +31,9 @@ const make = Effect.gen(function* () {
       : leader("WatchLimit", { bytes }, watch.keep(options))
   }
 
-  /** At this node. */
+  /** Counts only the watchers on this node. */
   let watcherCount = 0
-  const counted = Effect.acquireRelease(
+  const countWatcher = Effect.acquireRelease(
     Effect.sync(() => {
       watcherCount += 1
     }),
@@ -42,20 +42,20 @@ const make = Effect.gen(function* () {
         watcherCount -= 1
       })
   )
-  const renewed = Effect.suspend(() =>
+  const renew = Effect.suspend(() =>
     watcherCount === 0 ? Effect.void : Effect.ignore(keep({ isRenewed: true }))
   )
   yield* Effect.forkScoped(
-    Effect.forever(Effect.andThen(Effect.sleep(historyIdleMillis / renewals), renewed))
+    Effect.forever(Effect.andThen(Effect.sleep(historyIdleMillis / renewals), renew))
   )
   return Watch.of({
     changes: (options) =>
       Stream.unwrap(
         Effect.gen(function* () {
           yield* Effect.catchTag(keep({}), "HistoryBytesOutOfRange", Effect.die)
-          // So that it is known here, and what was answered before this call is not told as new.
+          // This node must have applied that request, and writes acknowledged earlier must not appear as new.
           yield* caughtUp
-          yield* counted
+          yield* countWatcher
           return watch.changes(options)
         })
       ),
@@ -63,7 +63,7 @@ const make = Effect.gen(function* () {
   })
 })
 
-/** Stands in front of the one that it requires. */
+/** Wraps the node's own `Watch`. */
 export const layer: Layer.Layer<
   Watch,
   never,

@@ -1,9 +1,9 @@
 /**
- * Was the request at hand handed on by another node (SPEC §9)?
+ * Whether the current request was forwarded by another node (SPEC §9).
  *
- * Set by the server for the requests that carry its mark, read where requests are forwarded: one that
- * was is never forwarded again, so that two nodes which take each other for the leader do not pass it
- * to and fro. Proof: `test/layers/front/Forwarding.test.ts`.
+ * The server sets it for requests with the forwarding header, and `Forwarding` reads it. Such a request is
+ * never forwarded again, so it cannot loop between two nodes that each take the other for the leader.
+ * Proof: `test/layers/front/Forwarding.test.ts`.
  */
 import * as Context from "effect/Context"
 

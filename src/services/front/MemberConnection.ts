@@ -1,7 +1,7 @@
 /**
- * The way from this node to another member, as its client (SPEC §9, §12).
+ * Sends RPCs from this node to another member (SPEC §9, §12).
  *
- * What must never happen: a request sent twice; one told as not sent that may have been. Proof:
+ * A request is never sent twice, and is never reported as unsent if it may have been sent. Proof:
  * `test/contracts/MemberConnection.ts`, `test/layers/front/EncryptionSurvey.test.ts`.
  */
 import * as Context from "effect/Context"
@@ -18,24 +18,24 @@ import type { SealogApi } from "../../domain/api/SealogApi.ts"
 import type { AccessDenied } from "../../domain/grants/Errors.ts"
 import type { MemberId } from "../../domain/Ids.ts"
 
-/** What that member serves; what is called through it is marked as forwarded, and as meant for it. */
+/** The member's RPC client. Each call carries the forwarding header, which names the addressee. */
 export type Member = RpcClient.FromGroup<typeof SealogApi, RpcClientError>
 
-/** After the first two nothing was sent. */
+/** After `EndpointUnknown` or `EndpointUnreachable`, nothing was sent. */
 export type AskFailure = EndpointUnknown | EndpointUnreachable | ConnectionLost | RequestDied
 
 export type Ask<A, E> = (member: Member) => Effect.Effect<A, E | RpcClientError>
 
-/** How a request ends whose caller is judged elsewhere. */
+/** The outcome of a request. `AccessDenied` is not among its errors; see `ask`. */
 export type Asked<A, E> = Effect.Effect<A, Exclude<E, RpcClientError | AccessDenied> | AskFailure>
 
 export class MemberConnection extends Context.Service<
   MemberConnection,
   {
     /**
-     * Asks once; what the member refuses comes as it is. Interruption interrupts the request there. That
-     * the caller may not do it, which this node has yet to learn, is a defect: who judges callers catches
-     * it.
+     * Sends the request once, and returns the member's rejection unchanged. Interrupting this effect
+     * interrupts the request at the member. The member may know sooner than this node that the caller has
+     * lost access. Its `AccessDenied` arrives as a defect, which the authorization layer catches.
      */
     readonly ask: <A, E>(member: MemberId, request: Ask<A, E>) => Asked<A, E>
   }
