@@ -1,9 +1,9 @@
 /**
- * May the cluster be changed so, and by which entry of the log (SPEC §15)?
+ * Decides whether a change of the membership is allowed, and which log entry makes it (SPEC §15).
  *
- * Decided by a leader from what it has applied and what it knows of the others; nothing here waits or
- * proposes. What must never happen: a change that leaves no majority in reach; a node that was wiped
- * taken for the member it was; a voter that has yet to receive the log.
+ * The leader decides from its applied state and the progress of the other members; nothing here waits or
+ * proposes. A change always leaves a reachable majority. A wiped node is never mistaken for the member that
+ * it used to be. A node gets its vote only after it has received the log.
  * Proof: `test/domain/members/Administration.test.ts`.
  */
 import * as Result from "effect/Result"
@@ -22,14 +22,14 @@ export interface Facts {
   readonly members: Members.Members
   readonly self: MemberId
   readonly commit: LogIndex
-  /** Up to where each member is known to have the log. */
+  /** Returns the last index that the member is known to have. */
   readonly matchOf: (id: MemberId) => LogIndex | undefined
   readonly isReachable: (id: MemberId) => boolean
-  /** Are there DEKs, which every member must be able to use? */
+  /** Whether the cluster has DEKs, which every member must be able to use. */
   readonly isEncrypted: boolean
-  /** Committed entries that a learner may lack when it is promoted. */
+  /** How many committed entries a learner may lack when it is promoted. */
   readonly lagMax: number
-  /** Of the node that is to come in, where members have pins and once it has told its own. */
+  /** The pin of the joining node, once it has reported it. Only used if the members have pins. */
   readonly newcomerPin?: Pin | undefined
 }
 
@@ -39,10 +39,10 @@ export interface Proposal {
   readonly change: MembershipChange
 }
 
-/** What is to be done; `Done` if it has been, and nothing is proposed. */
+/** The entry to propose, or `Done` if the change has already been made. */
 export type Step = Proposal | { readonly _tag: "Done"; readonly member: Member }
 
-/** A node that is to be let in, and how it has introduced itself, if it has. */
+/** A node to add, with its introduction if it has sent one. */
 export interface Newcomer {
   readonly nodeName: NodeName
   readonly address: Endpoint.Endpoint
@@ -56,14 +56,14 @@ export type AddRefusal =
   | Errors.NodeAtAnotherAddress
   | Errors.PeerNotEncryptionCapable
 
-/** Adds a learner; who is a member already, as this very node at this address, is `Done`. */
+/** Adds a learner. Returns `Done` if this same node is already a member at this address. */
 export function add(facts: Facts, newcomer: Newcomer): Result.Result<Step, AddRefusal> {
   const { introduction, nodeName } = newcomer
-  const known = Members.memberOf(facts.members, nodeName)
-  if (known !== undefined) {
-    const difference = differenceOf(known, newcomer)
-    if (difference === undefined) return Result.succeed({ _tag: "Done", member: known })
-    return Result.fail(new Errors.MemberNameTaken({ nodeName, memberId: known.id, difference }))
+  const existing = Members.memberOf(facts.members, nodeName)
+  if (existing !== undefined) {
+    const difference = differenceOf(existing, newcomer)
+    if (difference === undefined) return Result.succeed({ _tag: "Done", member: existing })
+    return Result.fail(new Errors.MemberNameTaken({ nodeName, memberId: existing.id, difference }))
   }
   const address = Endpoint.format(newcomer.address)
   const neighbour = [...facts.members.byId.values()].find((member) => isAt(member, address))
@@ -92,7 +92,7 @@ export function add(facts: Facts, newcomer: Newcomer): Result.Result<Step, AddRe
 export type PromoteRefusal = Errors.MemberUnknown | Errors.NotALearner | Errors.LearnerLagging
 
 export const promote = (facts: Facts, nodeName: NodeName): Result.Result<Step, PromoteRefusal> =>
-  Result.flatMap(named(facts, nodeName), (member): Result.Result<Step, PromoteRefusal> => {
+  Result.flatMap(findMember(facts, nodeName), (member): Result.Result<Step, PromoteRefusal> => {
     if (!isLearner(facts, member)) return Result.fail(new Errors.NotALearner({ nodeName }))
     const { lagMax } = facts
     const lag = lagOf(facts, member)
@@ -100,7 +100,7 @@ export const promote = (facts: Facts, nodeName: NodeName): Result.Result<Step, P
     return Result.succeed(propose(member, "addVoter"))
   })
 
-/** The end of an `add`: who was given its vote meanwhile, by another one or an operator, is `Done`. */
+/** The last step of an `add`. Returns `Done` if another caller has promoted the member in the meantime. */
 export const promoteAdded = (facts: Facts, member: Member): Result.Result<Step, PromoteRefusal> =>
   isLearner(facts, member)
     ? promote(facts, member.nodeName)
@@ -109,16 +109,18 @@ export const promoteAdded = (facts: Facts, member: Member): Result.Result<Step, 
 export type RemoveRefusal = Errors.MemberUnknown | Errors.LastVoter | Errors.QuorumWouldBeLost
 
 export const remove = (facts: Facts, nodeName: NodeName): Result.Result<Proposal, RemoveRefusal> =>
-  Result.flatMap(named(facts, nodeName), (member): Result.Result<Proposal, RemoveRefusal> => {
+  Result.flatMap(findMember(facts, nodeName), (member): Result.Result<Proposal, RemoveRefusal> => {
     const { configuration } = facts.members
     if (!Membership.isVoter(configuration, member.id)) {
       return Result.succeed(propose(member, "remove"))
     }
-    const left = configuration.voters.filter((id) => id !== member.id)
-    if (left.length === 0) return Result.fail(new Errors.LastVoter({ nodeName }))
-    const reachableCount = left.filter((id) => id === facts.self || facts.isReachable(id)).length
-    if (reachableCount <= left.length / 2) {
-      const voterCount = left.length
+    const remainingVoters = configuration.voters.filter((id) => id !== member.id)
+    if (remainingVoters.length === 0) return Result.fail(new Errors.LastVoter({ nodeName }))
+    const reachableCount = remainingVoters.filter(
+      (id) => id === facts.self || facts.isReachable(id)
+    ).length
+    if (reachableCount <= remainingVoters.length / 2) {
+      const voterCount = remainingVoters.length
       return Result.fail(new Errors.QuorumWouldBeLost({ nodeName, voterCount, reachableCount }))
     }
     return Result.succeed(propose(member, "remove"))
@@ -126,20 +128,20 @@ export const remove = (facts: Facts, nodeName: NodeName): Result.Result<Proposal
 
 export type TransferRefusal = Errors.MemberUnknown | Errors.NotAVoter
 
-/** Whom to hand the leadership to. */
+/** Returns the member to transfer the leadership to, which must be a voter. */
 export const transferee = (
   facts: Facts,
   nodeName: NodeName
 ): Result.Result<Member, TransferRefusal> =>
   Result.flatMap(
-    named(facts, nodeName),
+    findMember(facts, nodeName),
     (member): Result.Result<Member, TransferRefusal> =>
       isLearner(facts, member)
         ? Result.fail(new Errors.NotAVoter({ nodeName }))
         : Result.succeed(member)
   )
 
-/** Committed entries that the member is not known to have. */
+/** Returns the member's lag as the leader sees it. */
 export const lagOf = ({ commit, matchOf }: Facts, { id }: Pick<Member, "id">): number =>
   Lag.of({ commitIndex: commit, lastIndex: matchOf(id) ?? 0 })
 
@@ -148,17 +150,17 @@ export const isLearner = (
   { id }: Pick<Member, "id">
 ): boolean => !Membership.isVoter(members.configuration, id)
 
-const named = (
+const findMember = (
   { members }: Facts,
   nodeName: NodeName
 ): Result.Result<Member, Errors.MemberUnknown> => {
   const member = Members.memberOf(members, nodeName)
   if (member !== undefined) return Result.succeed(member)
-  const names = [...members.byId.values()].map((known) => known.nodeName)
+  const names = [...members.byId.values()].map((each) => each.nodeName)
   return Result.fail(new Errors.MemberUnknown({ nodeName, members: names }))
 }
 
-/** A node that says nothing new of itself is the member of its name. */
+/** Without an introduction, the node is assumed to have the member's incarnation. */
 function differenceOf(
   member: Member,
   { address, introduction }: Newcomer
@@ -174,12 +176,12 @@ const isAt = ({ address }: Member, text: string): boolean =>
 const propose = (
   member: Member,
   action: "addLearner" | "addVoter" | "remove",
-  described: ReadonlyArray<Member> = []
+  descriptions: ReadonlyArray<Member> = []
 ): Proposal => ({
   _tag: "Propose",
   member,
   change: Members.changeOf(
     { transition: "auto", steps: [{ action, member: member.id }] },
-    described
+    descriptions
   )
 })

@@ -1,5 +1,6 @@
 /**
- * The storage DEK from which the key of the cluster is derived, by which clients know it (SPEC §21).
+ * Finds the storage DEK from which the cluster key is derived. Clients recognize the cluster by that key
+ * (SPEC §21).
  *
  * Proof: `ClusterKeyId.test.ts`.
  */
@@ -9,27 +10,27 @@ import * as SeenKeys from "../grants/SeenKeys.ts"
 import type { KeyId } from "../Ids.ts"
 import type { Members } from "./Members.ts"
 
-/** In the order in which they were created. */
+/** Returns the storage DEKs, oldest first. */
 export const storageKeysOf = ({ keys }: SidecarState): ReadonlyArray<WrappedKey> =>
   keys
     .filter(({ purpose }) => purpose === "storage")
     .toSorted((a, b) => a.createdIndex - b.createdIndex)
 
-/** The first storage DEK, until the key of the cluster is renewed. `undefined` before there are DEKs. */
+/** Returns the first storage DEK until the cluster key is renewed, and `undefined` before there are DEKs. */
 export const clusterKeyIdOf = (
   { clusterKeyId }: Pick<Members, "clusterKeyId">,
   sidecar: SidecarState
 ): KeyId | undefined => clusterKeyId || storageKeysOf(sidecar)[0]?.id
 
-/** Clients that would be locked out without an older storage DEK, by name. */
+/** The names of the clients that would be locked out if an older storage DEK were retired. */
 export interface Locked {
-  /** Their access files name the fingerprint that is made of it. */
+  /** These clients' access files name the fingerprint that is derived from that DEK. */
   readonly recorded: ReadonlyArray<string>
-  /** Nothing is recorded about them, and their files may name it. */
+  /** Nothing is recorded about these clients, so their access files may name that fingerprint. */
   readonly unrecorded: ReadonlyArray<string>
 }
 
-/** `keyId` is not the DEK of the present key, which no client may lose. */
+/** `keyId` must not be the DEK of the current cluster key, which every client needs. */
 export function lockedWithout(
   members: Pick<Members, "access" | "clusterKeyId">,
   sidecar: SidecarState,
@@ -38,7 +39,7 @@ export function lockedWithout(
   const storageKeys = storageKeysOf(sidecar).map(({ id }) => id)
   const current = clusterKeyIdOf(members, sidecar)
   if (current === undefined || !storageKeys.includes(keyId)) return { recorded: [], unrecorded: [] }
-  // The key of the cluster is renewed to newer DEKs only: of a later one it was never made.
+  // The cluster key is only renewed to newer DEKs, so it was never derived from a DEK after the current one.
   const wasMaybeKnown = storageKeys.indexOf(keyId) < storageKeys.indexOf(current)
   const grants = [...members.access.values()]
   const namesOf = (isLocked: (seen: SeenKeys.SeenKeys | undefined) => boolean) =>

@@ -1,8 +1,8 @@
 /**
- * Why a change of the cluster is refused. Nothing was proposed, and nothing has changed, after any of
- * these but `LearnerLagging` (SPEC §15).
+ * The reasons why a change of the membership is rejected (SPEC §15). After each of them except
+ * `LearnerLagging`, nothing was proposed and nothing has changed.
  *
- * Each says what to do next. Proof: `test/domain/members/Administration.test.ts`.
+ * Each message says what to do next. Proof: `test/domain/members/Administration.test.ts`.
  */
 import * as Schema from "effect/Schema"
 import { CapabilityReason, sentenceOf } from "../capability/Reason.ts"
@@ -19,36 +19,36 @@ export class MemberUnknown extends Schema.TaggedError<MemberUnknown>()("MemberUn
   }
 }
 
-/** No node of this name waits to be accepted, or several do. */
+/** Either no node or several nodes with this name are waiting to be accepted. */
 export class NewcomerUnknown extends Schema.TaggedError<NewcomerUnknown>()("NewcomerUnknown", {
   nodeName: NodeName,
-  /** Of the nodes that call themselves so. */
+  /** The member ids of the nodes that claim this name. */
   memberIds: Schema.Array(MemberId)
 }) {
   override get message() {
     const { memberIds, nodeName } = this
     return memberIds.length === 0
-      ? `no node called ${nodeName} waits to be accepted here; \`sealog status\` lists the nodes that do`
-      : `members ${memberIds.join(" and ")} all call themselves ${nodeName}; name the one you mean with --id`
+      ? `no node called ${nodeName} is waiting to be accepted here; \`sealog status\` lists the waiting nodes`
+      : `members ${memberIds.join(" and ")} all call themselves ${nodeName}; choose one with --id`
   }
 }
 
-/** A member has this name, and it is not that node, or not there. */
+/** A member already has this name, with a different data directory or address. */
 export class MemberNameTaken extends Schema.TaggedError<MemberNameTaken>()("MemberNameTaken", {
   nodeName: NodeName,
   memberId: MemberId,
-  /** What differs: its data directory (wiped, or another one), or its address. */
+  /** `incarnation` means that the data directory was wiped or replaced. */
   difference: Schema.Literals(["incarnation", "address"])
 }) {
   override get message() {
     const { difference, memberId, nodeName } = this
     return difference === "incarnation"
-      ? `member ${memberId} is called ${nodeName} and has another data directory (was it wiped?); \`member remove ${nodeName}\` first, start the node again with --join, then add it: it comes back as a new member`
-      : `member ${memberId} is called ${nodeName} and is reached at another address; give that one, or \`member remove ${nodeName}\`, start the node with an empty data directory and --join, then add it`
+      ? `member ${memberId} is already called ${nodeName}, but has a different data directory (was it wiped?); run \`member remove ${nodeName}\` first, start the node again with --join, then add it as a new member`
+      : `member ${memberId} is already called ${nodeName}, but has another address; use that address, or run \`member remove ${nodeName}\`, start the node with an empty data directory and --join, then add it`
   }
 }
 
-/** Peers reach another member at this address. */
+/** Another member already has this peer address. */
 export class MemberAddressTaken extends Schema.TaggedError<MemberAddressTaken>()(
   "MemberAddressTaken",
   { address: Schema.String, nodeName: NodeName }
@@ -58,27 +58,27 @@ export class MemberAddressTaken extends Schema.TaggedError<MemberAddressTaken>()
   }
 }
 
-/** No node of this name asks to be let in. */
+/** No node with this name has asked to join. */
 export class NodeNotIntroduced extends Schema.TaggedError<NodeNotIntroduced>()(
   "NodeNotIntroduced",
   { nodeName: NodeName, address: Schema.String }
 ) {
   override get message() {
-    return `no node called ${this.nodeName} has asked the leader to be let in; start it first, with an empty data directory if it ever was a member: \`sealog serve --name ${this.nodeName} --join ADDRESS-OF-A-MEMBER --peer-listen ${ShellCommand.word(this.address)}\`, then add it again`
+    return `no node called ${this.nodeName} has asked the leader to be let in; start it first with \`sealog serve --name ${this.nodeName} --join ADDRESS-OF-A-MEMBER --peer-listen ${ShellCommand.word(this.address)}\`, then add it again; a former member needs an empty data directory`
   }
 }
 
-/** The node that asks to be let in says that its peers reach it elsewhere. */
+/** The joining node has announced a different peer address. */
 export class NodeAtAnotherAddress extends Schema.TaggedError<NodeAtAnotherAddress>()(
   "NodeAtAnotherAddress",
   { nodeName: NodeName, address: Schema.String, introduced: Schema.String }
 ) {
   override get message() {
-    return `${this.nodeName} says that its peers reach it at ${this.introduced}, not at ${this.address}; add it with the address it says, or restart it with another --peer-listen`
+    return `${this.nodeName} announces that it listens at ${this.introduced}, not at ${this.address}; add it with the announced address, or restart it with another --peer-listen`
   }
 }
 
-/** Without it nobody could decide anything any more. */
+/** A cluster without voters could never commit anything again. */
 export class LastVoter extends Schema.TaggedError<LastVoter>()("LastVoter", {
   nodeName: NodeName
 }) {
@@ -87,35 +87,35 @@ export class LastVoter extends Schema.TaggedError<LastVoter>()("LastVoter", {
   }
 }
 
-/** The voters that would be left cannot all be reached, and those that can are no majority. */
+/** The reachable voters would not be a majority of the remaining voters. */
 export class QuorumWouldBeLost extends Schema.TaggedError<QuorumWouldBeLost>()(
   "QuorumWouldBeLost",
   { nodeName: NodeName, voterCount: Schema.Int, reachableCount: Schema.Int }
 ) {
   override get message() {
-    return `without ${this.nodeName} there would be ${this.voterCount} voters, of which only ${this.reachableCount} can be reached: no majority; remove or restart those that are down first`
+    return `without ${this.nodeName} there would be ${this.voterCount} voters, of which only ${this.reachableCount} can be reached, which is not a majority; first restart or remove the voters that are down`
   }
 }
 
-/** Changes are made one after the other. */
+/** The membership is changed one step at a time. */
 export class MembershipChangeInProgress extends Schema.TaggedError<MembershipChangeInProgress>()(
   "MembershipChangeInProgress",
   {}
 ) {
   override get message() {
-    return "another change of the members is being made; try again when it is done"
+    return "another membership change is in progress; try again when it is done"
   }
 }
 
-/** It votes only once it has nearly all of the log; it is a learner, and goes on catching up. */
+/** The learner is too far behind to be promoted. It stays a learner and keeps catching up. */
 export class LearnerLagging extends Schema.TaggedError<LearnerLagging>()("LearnerLagging", {
   nodeName: NodeName,
-  /** Committed entries that it is not known to have. */
+  /** Committed entries that the learner is not known to have. */
   lag: Schema.Int,
   lagMax: Schema.Int
 }) {
   override get message() {
-    return `${this.nodeName} is a learner and lacks ${this.lag} entries (at most ${this.lagMax} when it is promoted); it goes on catching up: look at \`member list\`, then \`member promote ${this.nodeName}\``
+    return `${this.nodeName} is a learner and lacks ${this.lag} entries (at most ${this.lagMax} may be missing for a promotion); it keeps catching up: check \`member list\`, then run \`member promote ${this.nodeName}\``
   }
 }
 
@@ -124,7 +124,7 @@ export class NotALearner extends Schema.TaggedError<NotALearner>()("NotALearner"
   nodeName: NodeName
 }) {
   override get message() {
-    return `${this.nodeName} is a voter already; there is nothing to promote`
+    return `${this.nodeName} is already a voter; there is nothing to promote`
   }
 }
 
@@ -133,7 +133,7 @@ export class NotAVoter extends Schema.TaggedError<NotAVoter>()("NotAVoter", {
   nodeName: NodeName
 }) {
   override get message() {
-    return `${this.nodeName} is a learner and cannot lead; \`member promote ${this.nodeName}\` first`
+    return `${this.nodeName} is a learner and cannot lead; run \`member promote ${this.nodeName}\` first`
   }
 }
 
@@ -147,7 +147,7 @@ export class PeerNotEncryptionCapable extends Schema.TaggedError<PeerNotEncrypti
   }
 }
 
-/** It has no writer id, without which it could never lead (SPEC §6). */
+/** The node could not get a writer id, without which it could never lead (SPEC §6). */
 export class PeerNotRegistered extends Schema.TaggedError<PeerNotRegistered>()(
   "PeerNotRegistered",
   { nodeName: NodeName, reason: Schema.Literals(["WriterIdsExhausted", "KeyUnknown"]) }
@@ -160,10 +160,10 @@ export class PeerNotRegistered extends Schema.TaggedError<PeerNotRegistered>()(
 const registrationAdvice = {
   WriterIdsExhausted:
     "every writer id of this cluster is taken; export the data and load it into a new cluster",
-  KeyUnknown: "the raft key is not known any more; try again"
+  KeyUnknown: "the raft key is no longer known; try again"
 } as const
 
-/** The leader leads on, or another one was elected. */
+/** The leader is unchanged, or a different member was elected. */
 export class LeadershipTransferFailed extends Schema.TaggedError<LeadershipTransferFailed>()(
   "LeadershipTransferFailed",
   { nodeName: NodeName, reason: Schema.Literals(["inProgress", "timedOut", "anotherLeads"]) }
@@ -174,20 +174,21 @@ export class LeadershipTransferFailed extends Schema.TaggedError<LeadershipTrans
 }
 
 const transferAdvice = {
-  inProgress: "another transfer is under way, try again after it",
-  timedOut: "it did not take over in time, see that it runs and follows, then try again",
-  anotherLeads: "another member was elected meanwhile, see `member list`"
+  inProgress: "another transfer is in progress; try again when it is done",
+  timedOut: "it did not take over in time; check that it is running and up to date, then try again",
+  anotherLeads: "another member was elected in the meantime; see `member list`"
 } as const
 
 const invitationSentences = {
   noPeerAddress:
-    "this node listens to no other; start it with --peer-listen and an address that they reach",
+    "this node does not listen for peers; start it with --peer-listen and an address that other nodes can reach",
   noKeys:
-    "the members of this cluster have no keys yet, by which they would be known; run `sealog upgrade finish` first",
-  tooMany: "64 invitations are open, each for an hour; use one of them, or wait"
+    "the members of this cluster have no keys to authenticate with yet; run `sealog upgrade finish` first",
+  tooMany:
+    "64 invitations are already open; use one of them, or wait up to an hour until one expires"
 } as const
 
-/** The node that was asked invites nobody. */
+/** This node cannot create an invitation. */
 export class InvitationRefused extends Schema.TaggedError<InvitationRefused>()(
   "InvitationRefused",
   {
@@ -197,6 +198,6 @@ export class InvitationRefused extends Schema.TaggedError<InvitationRefused>()(
   }
 ) {
   override get message() {
-    return `nobody can be invited here: ${invitationSentences[this.reason]}`
+    return `cannot create an invitation: ${invitationSentences[this.reason]}`
   }
 }

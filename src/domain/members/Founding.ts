@@ -1,8 +1,8 @@
 /**
- * What the founder of a cluster knows while it waits for the others of its list (SPEC §3, §15).
+ * The state of a cluster's founder while it waits for the other nodes of its bootstrap list (SPEC §3, §15).
  *
- * Immutable. What must never happen here: a founding with a node that was not there, or with one data
- * directory twice. Proof: `Founding.test.ts`.
+ * The state is immutable. A cluster is founded only after every listed node has introduced itself, and never
+ * with the same data directory twice. Proof: `Founding.test.ts`.
  */
 import type { WriterIdentity } from "../encryption/WriterIdentity.ts"
 import type { MemberId, NodeName, Pin, Term } from "../Ids.ts"
@@ -12,13 +12,13 @@ import type { Introduction } from "../peer/Introduction.ts"
 import * as FounderAbility from "./FounderAbility.ts"
 import type { Member } from "./Member.ts"
 
-/** Of the first entries. No leader has it: the first election is for a later term. */
+/** The term of the first entries. It has no leader, because the first election is for a later term. */
 export const term = 1 as Term
 
 export interface Founding {
   readonly list: BootstrapList.BootstrapList
   readonly founder: Founder
-  /** The other nodes, each with the newest data directory that came under its name. */
+  /** The other nodes, each with the latest introduction under its name. */
   readonly introduced: ReadonlyMap<NodeName, Introduced>
 }
 
@@ -38,29 +38,29 @@ export const begin = (list: BootstrapList.BootstrapList, founder: Founder): Foun
   introduced: new Map()
 })
 
-/** Takes an introduction in, or leaves everything as it is if it is refused. */
+/** Records an introduction. A rejected introduction leaves the state unchanged. */
 export function introduce(
   founding: Founding,
   { hasKek, incarnation, listDigest, nodeName, pin, softwareVersion }: Introduction
 ): { readonly founding: Founding; readonly answer: AdmissionAnswer } {
   const { founder, introduced, list } = founding
-  const refused = (reason: AdmissionRefusedReason) => ({
+  const refuse = (reason: AdmissionRefusedReason) => ({
     founding,
     answer: { _tag: "Refused", reason } as const
   })
   const waiting = { _tag: "Waiting", leader: undefined } as const
-  // It joins; who leads will be known once there is a cluster.
+  // This node wants to join, not to found. It must wait until the cluster exists and has a leader.
   if (listDigest === undefined) return { founding, answer: waiting }
-  const isListed = list.some((listed) => listed.nodeName === nodeName)
-  if (listDigest !== BootstrapList.digestOf(list) || !isListed) return refused("otherBootstrapList")
-  if (nodeName === founder.nodeName) return refused("nameTaken")
+  const isListed = list.some((entry) => entry.nodeName === nodeName)
+  if (listDigest !== BootstrapList.digestOf(list) || !isListed) return refuse("otherBootstrapList")
+  if (nodeName === founder.nodeName) return refuse("nameTaken")
   const others = [...introduced].filter(([name]) => name !== nodeName)
-  const isCopy = [founder, ...others.map(([, known]) => known)].some(
-    (known) => known.incarnation === incarnation || (pin !== undefined && known.pin === pin)
+  const isCopy = [founder, ...others.map(([, node]) => node)].some(
+    (node) => node.incarnation === incarnation || (pin !== undefined && node.pin === pin)
   )
-  if (isCopy) return refused("directoryCopied")
+  if (isCopy) return refuse("directoryCopied")
   const ability = FounderAbility.parse(softwareVersion)
-  // It has a key, and shows it the next time: a busy machine may have cut it short.
+  // The node has a key but did not present it, which can happen on a busy machine. It will try again.
   if (founder.pin !== undefined && pin === undefined && ability !== undefined) {
     return { founding, answer: waiting }
   }
@@ -71,13 +71,13 @@ export function introduce(
   return { founding: { ...founding, introduced: next }, answer: waiting }
 }
 
-/** Who has not come yet, in the order of the list. */
+/** Returns the nodes that have not introduced themselves yet, in the order of the list. */
 export const missing = ({ founder, introduced, list }: Founding): ReadonlyArray<NodeName> =>
   list
     .map(({ nodeName }) => nodeName)
     .filter((name) => name !== founder.nodeName && !introduced.has(name))
 
-/** The newest level that all of them read. */
+/** Returns the newest level that all founding nodes can read. */
 export const levelOf = ({ founder, introduced }: Founding, own: number): number =>
   Math.min(
     founder.ability?.level ?? own,
@@ -85,8 +85,8 @@ export const levelOf = ({ founder, introduced }: Founding, own: number): number 
   )
 
 /**
- * Why the nodes cannot begin sealed: some have no KEK, or another one. A cluster that begins so would stop at
- * its first entries. `undefined`: they can, or none of them has a KEK.
+ * Returns why the cluster cannot begin sealed: some nodes have no KEK or a different KEK, and would halt at
+ * the first entries. Returns `undefined` if all nodes have the same KEK, or none has a KEK.
  */
 export function kekConflict({ founder, introduced }: Founding): string | undefined {
   const own = founder.ability?.kekId
@@ -96,25 +96,25 @@ export function kekConflict({ founder, introduced }: Founding): string | undefin
     isOther: hasKek && own !== undefined && ability.kekId !== undefined && ability.kekId !== own
   }))
   if (own === undefined && others.every(({ hasKek }) => !hasKek)) return undefined
-  const without = [
+  const nodesWithoutKek = [
     ...(own === undefined ? [founder.nodeName] : []),
     ...others.filter(({ hasKek }) => !hasKek).map(({ nodeName }) => nodeName)
   ]
   const different = others.filter(({ isOther }) => isOther).map(({ nodeName }) => nodeName)
   const problems = [
-    ...(without.length === 0 ? [] : [`no KEK: ${without.join(", ")}`]),
+    ...(nodesWithoutKek.length === 0 ? [] : [`no KEK: ${nodesWithoutKek.join(", ")}`]),
     ...(different.length === 0
       ? []
-      : [`another KEK than ${founder.nodeName}: ${different.join(", ")}`])
+      : [`a different KEK from ${founder.nodeName}: ${different.join(", ")}`])
   ]
   return problems.length === 0
     ? undefined
-    : `the cluster is not founded, because its nodes must have the same KEK (${problems.join("; ")}); restart these nodes with that KEK, or ${founder.nodeName} with --begin-in-plaintext`
+    : `cannot found the cluster: its nodes must have the same KEK (${problems.join("; ")}); restart these nodes with that KEK, or restart ${founder.nodeName} with --begin-in-plaintext`
 }
 
 /**
- * The first voters, with the ids 1, 2, … in the order of the list; `undefined` while one is missing. They
- * have pins if each of them has shown a key: members with pins do not talk to one without.
+ * Returns the first voters, with the ids 1, 2, … in list order, or `undefined` while a node is missing. They
+ * get pins only if all of them have presented a key, because members with pins reject a member without one.
  */
 export function voters(founding: Founding): ReadonlyArray<Member> | undefined {
   const { founder, introduced, list } = founding

@@ -1,12 +1,12 @@
 /**
- * A member of the group as the replicated state knows it (SPEC §3, §15): who may call itself by this
- * number, and where it is reached.
+ * A member of the group in the replicated state: which node has this member id, and its address
+ * (SPEC §3, §15).
  *
- * What must never happen here: two spellings of one member, because replicas compare their states byte
- * by byte. Proof: `test/domain/members/MembersRecord.test.ts`.
+ * Each member has exactly one encoding, because replicas compare their states byte by byte.
+ * Proof: `test/domain/members/MembersRecord.test.ts`.
  *
- * Shape: `memberId(8) ‖ nodeNameLength(1) ‖ nodeName ‖ incarnation(16) ‖ addressLength(1) ‖ address`, and
- * `pin(32)` behind it where the version of the whole says so.
+ * Shape: `memberId(8) ‖ nodeNameLength(1) ‖ nodeName ‖ incarnation(16) ‖ addressLength(1) ‖ address`,
+ * followed by `pin(32)` if the version of the enclosing record has pins.
  */
 import type { ByteReader } from "../bytes/ByteReader.ts"
 import type { ByteWriter } from "../bytes/ByteWriter.ts"
@@ -15,19 +15,19 @@ import * as WriterIdentity from "../encryption/WriterIdentity.ts"
 import type { MemberId, Pin } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
 
-/** A node that was wiped is another one, whatever its name: it has another incarnation. */
+/** A wiped node is a different node even under the same name, because it has a new incarnation. */
 export interface Member extends WriterIdentity.WriterIdentity {
   readonly id: MemberId
-  /** Where its peers reach it; `undefined` of a node that was founded alone and listens to none. */
+  /** The peer address; `undefined` for a node that was founded alone and does not listen for peers. */
   readonly address: Endpoint.Endpoint | undefined
-  /** Of its key; none below the level that has them. */
+  /** The pin of the node's key; absent below `Level.pinned`. */
   readonly pin?: Pin | undefined
 }
 
-/** Bytes of an address as text. */
+/** The maximum length of an address as text. */
 export const addressBytesMax = 255
 
-/** The smallest one encoded. */
+/** The size of the smallest encoded member. */
 export const bytesMin = 8 + WriterIdentity.bytesMin + 1
 
 const addressText = ({ address }: Member): string =>
@@ -42,7 +42,7 @@ export const write = (writer: ByteWriter, member: Member): ByteWriter => {
   return WriterIdentity.write(writer.u64(member.id), member).u8(address.length).ascii(address)
 }
 
-/** The same with its pin. */
+/** The encoded size including the pin. */
 export const pinnedBytesOf = (member: Member): number => bytesOf(member) + 32
 
 export const writePinned = (writer: ByteWriter, member: Member): ByteWriter => {
@@ -55,18 +55,18 @@ export const readPinned = (reader: ByteReader): Member => ({
   pin: reader.hex256() as Pin
 })
 
-/** Refuses an address that is not spelled as {@link write} spells it. */
+/** Rejects an address that is not in the canonical form that {@link write} produces. */
 export function read(reader: ByteReader): Member {
   const id = reader.within("u64", 1, Number.MAX_SAFE_INTEGER) as MemberId
   const { incarnation, nodeName } = WriterIdentity.read(reader)
   const text = reader.block("u8", 0, addressBytesMax).toString("latin1")
   const address = text === "" ? undefined : Endpoint.parseStored(text)
-  const isSpelledSo = address !== undefined && Endpoint.format(address) === text
-  if (text !== "" && !isSpelledSo) reader.refuse("notCanonical")
+  const isCanonical = address !== undefined && Endpoint.format(address) === text
+  if (text !== "" && !isCanonical) reader.refuse("notCanonical")
   return { id, nodeName, incarnation, address }
 }
 
-/** Is it that member, in every particular? */
+/** Compares all fields. */
 export const equals = (a: Member, b: Member): boolean =>
   a.id === b.id &&
   a.pin === b.pin &&

@@ -1,10 +1,10 @@
 /**
- * The members of the group in the replicated state: the configuration, who each number is, and which
- * clients they serve (SPEC §8, §15, §21).
+ * The members of the group in the replicated state: the configuration, the node behind each member id, and
+ * the clients that have access (SPEC §8, §15, §21).
  *
- * Immutable, and computed from the log alone, so that every replica has the same at the same index.
- * What must never happen here: a number given to a second node, one name for two members, a
- * configuration other than the one the Raft core computes from the same entry.
+ * The value is immutable and computed from the log alone, so all replicas agree at the same index. A member
+ * id is never reused, and no two members share a name. The configuration always equals the one that the Raft
+ * core computes from the same entry.
  * Proof: `test/domain/members/Members.test.ts`.
  */
 import * as Access from "../grants/Access.ts"
@@ -19,25 +19,25 @@ import * as MembersContext from "./MembersContext.ts"
 
 /**
  * **Invariants** (1) `byId` has exactly the members of the configuration, in ascending order; (2) no
- * two of them have one name, one incarnation or one key; (3) every id that was ever given is below
+ * two of them share a name, an incarnation or a key; (3) every id that was ever assigned is below
  * `nextMemberId`.
  */
 export interface Members {
   readonly configuration: Membership.Membership
   readonly byId: ReadonlyMap<MemberId, Member>
   readonly nextMemberId: MemberId
-  /** Of the cluster: what all of them can read. */
+  /** The level of the cluster, which every member can read. */
   readonly level: number
   readonly access: Access.Access
-  /** Are local users rejected although nobody has access? Always false below `Level.closable`. */
+  /** Are local users rejected although no client has access? Always false below `Level.closable`. */
   readonly isClosed: boolean
   /** Was the cluster sealed before its first write? Always false below `Level.closable`. */
   readonly isSealedFromStart: boolean
-  /** Of which DEK the key is made by which clients know the cluster (SPEC §21); 0: of the first. */
+  /** The DEK from which the cluster key is derived (SPEC §21); 0 means the first storage DEK. */
   readonly clusterKeyId: KeyId
 }
 
-/** Before the founding. */
+/** The state before the cluster is founded. */
 export const empty: Members = {
   configuration: Membership.empty,
   byId: new Map(),
@@ -50,12 +50,12 @@ export const empty: Members = {
 }
 
 /**
- * Why a committed change has no effect: the core's reasons, and
- * - `malformedContext`: its members cannot be read;
- * - `memberNotDescribed`: it adds or updates a number and does not say who that is;
- * - `memberIdUsed`: the number was given before;
+ * Why a committed change has no effect. In addition to the reasons of the Raft core:
+ * - `malformedContext`: the descriptions of its members cannot be decoded;
+ * - `memberNotDescribed`: it adds or updates a member id without describing the member;
+ * - `memberIdUsed`: the id was assigned before;
  * - `memberTaken`: another member has that name, incarnation or key;
- * - `memberNotPinned`: it has no pin, and the members of this cluster have.
+ * - `memberNotPinned`: the member has no pin, but this cluster requires pins.
  */
 export type RefusedReason =
   | MembershipChange.Refusal
@@ -73,11 +73,14 @@ export type MembershipOutcome =
 export const memberOf = (members: Members, nodeName: NodeName): Member | undefined =>
   [...members.byId.values()].find((member) => member.nodeName === nodeName)
 
-/** A change with the description of those it adds or updates. */
+/** Returns the change together with the descriptions of the members that it adds or updates. */
 export const changeOf = (
   change: Pick<MembershipChange.MembershipChange, "steps" | "transition">,
-  described: ReadonlyArray<Member>
-): MembershipChange.MembershipChange => ({ ...change, context: MembersContext.encode(described) })
+  descriptions: ReadonlyArray<Member>
+): MembershipChange.MembershipChange => ({
+  ...change,
+  context: MembersContext.encode(descriptions)
+})
 
 /** The founding of a cluster: one change for each of its first voters, in order. */
 export const founding = (
@@ -87,7 +90,7 @@ export const founding = (
     changeOf({ transition: "auto", steps: [{ action: "addVoter", member: voter.id }] }, [voter])
   )
 
-/** The change that the Raft core is to make as well; none if the state has refused it. */
+/** Returns the change that the Raft core must also apply, or `undefined` if the state has rejected it. */
 export function effective(
   data: Uint8Array,
   outcome: MembershipOutcome
@@ -98,28 +101,28 @@ export function effective(
   return change
 }
 
-/** Applies a committed change, whole or not at all. */
+/** Applies a committed change completely or not at all. */
 export function apply(
   members: Members,
   change: MembershipChange.MembershipChange
 ): { readonly outcome: MembershipOutcome; readonly members: Members } {
-  const refused = (reason: RefusedReason) => ({
+  const refuse = (reason: RefusedReason) => ({
     outcome: { _tag: "Refused", reason } as const,
     members
   })
-  const described = MembersContext.decode(change.context, members.level)
-  if (described === undefined) return refused("malformedContext")
-  const changed = MembershipChange.apply(members.configuration, change)
-  if (changed._tag === "Refused") return refused(changed.reason)
+  const descriptions = MembersContext.decode(change.context, members.level)
+  if (descriptions === undefined) return refuse("malformedContext")
+  const result = MembershipChange.apply(members.configuration, change)
+  if (result._tag === "Refused") return refuse(result.reason)
   const rows = new Map(members.byId)
   for (const { action, member: id } of change.steps) {
     if (id === 0 || action === "remove") continue
-    const description = described.find((member) => member.id === id)
+    const description = descriptions.find((member) => member.id === id)
     const reason = descriptionRefusalOf(members, rows, id, description, action === "update")
-    if (reason !== undefined) return refused(reason)
+    if (reason !== undefined) return refuse(reason)
     if (description !== undefined) rows.set(id, description)
   }
-  const { membership: configuration } = changed
+  const { membership: configuration } = result
   const byId = new Map<MemberId, Member>()
   for (const id of Membership.allMembers(configuration)) byId.set(id, rows.get(id)!)
   const nextMemberId = Math.max(members.nextMemberId, ...[...byId.keys()].map((id) => id + 1))
@@ -134,12 +137,15 @@ export function raised(
   members: Members,
   { level, pins }: Level.RaiseLevel
 ): { readonly outcome: Level.LevelOutcome; readonly members: Members } {
-  const { byId, level: before } = members
-  if (level <= before) return { outcome: { _tag: "AlreadyActive" }, members }
-  const isOfAll = pins.size === byId.size && [...byId.keys()].every((id) => pins.has(id))
-  const isNext = level === before + 1 && new Set(pins.values()).size === pins.size
-  const isKept = [...byId].every(([id, { pin }]) => pin === undefined || pin === pins.get(id))
-  if (!isOfAll || !isNext || !isKept) return { outcome: { _tag: "Stale" }, members }
+  const { byId, level: currentLevel } = members
+  if (level <= currentLevel) return { outcome: { _tag: "AlreadyActive" }, members }
+  const coversAllMembers = pins.size === byId.size && [...byId.keys()].every((id) => pins.has(id))
+  const isNext = level === currentLevel + 1 && new Set(pins.values()).size === pins.size
+  const keepsExistingPins = [...byId].every(
+    ([id, { pin }]) => pin === undefined || pin === pins.get(id)
+  )
+  if (!coversAllMembers || !isNext || !keepsExistingPins)
+    return { outcome: { _tag: "Stale" }, members }
   const rows = [...byId].map(([id, member]) => [id, { ...member, pin: pins.get(id) }] as const)
   const isClosed = level >= Level.closable && members.access.size > 0
   return {
@@ -148,7 +154,7 @@ export function raised(
   }
 }
 
-/** Makes the key by which clients know the cluster of that storage DEK, which the cluster has. */
+/** Derives the cluster key from this storage DEK from now on. The caller checks that the DEK exists. */
 export function renewed(
   members: Members,
   clusterKeyId: KeyId
@@ -159,16 +165,16 @@ export function renewed(
 }
 
 /**
- * Gives a client access, or takes it, or records how it knows the cluster. `currentKeyId`: the DEK from
- * which the present key of the cluster is derived.
+ * Grants or revokes a client's access, or records which cluster key the client uses. `currentKeyId` is the
+ * DEK from which the current cluster key is derived.
  */
 export function accessed(
   members: Members,
   command: Exclude<Access.AccessCommand, { readonly _tag: "RenewClusterKey" }>,
   currentKeyId?: KeyId
 ): { readonly outcome: Access.AccessOutcome; readonly members: Members } {
-  const isLater = command._tag === "GrantAccess" && command.grant.role === "backup"
-  if (members.level < (isLater ? Level.renewable : Level.accessible)) {
+  const needsRenewableLevel = command._tag === "GrantAccess" && command.grant.role === "backup"
+  if (members.level < (needsRenewableLevel ? Level.renewable : Level.accessible)) {
     return { outcome: { _tag: "Refused" }, members }
   }
   const isRecorded = members.level >= Level.seenKeys && currentKeyId !== undefined
@@ -177,7 +183,7 @@ export function accessed(
     const { access, outcome } = Access.seen(members.access, command, currentKeyId)
     return { outcome, members: access === members.access ? members : { ...members, access } }
   }
-  if (command._tag === "OpenAccess") return opened(members)
+  if (command._tag === "OpenAccess") return openAccess(members)
   const seen = isRecorded ? SeenKeys.given(currentKeyId) : undefined
   const { access, outcome } = Access.apply(
     members.access,
@@ -192,7 +198,7 @@ export function accessed(
   }
 }
 
-function opened(members: Members): ReturnType<typeof accessed> {
+function openAccess(members: Members): ReturnType<typeof accessed> {
   if (members.level < Level.closable || members.access.size > 0) {
     return { outcome: { _tag: "Refused" }, members }
   }
@@ -200,7 +206,7 @@ function opened(members: Members): ReturnType<typeof accessed> {
   return { outcome: { _tag: "Applied" }, members: { ...members, isClosed: false } }
 }
 
-/** May this member be described so? Of a known one only the address may change, and later its pin. */
+/** Checks a description. An existing member may change its address, and from `Level.sealedKeys` its pin. */
 function descriptionRefusalOf(
   { level, nextMemberId }: Members,
   rows: ReadonlyMap<MemberId, Member>,
@@ -208,12 +214,12 @@ function descriptionRefusalOf(
   description: Member | undefined,
   isUpdate: boolean
 ): RefusedReason | undefined {
-  const known = rows.get(id)
+  const existing = rows.get(id)
   if (description === undefined) {
-    return known === undefined || isUpdate ? "memberNotDescribed" : undefined
+    return existing === undefined || isUpdate ? "memberNotDescribed" : undefined
   }
-  if (known === undefined && isUpdate) return "memberNotDescribed"
-  if (known === undefined && id < nextMemberId) return "memberIdUsed"
+  if (existing === undefined && isUpdate) return "memberNotDescribed"
+  if (existing === undefined && id < nextMemberId) return "memberIdUsed"
   if (level >= Level.pinned && description.pin === undefined) return "memberNotPinned"
   const isTaken = [...rows.values()].some(
     (other) =>
@@ -222,10 +228,10 @@ function descriptionRefusalOf(
         other.incarnation === description.incarnation ||
         (other.pin !== undefined && other.pin === description.pin))
   )
-  const isOther =
-    known !== undefined &&
-    (known.nodeName !== description.nodeName ||
-      known.incarnation !== description.incarnation ||
-      (known.pin !== description.pin && !(isUpdate && level >= Level.sealedKeys)))
-  return isTaken || isOther ? "memberTaken" : undefined
+  const changesIdentity =
+    existing !== undefined &&
+    (existing.nodeName !== description.nodeName ||
+      existing.incarnation !== description.incarnation ||
+      (existing.pin !== description.pin && !(isUpdate && level >= Level.sealedKeys)))
+  return isTaken || changesIdentity ? "memberTaken" : undefined
 }

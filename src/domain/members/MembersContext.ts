@@ -1,10 +1,10 @@
 /**
- * Who the members are that a change of the membership adds or updates: the context of its entry
- * (SPEC §15). The core carries it and does not look at it.
+ * The context of a membership entry: it describes the members that the change adds or updates (SPEC §15).
+ * The Raft core carries these bytes without reading them.
  *
- * Shape: nothing at all if it describes nobody; else `version ‖ count(2)`, then each member (`Member`),
- * ascending by id. Version 0x01 is without pins, and 0x02 with them: for whoever reads it below that level
- * it describes nothing, as for the releases that do not know it.
+ * Shape: empty if it describes no member; otherwise `version ‖ count(2)`, then each member (`Member`),
+ * ascending by id. Version 0x01 has no pins, and version 0x02 has pins. Below `Level.pinned`, version 0x02 is
+ * rejected, just as the releases that do not know it reject it.
  * Proof: `test/domain/members/MembersRecord.test.ts`.
  */
 import * as Result from "effect/Result"
@@ -16,7 +16,7 @@ import * as Member from "./Member.ts"
 const plain = 0x01
 const pinned = 0x02
 
-/** All of them have pins, or none has. */
+/** Either all members have pins, or none has. */
 export function encode(members: ReadonlyArray<Member.Member>): Uint8Array {
   if (members.length === 0) return new Uint8Array(0)
   const isPinned = members.some(({ pin }) => pin !== undefined)
@@ -31,7 +31,7 @@ export function encode(members: ReadonlyArray<Member.Member>): Uint8Array {
   return writer.done()
 }
 
-/** `undefined` if these bytes describe no members at this level. */
+/** Returns `undefined` if the bytes are not a valid context at this level. */
 export function decode(
   bytes: Uint8Array,
   level: number = Level.open
@@ -41,7 +41,11 @@ export function decode(
   const version = reader.versionUpTo(level < Level.pinned ? plain : pinned)
   const read = version === plain ? Member.read : Member.readPinned
   const members: Array<Member.Member> = []
-  for (let left = reader.count("u16", Member.bytesMin); left > 0 && !reader.isRefused; left--) {
+  for (
+    let remaining = reader.count("u16", Member.bytesMin);
+    remaining > 0 && !reader.isRefused;
+    remaining--
+  ) {
     const member = read(reader)
     if (member.id <= (members.at(-1)?.id ?? 0)) reader.refuse("notCanonical")
     members.push(member)

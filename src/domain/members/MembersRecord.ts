@@ -1,18 +1,17 @@
 /**
- * The bytes of the members: records of the table `members`, and so a part of every snapshot
- * (SPEC §8, §16).
+ * Encodes the members as records of the table `members`, which is part of every snapshot (SPEC §8, §16).
  *
- * One record for the configuration and one per member, because most changes touch one member.
- * What must never happen here: a member whose record is lost taken for one that never was.
+ * The configuration and each member have separate records, because most changes touch one member. A lost
+ * record is detected as corruption, and never read as a member that did not exist.
  * Proof: `test/domain/members/MembersRecord.test.ts`.
  *
- * Shapes: key `0x00` → `version 0x01 ‖ nextMemberId(8)` ‖ configuration (`MembershipRecord`); above the
- * first level `version 0x02 ‖ level(1)` stands before the same, from level 3 on with `grantCount(2)` behind
- * it, from level 4 on with `clusterKeyId(4)` behind that, and from level 10 on with `flags(1)` behind
- * that; key `0x01 ‖ memberId(8)` → `version 0x01` ‖
- * member (`Member`), or `0x02` with its pin; key `0x02 ‖ name` → `version 0x01` ‖ grant (`AccessCommand`), or
- * `0x02` with the keys by which its client knows the cluster.
- * Each is a {@link Record}, checksummed together with its key.
+ * Each value is a {@link Record}, checksummed together with its key:
+ * - Key `0x00`: `version 0x01 ‖ nextMemberId(8) ‖ configuration` (`MembershipRecord`). Above the first level,
+ *   `version 0x02 ‖ level(1)` replaces the version byte. It is followed by `grantCount(2)` from level 3,
+ *   `clusterKeyId(4)` from level 4, and `flags(1)` from level 10.
+ * - Key `0x01 ‖ memberId(8)`: `version 0x01 ‖ member` (`Member`). Version 0x02 adds the pin.
+ * - Key `0x02 ‖ name`: `version 0x01 ‖ grant` (`AccessCommand`). Version 0x02 adds the cluster keys that the
+ *   client has used.
  */
 import * as Result from "effect/Result"
 import { asBuffer, ByteReader, type Decoded } from "../bytes/ByteReader.ts"
@@ -31,7 +30,7 @@ import type { Row } from "../state/StateTransaction.ts"
 import * as Member from "./Member.ts"
 import * as Members from "./Members.ts"
 
-/** Of both records: as released first, and with what the next level brings. */
+/** The record versions: the original format, and the format with the fields of later levels. */
 const plain = 0x01
 const raised = 0x02
 const configurationKey = Buffer.from([0x00])
@@ -46,7 +45,7 @@ const keyOfGrant = ({ name }: Access.Grant): Buffer =>
 
 const keyOf = (id: MemberId): Buffer => ByteWriter.allocate(9).u8(memberPrefix).u64(id).done()
 
-/** The changes that make a table of `before` one of `after`. */
+/** Returns the changes that turn the table for `before` into the table for `after`. */
 export function changed(
   groupId: GroupId,
   before: Members.Members,
@@ -59,8 +58,8 @@ export function changed(
     if (!after.byId.has(id)) changes.push({ key: keyOf(id), value: undefined })
   }
   for (const [id, member] of after.byId) {
-    const known = before.byId.get(id)
-    if (known !== undefined && Member.equals(known, member)) continue
+    const previous = before.byId.get(id)
+    if (previous !== undefined && Member.equals(previous, member)) continue
     changes.push({ key: keyOf(id), value: memberRecord(groupId, member) })
   }
   return [...changes, ...changedAccess(groupId, before.access, after.access)]
@@ -72,11 +71,11 @@ function changedAccess(
   after: Access.Access
 ): ReadonlyArray<Change> {
   if (before === after) return []
-  const gone = [...before.values()].filter(({ name }) => !after.has(name))
-  const come = [...after.values()].filter((grant) => before.get(grant.name) !== grant)
+  const removedGrants = [...before.values()].filter(({ name }) => !after.has(name))
+  const newGrants = [...after.values()].filter((grant) => before.get(grant.name) !== grant)
   return [
-    ...gone.map((grant) => ({ key: keyOfGrant(grant), value: undefined })),
-    ...come.map((grant) => ({ key: keyOfGrant(grant), value: grantRecord(groupId, grant) }))
+    ...removedGrants.map((grant) => ({ key: keyOfGrant(grant), value: undefined })),
+    ...newGrants.map((grant) => ({ key: keyOfGrant(grant), value: grantRecord(groupId, grant) }))
   ]
 }
 
@@ -100,7 +99,7 @@ function decodeGrant(body: Uint8Array): Decoded<Access.Grant> {
   return reader.end(isPlain ? grant : { ...grant, seen: AccessCommand.readSeen(reader) })
 }
 
-/** The whole table, ascending; nothing at all is the state before the founding. */
+/** Decodes the whole table from rows in ascending order. An empty table is the state before the founding. */
 export function decodeTable(
   groupId: GroupId,
   rows: ReadonlyArray<Row>
@@ -128,11 +127,11 @@ export function decodeTable(
       byId.set(member.id, member)
     }
     const ids = Membership.allMembers(cluster.configuration)
-    const isWhole =
+    const isComplete =
       ids.length === byId.size &&
       ids.every((id) => byId.has(id) && id < cluster.nextMemberId) &&
       access.size === grantCount
-    return isWhole ? { ...cluster, byId, access } : yield* missing(groupId)
+    return isComplete ? { ...cluster, byId, access } : yield* missing(groupId)
   })
 }
 
@@ -192,7 +191,7 @@ function decodeMember(body: Uint8Array): Decoded<Member.Member> {
   return reader.end(isPlain ? Member.read(reader) : Member.readPinned(reader))
 }
 
-/** A member under the key of another: only one spelling of a table is one. */
+/** A record under the wrong key is corruption, because the table has exactly one valid encoding. */
 const misplaced = (groupId: GroupId, key: Uint8Array) =>
   Record.corrupted(identityOf(groupId, key), "malformed")
 

@@ -1,8 +1,9 @@
 /**
- * What a member answers when another one asks about a node that it does not know (SPEC §9).
+ * A member's answer when another member asks about a node that it does not know (SPEC §9).
  *
- * `removed` is final, however old the rows are: an id is never given twice. `unknown`: the id, or the key,
- * may be newer than these rows. Proof: `test/domain/members/Standing.test.ts`.
+ * `removed` is final even if the answering member is behind, because an id is never reused. `unknown` means
+ * that the id or the key may be newer than that member's state.
+ * Proof: `test/domain/members/Standing.test.ts`.
  */
 import type { Incarnation, MemberId, Pin } from "../Ids.ts"
 import type { Members } from "./Members.ts"
@@ -25,7 +26,7 @@ export function standingOf(
   return row.pin === pin ? "member" : "unknown"
 }
 
-/** One `removed` outweighs every `member`, which may be older. `undefined`: no member knows. */
+/** One `removed` overrides every `member`, which may be outdated. Returns `undefined` if no member knows. */
 export function agreed(
   answers: ReadonlyArray<Standing | undefined>
 ): "member" | "removed" | undefined {

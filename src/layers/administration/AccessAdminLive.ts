@@ -1,5 +1,5 @@
 /**
- * Gives clients access, and takes it, on the leader (SPEC §21).
+ * Grants and revokes client access, on the leader (SPEC §21).
  *
  * Proof: `test/layers/administration/AccessAdmin.test.ts`.
  */
@@ -36,8 +36,8 @@ const refusals = {
   TooMany: "tooMany"
 } as const
 
-/** `true` if it was so before. */
-const settled = ({ _tag }: AccessOutcome): Effect.Effect<boolean, AccessRefused> =>
+/** Succeeds with `true` if the change had already been made. */
+const wasAlreadySo = ({ _tag }: AccessOutcome): Effect.Effect<boolean, AccessRefused> =>
   _tag === "Applied" || _tag === "AlreadySo"
     ? Effect.succeed(_tag === "AlreadySo")
     : Effect.fail(new AccessRefused({ reason: refusals[_tag] }))
@@ -48,7 +48,7 @@ const make = Effect.gen(function* () {
   const sidecar = yield* Sidecar
   const coordinator = yield* Coordinator
   const engine = yield* RaftEngine
-  const leading = yield* LeadingTerm.make
+  const leadingTerm = yield* LeadingTerm.make
   const raiseLevel = yield* LevelRise.make
   const seenKeys = yield* makeSeenKeys
   const remains = yield* ClientRemains.make
@@ -58,46 +58,46 @@ const make = Effect.gen(function* () {
     isClosed: () => applied.members.isClosed,
     confirmed: Effect.ignore(engine.readIndex),
     add: Effect.fnUntraced(function* (grant) {
-      yield* leading
+      yield* leadingTerm
       if (cluster.current() === undefined) return yield* new AccessRefused({ reason: "noKeys" })
       const usesKeys = grant.role === "read" || grant.role === "write"
       if (grant.prefix.length > 0 && !usesKeys) {
         return yield* new AccessRefused({ reason: "prefixUseless" })
       }
-      const needed = grant.role === "backup" ? Level.renewable : Level.accessible
-      if (applied.members.level < needed) yield* raiseLevel(needed)
-      const term = yield* leading
+      const requiredLevel = grant.role === "backup" ? Level.renewable : Level.accessible
+      if (applied.members.level < requiredLevel) yield* raiseLevel(requiredLevel)
+      const term = yield* leadingTerm
       const outcome = yield* coordinator.changeAccess({ _tag: "GrantAccess", grant }, { term })
-      const wasAlready = yield* settled(outcome)
-      // Only now: the key may have been renewed until the grant was applied.
+      const wasAlready = yield* wasAlreadySo(outcome)
+      // Read after the grant is applied, because the key may have been renewed in the meantime.
       const key = cluster.current()
       invariant(key !== undefined, "a cluster that has data keys has a key for its clients")
       return { fingerprint: NodeKey.pinOf(key), wasAlready }
     }),
     renewKey: Effect.fnUntraced(function* (keyId) {
-      yield* leading
-      const unknown = new DekUnknown({ purpose: "storage", keyId })
-      const known = SidecarState.keyOf(sidecar.state(), keyId)
-      if (known?.purpose !== "storage") return yield* unknown
+      yield* leadingTerm
+      const dekUnknown = new DekUnknown({ purpose: "storage", keyId })
+      const dek = SidecarState.keyOf(sidecar.state(), keyId)
+      if (dek?.purpose !== "storage") return yield* dekUnknown
       if (applied.members.level < Level.renewable) yield* raiseLevel(Level.renewable)
-      const term = yield* leading
+      const term = yield* leadingTerm
       yield* coordinator.changeAccess({ _tag: "RenewClusterKey", keyId }, { term })
       const key = cluster.current()
-      return key === undefined ? yield* unknown : NodeKey.pinOf(key)
+      return key === undefined ? yield* dekUnknown : NodeKey.pinOf(key)
     }),
     remove: Effect.fnUntraced(function* (name) {
-      const term = yield* leading
+      const term = yield* leadingTerm
       const pin = applied.members.access.get(name)?.pin
-      const leased = pin && (yield* remains.leasedBy(pin))
+      const leases = pin && (yield* remains.leasedBy(pin))
       const outcome = yield* coordinator.changeAccess({ _tag: "RevokeAccess", name }, { term })
-      // There is none below the level that has them.
+      // Below `Level.accessible` the cluster has no clients, so the count is 0.
       const clientCount = applied.members.access.size
       if (pin !== undefined) yield* remains.endSessions(pin)
       const { isClosed } = applied.members
-      return { wasAlready: outcome._tag !== "Applied", clientCount, isClosed, ...leased }
+      return { wasAlready: outcome._tag !== "Applied", clientCount, isClosed, ...leases }
     }),
     open: Effect.gen(function* () {
-      const term = yield* leading
+      const term = yield* leadingTerm
       const { access, isClosed } = applied.members
       if (access.size > 0) return yield* new AccessRefused({ reason: "clientsLeft" })
       if (!isClosed) return { wasAlready: true }
@@ -108,22 +108,22 @@ const make = Effect.gen(function* () {
   })
 })
 
-/** By which keys the clients know the cluster (`SeenKeys`). */
+/** Tracks which cluster key each client uses (`SeenKeys`). */
 const makeSeenKeys = Effect.gen(function* () {
   const applied = yield* AppliedState
   const cluster = yield* ClusterKey
   const coordinator = yield* Coordinator
   const sidecar = yield* Sidecar
   const clock = yield* Clock.Clock
-  const leading = yield* LeadingTerm.make
+  const leadingTerm = yield* LeadingTerm.make
   const uses = new Map<string, KeyUse>()
   const nameOf = ({ keyId, pin }: KeyUse) => `${pin} ${keyId}`
   const today = () => SeenKeys.dayOf(clock.currentTimeMillisUnsafe())
   /**
-   * Is there something to record? Not if the client has lost its access or the DEK is retired: the state
-   * would refuse that each time.
+   * Whether the use would change the replicated state. It does not if the client has lost its access or the
+   * DEK is retired, because the state would reject it every time.
    */
-  const isNews = ({ keyId, pin }: KeyUse): boolean => {
+  const needsRecording = ({ keyId, pin }: KeyUse): boolean => {
     const { access, level } = applied.members
     const current = clusterKeyIdOf(applied.members, sidecar.state())
     const grant = grantOf(access, pin)
@@ -140,27 +140,27 @@ const makeSeenKeys = Effect.gen(function* () {
     fileOf: ({ seen }) => {
       const { clusterKeyId, level } = applied.members
       const current = clusterKeyIdOf(applied.members, sidecar.state())
-      // Until the key of the cluster is renewed there is only one fingerprint.
+      // Until the cluster key is renewed, there is only one fingerprint.
       if (current === undefined || (clusterKeyId === 0 && level < Level.seenKeys)) return "current"
       return SeenKeys.fileStateOf(seen, { current, today: today() })
     },
     saw: (pin, hostName) => {
-      const known = cluster.keyIdOf(hostName)
-      // Of another cluster, or of a DEK that this node has yet to apply.
-      if (known === undefined && NodeKey.isHostName(hostName)) return
-      const use = { pin, keyId: known ?? SeenKeys.certificate }
-      if (isNews(use)) uses.set(nameOf(use), use)
+      const keyId = cluster.keyIdOf(hostName)
+      // The name belongs to another cluster, or to a DEK that this node has not applied yet.
+      if (keyId === undefined && NodeKey.isHostName(hostName)) return
+      const use = { pin, keyId: keyId ?? SeenKeys.certificate }
+      if (needsRecording(use)) uses.set(nameOf(use), use)
     },
     unrecorded: () => {
-      for (const [name, use] of uses) if (!isNews(use)) uses.delete(name)
+      for (const [name, use] of uses) if (!needsRecording(use)) uses.delete(name)
       return [...uses.values()]
     },
     recorded: (use) => {
       uses.delete(nameOf(use))
     },
     record: Effect.fnUntraced(function* (use) {
-      const term = yield* leading
-      if (!isNews(use)) return
+      const term = yield* leadingTerm
+      if (!needsRecording(use)) return
       yield* coordinator.changeAccess({ _tag: "ClusterKeySeen", ...use, day: today() }, { term })
     })
   } satisfies Partial<AccessAdmin["Service"]>

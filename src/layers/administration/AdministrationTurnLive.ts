@@ -1,8 +1,8 @@
 /**
- * The turn of the administration, as a cell of this process.
+ * The administration turn, as a lock in this process.
  *
- * It is taken in the turn of the runtime in which it is found free, never handed over to a fibre that may
- * be gone by then. What must never happen: two holders; a turn that nobody ends.
+ * A fiber takes the turn in the same synchronous step in which it finds it free. The turn is never passed to
+ * a waiting fiber, which might be gone by then. So it has at most one holder, and that holder can end it.
  * Proof: `test/layers/administration/AdministrationTurn.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -23,8 +23,8 @@ const make = Effect.gen(function* () {
   const isFree = Latch.makeUnsafe(true)
   let holder: TurnHolder | undefined
 
-  const begun = (by: TurnHolder): Turn => {
-    holder = by
+  const begin = (taker: TurnHolder): Turn => {
+    holder = taker
     isFree.closeUnsafe()
     let count = 0
     const keep = () => {
@@ -41,15 +41,15 @@ const make = Effect.gen(function* () {
     }
     return { keep, end: keep() }
   }
-  const take = Effect.fnUntraced(function* (by: TurnHolder) {
+  const take = Effect.fnUntraced(function* (taker: TurnHolder) {
     const deadline = (yield* RunningClock.nowMillis) + proposalTimeoutMillis
     while (holder !== undefined) {
       const remainingMillis = deadline - (yield* RunningClock.nowMillis)
-      const isSecondCutover = by === "cutover" && holder === "cutover"
+      const isSecondCutover = taker === "cutover" && holder === "cutover"
       if (remainingMillis <= 0 || isSecondCutover) return yield* refusalOf(holder)
       yield* Effect.interruptible(Effect.timeoutOption(isFree.await, remainingMillis))
     }
-    return begun(by)
+    return begin(taker)
   })
   return AdministrationTurn.of({ take })
 })

@@ -1,6 +1,6 @@
 /**
- * What a client leaves behind when its access is removed (SPEC §21): sessions, which the leader ends at once,
- * and leases, which end by themselves.
+ * Handles what a client leaves behind when its access is removed (SPEC §21). The leader ends its sessions at
+ * once; its leases expire by themselves.
  *
  * Proof: `test/layers/administration/AccessAdmin.test.ts`, `test/security/OneClient.test.ts`.
  */
@@ -16,7 +16,7 @@ import { Coordinator } from "../../services/requests/Coordinator.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 import { attempt } from "../SynchronousFailure.ts"
 
-/** Sessions that one entry ends, each with its results. */
+/** How many sessions one entry ends, together with their stored results. */
 const entrySessionsMax = 64
 
 export interface Leased {
@@ -30,7 +30,7 @@ export const make = Effect.gen(function* () {
   const { groupId } = yield* Opening
   const { reader } = yield* StateStore
   return {
-    /** Nothing if a record is damaged: the removal must not depend on it. */
+    /** Returns zeros if a record is damaged, because the removal must not depend on these counts. */
     leasedBy: (pin: Pin): Effect.Effect<Leased> =>
       attempt(() => LeaseTable.ownedBy(reader, groupId, pin)).pipe(
         Effect.map((leases) => ({
@@ -39,16 +39,20 @@ export const make = Effect.gen(function* () {
         })),
         Effect.orElseSucceed(() => ({ leaseCount: 0, leasedKeyCount: 0 }))
       ),
-    /** Sessions that stay because of a failure expire once they are idle. */
+    /** Never fails: a session that cannot be ended now expires once it is idle. */
     endSessions: (pin: Pin): Effect.Effect<void> =>
       Effect.gen(function* () {
         const owner = Owner.of(pin)
         const page = { after: Owner.before(owner) as SessionId, limit: Limits.ownedSessionsMax }
         const sessions = yield* attempt(() => SessionTable.list(reader, groupId, page))
-        const owned = sessions.filter(({ sessionId }) => Owner.ownerIn(sessionId) === owner)
-        for (let from = 0; from < owned.length; from += entrySessionsMax) {
-          yield* coordinator.expireSessions(owned.slice(from, from + entrySessionsMax))
+        const ownedSessions = sessions.filter(({ sessionId }) => Owner.ownerIn(sessionId) === owner)
+        for (let from = 0; from < ownedSessions.length; from += entrySessionsMax) {
+          yield* coordinator.expireSessions(ownedSessions.slice(from, from + entrySessionsMax))
         }
-      }).pipe(Effect.catch((cause) => Effect.logDebug("sessions stay until they are idle", cause)))
+      }).pipe(
+        Effect.catch((cause) =>
+          Effect.logDebug("cannot end the client's sessions; they expire when idle", cause)
+        )
+      )
   }
 })

@@ -1,11 +1,11 @@
 /**
- * Changes of the cluster on the leader: decided by `domain/members/Administration`, made by the engine
- * (SPEC §15).
+ * Changes the membership on the leader. `domain/members/Administration` decides, and the engine makes the
+ * change (SPEC §15).
  *
- * What must never happen: a change decided by a node that does not lead, or made in another term than
- * it was decided in; a voter added that has yet to receive the log; a member that comes in between the
- * capability gate and what it is asked for. So adding and promoting take their turn; a removal need not,
- * and the engine makes one change after the other. Proof:
+ * Only the leader decides a change, and the change is made in the term in which it was decided. A node gets
+ * its vote only after it has received the log. No member joins between a check of the capability gate and the
+ * proposal that depends on it, so adding and promoting take the administration turn. A removal needs no
+ * turn, because the engine makes one change at a time. Proof:
  * `test/layers/administration/ClusterAdmin.test.ts`, `ClusterAdminCapable.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -53,40 +53,40 @@ const make = Effect.gen(function* () {
   const introductions = yield* Introductions
   const facts = yield* makeFacts
   const { leading, propose, transfer } = yield* makeEngineCalls
-  const caughtUp = yield* makeCaughtUp(facts)
+  const awaitCatchUp = yield* makeAwaitCatchUp(facts)
 
   const turns = yield* AdministrationTurn
-  const latestApplied = yield* LatestConfiguration.makeApplied
+  const awaitLatestConfiguration = yield* LatestConfiguration.makeApplied
 
-  const capable = yield* makeCapable(facts)
+  const requireCapable = yield* makeRequireCapable(facts)
 
-  /** Whoever comes in, or gets a vote: by the latest configuration, and while nobody asks the members. */
-  const decided = <E>(
+  /** Adds or promotes a member. Holds the turn, and decides from the latest configuration. */
+  const decideInTurn = <E>(
     decide: (facts: Administration.Facts) => Result.Result<Administration.Step, E>
   ) => {
     const inTurn = Effect.fnUntraced(function* (turn: Turn) {
       const term = yield* leading
-      yield* latestApplied
-      const asked = yield* Effect.fromResult(decide(facts()))
-      if (asked._tag === "Done") return asked
-      const newcomerPin = yield* capable(asked.member, term)
-      // A member may have been removed while this one was asked.
+      yield* awaitLatestConfiguration
+      const firstStep = yield* Effect.fromResult(decide(facts()))
+      if (firstStep._tag === "Done") return firstStep
+      const newcomerPin = yield* requireCapable(firstStep.member, term)
+      // Decide again, because a member may have been removed during the capability check.
       const step = yield* Effect.fromResult(decide({ ...facts(), newcomerPin }))
       if (step._tag === "Propose") {
         yield* propose(step.change, { term, keep: turn.keep })
       }
       return step
     })
-    return besideOthers(
+    return retryAfterOtherChange(
       Effect.andThen(
         leading,
         Effect.acquireUseRelease(turns.take("membership"), inTurn, ({ end }) => Effect.sync(end))
       )
     )
   }
-  const removed = Effect.fnUntraced(function* (nodeName: NodeName) {
+  const remove = Effect.fnUntraced(function* (nodeName: NodeName) {
     const term = yield* leading
-    yield* latestApplied
+    yield* awaitLatestConfiguration
     const { change, member } = yield* Effect.fromResult(Administration.remove(facts(), nodeName))
     yield* propose(change, { term })
     introductions.forget(nodeName)
@@ -100,46 +100,46 @@ const make = Effect.gen(function* () {
   return ClusterAdmin.of({
     members,
     readMembers: Effect.sync(members),
-    add: Effect.fnUntraced(function* ({ address, introduction: invited, learner, nodeName }) {
-      const introduction = invited ?? introductions.newest(nodeName)
-      const { _tag, member } = yield* decided((known) =>
-        Administration.add(known, { nodeName, address, introduction })
+    add: Effect.fnUntraced(function* ({ address, learner, nodeName, ...request }) {
+      const introduction = request.introduction ?? introductions.newest(nodeName)
+      const { _tag, member } = yield* decideInTurn((state) =>
+        Administration.add(state, { nodeName, address, introduction })
       )
       const wasMember = _tag === "Done"
-      const added = answerOf(member, wasMember)
-      if (learner || added.role === "voter") return added
-      yield* caughtUp(member)
-      const promoted = yield* decided((known) => Administration.promoteAdded(known, member))
-      return answerOf(member, wasMember && promoted._tag === "Done")
+      const addition = answerOf(member, wasMember)
+      if (learner || addition.role === "voter") return addition
+      yield* awaitCatchUp(member)
+      const promotion = yield* decideInTurn((state) => Administration.promoteAdded(state, member))
+      return answerOf(member, wasMember && promotion._tag === "Done")
     }),
     promote: (nodeName) =>
       Effect.map(
-        decided((known) => Administration.promote(known, nodeName)),
+        decideInTurn((state) => Administration.promote(state, nodeName)),
         ({ member }) => answerOf(member, false)
       ),
-    remove: (nodeName) => besideOthers(removed(nodeName)),
+    remove: (nodeName) => retryAfterOtherChange(remove(nodeName)),
     raiseLevel: (yield* LevelRise.make)(yield* LevelLimit),
     transferLeadership: Effect.fnUntraced(function* (nodeName) {
       yield* leading
-      const known = facts()
-      const { id } = yield* Effect.fromResult(Administration.transferee(known, nodeName))
-      if (id !== known.self) yield* transfer(nodeName, id)
+      const state = facts()
+      const { id } = yield* Effect.fromResult(Administration.transferee(state, nodeName))
+      if (id !== state.self) yield* transfer(nodeName, id)
       return { id }
     })
   })
 })
 
 /**
- * Members change their own rows: after a new address or key. One such change that comes between is no failure
- * of somebody else's: that is decided anew, once the other one is applied.
+ * A member updates its own record when its address or key changes. Such an update must not fail an operator's
+ * change, so the change is decided again after the update is applied.
  */
-const besideOthers = <A, E>(change: Effect.Effect<A, E>): Effect.Effect<A, E> =>
+const retryAfterOtherChange = <A, E>(change: Effect.Effect<A, E>): Effect.Effect<A, E> =>
   Effect.retry(change, {
     times: 2,
     while: (failure) => failure instanceof MembershipChangeInProgress
   })
 
-/** What this node knows, read afresh each time. */
+/** Returns a function that reads the current facts on each call. */
 const makeFacts = Effect.gen(function* () {
   const applied = yield* AppliedState
   const sidecar = yield* Sidecar
@@ -167,40 +167,40 @@ const makeMembers = Effect.fnUntraced(function* (facts: () => Administration.Fac
   const transport = yield* Transport
   const ownEndpoint = yield* ClientEndpoint
   return (): ReadonlyArray<MemberStatus> => {
-    const known = facts()
+    const state = facts()
     const { leader } = engine.status()
     const connections = transport.connections()
-    return [...known.members.byId.values()].map((member) => {
+    return [...state.members.byId.values()].map((member) => {
       const { address, id, incarnation, nodeName } = member
       const connection = connections.find(({ peer }) => peer === id)
-      const match = known.matchOf(id)
+      const match = state.matchOf(id)
       return {
         id,
         nodeName,
         incarnation,
         address: address === undefined ? undefined : Endpoint.format(address),
-        endpoint: id === known.self ? ownEndpoint() : connection?.endpoint,
-        role: Administration.isLearner(known, member) ? "learner" : "voter",
+        endpoint: id === state.self ? ownEndpoint() : connection?.endpoint,
+        role: Administration.isLearner(state, member) ? "learner" : "voter",
         isLeader: id === leader,
-        isConnected: id === known.self || connection?.isConnected === true,
+        isConnected: id === state.self || connection?.isConnected === true,
         match,
-        lag: match === undefined ? undefined : Administration.lagOf(known, member)
+        lag: match === undefined ? undefined : Administration.lagOf(state, member)
       }
     })
   }
 })
 
 /**
- * Once there are DEKs: the node can use them, and has a writer id (SPEC §15). Returns the pin of one that
- * is to come in, where members have pins.
+ * If the cluster has DEKs, checks that the node can use them, and registers it as a writer (SPEC §15).
+ * Returns the pin of a joining node if the members have pins.
  */
-const makeCapable = Effect.fnUntraced(function* (facts: () => Administration.Facts) {
+const makeRequireCapable = Effect.fnUntraced(function* (facts: () => Administration.Facts) {
   const applied = yield* AppliedState
   const sidecar = yield* Sidecar
   const engine = yield* RaftEngine
   const gate = yield* CapabilityGate
   const { proposalTimeoutMillis: timeoutMillis } = yield* NodeConfig
-  const registered = (writer: Member, term: Term) =>
+  const register = (writer: Member, term: Term) =>
     RunningClock.timeoutOrElse(engine.registerWriter(writer, term), {
       duration: timeoutMillis,
       orElse: () => Effect.fail(new ProposalTimedOut({ timeoutMillis }))
@@ -213,7 +213,7 @@ const makeCapable = Effect.fnUntraced(function* (facts: () => Administration.Fac
     if (sidecar.state().active.raft === 0) return pin
     yield* gate.checkNode({ ...member, memberId: isMember ? id : undefined })
     if (WriterRegistry.writerIdOf(sidecar.registry(), member) !== undefined) return pin
-    const { _tag: outcome } = yield* registered(member, term)
+    const { _tag: outcome } = yield* register(member, term)
     if (outcome === "WriterIdsExhausted" || outcome === "KeyUnknown") {
       return yield* new PeerNotRegistered({ nodeName, reason: outcome })
     }
@@ -221,13 +221,13 @@ const makeCapable = Effect.fnUntraced(function* (facts: () => Administration.Fac
   })
 })
 
-/** The engine, in the words of an operator. */
+/** Wraps the engine's calls, and translates their errors into those that an operator sees. */
 const makeEngineCalls = Effect.gen(function* () {
   const engine = yield* RaftEngine
   const { proposalTimeoutMillis: timeoutMillis } = yield* NodeConfig
   return {
     leading: yield* LeadingTerm.make,
-    /** The turn is kept until it is made, or will not be in this term, whoever waits for it. */
+    /** Keeps the turn until the change is made or has failed in this term, even if the caller is gone. */
     propose: (
       change: MembershipChange,
       { keep, term }: { readonly term: Term; readonly keep?: Turn["keep"] }
@@ -235,8 +235,11 @@ const makeEngineCalls = Effect.gen(function* () {
       Effect.uninterruptibleMask((restore) =>
         Effect.suspend(() => {
           const settle = keep?.() ?? (() => {})
-          const made = Effect.ensuring(engine.changeMembership(change, term), Effect.sync(settle))
-          return Effect.flatMap(Effect.forkDetach(made, { startImmediately: true }), (fibre) =>
+          const changing = Effect.ensuring(
+            engine.changeMembership(change, term),
+            Effect.sync(settle)
+          )
+          return Effect.flatMap(Effect.forkDetach(changing, { startImmediately: true }), (fibre) =>
             restore(Fiber.join(fibre))
           )
         })
@@ -246,7 +249,7 @@ const makeEngineCalls = Effect.gen(function* () {
             duration: timeoutMillis,
             orElse: () => Effect.fail(new ProposalTimedOut({ timeoutMillis }))
           }),
-        // It was decided before another change was applied.
+        // The change was decided before another change was applied.
         Effect.catchTag("MembershipChangeRefused", () =>
           Effect.fail(new MembershipChangeInProgress({}))
         ),
@@ -266,8 +269,8 @@ const makeEngineCalls = Effect.gen(function* () {
   }
 })
 
-/** Waits until a learner has what was committed when it was asked for; looks once a tick. */
-const makeCaughtUp = Effect.fnUntraced(function* (facts: () => Administration.Facts) {
+/** Waits until a learner has every entry that was committed when the wait began. Polls once per tick. */
+const makeAwaitCatchUp = Effect.fnUntraced(function* (facts: () => Administration.Facts) {
   const { leading } = yield* makeEngineCalls
   const { learnerCatchUpTimeoutMillis, learnerLagMax: lagMax, tickMillis } = yield* NodeConfig
   return (member: Member) =>
@@ -276,13 +279,13 @@ const makeCaughtUp = Effect.fnUntraced(function* (facts: () => Administration.Fa
       const deadline = (yield* RunningClock.nowMillis) + learnerCatchUpTimeoutMillis
       for (;;) {
         yield* leading
-        const known = facts()
-        // It may be removed meanwhile, or be given its vote by somebody else.
+        const state = facts()
+        // Another caller may have removed or promoted the learner in the meantime.
         const isLearner =
-          known.members.byId.has(member.id) && Administration.isLearner(known, member)
-        if (!isLearner || (known.matchOf(member.id) ?? 0) >= until) return
+          state.members.byId.has(member.id) && Administration.isLearner(state, member)
+        if (!isLearner || (state.matchOf(member.id) ?? 0) >= until) return
         if ((yield* RunningClock.nowMillis) >= deadline) {
-          const lag = Administration.lagOf(known, member)
+          const lag = Administration.lagOf(state, member)
           return yield* new LearnerLagging({ nodeName: member.nodeName, lag, lagMax })
         }
         yield* Effect.sleep(tickMillis)

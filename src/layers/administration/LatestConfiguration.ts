@@ -1,8 +1,8 @@
 /**
- * Waits until the latest configuration in a leader's log is the one that is applied (SPEC §14).
+ * Waits until a leader has applied the latest configuration in its log (SPEC §14).
  *
- * Whoever asks or counts the members takes the applied ones, in the same turn of the runtime. What must
- * never happen: a wait without a bound. Proof: `test/layers/administration/LatestConfiguration.test.ts`.
+ * A caller that surveys or counts the members must read the applied members right afterwards, without
+ * yielding. The wait has a time-out. Proof: `test/layers/administration/LatestConfiguration.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import { MembershipChangeInProgress } from "../../domain/members/Errors.ts"
@@ -10,7 +10,7 @@ import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import * as RunningClock from "../RunningClock.ts"
 
-/** Looks once a tick; on a node that does not lead nothing is pending. */
+/** Polls once per tick. Returns at once on a node that is not the leader. */
 export const makeApplied = Effect.gen(function* () {
   const engine = yield* RaftEngine
   const { proposalTimeoutMillis, tickMillis } = yield* NodeConfig

@@ -1,9 +1,9 @@
 /**
- * A leader that is told to stop hands over first, so that the others need no election time-out to miss it
- * (SPEC §15).
+ * A leader transfers the leadership before it shuts down, so that the other members need not wait for an
+ * election time-out (SPEC §15).
  *
- * Bounded by the transfer's own time-out. What must never happen: a node that does not stop because
- * nobody takes over. Proof: `test/e2e/HandOver.test.ts`.
+ * The transfer has its own time-out, so the node stops even if no member takes over.
+ * Proof: `test/e2e/HandOver.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import { successorOf } from "../../domain/raft/Successor.ts"

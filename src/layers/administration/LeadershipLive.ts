@@ -1,5 +1,5 @@
 /**
- * Tells who leads, off the engine and the applied members.
+ * Reports the current leader, from the engine's status and the applied members.
  *
  * Proof: `test/layers/node/MemberMemory.test.ts`.
  */
@@ -22,20 +22,20 @@ const make = Effect.gen(function* () {
     const nodeName = leader && applied.members.byId.get(leader)?.nodeName
     return { term, nodeName, isHere: engine.intake()._tag === "Open" }
   }
-  /** One signal at most waits: what counts is read when it is taken. */
-  const news = Effect.gen(function* () {
+  /** The queue holds at most one signal, because the leader is read only when the signal is taken. */
+  const subscribe = Effect.gen(function* () {
     const signals = yield* Queue.sliding<void>(1)
-    const told = () => void Queue.offerUnsafe(signals, undefined)
-    const leave = engine.watchLeadership(told)
-    yield* Effect.addFinalizer(() => Effect.sync(leave))
-    // An engine that has stopped leads no more.
-    yield* Effect.forkScoped(Effect.onExit(engine.stopped, () => Effect.sync(told)))
-    told()
+    const signal = () => void Queue.offerUnsafe(signals, undefined)
+    const unsubscribe = engine.watchLeadership(signal)
+    yield* Effect.addFinalizer(() => Effect.sync(unsubscribe))
+    // A node whose engine has stopped is no longer the leader.
+    yield* Effect.forkScoped(Effect.onExit(engine.stopped, () => Effect.sync(signal)))
+    signal()
     return Stream.map(Stream.fromQueue(signals), current)
   })
   return Leadership.of({
     current,
-    changes: Stream.changesWith(Stream.unwrap(news), isSame)
+    changes: Stream.changesWith(Stream.unwrap(subscribe), isSame)
   })
 })
 

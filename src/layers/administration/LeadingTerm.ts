@@ -1,12 +1,13 @@
 /**
- * The term in which this node takes proposals in, or why it does not: what an administrator asks first, and
- * proposes in and no other (SPEC §12, §13). Proof: `test/layers/encryption/EncryptionAdminLeader.test.ts`,
+ * Returns the term in which this node accepts proposals, or fails with the reason why it accepts none. An
+ * administrative operation reads this term first, and proposes only in that term (SPEC §12, §13).
+ * Proof: `test/layers/encryption/EncryptionAdminLeader.test.ts`,
  * `test/layers/administration/ClusterAdmin.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 
-/** Looked at anew each time it is run. */
+/** The returned effect checks the engine each time it runs. */
 export const make = Effect.map(RaftEngine, (engine) =>
   Effect.suspend(() => {
     const intake = engine.intake()

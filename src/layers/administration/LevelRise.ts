@@ -1,8 +1,7 @@
 /**
- * Raises the cluster to a level (SPEC §15): once every member has said that it can read what comes with it,
- * in the turn in which no member comes in.
+ * Raises the level of the cluster, after every member has confirmed that it can read that level (SPEC §15).
  *
- * What must never happen: a level that a member cannot read. Proof:
+ * It holds the administration turn, so no member can join between the check and the proposal. Proof:
  * `test/layers/administration/LevelRise.test.ts`, `test/e2e/Upgrade.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -12,36 +11,36 @@ import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { Coordinator } from "../../services/requests/Coordinator.ts"
 import * as LeadingTerm from "./LeadingTerm.ts"
 
-/** Removals that may overtake one call. */
+/** How often a concurrent removal may make a proposal stale before one call gives up. */
 const staleTimesMax = 8
 
 export const make = Effect.gen(function* () {
   const applied = yield* AppliedState
   const coordinator = yield* Coordinator
   const gate = yield* CapabilityGate
-  const leading = yield* LeadingTerm.make
+  const leadingTerm = yield* LeadingTerm.make
   const turns = yield* AdministrationTurn
 
-  const risen = Effect.fnUntraced(function* (turn: Turn, wanted: number) {
-    const before = applied.members.level
-    const rise = Effect.gen(function* () {
-      const term = yield* leading
-      // Before the question: a rise that is applied meanwhile must not make this one go past what is wanted.
+  const raiseTo = Effect.fnUntraced(function* (turn: Turn, targetLevel: number) {
+    const initialLevel = applied.members.level
+    const raiseOnce = Effect.gen(function* () {
+      const term = yield* leadingTerm
+      // Read before the gate, so that a rise applied in the meantime cannot push this one past the target.
       const level = applied.members.level + 1
-      const pins = yield* gate.pins(wanted)
+      const pins = yield* gate.pins(targetLevel)
       return yield* coordinator.raiseLevel({ level, pins }, { term, keep: turn.keep })
     })
-    for (let stale = 0; stale < staleTimesMax && applied.members.level < wanted; ) {
-      if ((yield* rise)._tag === "Stale") stale += 1
+    for (let staleCount = 0; staleCount < staleTimesMax && applied.members.level < targetLevel; ) {
+      if ((yield* raiseOnce)._tag === "Stale") staleCount += 1
     }
-    return { level: applied.members.level, wasAlreadyActive: before >= wanted }
+    return { level: applied.members.level, wasAlreadyActive: initialLevel >= targetLevel }
   })
-  return (wanted: number) =>
+  return (targetLevel: number) =>
     Effect.andThen(
-      leading,
+      leadingTerm,
       Effect.acquireUseRelease(
         turns.take("membership"),
-        (turn) => risen(turn, wanted),
+        (turn) => raiseTo(turn, targetLevel),
         ({ end }) => Effect.sync(end)
       )
     )

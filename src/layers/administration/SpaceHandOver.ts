@@ -1,9 +1,8 @@
 /**
- * A leader whose disk has no room for writes looks for a member that has, and hands over (SPEC §8).
+ * A leader whose disk is too full for writes transfers the leadership to a member with free space (SPEC §8).
  *
- * Decides by `domain/engine/SpaceHandOver`. What must never happen: a node that stops, or a write that
- * waits, because nobody answers. Proof: `test/layers/administration/SpaceHandOver.test.ts`,
- * `test/e2e/FullDisk.test.ts`.
+ * `domain/engine/SpaceHandOver` makes the decisions. A member that does not answer neither stops this node
+ * nor delays a write. Proof: `test/layers/administration/SpaceHandOver.test.ts`, `test/e2e/FullDisk.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -19,7 +18,7 @@ import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as MonotonicClock from "../MonotonicClock.ts"
 import * as Survey from "../Survey.ts"
 
-const lookMillis = 1_000
+const pollMillis = 1_000
 
 const make = Effect.gen(function* () {
   const barrier = yield* QuiescenceBarrier
@@ -29,28 +28,30 @@ const make = Effect.gen(function* () {
   const askForRoom = yield* makeAskForRoom
   let memory = Decision.initial
 
-  /** As the smallest request would find it. A cutover under way is left alone. */
+  /** Whether even the smallest request would be rejected. False during a cutover, so as not to disturb it. */
   const isLow = (): boolean => {
     if (barrier.state().isClosed) return false
     if (space.reserve(0) !== undefined) return true
     space.release(0)
     return false
   }
-  const look = Effect.gen(function* () {
+  const check = Effect.gen(function* () {
     const nowMillis = yield* MonotonicClock.nowMillis
-    const seen = Decision.look(memory, { status: engine.status(), isLow: isLow(), nowMillis })
-    memory = seen.memory
-    if (seen.asked.length === 0) return
-    const answers = yield* askForRoom(seen.asked)
+    const decision = Decision.look(memory, { status: engine.status(), isLow: isLow(), nowMillis })
+    memory = decision.memory
+    if (decision.asked.length === 0) return
+    const answers = yield* askForRoom(decision.asked)
     const to = Decision.chosen(memory, answers)
     if (to === undefined) return
     memory = Decision.begun(memory, nowMillis)
     yield* engine.transferLeadership(to)
     telemetry.report({ _tag: "HandedOverForSpace", to, freeBytes: space.freeBytes() })
   })
-  // It leads on, and refuses writes; the next look makes it good.
-  const patient = Effect.catch(look, (cause) => Effect.logDebug("nobody takes over", cause))
-  yield* Effect.forkScoped(Effect.forever(Effect.andThen(Effect.sleep(lookMillis), patient)))
+  // After a failure this node stays the leader and keeps rejecting writes. A later check tries again.
+  const checkOrLog = Effect.catch(check, (cause) =>
+    Effect.logDebug("no member took over the leadership", cause)
+  )
+  yield* Effect.forkScoped(Effect.forever(Effect.andThen(Effect.sleep(pollMillis), checkOrLog)))
 })
 
 const makeAskForRoom = Effect.gen(function* () {

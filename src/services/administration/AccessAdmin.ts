@@ -1,7 +1,7 @@
 /**
- * Who may use the cluster from elsewhere, and changing that (SPEC §21).
+ * Reads and changes which clients may use the cluster from other machines (SPEC §21).
  *
- * Changes are the leader's. Proof: `test/layers/administration/AccessAdmin.test.ts`,
+ * Only the leader makes changes. Proof: `test/layers/administration/AccessAdmin.test.ts`,
  * `test/e2e/Access.test.ts`.
  */
 import * as Context from "effect/Context"
@@ -17,9 +17,9 @@ import type { MembershipChangeInProgress } from "../../domain/members/Errors.ts"
 import type { ProposeFailure } from "../requests/Coordinator.ts"
 
 export interface Granted {
-  /** By which the client knows the cluster. */
+  /** The fingerprint by which the client recognizes the cluster. */
   readonly fingerprint: Pin
-  /** It was so before. */
+  /** The client already had this grant. */
   readonly wasAlready: boolean
 }
 
@@ -28,14 +28,14 @@ export interface Revoked {
   readonly wasAlready: boolean
   /** Clients that still have access. */
   readonly clientCount: number
-  /** Without any client: does the cluster reject local users? Otherwise they may do everything. */
+  /** Whether the cluster rejects local users when no client is left. Otherwise they have full access. */
   readonly isClosed?: boolean
   /** Leases of the removed client. They end within a minute, and their keys with them. */
   readonly leaseCount?: number
   readonly leasedKeyCount?: number
 }
 
-/** A client has used the key of the cluster that is made of this DEK. */
+/** A client has used the cluster key that is derived from this DEK. */
 export interface KeyUse {
   readonly pin: Pin
   readonly keyId: KeyId
@@ -44,13 +44,13 @@ export interface KeyUse {
 export class AccessAdmin extends Context.Service<
   AccessAdmin,
   {
-    /** As this node has applied it. */
+    /** Returns the grants that this node has applied. */
     readonly current: () => Access
     /** Does the cluster reject local users although no client has access? */
     readonly isClosed: () => boolean
-    /** Returns once this node has applied what the cluster had decided, or cannot find out. */
+    /** Waits until this node has applied everything committed so far. Also returns if it cannot find out. */
     readonly confirmed: Effect.Effect<void>
-    /** Raises the cluster to the level that has access first, if need be: there is no way down. */
+    /** Grants access. First raises the cluster to the required level if necessary, which is irreversible. */
     readonly add: (
       grant: Grant
     ) => Effect.Effect<
@@ -62,8 +62,8 @@ export class AccessAdmin extends Context.Service<
       | ProposeFailure
     >
     /**
-     * Clients know the cluster by a key that is made of that storage DEK from now on. Returns its
-     * fingerprint. Raises the cluster to the level that knows of it first, if need be.
+     * Derives the cluster key from this storage DEK from now on, and returns the new fingerprint. First
+     * raises the cluster to the required level if necessary.
      */
     readonly renewKey: (
       keyId: KeyId
@@ -71,21 +71,21 @@ export class AccessAdmin extends Context.Service<
       Pin,
       CapabilityCheckFailed | DekUnknown | LeaderLost | MembershipChangeInProgress | ProposeFailure
     >
-    /** By which clients should know the cluster; `undefined` before there are data keys. */
+    /** Returns the fingerprint of the current cluster key, or `undefined` before there are data keys. */
     readonly fingerprint: () => Pin | undefined
-    /** Which key of the cluster the access file of that client names, as far as this node knows. */
+    /** Returns which cluster key the client's access file names, as far as this node knows. */
     readonly fileOf: (grant: Grant) => FileState
-    /** A client has connected to this node, and asked for it by that name (SNI); empty: by none. */
+    /** Notes that a client has connected to this node with this host name (SNI); empty if it sent none. */
     readonly saw: (pin: Pin, hostName: string) => void
-    /** What this node {@link saw} and the replicated state does not have. Bounded by clients and keys. */
+    /** The uses from {@link saw} that the replicated state lacks: at most one per client and key. */
     readonly unrecorded: () => ReadonlyArray<KeyUse>
-    /** It is no longer {@link unrecorded}, whether or not this node has applied that yet. */
+    /** Removes the use from {@link unrecorded}, even if this node has not applied its entry yet. */
     readonly recorded: (use: KeyUse) => void
-    /** Writes it to the log, unless the state has it. */
+    /** Writes the use to the log, unless the state already has it. */
     readonly record: (use: KeyUse) => Effect.Effect<void, LeaderLost | ProposeFailure>
-    /** Takes effect at once, on open connections too. */
+    /** Revokes a client's access. This takes effect at once, also on open connections. */
     readonly remove: (name: string) => Effect.Effect<Revoked, LeaderLost | ProposeFailure>
-    /** Lets local users in again, once no client has access. */
+    /** Allows local users again. Fails while any client has access. */
     readonly open: Effect.Effect<
       { readonly wasAlready: boolean },
       AccessRefused | LeaderLost | ProposeFailure

@@ -1,11 +1,11 @@
 /**
- * Whose turn it is to change what the members must be able to do, or who the members are: one at a
- * time on a leader (SPEC §12, §14, §15).
+ * A lock on the leader that serializes changes to the membership and to what the members must support
+ * (SPEC §12, §14, §15).
  *
- * Between the question whether every member can take part and the proposal it is asked for, no member
- * may come in; and while a marker or a membership entry is on its way, no other question is asked. A
- * removal needs no turn: nobody is left out by it. A turn is this node's own and is no proof of leading:
- * what is proposed in one carries the term it was decided in.
+ * No member may join between a check of the capability gate and the proposal that depends on it. No other
+ * check may start while a marker or a membership entry is in flight. A removal needs no turn, because it adds
+ * no unchecked member. The turn is local to this node and does not prove leadership, so each proposal carries
+ * the term in which it was decided.
  * Proof: `test/layers/administration/AdministrationTurn.test.ts`.
  */
 import * as Context from "effect/Context"
@@ -13,13 +13,13 @@ import type * as Effect from "effect/Effect"
 import type { CutoverInFlight } from "../../domain/encryption/Errors.ts"
 import type { MembershipChangeInProgress } from "../../domain/members/Errors.ts"
 
-/** What a turn is for. */
+/** The kind of operation that holds the turn. */
 export type TurnHolder = "cutover" | "encryption" | "membership"
 
 export interface Turn {
-  /** Ends it for who took it; again, does nothing. */
+  /** Releases the taker's hold on the turn. Calling it again does nothing. */
   readonly end: () => void
-  /** Keeps it beyond that, until what is returned is called: something is on its way in the log. */
+  /** Extends the turn until the returned function is called. Use it while an entry is in flight. */
   readonly keep: () => () => void
 }
 
@@ -27,9 +27,9 @@ export class AdministrationTurn extends Context.Service<
   AdministrationTurn,
   {
     /**
-     * To be acquired: waits, interruptibly, until nobody has it, at most as long as for a proposal. Then
-     * it is refused by what has it: `MembershipChangeInProgress`, or else `CutoverInFlight`. A second
-     * cutover is refused at once.
+     * Takes the turn; use it as the acquisition of a resource. Waits interruptibly for the turn to be free,
+     * up to the proposal time-out. Then fails with `MembershipChangeInProgress` if a membership change holds
+     * the turn, and otherwise with `CutoverInFlight`. A second cutover is rejected at once.
      */
     readonly take: (
       holder: TurnHolder

@@ -1,8 +1,8 @@
 /**
- * The operator's side of the cluster: who its members are, and changing that (SPEC §15).
+ * Lists and changes the members of the cluster (SPEC §15).
  *
- * Changes are the leader's; another node refuses them with `NotLeader`, and forwarding asks the leader.
- * Decisions are those of `domain/members/Administration`. Proof:
+ * Only the leader makes changes. Any other node rejects them with `NotLeader`, and `Forwarding` then sends
+ * them to the leader. The rules are in `domain/members/Administration`. Proof:
  * `test/layers/administration/ClusterAdmin.test.ts`.
  */
 import * as Context from "effect/Context"
@@ -36,72 +36,72 @@ export interface MemberStatus {
   readonly id: MemberId
   readonly nodeName: NodeName
   readonly incarnation: Incarnation
-  /** Where its peers reach it, `HOST:PORT`; none of a node that was founded alone. */
+  /** The peer address, `HOST:PORT`. A node that was founded alone has none. */
   readonly address: string | undefined
-  /** Where it serves clients, as it said when it was last connected here; not known of this node. */
+  /** The address at which the member serves clients, as it last announced it; `undefined` if unknown. */
   readonly endpoint: string | undefined
   readonly role: "voter" | "learner"
   readonly isLeader: boolean
-  /** Does this node reach it? */
+  /** Whether this node is connected to the member. */
   readonly isConnected: boolean
-  /** Only on the leader: up to where it has the log, and the committed entries that it lacks. */
+  /** The last index that the member is known to have. Only the leader knows `match` and `lag`. */
   readonly match: LogIndex | undefined
   readonly lag: number | undefined
 }
 
 export interface AddRequest {
   readonly nodeName: NodeName
-  /** Where its peers reach it. */
+  /** The node's peer address. */
   readonly address: Endpoint
-  /** It stays a learner; otherwise it is promoted once it has caught up. */
+  /** Keeps the node a learner. Otherwise it is promoted once it has caught up. */
   readonly learner: boolean
-  /** Of one that was invited, as it has proven itself to the member that has invited it. */
+  /** For an invited node: the introduction that the inviting member has verified. */
   readonly introduction?: Introduction | undefined
 }
 
-/** The member that was asked about, as it is now. */
+/** The member's state after the request. */
 export interface MemberChanged {
   readonly id: MemberId
   readonly role: "voter" | "learner"
-  /** It was so before, and nothing was proposed. */
+  /** The member was already in this state, so nothing was proposed. */
   readonly wasAlready: boolean
 }
 
 /**
- * Of these `MembershipOutcomeUnknown`, `ProposalTimedOut`, `NodeStopped` and `LeaderLost` leave open
- * whether it is changed.
+ * After `MembershipOutcomeUnknown`, `ProposalTimedOut`, `NodeStopped` or `LeaderLost`, the change may or may
+ * not have been made.
  */
 export type ChangeFailure =
   | NotLeader
   | LeaderNotReady
   | LeaderLost
-  /** Of adding and promoting: encryption is being changed. */
+  /** Adding and promoting fail with this while encryption is being changed. */
   | CutoverInFlight
   | MembershipChangeInProgress
   | MembershipOutcomeUnknown
   | NodeStopped
   | ProposalTimedOut
   | TooManyProposals
-  /** Only of a client. */
+  /** Only a remote client gets this. */
   | AccessDenied
 
-/** Once there are DEKs: of a node that cannot use them, or has no writer id. Nothing was changed. */
+/** The node cannot use the cluster's DEKs, or could not get a writer id. Nothing was changed. */
 export type CapabilityRefusal = PeerNotEncryptionCapable | PeerNotRegistered
 
 export class ClusterAdmin extends Context.Service<
   ClusterAdmin,
   {
     /**
-     * Of the configuration that this node has applied, ascending by id. Of a client: what
-     * {@link readMembers} has told it last, at first nobody.
+     * Returns the members of the configuration that this node has applied, ascending by id. On a client,
+     * returns the last result of {@link readMembers}, or an empty list before the first call.
      */
     readonly members: () => ReadonlyArray<MemberStatus>
-    /** The same as it is now, of the node that a client talks to. */
+    /** Reads the current list. A client asks the node that it is connected to. */
     readonly readMembers: Effect.Effect<ReadonlyArray<MemberStatus>, NotLeader | AccessDenied>
     /**
-     * Lets a node in that asks for it (`serve --join`): as a learner, and unless it is to stay one, as a
-     * voter once it has all that was committed when it was asked for. `LearnerLagging`: it is a
-     * learner, and was not promoted in time.
+     * Adds a node that is waiting to join (`serve --join`) as a learner. Unless `learner` is set, waits until
+     * the node has all entries committed so far, and promotes it. After `LearnerLagging` the node is a
+     * learner that did not catch up in time.
      */
     readonly add: (
       request: AddRequest
@@ -109,20 +109,20 @@ export class ClusterAdmin extends Context.Service<
       MemberChanged,
       ChangeFailure | CapabilityRefusal | Administration.AddRefusal | Administration.PromoteRefusal
     >
-    /** Gives a learner that has caught up its vote. */
+    /** Promotes a learner that has caught up to a voter. */
     readonly promote: (
       nodeName: NodeName
     ) => Effect.Effect<
       MemberChanged,
       ChangeFailure | CapabilityRefusal | Administration.PromoteRefusal
     >
-    /** Its id is never used again. A leader that removes itself steps down then. */
+    /** Removes a member; its id is never used again. A leader that removes itself steps down. */
     readonly remove: (
       nodeName: NodeName
     ) => Effect.Effect<{ readonly id: MemberId }, ChangeFailure | Administration.RemoveRefusal>
     /**
-     * Raises the cluster to the newest level that this release knows, once every member can read what comes
-     * with it. There is no way down, and earlier releases refuse the directories from then on.
+     * Raises the cluster to the newest level that this release knows, if every member can read that level.
+     * This is irreversible: earlier releases refuse to open the data directories afterwards.
      */
     readonly raiseLevel: Effect.Effect<
       { readonly level: number; readonly wasAlreadyActive: boolean },
@@ -132,7 +132,7 @@ export class ClusterAdmin extends Context.Service<
       | ProposeFailure
       | AccessDenied
     >
-    /** Returns when that member is known to lead. */
+    /** Returns once that member is known to be the leader. */
     readonly transferLeadership: (
       nodeName: NodeName
     ) => Effect.Effect<

@@ -1,8 +1,8 @@
 /**
- * Who leads the cluster, as this member sees it: for work that one member of all is to do.
+ * The leader of the cluster as this member sees it. Use it for work that only one member should do.
  *
- * A leader that was cut off learns late that another one leads. So whatever two must not do at once takes
- * the term with it, as a fencing number that whoever is written to compares. Proof:
+ * A leader that was cut off learns late that it has been replaced. If two members must never do the work at
+ * once, pass the term as a fencing number to the system that you write to, and compare it there. Proof:
  * `test/layers/node/MemberMemory.test.ts`.
  */
 import * as Context from "effect/Context"
@@ -10,11 +10,11 @@ import type * as Stream from "effect/Stream"
 import type { NodeName, Term } from "../../domain/Ids.ts"
 
 export interface Leader {
-  /** It rises with each election. */
+  /** The term increases with each election. */
   readonly term: Term
-  /** `undefined` while there is none, or none is known here. */
+  /** `undefined` while there is no leader, or this member does not know it. */
   readonly nodeName: NodeName | undefined
-  /** This member leads, and takes in writes. */
+  /** Whether this member is the leader and accepts writes. */
   readonly isHere: boolean
 }
 
@@ -22,7 +22,7 @@ export class Leadership extends Context.Service<
   Leadership,
   {
     readonly current: () => Leader
-    /** Begins with the current one; whoever is slow misses what was over meanwhile, never the last one. */
+    /** Starts with the current leader. A slow consumer may miss changes, but always gets the latest. */
     readonly changes: Stream.Stream<Leader>
   }
 >()("sealog/Leadership") {}
