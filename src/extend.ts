@@ -1,37 +1,37 @@
 /**
- * Sealog for those who change how it works: a node that requires its four inner parts, and the parts that a
- * node has otherwise. Replace one and keep three.
+ * The entry point for changing how a node works: a node that requires its four inner parts, and the default
+ * implementation of each part. You can replace one part and keep the other three.
  *
- * **What this entry promises**: less than `sealog` and `sealog/client`, which are stable. What is here
- * follows the inside of a node and may change with a minor version; the types tell you. A patch changes
- * nothing. Each service says what a replacement keeps: one that does not stops writes, or halts the node.
+ * **Stability**: unlike `sealog` and `sealog/client`, this entry point follows the internals of a node. It
+ * may change in a minor version, which shows as a type error, but never in a patch. Each service documents
+ * the rules that a replacement must follow. A replacement that breaks them blocks writes or halts the node.
  * Proof: `test/examples/OwnParts.test.ts`, `test/package/Package.test.ts`.
  */
 
 // ── The node ─────────────────────────────────────────────────────────────────────────────────────
 
-/** All four parts; a node requires them. */
+/** The union of the four parts. */
 export type { NodeParts } from "./layers/node/NodeParts.ts"
 /** `layer`, `layerKv` and their memory twins, as in `Sealog`; each requires the four parts. */
 export * as NodeWithParts from "./layers/node/NodeWithParts.ts"
 
 // ── The keystore: the data keys (DEKs) of a node, in memory ──────────────────────────────────────
 
-/** Shows that a node can use a key, without showing the key. */
+/** Proves that a node can use a key, without revealing the key. */
 export * as CapabilityProof from "./domain/capability/Proof.ts"
-/** A DEK that can be used and not printed. */
+/** A DEK that can be used but not printed. */
 export { DataKey, type DataKeyIdentity, keyBytes } from "./domain/encryption/DataKey.ts"
-/** A DEK under a `KeyEncryptionKey`, as `KeystoreLive` wraps it. */
+/** A DEK wrapped under a `KeyEncryptionKey`, in the format of `KeystoreLive`. */
 export * as WrappedDek from "./domain/encryption/WrappedDek.ts"
 /** Unwraps the DEKs under the key of your `KekProvider`. */
 export * as KeystoreLive from "./layers/encryption/KeystoreLive.ts"
-/** Random bytes of the operating system, which `KeystoreLive` requires. */
+/** Random bytes from the operating system, which `KeystoreLive` requires. */
 export * as CsprngNode from "./layers/node/CsprngNode.ts"
 export { type FileKey, Keystore, type NewKey } from "./services/encryption/Keystore.ts"
 
-// ── The quiescence barrier: holds writes off while the cutover is made ───────────────────────────
+// ── The quiescence barrier: blocks writes during the cutover ─────────────────────────────────────
 
-/** Its decisions, as functions of a state. */
+/** The barrier's decisions, as pure functions of its state. */
 export * as Barrier from "./domain/cutover/Barrier.ts"
 export * as QuiescenceBarrierLive from "./layers/cutover/QuiescenceBarrierLive.ts"
 export { QuiescenceBarrier } from "./services/cutover/QuiescenceBarrier.ts"
@@ -43,7 +43,7 @@ export { WrapFlag, type WrapFlagCause } from "./services/cutover/WrapFlag.ts"
 
 // ── The sidecar: the replicated encryption state, as this node has applied it ────────────────────
 
-/** What it holds; `phase` says how far encryption is. */
+/** The state in the sidecar; `phase` returns how far encryption has progressed. */
 export * as SidecarState from "./domain/encryption/SidecarState.ts"
 export * as SidecarLive from "./layers/engine/SidecarLive.ts"
 export { type AppliedEncryption, Sidecar } from "./services/engine/Sidecar.ts"

@@ -1,6 +1,6 @@
 #!/usr/bin/env node
 /**
- * The command line in a process of its own. No logic: the commands are in `layers/command/`.
+ * The entry point of the `sealog` command. It has no logic; the commands are in `layers/command/`.
  *
  * `serve` prints one line of JSON when it is ready; logs and errors go to stderr.
  */
@@ -10,7 +10,7 @@ import * as Effect from "effect/Effect"
 import * as CommandLine from "./layers/command/CommandLine.ts"
 import * as CommandFailure from "./layers/command/Failure.ts"
 
-// Else Node opens a debugger, which could read keys.
+// Without a handler, SIGUSR1 starts Node's debugger, which could read keys.
 process.on("SIGUSR1", () => {})
 
 CommandLine.run.pipe(

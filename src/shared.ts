@@ -1,8 +1,8 @@
 /**
- * Sealog for those who have many logs, or a database that others keep alive: a node whose log is in
- * PostgreSQL.
+ * The entry point for a node whose log is in PostgreSQL. Use it if you have many logs, or prefer to rely on a
+ * managed database.
  *
- * The node has the services of `sealog`, and runs wherever the log is opened. Proof:
+ * The node has the same services as in `sealog`, and runs in whichever process opens the log. Proof:
  * `test/layers/node/SharedNode.test.ts`, `test/layers/node/MovableNode.test.ts`,
  * `test/layers/database-log/SharedLogSql.test.ts`.
  */
@@ -18,12 +18,12 @@ export {
   SharedLogUnavailable
 } from "./domain/database-log/Errors.ts"
 export { SharedLogNotSealed } from "./domain/database-log/SharedLogNotSealed.ts"
-/** What `SharedLogMemory` shares between the processes of a test. */
+/** The in-memory database behind `SharedLogMemory`, which the nodes of a test share. */
 export { MemoryDatabase } from "./layers/database-log/MemoryDatabase.ts"
 export * as SharedLogMemory from "./layers/database-log/SharedLogMemory.ts"
-/** By the `SqlClient` that your program has. */
+/** A `SharedLog` on your program's `SqlClient`. */
 export * as SharedLogSql from "./layers/database-log/SharedLogSql.ts"
-/** A node that can move its log from a directory to a `SharedLog` while it is used. */
+/** A node that can move its log from a directory to a `SharedLog` while it is in use. */
 export * as MovableNode from "./layers/node/MovableNode.ts"
 /** `layer` and `layerKv`, as in `Sealog`; each requires a `SharedLog`. */
 export * as SharedNode from "./layers/node/SharedNode.ts"

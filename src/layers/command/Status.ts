@@ -1,5 +1,5 @@
 /**
- * `sealog status`: who a node is, its role and how far it is, and how far each other member is.
+ * `sealog status`: shows the identity, role and progress of a node, and the progress of every other member.
  *
  * Proof: `test/e2e/Admin.test.ts`, `test/e2e/Members.test.ts`.
  */
@@ -13,13 +13,13 @@ import * as MemberSurvey from "./MemberSurvey.ts"
 import * as Output from "./Output.ts"
 import * as Progress from "./Progress.ts"
 
-/** Silent about the usual case. */
+/** Adds a row only if the node has renounced its candidacy. */
 const candidacyOf = ({
   candidacyRenounced: reason
 }: NodeStatus): ReadonlyArray<readonly [string, string]> =>
-  reason === undefined ? [] : [["candidacy", `renounced (${reason}): ${until[reason]}`]]
+  reason === undefined ? [] : [["candidacy", `renounced (${reason}): ${candidacyAdvice[reason]}`]]
 
-/** Seldom seen: a node that `serve` runs ends its process when it halts. */
+/** This row is rare, because `sealog serve` exits when its node halts. */
 const haltOf = ({ halted }: NodeStatus): ReadonlyArray<readonly [string, string]> =>
   halted === undefined ? [] : [["halted", `${halted.reason} (${halted.error})`]]
 
@@ -28,13 +28,13 @@ const readinessOf = ({ halted, unready }: NodeStatus): ReadonlyArray<readonly [s
     ? []
     : [["ready", `no (${unready.reason}): ${unready.detail}`]]
 
-const until: Record<RenouncedReason, string> = {
-  LocalEpochExhausted: "it does not lead until the raft key is rotated",
-  LocalEpochRollback: "it does not lead before it is started again",
-  WriterIdsExhausted: "it does not lead before it is started again"
+const candidacyAdvice: Record<RenouncedReason, string> = {
+  LocalEpochExhausted: "it cannot lead until the raft key is rotated",
+  LocalEpochRollback: "it cannot lead until it is restarted",
+  WriterIdsExhausted: "it cannot lead until it is restarted"
 }
 
-/** Releases before this one do not tell. */
+/** Earlier releases do not report these numbers. */
 const keysOf = ({ keyCount, stateBytes }: NodeStatus): ReadonlyArray<readonly [string, string]> =>
   keyCount === undefined || stateBytes === undefined
     ? []
@@ -43,18 +43,18 @@ const keysOf = ({ keyCount, stateBytes }: NodeStatus): ReadonlyArray<readonly [s
 const invitationOf = ({ address, nodeName }: MemberSurvey.WaitingNode) =>
   `${nodeName} waits to be let in: ${ShellCommand.of("sealog", "member", "add", `${nodeName}=${address}`)}`
 
-/** Silent about the usual case. */
+/** Returns one line of advice for each newcomer that no member has confirmed. */
 const unconfirmedOf = ({ unconfirmed = [] }: NodeStatus): ReadonlyArray<string> =>
   unconfirmed.map(
     ({ memberId, nodeName }) =>
-      `${nodeName} (member ${memberId}) joined while this node was away, and none of the members that this node knows confirms it: start one of them, or, if ${nodeName} was never removed, sealog member accept ${nodeName}`
+      `${nodeName} (member ${memberId}) joined while this node was away, and none of the members that this node knows confirms it. Start one of those members. Or, if ${nodeName} was never removed, run: sealog member accept ${nodeName}`
   )
 
 export const command = Command.make(
   "status",
   Client.flags,
-  Effect.fnUntraced(function* (given) {
-    const client = yield* Client.connect(given)
+  Effect.fnUntraced(function* (flags) {
+    const client = yield* Client.connect(flags)
     const status = yield* Progress.untilAnswered(client.status)
     const survey = yield* MemberSurvey.survey(client, status)
     const table = Output.table([

@@ -1,9 +1,9 @@
 /**
- * What the page of `sealog ui` shows of a cluster: who the members are and how far, its keys, its last
- * cutover, and what needs somebody's attention.
+ * Computes what the page of `sealog ui` shows: the members and their progress, the keys, the last cutover,
+ * and the problems that need an operator's attention.
  *
- * Plain functions of what the nodes have answered. What must never happen: a cluster shown as well that has
- * not answered. Proof: `test/layers/http/ClusterView.test.ts`.
+ * These are pure functions of the nodes' answers. A cluster that has not answered is never shown as healthy.
+ * Proof: `test/layers/http/ClusterView.test.ts`.
  */
 import type { EncryptionStatus, NodeStatus, SurveyedNode } from "../../domain/api/AdminApi.ts"
 import type { MemberStatus } from "../../domain/api/MemberApi.ts"
@@ -11,14 +11,14 @@ import * as Lag from "../../domain/members/Lag.ts"
 import * as PrintableText from "../../domain/PrintableText.ts"
 import * as ShellCommand from "../../domain/ShellCommand.ts"
 
-/** What was answered at one moment; whoever is not in `statuses` has not answered. */
+/** The answers of one poll. A member that is missing from `statuses` did not answer. */
 export interface Answers {
   readonly members: ReadonlyArray<MemberStatus>
   readonly statuses: ReadonlyArray<NodeStatus>
   readonly encryption: ReadonlyArray<SurveyedNode>
-  /** Free bytes by the name of the node, and below which it takes no writes any more. */
+  /** By node name: the free bytes, and the threshold below which the node rejects writes. */
   readonly space: ReadonlyMap<string, { readonly freeBytes: number; readonly refuseBytes: number }>
-  /** Members whose files may hold what is gone from the store, as far as somebody knows. */
+  /** The members whose files are known to need a scrub, because they may still hold old data. */
   readonly unscrubbed: ReadonlyArray<string>
 }
 
@@ -28,18 +28,18 @@ export interface NodeView {
   readonly isReachable: boolean
   readonly role?: string
   readonly term?: number
-  /** Entries that are committed, and not in its log. */
+  /** Committed entries that are not in the node's log. */
   readonly lag?: number
   readonly appliedIndex?: number
   readonly phase?: number
   readonly freeBytes?: number
-  /** Of the store; absent of earlier releases. */
+  /** The number of keys in the store. Earlier releases do not report it. */
   readonly keyCount?: number
   readonly keys: ReadonlyArray<Pick<Key, "ageEntries" | "id" | "isActive" | "purpose">>
 }
 type Key = EncryptionStatus["keys"][number]
 
-/** `do`: a command, or what the page offers. */
+/** `what` describes a problem. `do` is the remedy: a command, or an action on the page. */
 export interface Attention {
   readonly isUrgent: boolean
   readonly what: string
@@ -48,9 +48,9 @@ export interface Attention {
 
 export interface ClusterView {
   readonly clusterId: string | undefined
-  /** The lowest of all members: only what all have done is done. */
+  /** The lowest phase of the members that answered. */
   readonly phase: number | undefined
-  /** Values are sealed from now on, and some from before are in clear. */
+  /** New values are sealed, but some older values are still in plaintext. */
   readonly hasOldInClear: boolean
   readonly nodes: ReadonlyArray<NodeView>
   readonly cutover: (EncryptionStatus["lastCutover"] & { readonly by: string }) | undefined
@@ -84,95 +84,101 @@ const nodeOf = (member: MemberStatus, answers: Answers): NodeView => {
 }
 
 const ofStatus = ({ candidacyRenounced, halted, nodeName, unready }: NodeStatus) => {
-  const found: Array<Attention> = []
+  const problems: Array<Attention> = []
   if (halted !== undefined) {
     const what = `${nodeName} has halted (${halted.reason})`
-    found.push({ isUrgent: true, what, do: "read its log, and what OPERATIONS says of a halt" })
+    problems.push({
+      isUrgent: true,
+      what,
+      do: "read its log, and look up the halt in docs/OPERATIONS.md"
+    })
   } else if (unready !== undefined) {
     const isUrgent = false
-    found.push({
+    problems.push({
       isUrgent,
       what: `${nodeName} is not ready: ${unready.detail}`,
       do: "wait, or look at its log"
     })
   }
   if (candidacyRenounced !== undefined) {
-    const what = `${nodeName} does not lead (${candidacyRenounced})`
+    const what = `${nodeName} cannot lead (${candidacyRenounced})`
     const isExhausted = candidacyRenounced === "LocalEpochExhausted"
-    found.push({
+    problems.push({
       isUrgent: false,
       what,
-      do: isExhausted ? "rotate the raft key" : "start it again"
+      do: isExhausted ? "rotate the raft key" : "restart it"
     })
   }
-  return found
+  return problems
 }
 
-/** With a part of it an administrator finds the first step below. */
-const sealing = "seal it, step by step below, or at once: sealog encryption enable"
+/** "Below" refers to the steps that the page offers to an administrator. */
+const encryptionAdvice = "encrypt step by step below, or all at once: sealog encryption enable"
 
 const ofPhases = (statuses: ReadonlyArray<NodeStatus>): ReadonlyArray<Attention> => {
   const phases = new Set(statuses.map(({ phase }) => phase))
   const [phase] = phases
   if (phases.size !== 1) return []
   const isUrgent = false
-  if (phase === 0) return [{ isUrgent, what: "Values are stored in clear", do: sealing }]
-  if (phase === 1) return [{ isUrgent, what: "The log is written in clear", do: sealing }]
+  if (phase === 0)
+    return [{ isUrgent, what: "Values are stored in plaintext", do: encryptionAdvice }]
+  if (phase === 1)
+    return [{ isUrgent, what: "The log is written in plaintext", do: encryptionAdvice }]
   return []
 }
 
-/** Of a member that has not answered nobody knows; the others say the same. */
+/** This state is replicated, so the answer of any member is enough. */
 const hasOldInClear = ({ encryption }: Answers): boolean =>
   encryption.some(
     ({ status }) =>
       status !== undefined && status.storageEnvelopeIndex !== 0 && status.rewrite === undefined
   )
 
-/** What `encryption audit` would find, as far as the members have said it already. */
+/** Predicts what `encryption audit` would find, from the answers that the members have already given. */
 const ofRemains = (answers: Answers): ReadonlyArray<Attention> => {
   const isUrgent = false
   if (hasOldInClear(answers)) {
-    const what = "Values from before they were sealed are still in clear"
+    const what = "Values written before encryption was enabled are still in plaintext"
     return [{ isUrgent, what, do: "sealog encryption rewrite" }]
   }
   const rewrites = answers.encryption.flatMap(({ status }) => status?.rewrite ?? [])
   const rewrite = rewrites.find(({ endedIndex }) => endedIndex === 0)
   if (rewrite !== undefined) {
-    const what = `Values are being sealed anew: ${rewrite.seenCount} of about ${rewrite.rowCount}`
-    return [{ isUrgent, what, do: "wait; it goes on by itself" }]
+    const what = `Values are being rewritten: ${rewrite.seenCount} of about ${rewrite.rowCount}`
+    return [{ isUrgent, what, do: "wait; the rewrite continues in the background" }]
   }
   if (answers.unscrubbed.length === 0) return []
-  const what = `Files of ${answers.unscrubbed.join(", ")} may still hold old values in clear`
+  const what = `Files of ${answers.unscrubbed.join(", ")} may still hold old values in plaintext`
   return [{ isUrgent, what, do: "sealog encryption scrub" }]
 }
 
-/** Of those who are away, and what that does to the others. */
+/** Reports the members that do not answer, and the effect on the quorum. */
 const ofAbsence = (
   nodes: ReadonlyArray<NodeView>,
   hasLeader: boolean
 ): ReadonlyArray<Attention> => {
   const voters = nodes.filter(({ votes }) => votes)
-  const awayCount = voters.filter(({ isReachable }) => !isReachable).length
-  const standsStill = 2 * awayCount >= voters.length
-  const away = nodes.filter(({ isReachable }) => !isReachable)
-  if (standsStill) {
-    const what = `The cluster stands still: ${awayCount} of ${voters.length} voters do not answer`
-    const start = `start ${away.map(({ name }) => name).join(", ")}`
+  const unreachableCount = voters.filter(({ isReachable }) => !isReachable).length
+  const lacksQuorum = 2 * unreachableCount >= voters.length
+  const unreachable = nodes.filter(({ isReachable }) => !isReachable)
+  if (lacksQuorum) {
+    const what = `The cluster has no quorum: ${unreachableCount} of ${voters.length} voters do not answer`
+    const start = `start ${unreachable.map(({ name }) => name).join(", ")}`
     return [
       { isUrgent: true, what, do: `${start}; if they are lost for good: sealog recover --help` }
     ]
   }
   const leaderless: Attention = {
     isUrgent: true,
-    what: "Nobody leads: writes and linearizable reads wait",
-    do: "an election takes some seconds; if it takes longer, read the logs of the members"
+    what: "The cluster has no leader: writes and linearizable reads wait",
+    do: "an election takes a few seconds; if it takes longer, read the logs of the members"
   }
   return [
     ...(hasLeader ? [] : [leaderless]),
-    ...away.map(({ name, votes }) => {
-      const isUrgent = votes && 2 * (awayCount + 1) >= voters.length
+    ...unreachable.map(({ name, votes }) => {
+      const isUrgent = votes && 2 * (unreachableCount + 1) >= voters.length
       const what = isUrgent
-        ? `${name} does not answer: one more, and the cluster stands still`
+        ? `${name} does not answer: if one more voter fails, the cluster loses its quorum`
         : `${name} does not answer`
       return {
         isUrgent,
@@ -189,15 +195,15 @@ const attentionTo = (
 ): ReadonlyArray<Attention> => {
   const { encryption, space, statuses } = answers
   const hasLeader = statuses.some(({ role }) => role === "Leader")
-  const found = [...ofAbsence(nodes, hasLeader)]
-  found.push(...statuses.flatMap(ofStatus))
+  const problems = [...ofAbsence(nodes, hasLeader)]
+  problems.push(...statuses.flatMap(ofStatus))
   for (const [name, { freeBytes, refuseBytes }] of space) {
     if (freeBytes >= 2 * refuseBytes) continue
     const isUrgent = freeBytes < refuseBytes
     const what = isUrgent
-      ? `${name} takes no writes: its disk is full`
+      ? `${name} rejects writes: its disk is full`
       : `The disk of ${name} is nearly full`
-    found.push({ isUrgent, what, do: "make room on it" })
+    problems.push({ isUrgent, what, do: "free some disk space" })
   }
   const waiting = new Map(
     statuses.flatMap((status) => status.waiting ?? []).map((node) => [node.nodeName, node.address])
@@ -205,17 +211,17 @@ const attentionTo = (
   for (const [name, address] of waiting) {
     const what = `${name} waits to be let in`
     const add = ShellCommand.of("sealog", "member", "add", `${name}=${address}`)
-    found.push({ isUrgent: false, what, do: add })
+    problems.push({ isUrgent: false, what, do: add })
   }
   if (encryption.some(({ status }) => status?.keys.some(({ isExposed }) => isExposed === true))) {
-    const what = "Somebody may know a data key who should not"
-    found.push({
+    const what = "A data key may have been exposed"
+    problems.push({
       isUrgent: true,
       what,
-      do: "rotate the data keys, then seal anew: sealog encryption rewrite"
+      do: "rotate the data keys, then run: sealog encryption rewrite"
     })
   }
-  return [...found, ...ofPhases(statuses), ...ofRemains(answers)]
+  return [...problems, ...ofPhases(statuses), ...ofRemains(answers)]
     .map((each) => ({ ...each, what: PrintableText.inLine(each.what) }))
     .toSorted((one, other) => Number(other.isUrgent) - Number(one.isUrgent))
 }

@@ -1,7 +1,7 @@
 /**
- * Asks a cluster how it is, again and again, and remembers an hour of its rates: what `sealog ui` shows.
+ * Polls a cluster for `sealog ui`, and keeps an hour of samples of its write rate and read latency.
  *
- * One question is under way at a time, whoever looks on. Proof: `test/e2e/Ui.test.ts`.
+ * Only one poll runs at a time, however many pages are open. Proof: `test/e2e/Ui.test.ts`.
  */
 import * as Clock from "effect/Clock"
 import * as Deferred from "effect/Deferred"
@@ -15,38 +15,38 @@ import * as MonotonicClock from "../MonotonicClock.ts"
 import * as Survey from "../Survey.ts"
 import * as ClusterView from "./ClusterView.ts"
 
-/** Between two looks. */
+/** The pause between two polls. */
 const pauseMillis = 1_000
-/** While something happens. */
+/** The pause between two polls while an action is in progress. */
 const hurryMillis = 100
 const answerMillisMax = 5_000
-/** Where nobody leads a read waits, and the other answers are not to wait for it. */
+/** A read blocks while there is no leader, and must not delay the other answers for long. */
 const readMillisMax = 2_000
-/** A report is long, and space changes slowly. */
-const looksPerReport = 10
-/** Of one second each. */
+/** Node reports are fetched less often, because they are large and disk space changes slowly. */
+const pollsPerReport = 10
+/** An hour, at one sample per second. */
 const samplesMax = 3_600
 
-/** What a second was like. */
+/** The measurements of one poll. */
 export interface Sample {
   readonly atMillis: number
-  /** Writes that were applied, a second; absent if nobody has answered. */
+  /** Applied writes per second; absent if no node has answered. */
   readonly writes?: number
-  /** Of a linearizable read from here. */
+  /** The latency of a linearizable read from this process. */
   readonly readMillis?: number
 }
 
 export interface State extends ClusterView.ClusterView {
   readonly mayAdminister: boolean
-  /** Why nothing new is known, if so. */
+  /** Why the last poll failed, if it did. The other fields are then from an earlier poll. */
   readonly unanswered?: string
   readonly samples: ReadonlyArray<Sample>
 }
 
 export interface Options {
-  /** Of the cluster, through whichever node answers. */
+  /** A client of the whole cluster, which uses any node that answers. */
   readonly client: RpcClientSocket.Client
-  /** Of one node. */
+  /** Connects to one specific node. */
   readonly connectTo: (
     endpoint: string
   ) => Effect.Effect<RpcClientSocket.Client, { readonly message: string }, Scope.Scope>
@@ -55,13 +55,13 @@ export interface Options {
 const seriesOf = (metrics: string, name: string, label = ""): number =>
   Number(new RegExp(`^${name}\\{[^}]*${label}[^}]*\\} (\\S+)$`, "m").exec(metrics)?.[1] ?? 0)
 
-/** Reading nothing costs what any read costs. */
-const probed = new TextEncoder().encode("\u0000sealog ui")
+/** The key that measures read latency. A read of a missing key costs as much as any other read. */
+const probeKey = new TextEncoder().encode("\u0000sealog ui")
 
 const inTime = <A, E, R>(effect: Effect.Effect<A, E, R>) =>
   Effect.timeoutOrElse(effect, {
     duration: answerMillisMax,
-    orElse: () => Effect.fail({ message: `no node did within ${answerMillisMax / 1_000} seconds` })
+    orElse: () => Effect.fail({ message: `timed out after ${answerMillisMax / 1_000} seconds` })
   })
 
 /** Returns the disk space of each node that answers, by node name. */
@@ -78,7 +78,7 @@ const spaceOf = Effect.fnUntraced(function* (
   return new Map(Survey.answersOf(yield* Survey.run(endpoints, ask, answerMillisMax)))
 })
 
-/** Nobody, before the cutover and while somebody is in the way of a scrub. */
+/** Returns the members that need a scrub: none before the cutover, or while a member blocks the scrub. */
 const unscrubbedOf = ({ scrubPlan }: Options["client"]) =>
   inTime(scrubPlan(false)).pipe(
     Effect.map(({ members }) =>
@@ -87,33 +87,33 @@ const unscrubbedOf = ({ scrubPlan }: Options["client"]) =>
     Effect.orElseSucceed(() => [])
   )
 
-type Reported = Pick<ClusterView.Answers, "space" | "unscrubbed">
+type Reports = Pick<ClusterView.Answers, "space" | "unscrubbed">
 
-/** What only administrators are told. */
-const reportedOf = (
+/** Fetches the data that only administrators may read. */
+const reportsOf = (
   options: Options,
   endpoints: ReadonlyMap<string, string>
-): Effect.Effect<Reported> =>
+): Effect.Effect<Reports> =>
   Effect.all(
     { space: spaceOf(options, endpoints), unscrubbed: unscrubbedOf(options.client) },
     { concurrency: 2 }
   )
 
-/** None if it was not answered in time. */
+/** Returns `None` if the read failed or timed out. */
 const readMillisOf = ({ get }: Options["client"], nowMillis: () => number) =>
   Effect.gen(function* () {
-    const askedAt = nowMillis()
-    yield* get(probed)
-    return nowMillis() - askedAt
+    const startMillis = nowMillis()
+    yield* get(probeKey)
+    return nowMillis() - startMillis
   }).pipe(Effect.timeout(readMillisMax), Effect.option)
 
-const nothing: State = {
+const initialState: State = {
   ...ClusterView.of({
     ...{ members: [], statuses: [], encryption: [], unscrubbed: [] },
     space: new Map()
   }),
   mayAdminister: false,
-  unanswered: "nobody was asked yet",
+  unanswered: "the first poll has not finished yet",
   samples: []
 }
 
@@ -122,24 +122,24 @@ export const make = Effect.fnUntraced(function* (options: Options) {
   const clock = yield* Clock.Clock
   const nowMillis = yield* MonotonicClock.now
   const states = yield* PubSub.sliding<State>(1)
-  const hasLooked = yield* Deferred.make<void>()
+  const firstPollDone = yield* Deferred.make<void>()
   const reading = readMillisOf(client, nowMillis)
   const samples: Array<Sample> = []
-  let state = nothing
-  let reported: Reported = { space: new Map(), unscrubbed: [] }
+  let state = initialState
+  let reports: Reports = { space: new Map(), unscrubbed: [] }
   let [revision, revisionAt] = [0, 0]
   let mayAdminister = false
   let hurriesUntil = 0
-  let looks = 0
+  let pollCount = 0
 
-  const look = Effect.gen(function* () {
+  const poll = Effect.gen(function* () {
     const [status, others, members, encryption, read] = yield* inTime(
       Effect.all(
         [client.status, client.statusSurvey, client.members, client.encryptionSurvey, reading],
         { concurrency: "unbounded" }
       )
     )
-    if (looks++ % looksPerReport === 0) {
+    if (pollCount++ % pollsPerReport === 0) {
       const endpoints = members.flatMap(({ endpoint, nodeName }) =>
         endpoint === undefined ? [] : [[nodeName, endpoint] as const]
       )
@@ -147,9 +147,9 @@ export const make = Effect.fnUntraced(function* (options: Options) {
         onFailure: () => false,
         onSuccess: () => true
       })
-      // Who could not answer now may do so at the next look.
-      if (!mayAdminister) looks = 0
-      if (mayAdminister) reported = yield* reportedOf(options, new Map(endpoints))
+      // The failure may be temporary, so the next poll tries again.
+      if (!mayAdminister) pollCount = 0
+      if (mayAdminister) reports = yield* reportsOf(options, new Map(endpoints))
     }
     const statuses = [status, ...others]
     const newest = Math.max(...statuses.map((each) => each.revision))
@@ -158,7 +158,7 @@ export const make = Effect.fnUntraced(function* (options: Options) {
     revision = newest
     revisionAt = at
     return {
-      view: ClusterView.of({ members, statuses, encryption, ...reported }),
+      view: ClusterView.of({ members, statuses, encryption, ...reports }),
       sample: {
         ...(writes === undefined ? {} : { writes: Math.max(0, writes) }),
         ...(Option.isNone(read) ? {} : { readMillis: read.value })
@@ -167,33 +167,33 @@ export const make = Effect.fnUntraced(function* (options: Options) {
   })
 
   const step = Effect.gen(function* () {
-    const found = yield* Effect.result(look)
+    const outcome = yield* Effect.result(poll)
     const sample = {
       atMillis: clock.currentTimeMillisUnsafe(),
-      ...(found._tag === "Success" && found.success.sample)
+      ...(outcome._tag === "Success" && outcome.success.sample)
     }
     samples.push(sample)
     if (samples.length > samplesMax) samples.shift()
     state =
-      found._tag === "Success"
-        ? { ...found.success.view, mayAdminister, samples }
-        : { ...state, unanswered: found.failure.message, samples }
+      outcome._tag === "Success"
+        ? { ...outcome.success.view, mayAdminister, samples }
+        : { ...state, unanswered: outcome.failure.message, samples }
     yield* PubSub.publish(states, state)
-    yield* Deferred.succeed(hasLooked, undefined)
+    yield* Deferred.succeed(firstPollDone, undefined)
     yield* Effect.sleep(nowMillis() < hurriesUntil ? hurryMillis : pauseMillis)
   })
   yield* Effect.forkScoped(Effect.forever(step))
 
   return {
-    /** All that is remembered, once there is something, then what is new. */
+    /** Emits the state with all samples after the first poll, then each new state with its latest sample. */
     states: Stream.concat(
-      Stream.fromEffect(Effect.map(Deferred.await(hasLooked), () => state)),
+      Stream.fromEffect(Effect.map(Deferred.await(firstPollDone), () => state)),
       Stream.map(Stream.fromPubSub(states), (next) => ({
         ...next,
         samples: next.samples.slice(-1)
       }))
     ),
-    /** Something is about to happen. */
+    /** Polls faster for the next five seconds. Call it before an action. */
     hurry: Effect.sync(() => {
       hurriesUntil = nowMillis() + 5_000
     })

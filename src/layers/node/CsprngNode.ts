@@ -1,4 +1,4 @@
-/** Random bytes of the operating system, by way of `node:crypto`. */
+/** Random bytes from the operating system, through `node:crypto`. */
 import { randomFillSync } from "node:crypto"
 import * as Layer from "effect/Layer"
 import { Csprng } from "../../services/node/Csprng.ts"

@@ -39,13 +39,13 @@ import type { Replica } from "../../services/requests/Replica.ts"
 import type { Watch } from "../../services/requests/Watch.ts"
 import type { MemoryDisk } from "../storage/MemoryDisk.ts"
 
-/** What a node is to the program it is embedded in. */
+/** The services that a node provides to the program that embeds it. */
 export type Services = ClusterAdmin | Cutover | EncryptionAdmin | Leadership | NodeStatus | Replica
 
-/** What a node with the key-value store is beside that. */
+/** The additional services of a node with the key-value store. */
 export type Store = KvStore | Leases | Watch
 
-/** Why a node does not start: each guard of SPEC §17, typed, before anything is served. */
+/** Why a node does not start. Each guard of SPEC §17 fails with a typed error before anything is served. */
 export type StartFailure =
   | EngineFailure
   | AdmissionRefused
@@ -66,29 +66,29 @@ export type StartFailure =
   | SidecarInconsistent
   | SidecarOfAnotherCommit
 
-/** What every node needs. */
+/** The options of every node. */
 export interface Options {
-  /** `NodeName.make("ledger-1")`; a data directory keeps the name it was created under. */
+  /** For example `NodeName.make("ledger-1")`. A data directory keeps the name that it was created with. */
   readonly nodeName: NodeName
-  /** Bounds and time-outs, `{ proposalTimeout: "2 seconds" }`; those not given have their default. */
+  /** Limits and time-outs, such as `{ proposalTimeout: "2 seconds" }`. Omitted settings use the default. */
   readonly settings?: NodeSettingsInput | undefined
   /**
-   * A new cluster is encrypted before its first write, if the program provides a KEK; every later start needs
-   * that KEK. Otherwise it begins in plaintext, until `EncryptionAdmin` and `Cutover` encrypt it.
+   * Encrypts a new cluster before its first write, if the program provides a KEK; every later start needs
+   * that KEK. Otherwise the cluster stays in plaintext until `EncryptionAdmin` and `Cutover` encrypt it.
    */
   readonly beginSealed?: boolean | undefined
 }
 
 /** A node on LMDB. */
 export interface LmdbOptions extends Options {
-  /** Created with mode 0700 if it is not there; locked while the layer lives. */
+  /** The data directory. It is created with mode 0700 if missing, and locked while the layer is open. */
   readonly directory: string
 }
 
 /** A node in memory. */
 export interface MemoryOptions extends Options {
-  /** Outlives the layer: build another layer on it to open the node again. */
+  /** The disk outlives the layer: build another layer on it to reopen the node. */
   readonly disk: MemoryDisk
-  /** Where key ids, keys and identities come from; the operating system, if not given. */
+  /** The source of key ids, keys and identities. The default is the operating system. */
   readonly csprng?: Layer.Layer<Csprng> | undefined
 }

@@ -1,9 +1,9 @@
 /**
- * A member of a cluster inside a program: the same assembly as `sealog serve`, with a narrower type.
+ * A cluster member to embed in a program: the same assembly as `sealog serve`, with a narrower type.
  *
- * Options are named as its flags, and mean the same; refusals name the flags. What must never happen: a
- * member that serves somebody whom `serve` would refuse. Proof: `test/e2e/EmbeddedCluster.test.ts`,
- * `test/layers/node/MemberMemory.test.ts`.
+ * The options have the same names and meanings as the flags of `serve`, and errors refer to those flags. An
+ * embedded member never serves a caller that `serve` would reject.
+ * Proof: `test/e2e/EmbeddedCluster.test.ts`, `test/layers/node/MemberMemory.test.ts`.
  */
 import * as Config from "effect/Config"
 import * as Deferred from "effect/Deferred"
@@ -36,7 +36,7 @@ import { OptionInvalid } from "./OptionInvalid.ts"
 import type * as Sealog from "./Sealog.ts"
 import * as Serving from "./Serving.ts"
 
-/** What a member is to the program that it is in. */
+/** The services that a member provides to the program that embeds it. */
 export type Services = Sealog.Services
 
 /** Why a member does not start. */
@@ -51,26 +51,26 @@ export type StartFailure =
   | PeerListenRefused
   | WayIn.Refusal
 
-/** Addresses are `HOST:PORT`. A directory that belongs to a cluster needs no way into one. */
+/** Addresses are `HOST:PORT`. A directory that is already in a cluster needs no `bootstrap` or `join`. */
 export interface Options extends Sealog.LmdbOptions {
-  /** The nodes that found a cluster, with their peer addresses; the same on each. */
+  /** The names and peer addresses of the nodes that found the cluster. Give each node the same list. */
   readonly bootstrap?: Readonly<Record<string, string>> | undefined
-  /** A file with the secret of those nodes, the same on each; needed on several machines. */
+  /** The path of a file with a secret that all founding nodes share. Required across several machines. */
   readonly bootstrapSecret?: string | undefined
-  /** What `sealog member invite` has printed for this node; or, on one machine, a member's peer address. */
+  /** The line that `sealog member invite` printed for this node. On one machine, a peer address works too. */
   readonly join?: string | Redacted.Redacted | undefined
-  /** Where it listens for the other members, if that is not what `bootstrap` says. */
+  /** The address at which to listen for other members, if it differs from the one in `bootstrap`. */
   readonly peerListen?: string | undefined
-  /** Where they reach it, if that is another address. */
+  /** The address at which other members reach this node, if it differs from the one that it listens at. */
   readonly peerAdvertise?: string | undefined
   /**
-   * Where it serves clients; without it only the other members, and its operator, are served. Members on
-   * one machine take any port of it then.
+   * The address at which to serve clients. Without it, the node serves only other members and its operator,
+   * and a member with a loopback peer address listens on any free loopback port.
    */
   readonly listen?: string | undefined
-  /** Where clients reach it, if that is another address. */
+  /** The address at which clients reach this node, if it differs from `listen`. */
   readonly advertise?: string | undefined
-  /** For clients that do not know the cluster by its key: PEM files, taken anew when they change. */
+  /** PEM files for clients that do not pin the cluster key. They are reloaded when they change. */
   readonly tls?: CertificateFile.Paths | undefined
 }
 
@@ -78,13 +78,13 @@ export interface Options extends Sealog.LmdbOptions {
 export const layer = (
   options: Options
 ): Layer.Layer<Services, StartFailure, StateMachine | KekProvider> =>
-  opened(options, (member) => onLmdb(MachineKind.custom, member))
+  openMember(options, (member) => onLmdb(MachineKind.custom, member))
 
 /** A member that runs the key-value store. */
 export const layerKv = (
   options: Options
 ): Layer.Layer<Services | Sealog.Store, StartFailure, KekProvider> =>
-  opened(options, (member) => onLmdb(MachineKind.kv, member))
+  openMember(options, (member) => onLmdb(MachineKind.kv, member))
 
 /** {@link layer}, with options that are read from the configuration: `Config.String("DATA")`. */
 export const layerConfig = (
@@ -101,13 +101,13 @@ export const layerKvConfig = (
 /** A member in memory. */
 export interface MemoryOptions extends Sealog.Options {
   readonly cluster: MemoryCluster
-  /** Where key ids, keys and identities come from; the operating system, if not given. */
+  /** The source of key ids, keys and identities. The default is the operating system. */
   readonly csprng?: Layer.Layer<Csprng> | undefined
 }
 
 /**
  * The memory twin of {@link layer}: the same guards and failures, no files, no sockets and no real time. An
- * election takes some, so a test lets it pass.
+ * election needs time to pass, so a test must advance its clock.
  */
 export const layerMemory = (
   options: MemoryOptions
@@ -131,13 +131,13 @@ const onLmdb = <Machine, Store>(
     Layer.provideMerge(Node.layerMember(kind, member))
   )
 
-/** A member with what stands in front of it. */
+/** Builds a member together with its front. */
 type Assembly<A, E, R> = (member: Node.MemberOptions<WayInError>) => Layer.Layer<A, E, R>
 
 type WayInError = Layer.Error<Effect.Success<ReturnType<typeof WayIn.peersOf>>["admission"]>
 
-/** Everything is released in the reverse order: the socket of the requests first, the stores last. */
-const opened = <A, E, R>(options: Options, assembly: Assembly<A, E, R>) =>
+/** Layers are released in reverse order: the server socket first, and the stores last. */
+const openMember = <A, E, R>(options: Options, assembly: Assembly<A, E, R>) =>
   Layer.unwrap(
     Effect.gen(function* () {
       yield* NodeOptions.check(options)
@@ -146,12 +146,12 @@ const opened = <A, E, R>(options: Options, assembly: Assembly<A, E, R>) =>
       const hasKek = isOff !== true
       const peers = yield* WayIn.peersOf({ ...options, ...addresses, hasKek })
       const listen =
-        (yield* Serving.listenOf({ ...addresses, hasKek })) ?? amongNeighbours(peers.address)
-      const served = yield* Deferred.make<string | undefined>()
-      const member = { ...options, ...peers, clientEndpoint: Deferred.await(served) }
+        (yield* Serving.listenOf({ ...addresses, hasKek })) ?? defaultListenOf(peers.address)
+      const clientEndpoint = yield* Deferred.make<string | undefined>()
+      const member = { ...options, ...peers, clientEndpoint: Deferred.await(clientEndpoint) }
       const serving = Layer.effectDiscard(
         Effect.flatMap(Serving.start({ ...options, ...addresses, listen }), ({ reachedAt }) =>
-          Deferred.succeed(served, reachedAt)
+          Deferred.succeed(clientEndpoint, reachedAt)
         )
       )
       const { tls } = options
@@ -163,14 +163,14 @@ const opened = <A, E, R>(options: Options, assembly: Assembly<A, E, R>) =>
     })
   ).pipe(Node.isolatedAs(options))
 
-/** Members on one machine may have no keys, and then hand on requests where clients are served. */
-const amongNeighbours = ({ given, listed }: PeerAddressLive.Options) => {
+/** Members on one machine may have no keys. They then forward requests to client endpoints, and need one. */
+const defaultListenOf = ({ given, listed }: PeerAddressLive.Options) => {
   const address = given ?? listed
   const isLocal = address !== undefined && Endpoint.isLoopback(address)
   return isLocal ? { host: "127.0.0.1", port: 0 } : undefined
 }
 
-/** As they are meant; fails at the first that is none. */
+/** Parses the addresses, the bootstrap list and the invitation. Fails at the first invalid option. */
 const parse = Effect.fnUntraced(function* (options: Options) {
   const bootstrap = options.bootstrap && listOf(options.bootstrap)
   const join = options.join === undefined ? undefined : Join.parse(textOf(options.join))
@@ -178,7 +178,7 @@ const parse = Effect.fnUntraced(function* (options: Options) {
     return yield* invalid("bootstrap", 'like { n1: "host:port", n2: "host:port" }')
   }
   if (options.join !== undefined && join === undefined) {
-    return yield* invalid("join", "the whole line that `sealog member invite` has printed")
+    return yield* invalid("join", "the whole line that `sealog member invite` printed")
   }
   return {
     bootstrap,

@@ -1,7 +1,8 @@
 /**
- * A cluster in one process, for tests: its members talk through this object, and keep their disks in it.
+ * A cluster in one process, for tests. The members communicate through this object, which holds their disks.
  *
- * It outlives them: build a member's layer again, and it goes on from its disk. No time of its own. Proof:
+ * It outlives the members: build a member's layer again, and the member resumes from its disk. It has no
+ * clock of its own. Proof:
  * `test/layers/node/MemberMemory.test.ts`.
  */
 import * as Deferred from "effect/Deferred"
@@ -27,17 +28,17 @@ import { MemoryNetwork } from "../peer/MemoryNetwork.ts"
 import { MemoryDisk } from "../storage/MemoryDisk.ts"
 import * as TelemetryLive from "../telemetry/TelemetryLive.ts"
 
-/** How often a node that is to join asks whether it was added. */
+/** How often a joining node asks whether it has been added. */
 const joinMillis = 50
 
-/** What a member is given by the cluster that it is in. */
+/** What the cluster provides to one of its members. */
 export interface Place {
   readonly network: MemoryNetwork
   readonly members: MemoryMembers
   readonly disk: MemoryDisk
   readonly identity: Layer.Layer<NodeIdentity, never, Csprng>
   readonly admission: Layer.Layer<Admission, never, Csprng | Keystore | NodeIdentity>
-  /** Lets others introduce themselves to it, as long as it is open. */
+  /** Lets other nodes introduce themselves to this member while it is open. */
   readonly door: Layer.Layer<never, never, Introductions>
 }
 
@@ -48,21 +49,21 @@ interface Founding {
 
 type Newcomer = Omit<Introduction, "listDigest" | "softwareVersion">
 
-/** Mutable: one for each cluster. */
+/** This object is mutable, so create a new one for each cluster. */
 export class MemoryCluster {
   private readonly founders: ReadonlyArray<string>
   private readonly network = new MemoryNetwork()
   private readonly members = new MemoryMembers()
   private readonly disks = new Map<string, MemoryDisk>()
   private readonly identities = new Map<string, NodeIdentity["Service"]>()
-  /** As they have introduced themselves. */
+  /** The latest introduction of each node, by name. */
   private readonly introduced = new Map<string, Newcomer>()
   private readonly ids = new Map<string, MemberId>()
   private readonly doors = new Set<Introductions["Service"]>()
   private readonly founded = Deferred.makeUnsafe<Founding>()
   private readonly cutOff = new Set<string>()
 
-  /** The names of the nodes that found it; each waits for all others. Any other node has to be added. */
+  /** `founders` names the founding nodes, which wait for each other. Any other node must be added. */
   constructor(founders: ReadonlyArray<string>) {
     this.founders = founders
     const isCut = (...members: ReadonlyArray<MemberId>) =>
@@ -71,20 +72,20 @@ export class MemoryCluster {
     this.members.isCut = isCut
   }
 
-  /** Where the node of this name keeps everything: read it as a thief would, fault it, take its power. */
+  /** Returns the node's disk. A test can read its raw bytes, inject faults, or simulate a power loss. */
   disk(nodeName: string): MemoryDisk {
     const disk = this.disks.get(nodeName) ?? new MemoryDisk()
     this.disks.set(nodeName, disk)
     return disk
   }
 
-  /** Where the others reach it, as `ClusterAdmin.add` is told. */
+  /** Returns the node's peer address, to pass to `ClusterAdmin.add`. */
   addressOf(nodeName: string): Endpoint {
     const names = [...new Set([...this.founders, ...this.disks.keys(), nodeName])]
     return { host: "127.0.0.1", port: 1 + names.indexOf(nodeName) }
   }
 
-  /** Nothing passes between this member and the others any more, until {@link heal}. */
+  /** Drops all traffic between this member and the others, until {@link heal}. */
   isolate(nodeName: string): void {
     this.cutOff.add(nodeName)
   }
@@ -93,7 +94,7 @@ export class MemoryCluster {
     this.cutOff.clear()
   }
 
-  /** For the layer of the node of this name. */
+  /** Used by the member's layer; a test need not call it. */
   placeOf(nodeName: NodeName): Place {
     const disk = this.disk(nodeName)
     return {
@@ -127,13 +128,13 @@ export class MemoryCluster {
         admit: (node) => {
           const newcomer = { ...node, hasKek, pin, address: this.addressOf(node.nodeName) }
           this.introduced.set(node.nodeName, newcomer)
-          const admitted = this.founders.includes(node.nodeName)
+          const admission = this.founders.includes(node.nodeName)
             ? this.found(newcomer, csprng)
             : this.join(newcomer)
-          // Meanwhile it can be asked whether it could use the keys, as at the port of one that joins.
+          // While it waits, the node answers capability checks, as a joining node does on its peer port.
           const answering = this.network.answers(node.nodeName, capabilityOf(node))
           return Effect.scoped(
-            Effect.andThen(answering, Effect.andThen(this.logWait(node.nodeName), admitted))
+            Effect.andThen(answering, Effect.andThen(this.logWait(node.nodeName), admission))
           ).pipe(
             Effect.tap(({ memberId }) =>
               Effect.sync(() => void this.ids.set(node.nodeName, memberId))
@@ -157,7 +158,7 @@ export class MemoryCluster {
     })
   }
 
-  /** Once, when the last of them has come; the first one begins the log. */
+  /** Founds the cluster when the last founder has arrived. The first founder writes the first entries. */
   private found({ nodeName }: Newcomer, csprng: Csprng["Service"]): Effect.Effect<Admitted> {
     const all = this.founders.flatMap((name) => this.introduced.get(name) ?? [])
     if (all.length === this.founders.length) {
@@ -175,7 +176,7 @@ export class MemoryCluster {
     })
   }
 
-  /** Asks every member that is open, until somebody has added it. */
+  /** Polls every open member until the node is admitted or rejected. */
   private join(newcomer: Newcomer): Effect.Effect<Admitted, AdmissionRefused> {
     const introduction = { ...newcomer, listDigest: undefined, softwareVersion: version }
     const ask = (): Effect.Effect<Admitted, AdmissionRefused> => {
@@ -196,8 +197,8 @@ export class MemoryCluster {
   }
 
   private identityOf(nodeName: string, { bytes }: Csprng["Service"]): NodeIdentity["Service"] {
-    const known = this.identities.get(nodeName)
-    if (known !== undefined) return known
+    const existing = this.identities.get(nodeName)
+    if (existing !== undefined) return existing
     const privateKey = NodeKey.ofSeed(bytes(NodeKey.seedBytes))
     const identity = { privateKey, pin: NodeKey.pinOf(privateKey) }
     this.identities.set(nodeName, identity)

@@ -1,8 +1,7 @@
 /**
- * A node whose log is in a directory until it is moved to a database, under everything that uses it
- * (SPEC §25).
+ * A node whose log starts in a directory and can be moved to a database while the node is in use (SPEC §25).
  *
- * It opens the log wherever that is. What must never happen: a service that is another one after the move.
+ * The layer opens the log wherever it currently is. The services stay the same objects across the move.
  * Proof: `test/layers/node/MovableNode.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -32,11 +31,11 @@ const { groupId } = Node
 /** With `sealing`, a directory in plaintext opens, but its log moves only after the cutover. */
 export interface Options extends Sealog.LmdbOptions, Pick<SharedNode.Options, "sealing"> {}
 
-const ofDirectory = ({ sealing, ...options }: Options) =>
+const inDirectory = ({ sealing, ...options }: Options) =>
   Layer.suspend(() => {
     const movable = new MovableLog(groupId)
     const { over } = movable
-    const grounded = NodeWithParts.alone.pipe(
+    const foundation = NodeWithParts.alone.pipe(
       Layer.provideMerge(Layer.succeed(SharedLead, movable.lead)),
       Layer.provideMerge(Node.stores({ ...options, over })),
       Layer.provideMerge(Layer.mergeAll(CsprngNode.layer, NodeOptions.layer(options)))
@@ -48,20 +47,20 @@ const ofDirectory = ({ sealing, ...options }: Options) =>
       Layer.provide(SharedSealingLive.layer(sealing)),
       Layer.provideMerge(NodeParts.layer),
       Layer.provide(UnmovedDirectory.guard(groupId)),
-      Layer.provide(grounded),
+      Layer.provide(foundation),
       Node.isolatedAs({ ...options, beginSealed: sealing !== undefined || options.beginSealed })
     )
   })
 
-const ofDatabase = (options: Options) => {
-  const done = Layer.succeed(LogMove, {
+const inDatabase = (options: Options) => {
+  const finishedMove = Layer.succeed(LogMove, {
     isDone: () => true,
     move: Effect.succeed(Position.noIndex)
   })
-  return Layer.merge(SharedNode.layerKv(options), done)
+  return Layer.merge(SharedNode.layerKv(options), finishedMove)
 }
 
-/** With the key-value store. `SharedLog` is where the log will be. */
+/** A movable node with the key-value store. `SharedLog` is the destination of the move. */
 export const layerKv = (
   options: Options
 ): Layer.Layer<
@@ -69,6 +68,6 @@ export const layerKv = (
   SharedNode.StartFailure,
   KekProvider | SharedLog
 > =>
-  Layer.catchTag(ofDirectory(options), "FormatVersionUnknown", (failure) =>
-    failure.found === movedFormat ? ofDatabase(options) : Layer.effectContext(Effect.fail(failure))
+  Layer.catchTag(inDirectory(options), "FormatVersionUnknown", (failure) =>
+    failure.found === movedFormat ? inDatabase(options) : Layer.effectContext(Effect.fail(failure))
   )

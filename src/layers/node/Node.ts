@@ -1,5 +1,5 @@
 /**
- * One node, assembled: what `sealog serve` runs and an embedder composes.
+ * The assemblies of a node: the layers that `sealog serve` runs and that an embedding program composes.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -75,18 +75,18 @@ import * as NodeStatusLive from "./NodeStatusLive.ts"
 
 export const groupId = 0 as GroupId
 
-/** Address space, not disk space: the files grow as they are written. */
+/** Reserves address space, not disk space: the files grow as they are written. */
 export const mapSizeBytes = 64 * 1024 * Limits.mebibyte
 
 /**
- * Keeps a node's parts its own. A layer is built once in a program, by its identity, and most parts of
- * a node are constants: without this a second node would get the engine and the log of the first. The
- * node as a whole is still built once, wherever the same layer is provided.
+ * Keeps a node from sharing its layers with another node. Effect memoizes layers by identity, and most layers
+ * of a node are constants, so a second node would otherwise get the first node's engine and log. The node as
+ * a whole is still built only once, however often the same layer is provided.
  */
 export const isolated = <A, E, R>(node: Layer.Layer<A, E, R>): Layer.Layer<A, E, R> =>
   Layer.suspend(() => Layer.fresh(node))
 
-/** The same for a whole node, whose parts learn its name, and how a cluster that it founds begins. */
+/** Like {@link isolated}, and also provides the node's name and whether a new cluster begins sealed. */
 export const isolatedAs =
   ({ beginSealed = false, nodeName }: Named) =>
   <A, E, R>(node: Layer.Layer<A, E, R>): Layer.Layer<A, E, R> =>
@@ -102,14 +102,14 @@ interface Named {
   readonly beginSealed?: boolean | undefined
 }
 
-/** How it finds out who it is and who has introduced himself to it; requires an admission. */
+/** Establishes the node's identity, and tracks the nodes that introduce themselves. Requires `Admission`. */
 const openingOf = (options: Named) =>
   IntroductionsLive.layer.pipe(Layer.provideMerge(OpeningLive.layer(options)))
 
 type Engine = typeof RaftEngineLive.layer
 type Compaction = ReturnType<typeof LogCompactionLive.layer>
 
-/** What drives the log, and what shortens it; the same of any log, but for what each needs beside. */
+/** The engine and the compaction for one kind of log. `Need` is what that kind requires in addition. */
 export interface LogParts<Need> {
   readonly engine: Layer.Layer<RaftEngine, Layer.Error<Engine>, Layer.Services<Engine> | Need>
   readonly compaction: Layer.Layer<
@@ -119,20 +119,20 @@ export interface LogParts<Need> {
   >
 }
 
-/** Of a log on a disk of its own. */
+/** For a log on the node's own disk. */
 export const ownLog: LogParts<never> = {
   engine: RaftEngineLive.layer,
   compaction: LogCompactionLive.layer({ groupId })
 }
 
 /**
- * The order of start-up, from the last line to the first; the order of shutdown is its reverse.
+ * The layers start from the last line to the first, and shut down in the opposite order.
  *
- * Requires a state machine, stores, settings, chance and the {@link NodeParts}. Every guard of SPEC §17 is
- * in one of the layers below the peers, so all are passed before a port is opened; but a new directory that
- * founds a cluster listens for it first, when there is nothing to guard.
+ * Requires a state machine, the stores, the settings, a CSPRNG and the {@link NodeParts}. Every guard of
+ * SPEC §17 is in a layer below the peers, so all guards pass before a port is opened. The exception is a new
+ * directory that founds a cluster: it listens first, when there is nothing to guard yet.
  */
-const assembled = <Peers, PeersError, PeersNeed, OpeningError, OpeningNeed, LogNeed>({
+const assemble = <Peers, PeersError, PeersNeed, OpeningError, OpeningNeed, LogNeed>({
   log,
   nodeName,
   opening,
@@ -173,30 +173,30 @@ const assembled = <Peers, PeersError, PeersNeed, OpeningError, OpeningNeed, LogN
     Layer.provideMerge(NodeParts.ownParts)
   )
 
-/** Whom it talks to, and how it asks them what they can do. */
+/** The services with which a node sends messages to its peers and checks their capabilities. */
 type Peers = Transport | MemberChallenge
 
 /**
- * Everything above the stores and the transport, for any state machine; requires those, an admission, the
- * machine and the {@link NodeParts}. `log`: what drives it, wherever it is.
+ * Everything above the stores and the transport, for any state machine and any kind of log. Requires the
+ * stores, a transport, an admission, the state machine and the {@link NodeParts}.
  */
 export const replicaOn = <Need>(options: Named, log: LogParts<Need>) =>
-  assembled({ ...options, log, opening: openingOf(options), peers: MemberChallengeNone.layer })
+  assemble({ ...options, log, opening: openingOf(options), peers: MemberChallengeNone.layer })
 
-/** The same with parts of its own; requires a KEK provider for them. */
+/** {@link replicaOn} with the node's own log and the default parts, which require a KEK provider. */
 export const replica = (options: Named) =>
   replicaOn(options, ownLog).pipe(Layer.provideMerge(NodeParts.layer))
 
 /** A replica whose state machine is the key-value store, with that store as a service. */
 export const replicaKv = (options: Named) => MachineKind.around(MachineKind.kv, replica(options))
 
-/** {@link replica} over peers that have to know who this node is, and what it has applied. */
+/** {@link replica} with a `peers` layer that depends on this node's identity and applied state. */
 export const replicaOver = <E, R>(options: Named & { readonly peers: Layer.Layer<Peers, E, R> }) =>
-  assembled({ ...options, log: ownLog, opening: openingOf(options) }).pipe(
+  assemble({ ...options, log: ownLog, opening: openingOf(options) }).pipe(
     Layer.provideMerge(NodeParts.layer)
   )
 
-/** The same with the key-value store. */
+/** {@link replicaOver} with the key-value store. */
 export const replicaKvOver = <E, R>(
   options: Named & { readonly peers: Layer.Layer<Peers, E, R> }
 ) => MachineKind.around(MachineKind.kv, replicaOver(options))
@@ -206,16 +206,16 @@ export const replayed = Layer.effectDiscard(Effect.flatMap(RaftEngine, (engine) 
 
 type LogOptions = Pick<LogEnvironmentLmdb.Options, "mayBeMoved" | "over">
 
-/** The log first: it says which state is its own. */
-const environments = (space?: StateStoreLmdb.Space, ofLog: LogOptions = {}) => {
+/** The log opens first, because it records which generation of the state belongs to it. */
+const environments = (space?: StateStoreLmdb.Space, logOptions: LogOptions = {}) => {
   const options = { groupId, mapSizeBytes }
-  const log = { ...options, ...ofLog, shortage: space?.shortage }
+  const log = { ...options, ...logOptions, shortage: space?.shortage }
   return StateStoreLmdb.layer({ ...options, space }).pipe(
     Layer.provideMerge(LogEnvironmentLmdb.layer(log))
   )
 }
 
-/** Both LMDB environments of one directory, the space there is for them, and its lock. */
+/** Both LMDB environments of one directory, with the free-space accounting and the directory's lock. */
 export const stores = (options: { readonly directory: string } & LogOptions) =>
   RemainsDirectory.layer.pipe(
     Layer.provideMerge(
@@ -226,23 +226,23 @@ export const stores = (options: { readonly directory: string } & LogOptions) =>
     Layer.provideMerge(DataDirectoryLock.layer(options))
   )
 
-/** The environments and the lock alone, for who only reads: also on a disk that is full. */
+/** Only the environments and the lock, for callers that only read. This also works on a full disk. */
 export const storesOffline = (options: { readonly directory: string }) =>
   environments().pipe(Layer.provide(DataDirectoryLock.layer(options)))
 
 /** How a node finds its cluster and its peers. */
 export interface Peering<E> {
-  /** How a new directory comes into a cluster. */
+  /** How a new directory founds or joins a cluster. */
   readonly admission: Layer.Layer<Admission, E, Csprng | Keystore | NodeConfig | Telemetry>
-  /** Where the command line says that it listens for its peers. */
+  /** The peer address options from the command line. */
   readonly address: PeerAddressLive.Options
-  /** Of the secret that the nodes of a founding were given: one of them may still ask. */
+  /** Derived from the bootstrap secret. Another founding node may still present it after the founding. */
   readonly joinKey?: JoinKey | undefined
-  /** `HOST:PORT` at which it serves clients; no peer is talked to before it is known. */
+  /** The `HOST:PORT` at which the node serves clients. The node contacts no peer until this is known. */
   readonly clientEndpoint: Effect.Effect<string | undefined>
 }
 
-/** TCP, if the node has an address for its peers. */
+/** Uses TCP if the node has a peer address, and no transport otherwise. */
 const peers = ({ address, clientEndpoint, joinKey }: Omit<Peering<never>, "admission">) =>
   Layer.unwrap(
     Effect.map(PeerAddress, ({ address: reachedAt, isRemoved, listen }) => {
@@ -257,42 +257,42 @@ const peers = ({ address, clientEndpoint, joinKey }: Omit<Peering<never>, "admis
     Layer.provideMerge(PeerAddressLive.layer(address))
   )
 
-/** Known as soon as it serves them. */
+/** Provides the client endpoint, which is `undefined` until the node listens for clients. */
 const ownEndpoint = (clientEndpoint: Effect.Effect<string | undefined>) =>
   Layer.effect(
     ClientEndpoint,
     Effect.gen(function* () {
-      let known: string | undefined
-      const learnt = Effect.map(clientEndpoint, (endpoint) => {
-        known = endpoint
+      let current: string | undefined
+      const learnEndpoint = Effect.map(clientEndpoint, (endpoint) => {
+        current = endpoint
       })
-      yield* Effect.forkScoped(learnt)
-      return () => known
+      yield* Effect.forkScoped(learnEndpoint)
+      return () => current
     })
   )
 
-/** What a member of a cluster on LMDB is given, beside its admission. */
+/** The options of a cluster member on LMDB. */
 export type MemberOptions<E> = Named &
   Peering<E> & { readonly directory: string; readonly settings?: NodeSettingsInput | undefined }
 
-/** For any state machine; requires what stands {@link grounded}, and the {@link NodeParts}. */
+/** A member with any state machine. Requires the services of {@link foundation} and the {@link NodeParts}. */
 const member = <E>(options: MemberOptions<E>) =>
   PeerAddressUpdate.layer.pipe(
     Layer.provideMerge(
-      assembled({
+      assemble({
         ...options,
         log: ownLog,
         peers: peers(options),
-        // A newcomer proves its keys with the keystore of the node: the KEK is loaded once.
+        // A joining node proves its keys with the node's own keystore, so the KEK is loaded only once.
         opening: openingOf(options).pipe(Layer.provide(options.admission))
       })
     ),
-    // A sealed one opens with the keystore.
+    // Above the parts, because a sealed node key is opened with the keystore.
     Layer.provideMerge(NodeIdentityFile.layer(options))
   )
 
-/** Its directory, the keys of its peers, and the way of its requests to others. */
-const grounded = <E>(options: MemberOptions<E>) =>
+/** The base of a member: its directory and settings, its peers' keys, and its routes to other members. */
+const foundation = <E>(options: MemberOptions<E>) =>
   Layer.mergeAll(
     NewcomersLive.layer.pipe(Layer.provideMerge(PeerKeysFile.layer(options))),
     PeerRequests.layer,
@@ -304,7 +304,7 @@ const grounded = <E>(options: MemberOptions<E>) =>
 
 /** A member of a cluster, on LMDB in one directory; requires a state machine and the {@link NodeParts}. */
 export const layerMemberWithParts = <E>(options: MemberOptions<E>) =>
-  member(options).pipe(Layer.provideMerge(grounded(options)), isolatedAs(options))
+  member(options).pipe(Layer.provideMerge(foundation(options)), isolatedAs(options))
 
 /** A member of a cluster with the default parts, on LMDB in one directory. Requires a KEK provider. */
 export const layerMember = <Machine, Store, E>(
@@ -313,7 +313,7 @@ export const layerMember = <Machine, Store, E>(
 ) =>
   MachineKind.around(kind, member(options)).pipe(
     Layer.provideMerge(NodeParts.layer),
-    Layer.provideMerge(grounded(options)),
+    Layer.provideMerge(foundation(options)),
     isolatedAs(options)
   )
 
@@ -331,10 +331,10 @@ const withoutPeers = (
     isolatedAs(options)
   )
 
-/** The same with one voter and no peers. */
+/** A node with the key-value store on LMDB, with one voter and no peers. */
 export const layer = (options: Named & { readonly directory: string }) =>
   withoutPeers(options, TransportNone.layer)
 
-/** Of a member whose peers are gone: it applies what it has, and never leads. */
+/** A member whose peers are gone: it applies the entries that it has, and never leads. */
 export const layerCutOff = (options: Named & { readonly directory: string }) =>
   withoutPeers(options, TransportNone.cutOff)

@@ -1,7 +1,7 @@
 /**
- * How a program learns that the node in it has halted, and its process ends: exit code 70 (SPEC §11).
+ * The error by which a program learns that its node has halted. Its exit code is 70 (SPEC §11).
  *
- * What must never happen: a halt whose reason a program cannot tell by its tag.
+ * Every halt has a tagged reason that a program can match on.
  * Proof: `test/layers/node/NodeHalted.test.ts`.
  */
 import * as Predicate from "effect/Predicate"
@@ -12,7 +12,7 @@ import { exitCode } from "../../domain/engine/Halt.ts"
 import { unwrapFenced } from "../../domain/log/Errors.ts"
 import type { EngineFailure } from "../../services/engine/EngineFailure.ts"
 
-/** Something that is none of the known failures: a bug, of the node or of what was put into it. */
+/** A cause that is not a known failure: a bug in the node, or in a layer that the program has provided. */
 export class NodeBug extends Schema.TaggedError<NodeBug>()("NodeBug", {
   cause: Schema.Defect()
 }) {
@@ -21,21 +21,21 @@ export class NodeBug extends Schema.TaggedError<NodeBug>()("NodeBug", {
   }
 }
 
-/** What has halted a node. */
+/** Why a node has halted. */
 export type HaltReason = EngineFailure | NodeBug | SharedLogFenced
 
 /**
- * The node has stopped for good, for the reason in `reason`. A start, under a mended one, goes on.
+ * The node has stopped permanently; `reason` says why. After you fix the cause, a restart resumes the work.
  *
- * `Effect.catchReason("NodeHalted", "RaftUnwrapFailed", …)` catches one reason and lets the others go on.
- * `Effect.unwrapReason("NodeHalted")` puts the reasons in the place of this error, for `Effect.catchTag`.
+ * `Effect.catchReason("NodeHalted", "RaftUnwrapFailed", …)` catches one reason and lets the others propagate.
+ * `Effect.unwrapReason("NodeHalted")` replaces this error with its reason, for use with `Effect.catchTag`.
  */
 export class NodeHalted extends Schema.TaggedError<NodeHalted>()("NodeHalted", {
-  /** The same as it was thrown. */
+  /** The original failure or defect. */
   cause: Schema.Defect()
 }) {
   override readonly [Runtime.errorExitCode] = exitCode
-  /** Typed, to be caught by its tag. */
+  /** The cause as a tagged error. */
   get reason(): HaltReason {
     return isEngineFailure(this.cause)
       ? unwrapFenced(this.cause)
@@ -49,7 +49,7 @@ export class NodeHalted extends Schema.TaggedError<NodeHalted>()("NodeHalted", {
 const sentenceOf = (cause: unknown): string =>
   cause instanceof Error ? cause.message : String(cause)
 
-/** Does not compile while one is missing. */
+/** A record, so that the compiler reports a missing tag. */
 const engineFailures: Readonly<Record<EngineFailure["_tag"], true>> = {
   ApplyFailed: true,
   EncryptionApplyFailed: true,

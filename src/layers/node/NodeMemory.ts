@@ -1,7 +1,7 @@
 /**
  * One node on a {@link MemoryDisk}: the same assembly as `Node`, for tests and embedders.
  *
- * Requires a KEK provider, a CSPRNG and settings, so that all of them can be swapped.
+ * It requires a KEK provider, a CSPRNG and the settings, so that the caller can replace each of them.
  */
 import * as Layer from "effect/Layer"
 import type { NodeName } from "../../domain/Ids.ts"
@@ -15,7 +15,7 @@ import * as RemainsMemory from "../storage/RemainsMemory.ts"
 import * as StateStoreMemory from "../storage/StateStoreMemory.ts"
 import { groupId, isolatedAs, replicaKv } from "./Node.ts"
 
-/** Both environments on one disk, which is held as a directory would be. */
+/** The log and state environments on one memory disk, which is locked like a directory. */
 export const stores = (options: { readonly disk: MemoryDisk }) =>
   StateStoreMemory.layer(options).pipe(
     Layer.provideMerge(LogEnvironmentMemory.layer({ disk: options.disk, groupId })),

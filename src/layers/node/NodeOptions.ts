@@ -44,6 +44,6 @@ export const check = Effect.fnUntraced(function* (options: Options) {
   )
 })
 
-/** The settings of a node whose options have passed {@link check}. */
+/** Runs {@link check}, and then provides the node's settings. */
 export const layer = (options: Options): Layer.Layer<NodeConfig, SettingRefused> =>
   Layer.unwrap(Effect.map(check(options), () => NodeConfigLive.layerOf(options.settings)))

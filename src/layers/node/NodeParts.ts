@@ -1,9 +1,9 @@
 /**
- * The four parts of a node that another one may stand in for: its keystore, its quiescence barrier, its
- * wrap flag and its sidecar. A node has those of {@link layer}, or requires them and is handed others.
+ * The four parts of a node that a program can replace: the keystore, the quiescence barrier, the wrap flag
+ * and the sidecar. A node either uses the defaults of {@link layer}, or requires the parts from the program.
  *
- * What must never happen: two nodes, or two openings of one, that share a part. The flag of one would have
- * the log of the other refuse every write, and the barrier of one would count the writes of the other.
+ * Two nodes, or two openings of one node, must never share a part. One node's flag would make the other
+ * node's log reject every write, and one node's barrier would count the other node's writes.
  * Proof: `test/layers/node/NodeParts.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -23,7 +23,7 @@ import * as SidecarLive from "../engine/SidecarLive.ts"
 
 export type NodeParts = Keystore | QuiescenceBarrier | Sidecar | WrapFlag
 
-/** What a node has unless it is handed others. */
+/** The default parts. */
 export const layer: Layer.Layer<NodeParts, KekUnavailable, Csprng | KekProvider> = Layer.mergeAll(
   KeystoreLive.layer,
   QuiescenceBarrierLive.layer,
@@ -31,22 +31,22 @@ export const layer: Layer.Layer<NodeParts, KekUnavailable, Csprng | KekProvider>
   WrapFlagLive.layer
 )
 
-/** Parts that belong to a node already, also one that is closed: what they hold is of that opening. */
-const taken = new WeakSet<object>()
+/** The parts that some node has used. They stay here after it closes, because they hold its state. */
+const usedParts = new WeakSet<object>()
 
-const take = Effect.gen(function* () {
+const claimParts = Effect.gen(function* () {
   const parts = [yield* Keystore, yield* QuiescenceBarrier, yield* Sidecar, yield* WrapFlag]
   for (const [at, part] of parts.entries()) {
     invariant(
-      !taken.has(part),
-      `each opening of a node has a ${names[at]} of its own: build its layer anew, with Layer.fresh for a second node of one program`
+      !usedParts.has(part),
+      `each opening of a node needs a ${names[at]} of its own: build its layer again, and use Layer.fresh for a second node in one program`
     )
   }
-  for (const part of parts) taken.add(part)
+  for (const part of parts) usedParts.add(part)
 })
 
-/** In the order in which they are taken. */
+/** In the same order as `parts`. */
 const names = ["keystore", "quiescence barrier", "sidecar", "wrap flag"] as const
 
-/** Built first by each node; it does not start with a part that belongs to another one. */
-export const ownParts: Layer.Layer<never, never, NodeParts> = Layer.effectDiscard(take)
+/** Each node builds this layer first, so that it cannot start with a part of another node. */
+export const ownParts: Layer.Layer<never, never, NodeParts> = Layer.effectDiscard(claimParts)

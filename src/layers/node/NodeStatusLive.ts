@@ -1,5 +1,5 @@
 /**
- * Reads a node's status off its parts.
+ * Builds a node's status from the current state of its services.
  *
  * Proof: `test/layers/node/NodeStatus.test.ts`, `test/e2e/Readiness.test.ts`.
  */
@@ -75,7 +75,7 @@ const waitingOf = ({ address, nodeName }: Introduction) => ({
 
 const unconfirmedOf = ({ id, nodeName }: Newcomer) => ({ nodeName, memberId: id })
 
-/** How much its disk has, for as long as that is open. */
+/** Reports the size of the state, or nothing after the store has closed. */
 const makeSizes = Effect.gen(function* () {
   const { sizeOf } = yield* StateStore
   let isOpen = true
@@ -93,19 +93,22 @@ const makeSizes = Effect.gen(function* () {
       : {}
 })
 
-/** Why requests had better go to another node; `undefined` if they are welcome. */
+/** Returns why requests should go to another node, or `undefined` if this node is ready. */
 const makeUnready = Effect.gen(function* () {
   const applied = yield* AppliedState
   const engine = yield* RaftEngine
   const transport = yield* Transport
   const { memberId } = yield* Opening
   const { proposalTimeoutMillis: patienceMillis } = yield* NodeConfig
-  /** Of peers that refuse this node, not of those that it refuses. */
+  /** Returns the rejections of this node by its peers, but not its own rejections of them. */
   const refusals = () =>
     transport
       .connections()
       .flatMap(({ refusal }) => (refusal?.memberId === memberId ? [refusal] : []))
-  /** Who was away then has not applied it; a peer knows who is newer than its members, and hears them. */
+  /**
+   * A node that was offline during its removal has not applied it, and learns of it from a peer's rejection.
+   * That is reliable, because a peer does not answer `notAMember` to a node newer than its own configuration.
+   */
   const wasRemoved = () =>
     engine.isRemoved() || refusals().some(({ reason }) => reason === "notAMember")
   return () =>

@@ -1,10 +1,10 @@
 /**
- * The node of `Sealog` for a program that has inner parts of its own: it requires the keystore, the
- * barrier, the wrap flag and the sidecar, where the others bring them.
+ * The layers of `Sealog` for a program that brings its own inner parts. They require the keystore, the
+ * barrier, the wrap flag and the sidecar, which the layers of `Sealog` provide themselves.
  *
- * All else is the same assembly, with the same guards and failures. What must never happen: a part that is
- * handed in and not used, because the node has brought one. Proof: `test/layers/node/NodeParts.test.ts`,
- * `test/examples/OwnParts.test.ts`.
+ * The assembly, its guards and its failures are otherwise the same. The node always uses the parts that you
+ * provide, and never a default instead.
+ * Proof: `test/layers/node/NodeParts.test.ts`, `test/examples/OwnParts.test.ts`.
  */
 import * as Layer from "effect/Layer"
 import type { StateMachine } from "../../services/requests/StateMachine.ts"
@@ -40,7 +40,7 @@ export const layerKv = (
 ): Layer.Layer<Services | Store, StartFailure, NodeParts> =>
   ownKv(options, Node.ownLog).pipe(Layer.provide(onLmdb(options)), Node.isolatedAs(options))
 
-/** The memory twin of {@link layer}. `csprng` is not that of the keystore, which is built before. */
+/** The memory twin of {@link layer}. `csprng` does not affect the keystore, which you build beforehand. */
 export const layerMemory = (
   options: MemoryOptions
 ): Layer.Layer<Services, StartFailure, NodeParts | StateMachine> =>
@@ -71,7 +71,7 @@ const assemble = <Machine, Store, Need>(
     Layer.provideMerge(MachineKind.around(kind, Node.replicaOn(options, log)))
   )
 
-/** One voter, no peers. */
+/** The transport and the admission of a node that is the only voter and has no peers. */
 export const alone = Layer.mergeAll(TransportNone.layer, AdmissionAlone.layer())
 
 const onLmdb = (options: LmdbOptions) =>

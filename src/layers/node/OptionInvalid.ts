@@ -1,12 +1,12 @@
-/** An option of a layer that says nothing the node could use. */
+/** The error for an option of a layer that cannot be parsed. */
 import * as Schema from "effect/Schema"
 
-/** Nothing was opened. */
+/** The layer fails with this before it opens anything. */
 export class OptionInvalid extends Schema.TaggedError<OptionInvalid>()("OptionInvalid", {
   option: Schema.String,
   expected: Schema.String
 }) {
   override get message() {
-    return `the option ${this.option} is not ${this.expected}`
+    return `the option ${this.option} must be ${this.expected}`
   }
 }

@@ -1,10 +1,9 @@
 /**
- * The node as an embedder composes it: the same assembly as `sealog serve`, with a narrower type.
+ * A node to embed in a program: the same assembly as `sealog serve`, with a narrower type.
  *
- * A program over {@link Services} runs unchanged on LMDB and on memory: both layers require the same,
- * a state machine and a KEK provider. What must never happen: two nodes of one program that share a
- * part; a part of the node in these types that we would not keep stable. Proof:
- * `test/layers/node/Sealog.test.ts`, `test/examples/Embedded.test.ts`.
+ * A program that uses {@link Services} runs unchanged on LMDB and in memory, because both layers require only
+ * a state machine and a KEK provider. Two nodes in one program never share a part. These types expose only
+ * services that stay stable. Proof: `test/layers/node/Sealog.test.ts`, `test/examples/Embedded.test.ts`.
  */
 import * as Cause from "effect/Cause"
 import * as Config from "effect/Config"
@@ -66,7 +65,7 @@ export const layerKvMemory = (
 ): Layer.Layer<Services | Store, StartFailure, KekProvider> =>
   withOwnParts(options, NodeWithParts.layerKvMemory(options))
 
-/** Anew for each node, whose parts are its own. */
+/** Builds a fresh set of the default parts for each node. */
 const withOwnParts = <A, E, R>(
   options: Options & Pick<MemoryOptions, "csprng">,
   node: Layer.Layer<A, E, R>
@@ -79,8 +78,8 @@ const withOwnParts = <A, E, R>(
   )
 
 /**
- * Never succeeds; fails when the node has halted, for whatever reason. Race a program against it that has
- * an end of its own.
+ * Fails when the node halts, for any reason, and never succeeds. Race it against a program that ends by
+ * itself.
  */
 export const halted: Effect.Effect<never, NodeHalted, Replica> = Effect.flatMap(
   Replica,
@@ -93,9 +92,9 @@ export const halted: Effect.Effect<never, NodeHalted, Replica> = Effect.flatMap(
 )
 
 /**
- * `Layer.launch` for an application with a node in it, which refuses every write once it has halted: then
- * everything is released, and this fails. `NodeRuntime.runMain` ends the process with exit code 70.
- * Give the node to the application with `Layer.provideMerge`, so that it is seen here.
+ * `Layer.launch` for an application that embeds a node. A halted node rejects every write, so on a halt this
+ * releases the application and fails. `NodeRuntime.runMain` then exits with code 70. Provide the node to the
+ * application with `Layer.provideMerge`, so that this function can see it.
  */
 export const launch = <E, R>(
   application: Layer.Layer<Replica, E, R>

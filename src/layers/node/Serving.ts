@@ -1,9 +1,9 @@
 /**
- * What a member does once it is open: it serves its operator, the other members and, if it has an address
- * for them, clients; and hands over before it stops (SPEC §9, §15, §17).
+ * Starts the RPC server of an open member, for its operator, the other members and, if it has a client
+ * address, clients. The member hands over the leadership before the server stops (SPEC §9, §15, §17).
  *
- * What must never happen: a store that closes before the requests on it are answered; strangers served in
- * clear. Proof: `test/e2e/Serve.test.ts`, `test/e2e/ServeStopping.test.ts`,
+ * A store never closes before the requests that use it are answered. Callers on other machines are never
+ * served in plaintext. Proof: `test/e2e/Serve.test.ts`, `test/e2e/ServeStopping.test.ts`,
  * `test/e2e/EmbeddedCluster.test.ts`.
  */
 import { join } from "node:path"
@@ -28,53 +28,53 @@ import * as RpcServerSocket from "../rpc/ServerSocket.ts"
 import * as LocalSocket from "../socket/LocalSocket.ts"
 import * as BoundedRelease from "./BoundedRelease.ts"
 
-/** Requests have 10 s to end, and their connections the rest; then the stores close whatever remains. */
+/** Requests get 10 s to finish, and connections get the rest. After that, the stores close regardless. */
 const socketStopMillisMax = 15_000
 
 export interface Options {
   readonly directory: string
-  /** For clients; without it only operators and members are served. */
+  /** The address for clients. Without it, only operators and members are served. */
   readonly listen: Endpoint.Endpoint | undefined
-  /** Where clients reach it, if that is another address. */
+  /** The address at which clients reach the node, if it differs from `listen`. */
   readonly advertise: Endpoint.Endpoint | undefined
   /** Does this node have a KEK? */
   readonly hasKek: boolean
 }
 
-/** Strangers are never answered in clear, so nobody on another machine is without a KEK. */
+/** Checks the client address. Remote callers need encryption, so any address but loopback requires a KEK. */
 export const listenOf = ({
   advertise,
   hasKek,
-  listen: given
+  listen: requested
 }: Omit<Options, "directory">): Effect.Effect<Endpoint.Endpoint | undefined, ListenRefused> => {
-  const listen = given && Endpoint.toBind(given)
+  const listen = requested && Endpoint.toBind(requested)
   if (listen === undefined || Endpoint.isLoopback(listen)) return Effect.succeed(listen)
-  const refused = (reason: "everywhere" | "noKek") =>
+  const refuse = (reason: "everywhere" | "noKek") =>
     Effect.fail(new ListenRefused({ listen: Endpoint.format(listen), reason }))
-  if (!hasKek) return refused("noKek")
+  if (!hasKek) return refuse("noKek")
   const isReachable = !Endpoint.isEveryInterface(listen) || advertise !== undefined
-  return isReachable ? Effect.succeed(listen) : refused("everywhere")
+  return isReachable ? Effect.succeed(listen) : refuse("everywhere")
 }
 
-/** Where it listens for clients, and where they reach it. */
+/** The address that the server is bound to, and the address at which clients reach it. */
 export interface Served {
   readonly bound: string | undefined
   readonly reachedAt: string | undefined
 }
 
 /**
- * Serves with what the node is and what stands in front of it (`NodeFront`); ends with the scope, first of
- * all.
+ * Serves the node's services, as wrapped by `NodeFront`. When the scope closes, the server stops before the
+ * rest of the node.
  */
 export const start = Effect.fnUntraced(function* (options: Omit<Options, "hasKek">) {
   const { advertise, directory, listen } = options
   const engine = yield* RaftEngine
   const { proposalTimeoutMillis } = yield* NodeConfig
-  // Before that its answers are of an earlier moment; but other members may need its vote.
+  // Answers are stale until the log is replayed. The wait is limited, as other members may need this node.
   yield* Effect.timeoutOption(engine.replayed, proposalTimeoutMillis)
   const { byId, level } = (yield* AppliedState).members
-  const isBeyond = listen !== undefined && !Endpoint.isLoopback(listen)
-  if (isBeyond && byId.size > 1 && level < Level.pinned) {
+  const isRemote = listen !== undefined && !Endpoint.isLoopback(listen)
+  if (isRemote && byId.size > 1 && level < Level.pinned) {
     return yield* new ListenRefused({ listen: Endpoint.format(listen), reason: "noKeys" })
   }
   const socketPath = join(directory, LocalSocket.fileName)
@@ -92,20 +92,20 @@ export const start = Effect.fnUntraced(function* (options: Omit<Options, "hasKek
   return served
 })
 
-/** Requests that come while it stops go to the new leader. */
+/** Hands over on shutdown, so that requests that arrive in the meantime go to the new leader. */
 const handOverAtEnd = Effect.gen(function* () {
   const { report } = yield* Telemetry
   const context = yield* Effect.context<RaftEngine>()
   yield* Effect.addFinalizer((exit) => {
     // A halt has been reported already.
-    const isTold = exit._tag === "Success" || Cause.hasInterruptsOnly(exit.cause)
-    if (!isTold) return Effect.void
+    const isOrderlyStop = exit._tag === "Success" || Cause.hasInterruptsOnly(exit.cause)
+    if (!isOrderlyStop) return Effect.void
     report({ _tag: "Draining" })
     return Effect.provideContext(LeadershipHandOver.handOver, context)
   })
 })
 
-/** What a member does beside its requests. */
+/** The background tasks of a member. */
 export const beside = Layer.merge(
   Layer.provide(
     Layer.merge(SpaceHandOver.layer, NewcomerInquiry.layer),

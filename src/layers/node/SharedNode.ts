@@ -1,8 +1,8 @@
 /**
- * The node of `Sealog` whose log a database keeps (SPEC §25): the same services over `SharedLog`.
+ * A node whose log is kept in a database: the services of `Sealog` over a `SharedLog` (SPEC §25).
  *
- * Whoever builds the layer leads the log, and whoever had it before stops. What must never happen: two
- * processes that both answer for one log. Proof: `test/layers/node/SharedNode.test.ts`.
+ * The process that builds the layer becomes the leader of the log, and the previous leader stops. Two
+ * processes never serve one log at the same time. Proof: `test/layers/node/SharedNode.test.ts`.
  */
 
 import * as Cause from "effect/Cause"
@@ -42,13 +42,13 @@ import type * as Sealog from "./Sealog.ts"
 
 export interface Options {
   /**
-   * Where the state is kept, so that the next opening on this machine has less to read; in memory, if it is
-   * left out. One directory belongs to one log.
+   * A directory for the state, so that the next opening on this machine has less to read. Without it, the
+   * state is kept in memory. Each log needs its own directory.
    */
   readonly directory?: string | undefined
-  /** Bounds and time-outs; those not given have their default. */
+  /** Limits and time-outs. Omitted settings use the default. */
   readonly settings?: NodeSettingsInput | undefined
-  /** A new log is encrypted from its first entry on, as a new cluster of `Sealog` with this setting is. */
+  /** Encrypts a new log from its first entry, like the option of the same name in `Sealog`. */
   readonly beginSealed?: boolean | undefined
   /**
    * Keeps all keys and values in the database encrypted: a new log begins sealed, and snapshots are sealed.
@@ -59,18 +59,18 @@ export interface Options {
   readonly sealing?: Mode | undefined
 }
 
-/** Why a log in a database is not opened. */
+/** Why a log in a database cannot be opened. */
 export type StartFailure =
   | Sealog.StartFailure
   | LedLog.OpenFailure
   | SharedLogNotSealed
   | SnapshotInstall.ReceiveFailure
 
-/** Of a log that is begun in a database. */
+/** The node name for a log that is created in a database. */
 const newName = NodeName.make("shared-log")
 const { groupId } = Node
 
-/** What drives a log that is in a database, or may come there. */
+/** The engine and the compaction for a log that is in a database, or may be moved there. */
 export const log = { engine: SharedEngine.layer, compaction: SharedCompaction.layer({ groupId }) }
 
 const stateOf = ({ directory }: Options) =>
@@ -78,14 +78,14 @@ const stateOf = ({ directory }: Options) =>
     ? Layer.suspend(() => NodeMemory.stores({ disk: new MemoryDisk() }))
     : Node.stores({ directory, mayBeMoved: true })
 
-/** Nobody else is to be heard or told, so time passes in large steps: many logs may be open at once. */
+/** The node has no peers, so it needs no fast tick. A slow tick keeps many open logs cheap. */
 const settingsOf = ({ settings = {} }: Options): NodeSettingsInput =>
   Predicate.isObject(settings) && settings.tick === undefined
     ? { tickMillis: 1_000, ...settings }
     : settings
 
 /** The keystore comes before the stores, because it opens their snapshot. */
-const grounded = ({ sealing, ...options }: Options) => {
+const foundation = ({ sealing, ...options }: Options) => {
   const common = { nodeName: newName, ...options, settings: settingsOf(options) }
   return SharedStores.layer({ groupId }).pipe(
     Layer.provideMerge(stateOf(options)),
@@ -95,23 +95,23 @@ const grounded = ({ sealing, ...options }: Options) => {
   )
 }
 
-/** As who the log was begun, wherever it is opened; `node` stands on it. */
-const opened = <A, E, R>(
+/** Builds `node` under the name that the log was created with, on whichever machine the log is opened. */
+const openNode = <A, E, R>(
   options: Options,
   node: (nodeName: NodeName) => Layer.Layer<A, E, R | NodeIdentity | Transport | Admission>
 ) => {
-  const known = Effect.flatMap(LocalStore, ({ read }) => attempt(read))
-  const layer = Effect.map(known, (record) => {
+  const localRecord = Effect.flatMap(LocalStore, ({ read }) => attempt(read))
+  const layer = Effect.map(localRecord, (record) => {
     const nodeName = record?.nodeName ?? newName
-    const known = NodeIdentityMemory.layer({ nodeName })
-    return Layer.provide(node(nodeName), [NodeWithParts.alone, known]).pipe(
+    const identity = NodeIdentityMemory.layer({ nodeName })
+    return Layer.provide(node(nodeName), [NodeWithParts.alone, identity]).pipe(
       Node.isolatedAs({
         nodeName,
         beginSealed: options.sealing !== undefined || options.beginSealed
       })
     )
   })
-  return Layer.provide(SharedEngine.closingPromptly(Layer.unwrap(layer)), grounded(options)).pipe(
+  return Layer.provide(SharedEngine.closingPromptly(Layer.unwrap(layer)), foundation(options)).pipe(
     Layer.catchCause((cause) =>
       Layer.unwrap<A, never, never, StartFailure | E, never>(
         Effect.failCause(Cause.map(cause, unwrapFenced))
@@ -123,14 +123,16 @@ const opened = <A, E, R>(
 
 const guards = Layer.merge(SharedSealingLive.guard, SharedSlots.layer)
 
-/** With your own state machine. */
+/** A node with your own state machine. */
 export const layer = (
   options: Options = {}
 ): Layer.Layer<Sealog.Services, StartFailure, KekProvider | SharedLog | StateMachine> =>
-  opened(options, (nodeName) => Layer.provideMerge(guards, NodeWithParts.own({ nodeName }, log)))
+  openNode(options, (nodeName) => Layer.provideMerge(guards, NodeWithParts.own({ nodeName }, log)))
 
-/** With the key-value store. */
+/** A node with the key-value store. */
 export const layerKv = (
   options: Options = {}
 ): Layer.Layer<Sealog.Services | Sealog.Store, StartFailure, KekProvider | SharedLog> =>
-  opened(options, (nodeName) => Layer.provideMerge(guards, NodeWithParts.ownKv({ nodeName }, log)))
+  openNode(options, (nodeName) =>
+    Layer.provideMerge(guards, NodeWithParts.ownKv({ nodeName }, log))
+  )

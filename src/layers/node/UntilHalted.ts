@@ -1,9 +1,9 @@
 /**
- * Runs work on the node that is inside a program, and tells it when the node has halted, and why.
+ * Runs a program's work on its embedded node, and fails with the reason if the node halts.
  *
- * A node that halts refuses what is asked of it with `NodeStopped`, which has the reason as a sentence
- * only. So work that is merely raced against `Sealog.halted` may end by that refusal. What must never
- * happen: a halt that the program sees as something else. Proof: `test/layers/node/NodeHalted.test.ts`.
+ * A halted node rejects requests with `NodeStopped`, which has the reason only as text. Work that is merely
+ * raced against `Sealog.halted` may end with that rejection first. With this function, the program always
+ * sees a halt as `NodeHalted`. Proof: `test/layers/node/NodeHalted.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import { NodeStatus } from "../../services/node/NodeStatus.ts"
@@ -12,8 +12,8 @@ import type { NodeHalted } from "./NodeHalted.ts"
 import * as Sealog from "./Sealog.ts"
 
 /**
- * Ends as `work` does while the node goes on. Once it has halted, be it before the work began, the work is
- * interrupted, and whatever it had failed with, this fails with `NodeHalted`.
+ * Returns the result of `work` while the node runs. If the node halts, even before the work has begun,
+ * interrupts the work and fails with `NodeHalted` instead of the work's own error.
  */
 export const untilHalted = <A, E, R>(
   work: Effect.Effect<A, E, R>

@@ -1,4 +1,4 @@
-/** `HOST:PORT` at which clients reach this node, once it serves any; for the lists of members. */
+/** Returns the `HOST:PORT` at which clients reach this node, once it listens. Lists of members show it. */
 import * as Context from "effect/Context"
 
 export const ClientEndpoint: Context.Reference<() => string | undefined> = Context.Reference<

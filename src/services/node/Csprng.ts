@@ -1,15 +1,15 @@
 /**
- * Cryptographically secure random bytes: key ids, DEKs, identities, the start of proposal ids.
+ * Cryptographically secure random bytes, for key ids, DEKs, identities and the first proposal id.
  *
- * A service so that a simulation can give it a seed; never a source of nonces (SPEC §6), because a copied
- * memory image repeats what it draws.
+ * It is a service so that a simulation can seed it. Never use it for nonces (SPEC §6): a copy of a memory
+ * image would draw the same bytes again.
  */
 import * as Context from "effect/Context"
 
 export class Csprng extends Context.Service<
   Csprng,
   {
-    /** `size` fresh bytes in a buffer of their own, never pooled. Synchronous. */
+    /** Returns `size` random bytes in a new buffer that is never pooled. */
     readonly bytes: (size: number) => Buffer<ArrayBuffer>
   }
 >()("sealog/Csprng") {}

@@ -1,4 +1,4 @@
-/** What an operator asks a node first: who it is, its role, and how far it is (`sealog status`). */
+/** The identity, role and progress of this node, as `sealog status` shows them. */
 import * as Context from "effect/Context"
 import type { NodeStatus as Shape } from "../../domain/api/AdminApi.ts"
 

@@ -1,8 +1,8 @@
 /**
- * The name of this node, for errors that are read somewhere else: a request is answered by a leader that
- * its client has not chosen, and a log may be of several nodes (SPEC §8).
+ * The name of this node, for error messages (SPEC §8). An error needs it because a client does not choose
+ * the leader that answers its request, and because several nodes may write to one log file.
  *
- * Nothing decides by it; `undefined` where only a part of a node is built, as tests do.
+ * No logic depends on the name. It is `undefined` if only a part of a node is built, as in tests.
  * Proof: `test/layers/node/ErrorsNameTheNode.test.ts`.
  */
 import * as Context from "effect/Context"

@@ -38,7 +38,7 @@ describe("ClusterView", () => {
 
   it("says of each that does not answer whether another one may go", () => {
     expect(whats({ statuses: [leader, status(2)] })).toEqual([
-      "! n3 does not answer: one more, and the cluster stands still"
+      "! n3 does not answer: if one more voter fails, the cluster loses its quorum"
     ])
     const members = [1, 2, 3, 4, 5].map((id) => member(id))
     const statuses = [leader, status(2), status(3), status(4)]
@@ -51,7 +51,7 @@ describe("ClusterView", () => {
   it("never calls a cluster well that has not answered", () => {
     expect(seen({ statuses: [] }).phase).toBeUndefined()
     expect(whats({ statuses: [] })).toEqual([
-      "! The cluster stands still: 3 of 3 voters do not answer"
+      "! The cluster has no quorum: 3 of 3 voters do not answer"
     ])
     expect(whats({ members: [], statuses: [] })).toHaveLength(1)
   })
@@ -61,12 +61,12 @@ describe("ClusterView", () => {
     expect(attention).toEqual([
       {
         isUrgent: true,
-        what: "The cluster stands still: 2 of 3 voters do not answer",
+        what: "The cluster has no quorum: 2 of 3 voters do not answer",
         do: "start n2, n3; if they are lost for good: sealog recover --help"
       }
     ])
     expect(whats({ statuses: [status(1), status(2), status(3)] })).toEqual([
-      "! Nobody leads: writes and linearizable reads wait"
+      "! The cluster has no leader: writes and linearizable reads wait"
     ])
   })
 
@@ -79,14 +79,14 @@ describe("ClusterView", () => {
     const waiting = [{ nodeName: "n4" as never, address: "h:1" }]
     const statuses = [leader, status(2, { waiting }), status(3, { waiting })]
     expect(whats({ space, statuses })).toEqual([
-      "! n1 takes no writes: its disk is full",
+      "! n1 rejects writes: its disk is full",
       "The disk of n2 is nearly full",
       "n4 waits to be let in"
     ])
     const clear = [1, 2, 3].map((id) =>
       status(id, { phase: 0, ...(id === 1 && { role: "Leader" }) })
     )
-    expect(whats({ statuses: clear })).toEqual(["Values are stored in clear"])
+    expect(whats({ statuses: clear })).toEqual(["Values are stored in plaintext"])
   })
 
   it("never calls a cluster well that has old values in clear, and says what to run", () => {
@@ -99,15 +99,18 @@ describe("ClusterView", () => {
     const over = { endedIndex: 9, seenCount: 3, rowCount: 3 }
     expect(told(undefined)).toEqual([
       true,
-      ["Values from before they were sealed are still in clear", "sealog encryption rewrite"]
+      [
+        "Values written before encryption was enabled are still in plaintext",
+        "sealog encryption rewrite"
+      ]
     ])
     expect(told({ ...over, endedIndex: 0 })).toEqual([
       false,
-      ["Values are being sealed anew: 3 of about 3", "wait; it goes on by itself"]
+      ["Values are being rewritten: 3 of about 3", "wait; the rewrite continues in the background"]
     ])
     expect(told(over, ["n1", "n2"])).toEqual([
       false,
-      ["Files of n1, n2 may still hold old values in clear", "sealog encryption scrub"]
+      ["Files of n1, n2 may still hold old values in plaintext", "sealog encryption scrub"]
     ])
     expect(told(over)).toEqual([false])
   })
