@@ -1,8 +1,8 @@
 /**
- * What an audit of a node finds in its files, against every way to keep them (SPEC §18).
+ * The contract of `Audit`: what it reports about a node's files, for every kind of storage (SPEC §18).
  *
- * The judge is a search for the bytes themselves, as a thief of the disk would do it: it shares no code with
- * the audit. The last suite plants bugs, each of which that comparison must notice.
+ * The reference is a search for the raw bytes, as on a stolen disk. That search shares no code with the
+ * audit. The last suite plants bugs, and the comparison must detect each of them.
  */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -40,13 +40,13 @@ export type Services =
 
 export interface AuditedNode {
   readonly open: () => Layer.Layer<Services, unknown>
-  /** Those of these texts that stand somewhere in what the node keeps. */
+  /** Returns the texts that occur anywhere in the node's stored data. */
   readonly found: (texts: ReadonlyArray<string>) => Promise<ReadonlyArray<string>>
-  /** Leaves a state beside the one that counts, and tells its path. */
+  /** Leaves a stray state beside the current state, and returns its path. */
   readonly leaveState: () => string
 }
 
-/** More than two pages of each. */
+/** There are more than two pages of values and of results. */
 const counts = { values: 700, results: 600, sealed: 40 }
 const resultsOfSession = 120
 
@@ -58,7 +58,7 @@ const texts = (count: number, of: (at: number) => string) =>
 
 const sessionIdOf = (at: number) => String(at).padStart(32, "0") as SessionId
 
-/** A transaction that reads a value leaves it in its recorded result; the value itself goes then. */
+/** Runs a transaction that reads a value and deletes it, so only the recorded result holds the value. */
 const recordResult = (at: number) =>
   Effect.gen(function* () {
     const store = yield* KvStore
@@ -66,7 +66,7 @@ const recordResult = (at: number) =>
     yield* store.put(key, text(resultOf(at)))
     yield* store.txn({
       compares: [],
-      // One that only reads is not recorded.
+      // A read-only transaction is not recorded.
       onSuccess: [
         { _tag: "Get", key },
         { _tag: "Delete", key: text("nothing") }
@@ -80,7 +80,7 @@ const recordResult = (at: number) =>
     yield* store.delete(key)
   })
 
-/** Both envelopes enabled, with canaries in every kind of place from before. */
+/** Writes plaintext canaries to every kind of place, then enables both envelopes. */
 const filled = Effect.gen(function* () {
   yield* ready
   const store = yield* KvStore
@@ -97,10 +97,12 @@ const filled = Effect.gen(function* () {
   return cutoverIndex
 })
 
-/** The keys, the storage envelope and the marker: entries in clear that have nothing of a user in them. */
+/** The plaintext entries that hold no user data: the keys, the storage envelope and the marker. */
 const keyEntryCount = 3
 
-/** What an audit must say of such a node; the number of entries is that of another look at the log. */
+/**
+ * Returns what an audit must report for such a node. The entry counts come from a separate read of the log.
+ */
 const expected = (cutoverIndex: number) =>
   Effect.map(entriesOf, (entries) => {
     const normal = entries.filter(({ kind }) => kind === "normal")
@@ -112,48 +114,48 @@ const expected = (cutoverIndex: number) =>
     }
   })
 
-const seen = ({ entries, results, values }: MemberAudit) => {
-  const of = ({ clearCount, sealed }: MemberAudit["entries"]) => ({
+const totalsOf = ({ entries, results, values }: MemberAudit) => {
+  const totalOf = ({ clearCount, sealed }: MemberAudit["entries"]) => ({
     clear: clearCount,
     sealed: sealed.reduce((sum, { count }) => sum + count, 0)
   })
-  return { entries: of(entries), values: of(values), results: of(results) }
+  return { entries: totalOf(entries), values: totalOf(values), results: totalOf(results) }
 }
 
 const audited = Effect.flatMap(Audit, ({ read }) => read)
 
-/** An audit over a state that is read wrongly. */
+/** Runs an audit through a faulty state reader. */
 const auditedOver = (wrong: (reader: StateReader) => StateReader) => {
-  const over = Layer.effect(
+  const stores = Layer.effect(
     StateStore,
     Effect.map(StateStore, (store) => ({
       ...store,
       snapshot: Effect.map(store.snapshot, ({ reader }) => ({ reader: wrong(reader) }))
     }))
   )
-  return Effect.provide(audited, Layer.fresh(Layer.provide(AuditLive.layer, over)))
+  return Effect.provide(audited, Layer.fresh(Layer.provide(AuditLive.layer, stores)))
 }
 
-/** An audit over stores whose files say that they were begun at these indices. */
+/** Runs an audit over stores that report that their files were created at these indexes. */
 const auditedOfNew = (begunAt: { readonly log: number; readonly state: number }) => {
-  const saying = <Store extends object>(store: Store, index: number) => ({
+  const createdAt = <Store extends object>(store: Store, index: number) => ({
     ...store,
     writtenAnew: () => index
   })
-  const over = Layer.merge(
+  const stores = Layer.merge(
     Layer.effect(
       RaftLogStore,
-      Effect.map(RaftLogStore, (log) => saying(log, begunAt.log))
+      Effect.map(RaftLogStore, (log) => createdAt(log, begunAt.log))
     ),
     Layer.effect(
       StateStore,
-      Effect.map(StateStore, (state) => saying(state, begunAt.state))
+      Effect.map(StateStore, (state) => createdAt(state, begunAt.state))
     )
   )
-  return Effect.provide(audited, Layer.fresh(Layer.provide(AuditLive.layer, over)))
+  return Effect.provide(audited, Layer.fresh(Layer.provide(AuditLive.layer, stores)))
 }
 
-/** Ways to look at a part only. */
+/** Planted bugs: each reader skips a part of the state. */
 const planted: Readonly<Record<string, (reader: StateReader) => StateReader>> = {
   "skips results": ({ get, range }) => ({
     get,
@@ -178,7 +180,7 @@ export function suite(name: string, make: () => AuditedNode): void {
 
         const audit = yield* audited
         const right = yield* expected(cutoverIndex)
-        expect(seen(audit)).toEqual(right)
+        expect(totalsOf(audit)).toEqual(right)
         expect(audit).toMatchObject({ cutoverIndex, remains: [], logMayKeep: "holdsClear" })
         expect(leftOf(audit).map(({ what }) => what)).toEqual([
           "entries",
@@ -188,7 +190,7 @@ export function suite(name: string, make: () => AuditedNode): void {
           "stateFile"
         ])
         for (const [bug, wrong] of Object.entries(planted)) {
-          expect(seen(yield* auditedOver(wrong)), bug).not.toEqual(right)
+          expect(totalsOf(yield* auditedOver(wrong)), bug).not.toEqual(right)
         }
       }).pipe(Effect.provide(node.open()))
     })
@@ -222,22 +224,23 @@ export function suite(name: string, make: () => AuditedNode): void {
       return Effect.gen(function* () {
         yield* filled
         const { passes } = (yield* Telemetry).counters
-        const met: Array<typeof passes.audit> = []
+        const samples: Array<typeof passes.audit> = []
         yield* auditedOver(({ get, range }) => ({
           get,
           range: (table, options) => {
-            met.push(passes.audit)
+            samples.push(passes.audit)
             return range(table, options)
           }
         }))
         expect(passes).toEqual({})
-        // The log is behind it when it comes to the state; how much it sees at once is for the clock to say.
-        const { rowCount, seenCount } = met.find(
+        // The audit finishes the log before it reads the state. The clock decides how many rows one step
+        // reads.
+        const { rowCount, seenCount } = samples.find(
           (pass) => pass !== undefined && pass.seenCount > 0
         )!
         expect(rowCount).toBeGreaterThan(counts.values + counts.results)
         expect(seenCount).toBeLessThan(rowCount)
-        expect(met.at(-1)!.seenCount).toBeLessThanOrEqual(rowCount)
+        expect(samples.at(-1)!.seenCount).toBeLessThanOrEqual(rowCount)
       }).pipe(Effect.provide(node.open()))
     })
 

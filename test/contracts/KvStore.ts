@@ -1,6 +1,6 @@
 /**
- * What a caller of the KV store is promised, in process and over a socket alike (SPEC §7): one suite
- * for each way of calling it, against a node that is fresh for each test.
+ * The contract of the KV store, in process and over a socket (SPEC §7). The suite runs once for each way to
+ * call the store, and each test gets a fresh node.
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -46,7 +46,7 @@ const doing = (...onSuccess: ReadonlyArray<Operation>): TxnOptions => ({
 const numbered = (count: number, value: Uint8Array) =>
   Array.from({ length: count }, (_, at) => put(`k${String(at).padStart(5, "0")}`, value))
 
-/** As many transactions as it takes. */
+/** Runs the puts in as many transactions as they need. */
 const putAll = ({ txn }: Calls, puts: ReadonlyArray<Operation>) =>
   Effect.forEach(
     Array.from({ length: Math.ceil(puts.length / 128) }, (_, at) =>
@@ -56,7 +56,7 @@ const putAll = ({ txn }: Calls, puts: ReadonlyArray<Operation>) =>
     { concurrency: 8, discard: true }
   )
 
-/** Page by page to the end. */
+/** Reads every page of a range. */
 const collect = Effect.fnUntraced(function* (calls: Calls, options: RangeOptions) {
   const pages: Array<RangePage> = []
   let continuation: Uint8Array | undefined
@@ -71,7 +71,7 @@ const collect = Effect.fnUntraced(function* (calls: Calls, options: RangeOptions
 const keysOf = (pages: ReadonlyArray<RangePage>) =>
   pages.flatMap(({ entries }) => entries.map(({ key }) => text(key)))
 
-/** Declares the suite. `calls` is of a fresh node that lives as long as the scope. */
+/** Declares the suite. `calls` starts a fresh node that lives as long as the scope. */
 export function describeKvStore<E>(
   name: string,
   calls: Effect.Effect<Calls, E, Scope.Scope>
@@ -103,8 +103,8 @@ export function describeKvStore<E>(
         assert.isFalse("continuation" in rest)
         const between = { _tag: "Between", from: bytes("b2"), until: bytes("c") } as const
         for (const stale of [false, true]) {
-          const found = yield* store.range({ span: between, limit: 10, stale })
-          assert.deepStrictEqual(keysOf([found]), ["b2", "b3"])
+          const rangePage = yield* store.range({ span: between, limit: 10, stale })
+          assert.deepStrictEqual(keysOf([rangePage]), ["b2", "b3"])
         }
         const open = { ...between, until: undefined }
         assert.deepStrictEqual(keysOf(yield* collect(store, { span: open, limit: 1 })), [
@@ -190,18 +190,18 @@ export function describeKvStore<E>(
 
     test("takes a request of the largest size, and refuses what is beyond, unsent", (store) =>
       Effect.gen(function* () {
-        // 4 bytes for the counts and the tag, 7 and the key beside each value.
+        // The counts and the tag take 4 bytes. Each value adds 7 bytes and its key.
         const value = new Uint8Array((Limits.requestBytesMax - 4) / 4 - 8)
         const full = ["a", "b", "c", "d"].map((key) => put(key, value))
         assert.strictEqual((yield* store.txn(doing(...full))).revision, 1)
-        const over = full.with(0, put("aa", value))
+        const oversized = full.with(0, put("aa", value))
         const long = new Uint8Array(Limits.keyBytesMax + 1)
         const large = new Uint8Array(Limits.valueBytesMax + 1)
         const get: Operation = { _tag: "Get", key: bytes("k") }
         const range = { span: prefix(""), limit: 1 }
         const refused: ReadonlyArray<readonly [string, Effect.Effect<unknown, Refused>]> = [
-          ["RequestTooLarge", store.txn(doing(...over))],
-          // More than a message on a socket may have: it would spoil the connection for good.
+          ["RequestTooLarge", store.txn(doing(...oversized))],
+          // This exceeds the message limit of a socket. Sending it would break the connection permanently.
           ["RequestTooLarge", store.txn(doing(...numbered(16, large.subarray(1))))],
           ["TooManyOperations", store.txn(doing(...numbered(129, bytes("v"))))],
           ["KeyRepeated", store.txn(doing(get, get))],

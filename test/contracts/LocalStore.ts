@@ -1,4 +1,4 @@
-/** The contract of `LocalStore`, against every layer of it (SPEC §3, §6). */
+/** The contract of `LocalStore`, run against each of its layers (SPEC §3, §6). */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type {

@@ -1,4 +1,4 @@
-/** A snapshot in the place of a log's prefix, against every layer of `RaftLogStore` (SPEC §8, §16). */
+/** Tests that a snapshot replaces a prefix of the log, in every layer of `RaftLogStore` (SPEC §8, §16). */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type { GroupId, LogIndex, StateGeneration, Term } from "../../src/domain/Ids.ts"
@@ -36,7 +36,7 @@ const fill = (count: number, commit: number) =>
     })
   )
 
-/** With an empty state, which an opening must find. */
+/** Installs a snapshot together with an empty state, because the next opening needs a state. */
 const install = (installation: Installation) =>
   Effect.scoped(
     Effect.gen(function* () {
@@ -48,20 +48,20 @@ const install = (installation: Installation) =>
     })
   )
 
-/** First and last index, the indexes that can be read, the commit index. */
+/** Returns the first and last index, the readable indexes and the commit index. */
 const shape = Effect.map(RaftLogStore, ({ hardState, reader }) => {
   const until = at(reader.lastIndex() + 1)
-  const found = reader.entries(reader.firstIndex(), until, 1 << 30)
+  const readEntries = reader.entries(reader.firstIndex(), until, 1 << 30)
   return {
     first: reader.firstIndex(),
     last: reader.lastIndex(),
-    readable: found.map(({ index }) => index),
+    readable: readEntries.map(({ index }) => index),
     commit: hardState().commit
   }
 })
 
 export function suite(name: string, makeStores: MakeStores): void {
-  /** What the log is at once, and after a reopening. */
+  /** Returns the shape of the log right after the installation, and again after a reopening. */
   const installing = (filled: number, commit: number, installation: Installation) => {
     const stores = makeStores()
     return Effect.gen(function* () {
@@ -196,8 +196,8 @@ export function suite(name: string, makeStores: MakeStores): void {
         yield* fill(700, 4).pipe(Effect.provide(stores.open()))
         yield* Effect.promise(() => stores.replace({ _tag: "SnapshotPointer" }, pointer))
         for (let opening = 0; opening < 2; opening++) {
-          const found = yield* shape.pipe(Effect.provide(stores.open()))
-          expect([found.first, found.last, found.readable.length]).toEqual([601, 700, 100])
+          const reopened = yield* shape.pipe(Effect.provide(stores.open()))
+          expect([reopened.first, reopened.last, reopened.readable.length]).toEqual([601, 700, 100])
         }
       })
     })

@@ -1,4 +1,4 @@
-/** What a log on disk must be to be opened, against every layer of `RaftLogStore` (SPEC §8, §17). */
+/** Tests which logs on disk can be opened, in every layer of `RaftLogStore` (SPEC §8, §17). */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type { GroupId, LogIndex, Term } from "../../src/domain/Ids.ts"
@@ -27,7 +27,7 @@ const entryOf = (index: number): Entry => ({
   data: Buffer.from(`data ${index}`)
 })
 
-/** Five entries, all committed. */
+/** Writes five entries and commits them. */
 const fill = (stores: DurableStores) =>
   Effect.flatMap(RaftLogStore, (store) =>
     store.persist({
@@ -128,7 +128,7 @@ export function suite(name: string, makeStores: MakeStores): void {
   })
 }
 
-/** What a write may not be, and what becomes of the bytes. */
+/** Tests which writes are rejected, and what happens to the bytes of a write. */
 export function writesSuite(name: string, makeStores: MakeStores): void {
   const persist = (entries: ReadonlyArray<Entry>, hardState?: HardState) =>
     Effect.flatMap(RaftLogStore, (store) => store.persist({ entries, hardState }))

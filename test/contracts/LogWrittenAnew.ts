@@ -1,4 +1,6 @@
-/** A log is written anew, and another state counts, against every layer of `RaftLogStore` (SPEC §8). */
+/**
+ * Tests rewriting a log's file and switching to another state, in every layer of `RaftLogStore` (SPEC §8).
+ */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type { LogIndex, StateGeneration, Term } from "../../src/domain/Ids.ts"

@@ -1,4 +1,4 @@
-/** The contract of `MemberChallenge`, against every layer of it (SPEC §14). */
+/** The contract of `MemberChallenge`, run against each of its layers (SPEC §14). */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -18,7 +18,7 @@ import { openingOf } from "../support/PeerIdentities.ts"
 const keystore = Layer.provide(KeystoreLive.layer, [csprng(5), kek()])
 const epoch = { epoch: 7, takenBy: undefined }
 
-/** What a member with the KEK of this suite answers. */
+/** Answers as a member that holds this suite's KEK. */
 export const memberOf = (id: number) => {
   const opening = Layer.succeed(Opening, openingOf(id, { newestEpoch: () => epoch }))
   return Layer.provideMerge(
@@ -27,7 +27,7 @@ export const memberOf = (id: number) => {
   ) satisfies Layer.Layer<Capability | Opening | Keystore, unknown>
 }
 
-/** What a node with that KEK answers that waits to become a member. */
+/** Answers as a node that holds the same KEK and is waiting to become a member. */
 export const newcomerOf = (id: number) =>
   Effect.map(CapabilityLive.ofNewcomer, (capabilityOf) => capabilityOf(openingOf(id))).pipe(
     Effect.provide(keystore),
@@ -38,11 +38,11 @@ export interface Asking {
   readonly challenges: MemberChallenge["Service"]
   readonly member: Candidate
   readonly newcomer: Candidate
-  /** Where nobody is. */
+  /** A candidate whose address has no listener. */
   readonly nobody: Candidate
 }
 
-/** A member 2 and a newcomer 4, with what answers for them. */
+/** Starts member 2 and newcomer 4, both ready to answer. */
 export type Open = Effect.Effect<Asking, never, Scope.Scope>
 
 const question = Effect.gen(function* () {
@@ -56,7 +56,7 @@ const question = Effect.gen(function* () {
   })
 })
 
-/** It is that node which answers, and its proofs of all keys are right. */
+/** Checks that the expected node answers, and that its proof for every key is valid. */
 const proves = Effect.fnUntraced(function* (
   id: number,
   { keys, nonce }: Challenge,

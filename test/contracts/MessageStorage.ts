@@ -1,6 +1,6 @@
 /**
- * What a cluster of Effect needs of the storage of its messages: one suite for each, also that of Effect in
- * memory.
+ * The contract that an Effect cluster needs from its message storage. The suite runs against each storage,
+ * including Effect's in-memory storage.
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as EntityAddress from "effect/cluster/EntityAddress"
@@ -19,9 +19,9 @@ import type * as Scope from "effect/Scope"
 type Storage = MessageStorage.Encoded
 
 export const now = 1_780_000_000_000
-/** Whoever looks at the clock himself is not there yet. */
+/** A time that is still in the future for a storage that reads the real clock. */
 const later = 4_000_000_000_000
-/** Ids of one time, in their order. */
+/** Returns ids that share one timestamp and are ordered by `at`. */
 export const idAt = (at: number) =>
   String(Snowflake.make({ timestamp: now, machineId: 1 as never, sequence: at }))
 export const flake = (id: string) => Snowflake.Snowflake(id)
@@ -81,7 +81,9 @@ export const save = (
     deliverAt: deliverAt ?? null
   })
 
-/** Which requests are given to who has these shards, by their numbers; `!` for what came for one. */
+/**
+ * Returns the unprocessed messages of these shards: a request as its number, any other as its tag and `!`.
+ */
 export const given = (
   storage: Storage,
   shardIds = [1],
@@ -98,20 +100,20 @@ export const given = (
       )
   )
 
-/** Earlier releases of `effect`, with which ours works too, have a memory storage that does less. */
+/** The memory storage of earlier supported releases of `effect` has fewer features. */
 const missing =
   "isDeadLetterCause" in PersistedQueue
     ? undefined
     : "the memory storage of this `effect` is not what it is now"
 
-/** `isDurable`: that of Effect in memory has no transactions, and takes every reply. */
+/** `isDurable` is false for Effect's memory storage, which has no transactions and accepts every reply. */
 export function describeMessageStorage<E>(
   name: string,
   make: Effect.Effect<Storage, E, Scope.Scope>,
   isDurable = true
 ): void {
-  const test = (told: string, body: (storage: Storage) => Effect.Effect<void, unknown>) =>
-    it.live(told, (context) => {
+  const test = (title: string, body: (storage: Storage) => Effect.Effect<void, unknown>) =>
+    it.live(title, (context) => {
       context.skip(!isDurable && missing !== undefined, missing)
       return Effect.flatMap(make, body).pipe(Effect.scoped)
     })

@@ -1,4 +1,4 @@
-/** What a `PersistedQueue` of Effect promises: one suite for each store, also that of Effect in memory. */
+/** The contract of Effect's `PersistedQueue`, run against each store, including Effect's in-memory store. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Deferred from "effect/Deferred"
 import * as Duration from "effect/Duration"
@@ -10,7 +10,7 @@ import * as Schema from "effect/Schema"
 import type * as Scope from "effect/Scope"
 
 type Store = PersistedQueue.PersistedQueueStore["Service"]
-/** Another program at the same queues; ends with the scope. */
+/** Starts another program on the same queues. The program ends with the scope. */
 type Join = Effect.Effect<Store, never, Scope.Scope>
 
 const queueOf = (store: Store, name = "jobs", maxAttempts = 2) =>
@@ -26,18 +26,18 @@ const queueOf = (store: Store, name = "jobs", maxAttempts = 2) =>
 const taken = (queue: PersistedQueue.PersistedQueue<string>) =>
   queue.take((value, { attempts }) => Effect.succeed(`${value} ${attempts}`))
 
-/** `cluster`: a new one. `programs`: how many can be at one queue. */
+/** `cluster` starts a new cluster. `programs` is how many programs can share a queue. */
 export function describePersistedQueue<E>(
   name: string,
   cluster: Effect.Effect<Join, E, Scope.Scope>,
   programs: 1 | 2 = 2
 ): void {
   const test = (
-    told: string,
+    title: string,
     body: (join: Join) => Effect.Effect<void, unknown, Scope.Scope>,
     missing?: string
   ) =>
-    it.live(told, (context) => {
+    it.live(title, (context) => {
       context.skip(missing !== undefined, missing)
       return Effect.flatMap(cluster, body).pipe(Effect.scoped)
     })
@@ -71,12 +71,12 @@ export function describePersistedQueue<E>(
       Effect.gen(function* () {
         const queue = yield* queueOf(yield* join)
         yield* queue.offer("a")
-        const begun = yield* Deferred.make<void>()
+        const started = yield* Deferred.make<void>()
         const taking = queue.take(() =>
-          Effect.andThen(Deferred.succeed(begun, undefined), Effect.never)
+          Effect.andThen(Deferred.succeed(started, undefined), Effect.never)
         )
         const fiber = yield* Effect.forkChild(taking)
-        yield* Deferred.await(begun)
+        yield* Deferred.await(started)
         yield* Fiber.interrupt(fiber)
         assert.strictEqual(yield* taken(queue), "a 1")
       }))
@@ -130,7 +130,7 @@ export function describePersistedQueue<E>(
     test("gives no item to two programs, and none is left", (join) =>
       Effect.gen(function* () {
         const queues = [yield* queueOf(yield* join), yield* queueOf(yield* join)]
-        const found: Array<string> = []
+        const received: Array<string> = []
         const count = 40
         const done = yield* Deferred.make<void>()
         const take = (queue: PersistedQueue.PersistedQueue<string>) =>
@@ -138,7 +138,7 @@ export function describePersistedQueue<E>(
             Effect.andThen(
               Effect.yieldNow,
               Effect.suspend(() =>
-                found.push(value) === count ? Deferred.succeed(done, undefined) : Effect.void
+                received.push(value) === count ? Deferred.succeed(done, undefined) : Effect.void
               )
             )
           )
@@ -149,7 +149,7 @@ export function describePersistedQueue<E>(
           concurrency: 8
         })
         yield* Deferred.await(done)
-        assert.deepStrictEqual(found.toSorted(), values.toSorted())
+        assert.deepStrictEqual(received.toSorted(), values.toSorted())
       }))
   })
 }

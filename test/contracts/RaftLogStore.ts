@@ -1,4 +1,4 @@
-/** The contract of `RaftLogStore`, against every layer of it (SPEC §8). */
+/** The contract of `RaftLogStore`, run against each of its layers (SPEC §8). */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type { LogIndex, MemberId, Term } from "../../src/domain/Ids.ts"
@@ -50,12 +50,12 @@ export function suite(name: string, makeStores: MakeStores): void {
       const hardState = { term: 2 as Term, vote: 1 as MemberId, commit: at(3) }
       return Effect.gen(function* () {
         yield* persist(written, hardState).pipe(Effect.provide(stores.open()))
-        const [found, foundHardState] = yield* Effect.all([
+        const [storedEntries, storedHardState] = yield* Effect.all([
           readAll,
           Effect.map(RaftLogStore, (store) => store.hardState())
         ]).pipe(Effect.provide(stores.open()))
-        expect(plain(found)).toEqual(plain(written))
-        expect(foundHardState).toEqual(hardState)
+        expect(plain(storedEntries)).toEqual(plain(written))
+        expect(storedHardState).toEqual(hardState)
       })
     })
 
@@ -142,7 +142,9 @@ export function suite(name: string, makeStores: MakeStores): void {
         expect(plain(yield* readAll).map(([, term]) => term)).toEqual([1, 1, 2])
         expect(reader.term(at(4))).toBeUndefined()
       }).pipe(
-        Effect.andThen(Effect.map(readAll, (found) => expect(found).toHaveLength(3))),
+        Effect.andThen(
+          Effect.map(readAll, (storedEntries) => expect(storedEntries).toHaveLength(3))
+        ),
         Effect.provide(stores.open())
       )
     })

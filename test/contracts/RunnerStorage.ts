@@ -1,6 +1,6 @@
 /**
- * What a cluster of Effect needs of the storage of its runners: one suite for each, also that of Effect in
- * memory, which knows one runner only.
+ * The contract that an Effect cluster needs from its runner storage. The suite runs against each storage,
+ * including Effect's in-memory storage, which supports only one runner.
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Cause from "effect/Cause"
@@ -14,11 +14,11 @@ import type * as Scope from "effect/Scope"
 
 type Storage = RunnerStorage["Service"]
 
-/** A runner may be silent for so long; here for longer than any test. */
+/** How long a runner may stay silent. This is longer than any test runs. */
 const longMillis = 600_000
 const shortMillis = 1_000
 
-/** Another program of one cluster, whose runner may be silent for so long. */
+/** Starts another program in the same cluster. Its runner expires after `expirationMillis` of silence. */
 type Join = (expirationMillis: number) => Effect.Effect<Storage, never, Scope.Scope>
 
 const [one, other] = [RunnerAddress.make("one", 1), RunnerAddress.make("other", 2)]
@@ -26,9 +26,9 @@ const runnerAt = (address: RunnerAddress.RunnerAddress) =>
   Runner.make({ address, groups: ["default"], weight: 1 })
 const shards = (count: number, from = 1) =>
   Array.from({ length: count }, (_, at) => ShardId.make("default", from + at))
-const named = (found: ReadonlyArray<ShardId.ShardId>) => found.map(String).toSorted()
+const named = (shardIds: ReadonlyArray<ShardId.ShardId>) => shardIds.map(String).toSorted()
 
-/** `cluster`: a new one. `runners`: how many it tells apart. */
+/** `cluster` starts a new cluster. `runners` is how many runners the storage can distinguish. */
 export function describeRunnerStorage<E>(
   name: string,
   cluster: Effect.Effect<Join, E, Scope.Scope>,
@@ -44,8 +44,8 @@ export function describeRunnerStorage<E>(
         assert.notStrictEqual(first, second)
         yield* storage.setRunnerHealth(other, false)
         yield* storage.setRunnerHealth(RunnerAddress.make("nobody", 3), false)
-        const health = (found: Effect.Success<typeof storage.getRunners>) =>
-          found.map(([{ address }, isHealthy]) => `${address.host} ${isHealthy}`).toSorted()
+        const health = (rows: Effect.Success<typeof storage.getRunners>) =>
+          rows.map(([{ address }, isHealthy]) => `${address.host} ${isHealthy}`).toSorted()
         assert.deepStrictEqual(health(yield* storage.getRunners), ["one true", "other false"])
         // Effect calls this while it stops, so it may time out during an election.
         const unregister = Effect.retry(storage.unregister(one), {
@@ -69,11 +69,11 @@ export function describeRunnerStorage<E>(
 
     if (runners === 1) return
     const ofTwo = (
-      told: string,
+      title: string,
       body: (first: Storage, second: Storage) => Effect.Effect<void, PersistenceError>,
       firstMillis = longMillis
     ) =>
-      it.live(told, () =>
+      it.live(title, () =>
         Effect.gen(function* () {
           const join = yield* cluster
           yield* body(yield* join(firstMillis), yield* join(longMillis))
@@ -118,7 +118,7 @@ export function describeRunnerStorage<E>(
             assert.deepStrictEqual(named(yield* first.refresh(one, [kept])), named([kept]))
             return yield* second.acquire(other, [kept, forgotten])
           })
-          const taken = yield* Effect.repeat(taking, { until: (found) => found.length > 0 })
+          const taken = yield* Effect.repeat(taking, { until: (acquired) => acquired.length > 0 })
           assert.deepStrictEqual(named(taken), named([forgotten]))
         }),
       shortMillis
@@ -131,7 +131,7 @@ export function describeRunnerStorage<E>(
           const all = shards(3)
           yield* first.acquire(one, all)
           const taking = Effect.andThen(Effect.sleep(50), second.acquire(other, all))
-          const taken = yield* Effect.repeat(taking, { until: (found) => found.length > 0 })
+          const taken = yield* Effect.repeat(taking, { until: (acquired) => acquired.length > 0 })
           assert.deepStrictEqual(named(taken), named(all))
           assert.deepStrictEqual(yield* first.refresh(one, all), [])
           assert.deepStrictEqual(yield* first.acquire(one, all), [])

@@ -1,7 +1,7 @@
 /**
- * The contract of `SharedLog`, against every layer of it (SPEC §25).
+ * The contract of `SharedLog`, run against each of its layers (SPEC §25).
  *
- * The cases are values, so that a planted bug can be shown to fail one of them.
+ * The cases are values, so a test can show that a planted bug fails one of them.
  */
 import { describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -24,15 +24,15 @@ export const cases: Cases = {
   ...model
 }
 
-/** `missing`: why there is no such database here; the cases are skipped with it. */
+/** `missing` is the reason why this database is unavailable here. If it is set, the cases are skipped. */
 export function describeSharedLog(
   name: string,
   database: Effect.Effect<Database, unknown, Scope.Scope>,
   missing?: string
 ): void {
   describe(`SharedLog ${name}`, () => {
-    for (const [told, run] of Object.entries(cases)) {
-      it.live(told, (context: TestContext) => {
+    for (const [title, run] of Object.entries(cases)) {
+      it.live(title, (context: TestContext) => {
         context.skip(missing !== undefined, missing ?? "there is one")
         return Effect.scoped(Effect.flatMap(database, run))
       })

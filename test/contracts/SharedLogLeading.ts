@@ -1,4 +1,4 @@
-/** Who leads a `SharedLog`, who led before, and what is lost on the way between them and the database. */
+/** Tests the current and former leaders of a `SharedLog`, and writes or answers that are lost in transit. */
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type { Term } from "../../src/domain/Ids.ts"
@@ -14,7 +14,7 @@ import {
   type Writer
 } from "./SharedLogWriter.ts"
 
-/** Twenty processes, a few of which hold a connection each. */
+/** Opens the log from `count` processes. */
 const many = (database: Database, count: number) =>
   Effect.forEach(Array.from({ length: count }), () => database.open("log"))
 
@@ -29,14 +29,16 @@ const atOnce = (count: number): Cases[string] =>
   Effect.fnUntraced(function* (database: Database) {
     const logs = yield* many(database, count)
     const term = 7 as Term
-    const found = yield* Effect.forEach(
+    const results = yield* Effect.forEach(
       logs,
       (log, nth) => Effect.result(answered(log.lead({ term, leader: `process ${nth}` }))),
       { concurrency: "unbounded" }
     )
-    const first = found.flatMap((each) => (each._tag === "Success" ? [each.success.lead] : []))
+    const first = results.flatMap((each) => (each._tag === "Success" ? [each.success.lead] : []))
     assert.strictEqual(first.length, 1, "one leads")
-    const refused = found.flatMap((each) => (each._tag === "Failure" ? [{ ...each.failure }] : []))
+    const refused = results.flatMap((each) =>
+      each._tag === "Failure" ? [{ ...each.failure }] : []
+    )
     for (const each of refused) {
       assert.containsSubset(each, { _tag: "SharedLogFenced", leader: first[0]!.leader, term })
     }
@@ -96,8 +98,8 @@ export const leading: Cases = {
         yield* lose
         yield* one.write({ records: { alone: `${nth}` } })
       }
-      const found = yield* everything(one.log)
-      assert.deepStrictEqual(found, [
+      const lines = yield* everything(one.log)
+      assert.deepStrictEqual(lines, [
         "1.1 noop a0",
         "1.2 membership b0",
         "1.3 registration a1",

@@ -1,9 +1,9 @@
 /**
- * Random operations of several processes on a `SharedLog`, against a model that is deliberately dumb.
+ * Runs random operations of several processes on a `SharedLog` and compares them with a simple model.
  *
- * The model is the list of all commits that the database has, each an object of its own: what a process has
- * seen is there if that very object is in the list. Among the operations are lost writes and answers,
- * repeats that come late, and returns of the database to an earlier moment.
+ * The model is the list of all commits in the database, each a distinct object. A commit that a process has
+ * seen still exists if that same object is in the list. The operations include lost writes, lost answers,
+ * late retries, and rollbacks of the database.
  */
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -36,10 +36,10 @@ interface Known {
 interface Process {
   readonly log: Log
   writer: Writer | undefined
-  /** All that it was answered. */
+  /** The appends that the database has confirmed to this process. */
   confirmed: ReadonlyArray<Append>
   unanswered: Append | undefined
-  /** What it has read, as one that follows. */
+  /** The last entry that this process has read as a follower. */
   seen: Entry | undefined
 }
 
@@ -68,7 +68,7 @@ class Run {
     this.counts[what] = (this.counts[what] ?? 0) + 1
   }
 
-  /** Somebody opens the log anew, and leads it. */
+  /** Makes a process reopen the log and lead it. */
   readonly open = (process: Process) => {
     const run = this
     return Effect.gen(function* () {
@@ -116,7 +116,7 @@ class Run {
     })
   }
 
-  /** Checks that the reason is true, and that a loss is told while it can be seen. */
+  /** Checks that the reason for a refusal is true, and that a loss is reported while it is detectable. */
   private refused(process: Process, { last, lead }: Writer, { _tag }: Refused, counts: boolean) {
     this.count(_tag)
     const { commits, leads, trimmed } = this.known
@@ -189,7 +189,7 @@ class Run {
     })
   )
 
-  /** All that there is, at the end. */
+  /** Checks the whole log at the end of the run. */
   readonly check = (log: Log) => {
     const run = this
     return Effect.gen(function* () {
@@ -202,8 +202,8 @@ class Run {
       ])
       const records = new Map(commits.flatMap((commit) => [...commit.records]))
       assert.deepStrictEqual(plainRecords(yield* log.records), plainRecords(records))
-      const found = yield* log.snapshot
-      assert.strictEqual(found?.at.index, snapshot?.index)
+      const storedSnapshot = yield* log.snapshot
+      assert.strictEqual(storedSnapshot?.at.index, snapshot?.index)
     })
   }
 
@@ -222,11 +222,11 @@ class Run {
 export interface ModelRun {
   readonly seed: number
   readonly steps: number
-  /** Another one is a bug. */
+  /** Pass another function to plant a bug. */
   readonly termAfter?: typeof nextTerm
 }
 
-/** Returns how often who was refused. */
+/** Runs the model and returns counts of what happened, such as each kind of refusal. */
 export const runModel = Effect.fnUntraced(function* (
   database: Database,
   { seed, steps, termAfter = nextTerm }: ModelRun
@@ -256,10 +256,10 @@ export const model: Cases = {
     Effect.gen(function* () {
       const counts: Record<string, number> = {}
       for (let seed = 1; seed <= 5; seed++) {
-        const found = yield* runModel(database, { seed, steps: 150 }).pipe(
+        const runCounts = yield* runModel(database, { seed, steps: 150 }).pipe(
           Effect.onError(() => Effect.logError(`the model differs with seed ${seed}`))
         )
-        for (const [what, count] of Object.entries(found))
+        for (const [what, count] of Object.entries(runCounts))
           counts[what] = (counts[what] ?? 0) + count
       }
       const refusals = ["SharedLogFenced", "SharedLogRolledBack", "reader: SharedLogRolledBack"]

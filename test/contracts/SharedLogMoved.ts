@@ -1,4 +1,4 @@
-/** A log that is moved to the database, and who is told that it leads. */
+/** Tests moving a log to the database, and which process becomes its leader. */
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { moving } from "../../src/services/database-log/SharedLog.ts"

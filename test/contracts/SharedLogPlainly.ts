@@ -1,4 +1,4 @@
-/** Entries and records of `SharedLog`, as long as nothing happens to anybody. */
+/** Tests the entries and records of a `SharedLog` when nothing fails. */
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -41,8 +41,8 @@ export const plainly: Cases = {
       const { entries, head } = yield* one.log.read({ after: start, bytesMax: 1 << 24 })
       assert.deepStrictEqual(head.last, at(1, 4))
       assert.deepStrictEqual(head.lead, one.lead)
-      const bytes = (found: typeof entries) =>
-        found.map(({ data, ...entry }) => ({ ...entry, data: Buffer.from(data).toString("hex") }))
+      const bytes = (list: typeof entries) =>
+        list.map(({ data, ...entry }) => ({ ...entry, data: Buffer.from(data).toString("hex") }))
       assert.deepStrictEqual(bytes(entries), bytes(written))
     }),
 
@@ -52,17 +52,17 @@ export const plainly: Cases = {
       const texts = Array.from({ length: 2_500 }, (_, nth) => `${nth}`.padStart(76, " "))
       yield* one.append(...texts)
       const sizes: Array<number> = []
-      const found: Array<string> = []
+      const readTexts: Array<string> = []
       let after = start
       for (;;) {
         const { entries } = yield* one.log.read({ after, bytesMax: 100 * 999 })
         const last = entries.at(-1)
         if (last === undefined) break
         sizes.push(entries.length)
-        found.push(...entries.map(({ data }) => Buffer.from(data).toString()))
+        readTexts.push(...entries.map(({ data }) => Buffer.from(data).toString()))
         after = at(last.term, last.index)
       }
-      assert.deepStrictEqual(found, texts)
+      assert.deepStrictEqual(readTexts, texts)
       assert.deepStrictEqual(sizes, [999, 999, 502])
       const least = yield* one.log.read({ after: at(1, 7), bytesMax: 1 })
       assert.deepStrictEqual(
@@ -117,9 +117,9 @@ export const plainly: Cases = {
       assert.isTrue(Exit.isFailure(exit), "nothing is answered")
       yield* answerAgain
       yield* one.append("d", "e")
-      const found = plain(yield* Fiber.join(following))
+      const lines = plain(yield* Fiber.join(following))
       assert.deepStrictEqual(
-        found.map((entry) => entry.at(-1)),
+        lines.map((entry) => entry.at(-1)),
         ["b", "c", "d", "e"]
       )
     }),

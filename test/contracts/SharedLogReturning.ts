@@ -1,4 +1,4 @@
-/** A `SharedLog` in a database that comes back without its last commits: whoever has seen them stops. */
+/** Tests a `SharedLog` whose database loses its last commits. Every process that has seen them must stop. */
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
@@ -10,7 +10,7 @@ const lostAfter = (term: number, index: number) => ({
   seen: at(term, index)
 })
 
-/** One has written a and b, and the database has lost b. */
+/** Process `one` writes a and b, then the database loses b. */
 const withoutB = Effect.fnUntraced(function* (database: Database) {
   const one = yield* begin(database, "one")
   yield* one.append("a")
@@ -24,9 +24,9 @@ export const returning: Cases = {
   "tells a leader that goes on that the database went back": (database) =>
     Effect.gen(function* () {
       const one = yield* withoutB(database)
-      const told = { ...lostAfter(1, 2), last: at(1, 1) }
+      const expectedError = { ...lostAfter(1, 2), last: at(1, 1) }
       for (const next of [one.next({ texts: ["c"] }), one.next({ records: { of: "one" } })]) {
-        assert.containsSubset(yield* Effect.flip(one.send(next)), told)
+        assert.containsSubset(yield* Effect.flip(one.send(next)), expectedError)
       }
       assert.deepStrictEqual(yield* everything(one.log), ["1.1 noop a"])
       assert.strictEqual((yield* one.log.records).size, 0)
@@ -69,7 +69,7 @@ export const returning: Cases = {
       yield* before.append("b")
       const one = yield* begin(database, "one")
       yield* back
-      // As a repeat does that was on its way for long.
+      // This simulates a retry that was delayed in transit.
       yield* one.log.lead(one.lead)
       const next = one.next({ texts: ["c"] })
       assert.containsSubset(yield* Effect.flip(one.send(next)), lostAfter(1, 2))
@@ -117,7 +117,7 @@ export const returning: Cases = {
       yield* back
       yield* one.send(unanswered)
       yield* one.append("c")
-      const found = yield* everything(one.log)
-      assert.deepStrictEqual(found, ["1.1 noop a", "1.2 membership b", "1.3 registration c"])
+      const lines = yield* everything(one.log)
+      assert.deepStrictEqual(lines, ["1.1 noop a", "1.2 membership b", "1.3 registration c"])
     })
 }

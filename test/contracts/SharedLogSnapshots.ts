@@ -1,4 +1,4 @@
-/** Snapshots of a `SharedLog`, and what is trimmed behind them. */
+/** Tests the snapshots of a `SharedLog`, and trimming the entries that they cover. */
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
@@ -16,7 +16,7 @@ const of = (position: Position, ...pieces: ReadonlyArray<Uint8Array | string>) =
 const bytesOf = <E>(bytes: Stream.Stream<Uint8Array, E>) =>
   Effect.map(Stream.runCollect(bytes), (pieces) => Buffer.concat(pieces))
 
-const found = (log: Log) =>
+const storedSnapshot = (log: Log) =>
   Effect.flatMap(log.snapshot, (snapshot) =>
     snapshot === undefined
       ? Effect.undefined
@@ -43,7 +43,7 @@ export const snapshots: Cases = {
       assert.deepStrictEqual(snapshot?.at, at(1, 2))
       assert.isTrue((yield* bytesOf(snapshot!.bytes)).equals(large))
       yield* one.log.saveSnapshot(one.lead, of(at(1, 3)))
-      assert.deepStrictEqual(yield* found(reader), [at(1, 3), ""])
+      assert.deepStrictEqual(yield* storedSnapshot(reader), [at(1, 3), ""])
     }),
 
   "has a snapshot only once all of it is there, and the latest": (database) =>
@@ -56,13 +56,13 @@ export const snapshots: Cases = {
         bytes: Stream.concat(of(at(1, 3), "half").bytes, Stream.fail("broken" as const))
       }
       assert.strictEqual(yield* Effect.flip(one.log.saveSnapshot(one.lead, broken)), "broken")
-      assert.deepStrictEqual(yield* found(one.log), [at(1, 2), "as of b"])
+      assert.deepStrictEqual(yield* storedSnapshot(one.log), [at(1, 2), "as of b"])
       yield* one.log.saveSnapshot(one.lead, of(at(1, 1), "as of a"))
       yield* one.log.saveSnapshot(one.lead, of(at(1, 2), "again"))
-      assert.deepStrictEqual(yield* found(one.log), [at(1, 2), "as of b"])
+      assert.deepStrictEqual(yield* storedSnapshot(one.log), [at(1, 2), "as of b"])
       yield* database.loseAnswer
       yield* answered(one.log.saveSnapshot(one.lead, of(at(1, 3), "as", " of c")))
-      assert.deepStrictEqual(yield* found(one.log), [at(1, 3), "as of c"])
+      assert.deepStrictEqual(yield* storedSnapshot(one.log), [at(1, 3), "as of c"])
     }),
 
   "tells whoever reads a snapshot that another has taken its place": (database) =>
@@ -73,9 +73,9 @@ export const snapshots: Cases = {
       const reader = yield* database.open("log")
       const old = yield* reader.snapshot
       yield* one.log.saveSnapshot(one.lead, of(at(1, 2), "as of b"))
-      const told = yield* Effect.flip(bytesOf(old!.bytes))
-      assert.containsSubset(told, { _tag: "SharedLogTrimmed", after: at(1, 1) })
-      assert.deepStrictEqual(yield* found(reader), [at(1, 2), "as of b"])
+      const failure = yield* Effect.flip(bytesOf(old!.bytes))
+      assert.containsSubset(failure, { _tag: "SharedLogTrimmed", after: at(1, 1) })
+      assert.deepStrictEqual(yield* storedSnapshot(reader), [at(1, 2), "as of b"])
     }),
 
   "takes neither a snapshot nor a trim of an old leader": (database) =>
@@ -84,7 +84,8 @@ export const snapshots: Cases = {
       yield* one.append("a", "b")
       yield* one.log.saveSnapshot(one.lead, of(at(1, 1), "as of a"))
       const log = yield* database.open("log")
-      // Another begins to lead once all of the snapshot is on its way, in a whole number of pieces.
+      // Another process takes the lead after all bytes of the snapshot are sent. They fill a whole number of
+      // pieces.
       const meanwhile = {
         at: at(1, 2),
         bytes: Stream.concat(
@@ -95,7 +96,7 @@ export const snapshots: Cases = {
       const fenced = { _tag: "SharedLogFenced", leader: "other" }
       assert.containsSubset(yield* Effect.flip(one.log.saveSnapshot(one.lead, meanwhile)), fenced)
       assert.containsSubset(yield* Effect.flip(one.log.trim(one.lead, through(1))), fenced)
-      assert.deepStrictEqual(yield* found(log), [at(1, 1), "as of a"])
+      assert.deepStrictEqual(yield* storedSnapshot(log), [at(1, 1), "as of a"])
       assert.deepStrictEqual((yield* log.head).trimmed, start)
     }),
 
@@ -145,8 +146,8 @@ export const snapshots: Cases = {
       yield* one.append("c")
       const other = yield* begin(database, "other")
       yield* other.append("d")
-      const found = yield* everything(other.log, at(1, 2))
-      assert.deepStrictEqual(found, ["1.3 registration c", "2.4 normal d"])
+      const lines = yield* everything(other.log, at(1, 2))
+      assert.deepStrictEqual(lines, ["1.3 registration c", "2.4 normal d"])
     }),
 
   "sends a reader that lags behind a trim to the snapshot": (database) =>
@@ -156,10 +157,13 @@ export const snapshots: Cases = {
       yield* one.log.saveSnapshot(one.lead, of(at(1, 2), "as of b"))
       yield* one.log.trim(one.lead, through(2))
       const reader = yield* database.open("log")
-      const told = { _tag: "SharedLogTrimmed", after: at(1, 1), trimmed: at(1, 2) }
+      const expectedError = { _tag: "SharedLogTrimmed", after: at(1, 1), trimmed: at(1, 2) }
       const reading = reader.read({ after: at(1, 1), bytesMax: 1_000 })
-      assert.containsSubset(yield* Effect.flip(reading), told)
-      assert.containsSubset(yield* Effect.flip(Stream.runDrain(reader.follow(at(1, 1)))), told)
+      assert.containsSubset(yield* Effect.flip(reading), expectedError)
+      assert.containsSubset(
+        yield* Effect.flip(Stream.runDrain(reader.follow(at(1, 1)))),
+        expectedError
+      )
       const another = reader.read({ after: at(2, 2), bytesMax: 1_000 })
       assert.containsSubset(yield* Effect.flip(another), { _tag: "SharedLogRolledBack" })
       const snapshot = (yield* reader.snapshot)!

@@ -1,4 +1,4 @@
-/** What the tests of `SharedLog` do it with: a database, and processes that lead a log and append to it. */
+/** Fixtures for the tests of `SharedLog`: a database, and processes that lead a log and append to it. */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import type { SharedLogUnavailable } from "../../src/domain/database-log/Errors.ts"
@@ -9,19 +9,19 @@ import type { Append, Lead, SharedLog } from "../../src/services/database-log/Sh
 
 export type Log = SharedLog["Service"]
 
-/** A database with logs, and what happens to it. */
+/** A database of logs, with fault injection. */
 export interface Database {
-  /** A process of its own that opens the log; it does not wait for long for an answer. */
+  /** Opens the log as a separate process with a short time-out. */
   readonly open: (log: string) => Effect.Effect<Log, never, Scope.Scope>
-  /** The next write counts, and is not answered. */
+  /** The next write is committed, but its answer is lost. */
   readonly loseAnswer: Effect.Effect<void>
-  /** The next write does not even count. */
+  /** The next write is lost before it is committed. */
   readonly loseWrite: Effect.Effect<void>
-  /** A fault that no write has met yet is taken back. */
+  /** Cancels a fault that no write has triggered yet. */
   readonly loseNothing: Effect.Effect<void>
-  /** Nothing is answered until the effect is run that this one returns. */
+  /** Stops the database from answering until the returned effect is run. */
   readonly fallSilent: Effect.Effect<Effect.Effect<void>>
-  /** How to come back to what there is now. */
+  /** Returns an effect that rolls the database back to its current content. */
   readonly moment: Effect.Effect<Effect.Effect<void>>
 }
 
@@ -45,7 +45,7 @@ export const entryOf = (term: number, index: number, data: string | Uint8Array):
   data: typeof data === "string" ? Buffer.from(data) : data
 })
 
-/** As text, so that a difference can be read. */
+/** Formats entries as text, so that a difference is readable. */
 export const plain = (entries: ReadonlyArray<Entry>): ReadonlyArray<string> =>
   entries.map(
     ({ data, index, kind, term }) => `${term}.${index} ${kind} ${Buffer.from(data).toString()}`
@@ -54,11 +54,11 @@ export const plain = (entries: ReadonlyArray<Entry>): ReadonlyArray<string> =>
 export const plainRecords = (records: ReadonlyMap<string, Uint8Array>) =>
   Object.fromEntries([...records].map(([name, record]) => [name, Buffer.from(record).toString()]))
 
-/** Repeats what was not answered, as whoever uses the log does. */
+/** Retries a call that got no answer, as a real user of the log does. */
 export const answered = <A, E>(
-  asked: Effect.Effect<A, E | SharedLogUnavailable>
+  call: Effect.Effect<A, E | SharedLogUnavailable>
 ): Effect.Effect<A, E | SharedLogUnavailable> =>
-  Effect.retry(asked, {
+  Effect.retry(call, {
     times: 20,
     while: (error) => (error as { _tag?: string })._tag === "SharedLogUnavailable"
   })
@@ -71,7 +71,7 @@ export interface Writing {
   readonly records?: Readonly<Record<string, string>>
 }
 
-/** A process that leads: it counts its appends, and knows the last entry. */
+/** A process that leads the log. It counts its appends and tracks the last entry. */
 export class Writer {
   readonly log: Log
   readonly lead: Lead
@@ -84,7 +84,7 @@ export class Writer {
     this.last = last
   }
 
-  /** The next append, which is not sent yet. */
+  /** Builds the next append without sending it. */
   next({ records = {}, texts = [] }: Writing): Append {
     const { index } = this.last
     return {
@@ -98,7 +98,7 @@ export class Writer {
     }
   }
 
-  /** Sends it once. */
+  /** Sends an append once, without a retry. */
   send(append: Append) {
     return Effect.map(this.log.append(append), () => {
       this.commit = append.commit
@@ -124,6 +124,6 @@ export const lead = Effect.fnUntraced(function* (log: Log, leader: string, step 
   return new Writer(log, own, last)
 })
 
-/** A process of its own that leads the log. */
+/** Starts a separate process that leads the log. */
 export const begin = (database: Database, leader: string, log = "log") =>
   Effect.flatMap(database.open(log), (opened) => lead(opened, leader))

@@ -1,4 +1,4 @@
-/** The snapshots of the contract of `Transport`, against every layer of it (SPEC §16). */
+/** The snapshot part of the contract of `Transport`, run against each of its layers (SPEC §16). */
 import { createHash } from "node:crypto"
 import { describe, expect, it } from "@effect/vitest"
 import * as Deferred from "effect/Deferred"
@@ -24,7 +24,7 @@ export const installSnapshot = (from: number, to: number): InstallSnapshot => ({
 
 const snapshotFor = (to: number) => installSnapshot(1, to)
 
-/** Bytes that are all different in their place, so that nothing can be swapped or lost unnoticed. */
+/** Returns bytes that depend on `number`, so that a swapped or lost piece is detected. */
 const piece = (number: number, size: number): Buffer => {
   const bytes = Buffer.alloc(size, number % 251)
   bytes.writeUInt32BE(number, 0)
@@ -37,7 +37,7 @@ const digestOf = (pieces: Iterable<Uint8Array>): string => {
   return hash.digest("hex")
 }
 
-/** Pieces of which it is known how many were taken. */
+/** Returns a stream of pieces, and counts how many have been read. */
 const counted = (count: number, size: number) => {
   const source = { taken: 0 }
   const bytes = Stream.fromIterable(Array.from({ length: count }, (_, at) => at)).pipe(
@@ -54,7 +54,7 @@ const counted = (count: number, size: number) => {
   }
 }
 
-/** Sends, however often it takes until there is a way. */
+/** Keeps sending until a message gets through. */
 const reach = (from: Post, to: Post, ids: readonly [number, number]) =>
   until(
     () => to.numbersFrom(ids[0]).length > 0,
@@ -63,7 +63,7 @@ const reach = (from: Post, to: Post, ids: readonly [number, number]) =>
 
 const never = Stream.fromEffect(Effect.never)
 
-/** A receiver that says when the first bytes have come, and how its bytes ended. */
+/** Installs a receiver that reports when the first bytes arrive and how the stream ends. */
 const watching = (post: Post) => {
   const begun = Deferred.makeUnsafe<void>()
   const ended = Deferred.makeUnsafe<Exit.Exit<void, unknown>>()
@@ -101,7 +101,7 @@ export function suite(name: string, open: Open): void {
               Effect.sync(() => void events.push(`installed ${message.snapshot.index}`))
             )
           )
-        // Pieces beyond the size of a frame are cut, and empty ones are none.
+        // Pieces larger than a frame are split, and empty pieces are dropped.
         const sent = [piece(1, 10), Buffer.alloc(0), piece(2, 3 * Limits.mebibyte), piece(3, 7)]
         yield* one.transport.sendSnapshot(snapshotFor(2), Stream.fromIterable(sent))
         events.push("delivered")
@@ -135,7 +135,7 @@ export function suite(name: string, open: Open): void {
             () => two.transport.send([numbered(2, 1, number)])
           )
         }
-        // Of 64 MiB, no more than the buffers of the two sockets hold.
+        // Of the 64 MiB, the sender has read only what fits in the buffers of the two sockets.
         expect(source.taken).toBeLessThan(128)
         yield* latch.open
         yield* Fiber.join(sending)

@@ -1,4 +1,4 @@
-/** Snapshots of the state, and states staged beside it, against every layer of `StateStore` (SPEC §16). */
+/** Tests snapshots of the state and staged states, in every layer of `StateStore` (SPEC §16). */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -56,7 +56,7 @@ export function suite(name: string, makeStores: MakeStores): void {
         ]
         expect(rows(reader)).toEqual(then)
         expect(reader.get("kv", bytes(1))).toEqual(bytes(1))
-        // Page by page, with the turns and the commits of others between them.
+        // Read page by page, with other turns and commits between the pages.
         const first = reader.range("kv", { limit: 1 })
         yield* put(4, 4)
         yield* flush
@@ -107,8 +107,8 @@ export function suite(name: string, makeStores: MakeStores): void {
         const moments: Array<{ scope: Scope.Closeable; reader: StateReader; held: typeof model }> =
           []
         for (let step = 0; step < 400; step++) {
-          const what = numbers.below(5)
-          if (what < 2) {
+          const choice = numbers.below(5)
+          if (choice < 2) {
             store.transact((transaction) => {
               for (let write = 0; write < 10; write++) {
                 const [key, value] = [numbers.below(200), numbers.below(256)]
@@ -117,14 +117,14 @@ export function suite(name: string, makeStores: MakeStores): void {
               }
             })
             if (numbers.below(2) === 0) yield* Effect.yieldNow
-          } else if (what === 2 && moments.length < 8) {
+          } else if (choice === 2 && moments.length < 8) {
             yield* store.flush
             const scope = yield* Scope.make()
-            // What others read in the same turn shares LMDB's transaction.
+            // Other reads in the same turn share LMDB's transaction.
             store.durable.range("kv", { limit: numbers.below(3) })
             const { reader } = yield* Scope.provide(store.snapshot, scope)
             moments.push({ scope, reader, held: new Map(model) })
-          } else if (what === 3 && moments.length > 0) {
+          } else if (choice === 3 && moments.length > 0) {
             const { reader, held } = moments[numbers.below(moments.length)]!
             const range = { from: keyOf(numbers.below(200)), limit: 20, bytesMax: 20_000 }
             for (const { key, value } of reader.range("kv", range)) {
@@ -204,20 +204,20 @@ export function suite(name: string, makeStores: MakeStores): void {
       const stores = makeStores()
       return Effect.gen(function* () {
         const store = yield* StateStore
-        const told: Array<ReadonlyArray<number>> = []
+        const notifications: Array<ReadonlyArray<number>> = []
         const end = store.watch((changes) => {
           const keys: Array<number> = []
           changes.forEach((_table, _text, { key }) => {
             keys.push(key[0]!)
           })
-          told.push(keys)
+          notifications.push(keys)
         })
         yield* put(1, 1)
-        expect(told).toEqual([[1]])
+        expect(notifications).toEqual([[1]])
         yield* put(2, 2)
         end()
         yield* put(3, 3)
-        expect(told).toEqual([[1], [2]])
+        expect(notifications).toEqual([[1], [2]])
       }).pipe(Effect.provide(stores.open()))
     })
 
@@ -245,10 +245,10 @@ export function suite(name: string, makeStores: MakeStores): void {
           yield* flush
           expect(rows(store.durable)).toHaveLength(2)
         }).pipe(Effect.provide(stores.open()))
-        const found = yield* Effect.map(StateStore, ({ reader }) => rows(reader)).pipe(
+        const storedRows = yield* Effect.map(StateStore, ({ reader }) => rows(reader)).pipe(
           Effect.provide(stores.open())
         )
-        expect(found).toEqual([
+        expect(storedRows).toEqual([
           [5, 5],
           [6, 6]
         ])
@@ -317,10 +317,10 @@ export function suite(name: string, makeStores: MakeStores): void {
           return yield* Effect.flip(store.install(staging, decide))
         }).pipe(Effect.scoped, Effect.provide(stores.open()))
         expect(decided).toBe("after it was durable")
-        const found = yield* Effect.map(StateStore, ({ reader }) => rows(reader)).pipe(
+        const storedRows = yield* Effect.map(StateStore, ({ reader }) => rows(reader)).pipe(
           Effect.provide(stores.open())
         )
-        expect(found).toEqual([[5, 5]])
+        expect(storedRows).toEqual([[5, 5]])
       })
     })
 
@@ -336,9 +336,11 @@ export function suite(name: string, makeStores: MakeStores): void {
         }
         yield* staging.write([{ table: "sessions", key: bytes(3), value: bytes() }])
         const reader = yield* staging.complete
-        const found = reader.range("kv", {})
-        expect(found.map(({ key }) => key[1])).toEqual(Array.from({ length: 60 }, (_, at) => at))
-        expect(found.every((row) => Buffer.compare(row.value, value) === 0)).toBe(true)
+        const storedRows = reader.range("kv", {})
+        expect(storedRows.map(({ key }) => key[1])).toEqual(
+          Array.from({ length: 60 }, (_, at) => at)
+        )
+        expect(storedRows.every((row) => Buffer.compare(row.value, value) === 0)).toBe(true)
         expect(reader.get("sessions", bytes(3))).toEqual(bytes())
         expect(reader.get("applied", bytes(0))).toEqual(bytes(1))
       }).pipe(Effect.scoped, Effect.provide(stores.open()))

@@ -1,4 +1,4 @@
-/** The contract of `StateStore`, against every layer of it (SPEC §8). */
+/** The contract of `StateStore`, run against each of its layers (SPEC §8). */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type { KeyRange, StateReader } from "../../src/domain/state/StateTransaction.ts"
@@ -157,11 +157,11 @@ export function suite(name: string, makeStores: MakeStores): void {
           transaction.put("kv", bytes(2), large)
         })
         const first = reader.get("kv", bytes(1))!
-        const found = reader.range("kv", {})
+        const storedRows = reader.range("kv", {})
         reader.get("kv", bytes(2))
         expect(first).toEqual(bytes(1, 2, 3))
-        expect(found[0]!.value).toEqual(bytes(1, 2, 3))
-        expect(found[1]!.value).toEqual(large)
+        expect(storedRows[0]!.value).toEqual(bytes(1, 2, 3))
+        expect(storedRows[1]!.value).toEqual(large)
         first.fill(0)
         expect(reader.get("kv", bytes(1))).toEqual(bytes(1, 2, 3))
       }).pipe(Effect.provide(stores.open()))
@@ -183,8 +183,8 @@ export function suite(name: string, makeStores: MakeStores): void {
           })
           expect(rows(reader)).toEqual([["01", "0701"]])
         }).pipe(Effect.provide(stores.open()))
-        const found = Effect.map(StateStore, ({ reader }) => rows(reader))
-        expect(yield* Effect.provide(found, stores.open())).toEqual([["01", "0701"]])
+        const readRows = Effect.map(StateStore, ({ reader }) => rows(reader))
+        expect(yield* Effect.provide(readRows, stores.open())).toEqual([["01", "0701"]])
         expect(madeCount).toBe(1)
       })
     })
@@ -200,11 +200,11 @@ export function suite(name: string, makeStores: MakeStores): void {
             transaction.put("applied", bytes(0), bytes(step))
           })
           expect(reader.get("applied", bytes(0))).toEqual(bytes(step))
-          const found = durable.get("applied", bytes(0))?.[0] ?? 0
-          expect(found).toBeLessThanOrEqual(step)
-          // Both tables are of one commit: the newest key is the one that commit wrote.
+          const appliedCommit = durable.get("applied", bytes(0))?.[0] ?? 0
+          expect(appliedCommit).toBeLessThanOrEqual(step)
+          // Both tables come from the same commit, so that commit wrote the newest key.
           const newest = Math.max(0, ...durable.range("kv", {}).map(({ value }) => value[0]!))
-          expect(newest).toBe(found)
+          expect(newest).toBe(appliedCommit)
           if (step % 10 === 0) {
             yield* flush
             expect(durable.get("applied", bytes(0))).toEqual(bytes(step))
@@ -221,10 +221,10 @@ export function suite(name: string, makeStores: MakeStores): void {
             transact((transaction) => transaction.put("kv", bytes(step), bytes(step)))
           }
         }).pipe(Effect.provide(stores.open()))
-        const found = yield* Effect.map(StateStore, ({ reader }) => reader.range("kv", {})).pipe(
-          Effect.provide(stores.open())
-        )
-        expect(found).toHaveLength(20)
+        const storedRows = yield* Effect.map(StateStore, ({ reader }) =>
+          reader.range("kv", {})
+        ).pipe(Effect.provide(stores.open()))
+        expect(storedRows).toHaveLength(20)
       })
     })
 

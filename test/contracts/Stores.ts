@@ -1,7 +1,7 @@
 /**
- * What a suite needs of a pair of stores: something durable that can be opened again and damaged.
+ * What a suite needs from a pair of stores: durable content that it can reopen and damage.
  *
- * The suites beside this file run against every layer of their service.
+ * The suites in this folder run against every layer of their service.
  */
 import type * as Layer from "effect/Layer"
 import type { LocalStore } from "../../src/services/storage/LocalStore.ts"
@@ -19,13 +19,13 @@ export type StoredRecord =
   | { readonly _tag: "Local" }
 
 export interface DurableStores {
-  /** A fresh layer over the same durable content at every call. */
+  /** Returns a fresh layer over the same durable content. */
   readonly open: () => Layer.Layer<Services, { readonly message: string }>
-  /** Flips one bit of a stored record, while nothing is open. */
+  /** Flips one bit of a stored record. The stores must be closed. */
   readonly flipBit: (record: StoredRecord, bit: number) => Promise<void>
-  /** Writes a record past every check, or removes it, while nothing is open. */
+  /** Writes or removes a record, bypassing every check. The stores must be closed. */
   readonly replace: (record: StoredRecord, bytes: Buffer | undefined) => Promise<void>
 }
 
-/** Makes empty stores, and removes what is left of them when the test ends. */
+/** Creates empty stores, and removes them when the test ends. */
 export type MakeStores = () => DurableStores

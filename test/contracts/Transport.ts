@@ -1,4 +1,4 @@
-/** The contract of `Transport`, against every layer of it (SPEC §9). */
+/** The contract of `Transport`, run against each of its layers (SPEC §9). */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
@@ -8,10 +8,10 @@ import type { Receiver, Transport } from "../../src/services/peer/Transport.ts"
 
 export const member = (id: number) => id as MemberId
 
-/** Of a configuration that knows every member of a test. */
+/** A configuration that knows every member id that a test uses. */
 export const allKnown = { nextMemberId: member(1000) }
 
-/** A heartbeat that carries a number, to be told from others. */
+/** Returns a heartbeat that carries a number to identify it. */
 export const numbered = (from: number, to: number, number: number): Message => ({
   _tag: "Heartbeat",
   from: member(from),
@@ -21,12 +21,12 @@ export const numbered = (from: number, to: number, number: number): Message => (
   readPosition: number
 })
 
-/** A transport with what has arrived at it. */
+/** A transport and everything that it has received. */
 export class Post {
   readonly transport: Transport["Service"]
   readonly messages: Array<Message> = []
   readonly unreachable: Array<MemberId> = []
-  /** What is done with a snapshot that arrives. */
+  /** Handles an incoming snapshot. */
   takeIn: NonNullable<Receiver["snapshot"]> = () => Effect.void
 
   constructor(transport: Transport["Service"]) {
@@ -38,7 +38,7 @@ export class Post {
     })
   }
 
-  /** The numbers of what has come from a member, in order. */
+  /** Returns the numbers of the heartbeats received from a member, in order. */
   numbersFrom(from: number): ReadonlyArray<number> {
     return this.messages.flatMap((message) =>
       message._tag === "Heartbeat" && message.from === from ? [message.readPosition] : []
@@ -49,7 +49,9 @@ export class Post {
 /** Opens members 1 … count that know each other. */
 export type Open = (count: number) => Effect.Effect<ReadonlyArray<Post>, never, Scope.Scope>
 
-/** Sends a number until it has come: what is sent before there is a connection is lost. */
+/**
+ * Waits until `holds`, and repeats `meanwhile`, because messages sent before there is a connection are lost.
+ */
 export const until = (holds: () => boolean, meanwhile: () => void = () => {}) =>
   Effect.gen(function* () {
     for (let at = 0; !holds(); at++) {
@@ -122,7 +124,7 @@ export function suite(name: string, open: Open): void {
       Effect.scoped(
         Effect.gen(function* () {
           const [one, two] = (yield* open(2)) as [Post, Post]
-          // What member 1 knows is older than member 2.
+          // Member 1's configuration predates member 2.
           one.transport.setPeers([], { nextMemberId: member(2) })
           yield* until(
             () => one.numbersFrom(2).includes(1),
@@ -133,12 +135,12 @@ export function suite(name: string, open: Open): void {
             () => one.transport.send([numbered(1, 2, 2)])
           )
           one.transport.setPeers([], { nextMemberId: member(3) })
-          const heard = one.messages.length
+          const receivedCount = one.messages.length
           const failures = two.unreachable.length
           const sending = () => two.transport.send([numbered(2, 1, 3)])
           yield* until(() => two.unreachable.length > failures, sending)
           yield* until(() => two.unreachable.length > failures + 1, sending)
-          expect(one.messages.slice(heard)).toEqual([])
+          expect(one.messages.slice(receivedCount)).toEqual([])
         })
       )
     )
@@ -152,10 +154,10 @@ export function suite(name: string, open: Open): void {
           two.transport.setPeers([], allKnown)
           expect(two.transport.connections()).toEqual([])
           yield* until(() => one.unreachable.length > 0, sending)
-          const heard = two.messages.length
+          const receivedCount = two.messages.length
           for (let at = 0; at < 20; at++) sending()
           yield* until(() => one.unreachable.length > 1, sending)
-          expect(two.messages.length).toBe(heard)
+          expect(two.messages.length).toBe(receivedCount)
         })
       )
     )

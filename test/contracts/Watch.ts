@@ -1,6 +1,6 @@
 /**
- * What whoever watches the store is promised, in process and over a socket, at the leader and at a follower
- * (SPEC §22): one suite for each way, against a node or a cluster that is fresh for each test.
+ * The contract of a watch, in process and over a socket, on the leader and on a follower (SPEC §22). The
+ * suite runs once for each of these, and each test gets a fresh node or cluster.
  */
 import { assert, describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -25,8 +25,8 @@ const bytes = (text: string) => new TextEncoder().encode(text)
 const prefix = (text: string): Span.Span => ({ _tag: "Prefix", prefix: bytes(text) })
 const revision = (value: number) => value as Revision
 
-/** `revision key=value key- …` */
-const said = ({ changes, revision }: ChangeSet): string =>
+/** Formats a change set as `revision key=value key- …`. A `!` marks a key that the set created. */
+const formatSet = ({ changes, revision }: ChangeSet): string =>
   [
     revision,
     ...changes.map((change) => {
@@ -36,13 +36,15 @@ const said = ({ changes, revision }: ChangeSet): string =>
     })
   ].join(" ")
 
-/** What comes, one after the other; the first mark says that it has begun. */
-const begun = Effect.fnUntraced(function* ({ watch }: Watched, options: WatchOptions) {
-  const told = yield* Queue.bounded<string>(1_000)
+/** Starts a watch and waits for its first mark. Returns an effect that takes the next change set. */
+const startWatch = Effect.fnUntraced(function* ({ watch }: Watched, options: WatchOptions) {
+  const received = yield* Queue.bounded<string>(1_000)
   const changes = watch.changes({ ...options, marks: true })
-  yield* Effect.forkScoped(Stream.runForEach(changes, (set) => Queue.offer(told, said(set))))
-  yield* Queue.take(told)
-  return Queue.take(told)
+  yield* Effect.forkScoped(
+    Stream.runForEach(changes, (set) => Queue.offer(received, formatSet(set)))
+  )
+  yield* Queue.take(received)
+  return Queue.take(received)
 })
 
 const put = ({ store }: Watched, key: string, value: string) =>
@@ -51,7 +53,7 @@ const put = ({ store }: Watched, key: string, value: string) =>
 const subscribe = ({ watch }: Watched, options: WatchOptions) =>
   Effect.provideService(SealogWatch.subscribe(options), Watch, watch)
 
-/** `make` gives a node to each test; `live` where it needs time to pass. */
+/** `make` creates a node for each test. `test` must be `it.live` if the node needs real time to pass. */
 export function describeWatch<E>(
   name: string,
   make: Effect.Effect<Watched, E, Scope.Scope>,
@@ -63,7 +65,7 @@ export function describeWatch<E>(
         const watched = yield* make
         const { store } = watched
         yield* put(watched, "a/1", "before")
-        const next = yield* begun(watched, { span: prefix("a/") })
+        const next = yield* startWatch(watched, { span: prefix("a/") })
         yield* put(watched, "b", "other")
         yield* put(watched, "a/1", "one")
         yield* store.txn({
@@ -92,8 +94,10 @@ export function describeWatch<E>(
         const { changes, firstRevision } = yield* subscribe(watched, { span: prefix("k") })
         expect(firstRevision).toBe(2)
         for (const key of ["k", "other", "k", "k"]) yield* put(watched, key, "v")
-        expect((yield* Stream.runCollect(Stream.take(changes, 1))).map(said)).toEqual(["2 k=v"])
-        expect((yield* Stream.runCollect(Stream.take(changes, 2))).map(said)).toEqual([
+        expect((yield* Stream.runCollect(Stream.take(changes, 1))).map(formatSet)).toEqual([
+          "2 k=v"
+        ])
+        expect((yield* Stream.runCollect(Stream.take(changes, 2))).map(formatSet)).toEqual([
           "4 k=v",
           "5 k=v"
         ])
@@ -118,14 +122,14 @@ export function describeWatch<E>(
     test("goes on from any revision that is kept, without a gap or a repetition", () =>
       Effect.gen(function* () {
         const watched = yield* make
-        yield* begun(watched, { span: Span.all })
+        yield* startWatch(watched, { span: Span.all })
         const from = yield* put(watched, "k", "0")
         for (let at = 1; at < 40; at++) yield* put(watched, "k", `${at}`)
         const all = yield* watched.watch
           .changes({ span: Span.only(bytes("k")), from })
           .pipe(Stream.take(40), Stream.runCollect)
         expect(all.map((set) => set.revision)).toEqual(all.map((_, at) => from + at))
-        const later = yield* begun(watched, { span: Span.all, from: revision(from + 39) })
+        const later = yield* startWatch(watched, { span: Span.all, from: revision(from + 39) })
         expect(yield* later).toBe(`${from + 39} k=39`)
         yield* put(watched, "l", "new")
         expect(yield* later).toBe(`${from + 40} l=new!`)
@@ -135,7 +139,7 @@ export function describeWatch<E>(
       Effect.gen(function* () {
         const watched = yield* make
         const last = yield* put(watched, "k", "before anybody watched")
-        yield* begun(watched, { span: Span.all })
+        yield* startWatch(watched, { span: Span.all })
         const all = watched.watch.changes({ span: Span.all, from: last })
         const refusal = yield* Effect.flip(Stream.runDrain(all))
         expect(refusal).toMatchObject({ _tag: "Compacted", from: last, oldest: last + 1 })
@@ -157,7 +161,7 @@ export function describeWatch<E>(
     test("tells nothing before the revision that is asked for, though it is to come", () =>
       Effect.gen(function* () {
         const watched = yield* make
-        yield* begun(watched, { span: Span.all })
+        yield* startWatch(watched, { span: Span.all })
         const last = yield* put(watched, "k", "0")
         const later = { span: Span.all, from: revision(last + 3) }
         const first = yield* Effect.forkScoped(
@@ -167,7 +171,7 @@ export function describeWatch<E>(
           yield* put(watched, "k", `${at}`)
           yield* Effect.yieldNow
         }
-        expect((yield* Fiber.join(first)).map(said)).toEqual([`${last + 3} k=3`])
+        expect((yield* Fiber.join(first)).map(formatSet)).toEqual([`${last + 3} k=3`])
       }))
 
     test("keeps as much as it is told, within limits", () =>
@@ -190,7 +194,7 @@ export function describeWatch<E>(
           .changes({ span: Span.all })
           .pipe(Stream.take(1), Stream.runDrain)
         const waiting = yield* Effect.forkScoped(first)
-        const next = yield* begun(watched, { span: Span.all })
+        const next = yield* startWatch(watched, { span: Span.all })
         for (let at = 0; waiting.pollUnsafe() === undefined; at++) {
           yield* put(watched, "k", `${at}`)
           yield* next
