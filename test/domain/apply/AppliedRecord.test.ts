@@ -13,9 +13,8 @@ const record = {
   revision: Revision.make(0x102),
   sidecarChecksum: 0x89abcdef
 }
-// Fields by hand from the layout in SPEC §8: version, index, term, revision, checksum of
-// the sidecar.
-// Checksum: Python's zlib.crc32(b"applied\0" + 0001 + the 29 bytes before it).
+// The fields are written by hand from SPEC §8: version, index, term, revision, checksum of the sidecar. The
+// checksum is Python's zlib.crc32(b"applied\0" + 0001 + the 29 bytes before it).
 const golden = hex("02 0000000000000007 0000000000000003 0000000000000102 89abcdef ad3af9c4")
 
 describe("AppliedRecord", () => {

@@ -1,6 +1,6 @@
 /**
- * SPEC §11: entries are applied wholly, in order and once, however they are cut into runs; one that fails
- * leaves nothing.
+ * SPEC §11: entries are applied atomically, in order and once, however they are split into runs. An entry
+ * that fails changes nothing.
  */
 import { describe, expect, it } from "vitest"
 import { Applier } from "../../../src/domain/apply/Applier.ts"
@@ -56,7 +56,7 @@ const entry = (index: number, body: Uint8Array): Entry => ({
   data: ProposalEnvelope.encode({ proposalId: BigInt(index), body })
 })
 
-/** Sealed for `index`, and put at `at` if that is another. */
+/** Returns an entry that is sealed for `index` and placed at index `at`. */
 const sealedEntry = (index: number, body: Uint8Array, at = index): Entry => {
   const place = { groupId, term, index: index as LogIndex }
   return entry(at, RaftEnvelope.seal({ key: raftKey, ...place }, body))
@@ -88,7 +88,7 @@ function replica(held: Array<DataKey> = [storageKey, raftKey]) {
   return { applier, contents, disk, flags, held, log, store }
 }
 
-/** Phase 2 from entry 5 on, with plain and sealed entries. */
+/** A log with plaintext and sealed entries. Phase 2 begins at entry 5. */
 const history: ReadonlyArray<Entry> = [
   noop(1),
   entry(2, put("a", "plain")),
@@ -300,7 +300,7 @@ describe("the applier (SPEC §11)", () => {
 })
 
 describe("a state that a snapshot has brought (SPEC §13, §16)", () => {
-  /** As another replica has it after these entries. */
+  /** Returns the state of another replica after it applies these entries. */
   const stateAfter = (entries: ReadonlyArray<Entry>) => {
     const { applier, store } = replica()
     applier.apply(entries)

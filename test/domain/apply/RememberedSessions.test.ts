@@ -1,4 +1,4 @@
-/** SPEC §7: what an applier remembers of sessions is what the state says, whatever has changed that. */
+/** SPEC §7: the applier's session cache always matches the state, however the state was changed. */
 import { expect, it } from "vitest"
 import { Applier } from "../../../src/domain/apply/Applier.ts"
 import * as ReplicatedState from "../../../src/domain/apply/ReplicatedState.ts"

@@ -1,4 +1,4 @@
-/** One replica without a log: a memory state store, and what its values and entries are made with. */
+/** A replica without a log: a memory state store, and fixtures for its values and entries. */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { DataKey, type KeyPurpose } from "../../../src/domain/encryption/DataKey.ts"
@@ -32,7 +32,7 @@ export const holding =
 
 export const allKeys = holding(storageKey, raftKey)
 
-/** The store over a disk of its own; `contents` is everything in it, table by table. */
+/** Returns a store on its own disk. `contents` lists all of its rows by table. */
 export function stateOnDisk() {
   const disk = new MemoryDisk()
   const layer = Layer.provide(

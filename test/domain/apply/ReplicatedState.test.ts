@@ -12,7 +12,7 @@ const { index, revision, term } = Samples
 const singleton = Buffer.of(0)
 const wrapped = Uint8Array.of(1, 2, 3)
 
-/** Bootstrapped by entry 3, with one writer that has registered. */
+/** Returns a state that entry 3 bootstrapped, with one registered writer. */
 function bootstrapped(): ReplicatedState.ReplicatedState {
   const state = ReplicatedState.initial({ groupId, clusterId })
   state.sidecar = SidecarState.bootstrap(

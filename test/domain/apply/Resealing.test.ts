@@ -1,4 +1,4 @@
-/** SPEC §18: the state is sealed anew step by step, whatever is written meanwhile, and nobody can tell. */
+/** SPEC §18: the state is resealed step by step during concurrent writes, and clients see no change. */
 import { describe, expect, it } from "vitest"
 import { Applier } from "../../../src/domain/apply/Applier.ts"
 import * as ReplicatedState from "../../../src/domain/apply/ReplicatedState.ts"
@@ -26,7 +26,7 @@ const [oldKey, newKey, raftKey] = [
 const wrapped = Buffer.alloc(61, 1)
 const sessionId = "ab".repeat(16) as SessionId
 
-/** One replica, to which payloads are applied one after the other. */
+/** Returns a replica that applies payloads in order. */
 function replica() {
   const { store } = stateOnDisk()
   const initial = ReplicatedState.initial({ groupId, clusterId })
@@ -64,7 +64,7 @@ function replica() {
       ]
     })
   const get = (key: string) => applier.read(KvCommand.encode({ _tag: "Get", key: text(key) }))
-  /** Under which DEK each value and result is; 0 in clear. */
+  /** Returns the id of the DEK that seals each value and result, or 0 for plaintext. */
   const keysInUse = () => {
     const values = store.reader.range("kv", {}).map(({ value }) => {
       const header = Value.decode(value)
@@ -79,7 +79,7 @@ function replica() {
     })
     return new Set([...values, ...results])
   }
-  /** As a node does where it is retired. */
+  /** Retires the old key and forgets it, as a node does. */
   const forgetOldKey = () => {
     apply({ _tag: "Retire", keyId: oldKey.id })
     keys = holding(newKey, raftKey)
@@ -116,7 +116,7 @@ describe("the state, sealed anew", () => {
     let steps = 0
     while (node.applier.resealing?.endedIndex === 0) {
       step(node, oldKey.id)
-      // Writes come between, before and behind it.
+      // Between the steps, writes land on both sides of the rewrite's position.
       const at = 60 + numbers.below(30)
       node.put(`k${at}`, "new")
       steps += 1
@@ -125,7 +125,7 @@ describe("the state, sealed anew", () => {
     expect(node.keysInUse()).toEqual(new Set([oldKey.id]))
     for (const [at, value] of before.entries()) expect(node.get(`k${at}`)).toEqual(value)
     expect(step(node, oldKey.id)).toMatchObject({ outcome: { _tag: "Stale" } })
-    // A write that is repeated is answered as it was the first time.
+    // A repeated write returns its original result.
     const again = node.put("k3", "v3", 4)
     expect(again).toEqual(node.put("k3", "v3", 4))
     expect(node.get("k3")).toEqual(before[3])
@@ -163,7 +163,7 @@ describe("the state, sealed anew", () => {
     node.forgetOldKey()
     const { sets } = node.applier.readChanges({ span: Span.only(text("k3")), from })
     expect(sets).toMatchObject([{ changes: [{ _tag: "Put", value: text("v3") }] }])
-    // What was read before is opened when there is time.
+    // A page that was read before the key was retired can still be opened.
     expect(page.rows.map((row) => page.open(row).value)).toHaveLength(20)
   })
 
@@ -241,7 +241,7 @@ describe("what was sealed under the active keys", () => {
     expect(node.applier.seals).toBeUndefined()
     node.apply({ _tag: "OpenSession", sessionId })
     encrypt(node)
-    // As of the entry that brings the level: nothing had been written.
+    // Start counting, as the entry that raises the level does. Nothing has been written yet.
     const state = (node.applier as unknown as { state: ReplicatedState.ReplicatedState }).state
     state.beginCounting()
     const { storage } = node.applier.seals!

@@ -1,4 +1,4 @@
-/** SPEC §17: sealed state where encryption was never enabled is noticed. */
+/** SPEC §17: sealed state is detected on a node where encryption was never enabled. */
 import { describe, expect, it } from "vitest"
 import * as ReplicatedState from "../../../src/domain/apply/ReplicatedState.ts"
 import * as SealedState from "../../../src/domain/apply/SealedState.ts"
@@ -14,7 +14,7 @@ const initial = () => ReplicatedState.initial({ groupId, clusterId })
 
 const keyOf = (number: number) => Buffer.from(number.toString().padStart(6, "0"))
 
-/** A state of so many values, of which those at `sealed` say that they are sealed. */
+/** Returns a state of `count` values. The values at the positions in `sealed` are flagged as sealed. */
 function readerOf({ count, sealed = [] }: { count: number; sealed?: ReadonlyArray<number> }) {
   const { store } = stateOnDisk()
   store.transact((transaction) => {
@@ -68,9 +68,9 @@ describe("sealed state beside a sidecar of phase 0 (SPEC §17)", () => {
 
   it("is looked for in a bounded number of values", () => {
     const last = SealedState.valuesMax - 1
-    const found = (at: number) =>
+    const findingAt = (at: number) =>
       SealedState.problemOf(initial(), readerOf({ count: last + 100, sealed: [at] }))?.found
-    expect([found(last), found(last + 1)]).toEqual(["value", undefined])
+    expect([findingAt(last), findingAt(last + 1)]).toEqual(["value", undefined])
   })
 
   it("a writer without any key is one, and with keys is none", () => {

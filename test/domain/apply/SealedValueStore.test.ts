@@ -18,7 +18,7 @@ import {
 } from "./Replica.ts"
 
 const plain = Sidecar.initial(clusterId)
-/** Enabled at index 4, when the store had revision 2. */
+/** The storage envelope was enabled at index 4, when the store was at revision 2. */
 const sealing: Sidecar.SidecarState = {
   ...plain,
   active: { storage: storageKeyId, raft: 9 as KeyId },
@@ -26,7 +26,7 @@ const sealing: Sidecar.SidecarState = {
   storageEnvelopeRevision: 2 as Revision
 }
 
-/** Requests one after the other, as the applier runs them. */
+/** Runs requests in order, as the applier does. */
 function machine(sidecar: Sidecar.SidecarState, startRevision = 0) {
   const { disk, store } = stateOnDisk()
   let revision = startRevision as Revision
@@ -54,8 +54,8 @@ function machine(sidecar: Sidecar.SidecarState, startRevision = 0) {
 }
 
 const get = (key: string) => (values: SealedValueStore) => {
-  const found = values.get(text(key))
-  return found && { ...found, value: Buffer.from(found.value).toString() }
+  const stored = values.get(text(key))
+  return stored && { ...stored, value: Buffer.from(stored.value).toString() }
 }
 
 const corrupted = (reason: string) => expect.objectContaining({ _tag: "ValueCorrupted", reason })
@@ -90,9 +90,9 @@ describe("revisions (SPEC §7)", () => {
     request((values) => {
       for (const key of ["a", "b", "c"]) values.put(text(key), text(`of ${key}`))
       const query = { from: text("a"), until: undefined, limit: 10, bytesMax: 1000 }
-      const found = values.range({ ...query, until: text("c") })
-      const texts = found.entries.map(({ value }) => Buffer.from(value).toString())
-      expect({ texts, isComplete: found.isComplete }).toEqual({
+      const result = values.range({ ...query, until: text("c") })
+      const texts = result.entries.map(({ value }) => Buffer.from(value).toString())
+      expect({ texts, isComplete: result.isComplete }).toEqual({
         texts: ["of a", "of b"],
         isComplete: true
       })
@@ -105,7 +105,7 @@ describe("revisions (SPEC §7)", () => {
 })
 
 describe("what a read opens (SPEC §7)", () => {
-  /** 200 values of 1,000 bytes, and what reading them takes. */
+  /** Stores 200 values of 1,000 bytes, and counts the work of reading them. */
   function watched() {
     const { request, store } = machine(sealing, 2)
     request((values) => {
@@ -116,9 +116,9 @@ describe("what a read opens (SPEC §7)", () => {
     const state: StateReader = {
       get: store.reader.get,
       range: (table, range) => {
-        const found = store.reader.range(table, range)
-        rows += found.length
-        return found
+        const baseRows = store.reader.range(table, range)
+        rows += baseRows.length
+        return baseRows
       }
     }
     const reading = { counters, groupId, keys: allKeys, sidecar: sealing, revision: 3 as Revision }

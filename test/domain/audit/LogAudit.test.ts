@@ -1,4 +1,4 @@
-/** SPEC §11, §18: every entry of a log is looked at, whatever the log forgets meanwhile. */
+/** SPEC §11, §18: the audit examines every entry, even if the log is compacted meanwhile. */
 import { describe, expect, it } from "vitest"
 import * as ReplicatedState from "../../../src/domain/apply/ReplicatedState.ts"
 import { LogAudit } from "../../../src/domain/audit/LogAudit.ts"
@@ -19,13 +19,13 @@ const entry = (index: number, body: Uint8Array, kind: EntryKind = "normal"): Ent
   data: kind === "normal" ? ProposalEnvelope.encode({ proposalId: 1n as never, body }) : body
 })
 const clear = Buffer.from("in clear")
-/** What every envelope begins with: version, flag, key id. */
+/** Returns bytes that begin like every envelope: version, flag, key id. */
 const sealed = (keyId: number) => Buffer.concat([Buffer.of(1, 0, 0, 0, 0, keyId), Buffer.alloc(40)])
 
 const keyOf = (id: number) =>
   ({ id, purpose: "raft", createdIndex: 1, wrapped: new Uint8Array(1) }) as WrappedKey
 
-/** Cut over at that index, and applied up to `applied`. */
+/** Returns a state that is cut over at `cutover` and applied up to `applied`. */
 const stateOf = ({ applied, cutover }: { applied: number; cutover: number }) => {
   const state = ReplicatedState.initial({ groupId, clusterId: "1".repeat(32) as ClusterId })
   const active = { storage: 8 as KeyId, raft: raftKeyId }
@@ -38,7 +38,7 @@ const stateOf = ({ applied, cutover }: { applied: number; cutover: number }) => 
   return state
 }
 
-/** Mutable: a log that forgets its beginning. */
+/** A log whose first entries a test can drop. */
 class Log {
   forgotten = 0
   damaged: ReadonlySet<number> = new Set()
@@ -52,21 +52,21 @@ class Log {
   lastIndex = () => this.all.length as LogIndex
   entries = (from: LogIndex, until: LogIndex, bytesMax: number) => {
     expect(from).toBeGreaterThan(this.forgotten)
-    const found: Array<Entry> = []
+    const page: Array<Entry> = []
     let bytes = 0
     for (let index = from as number; index < until; index++) {
       if (this.damaged.has(index)) {
         throw new LogCorrupted({ groupId, index, reason: "checksumMismatch" })
       }
       bytes += this.all[index - 1]!.data.length
-      if (bytes > bytesMax && found.length > 0) break
-      found.push(this.all[index - 1]!)
+      if (bytes > bytesMax && page.length > 0) break
+      page.push(this.all[index - 1]!)
     }
-    return found
+    return page
   }
 }
 
-const found = (audit: LogAudit) => {
+const runAudit = (audit: LogAudit) => {
   while (!audit.isComplete) audit.next()
   return audit.entries.count
 }
@@ -84,7 +84,7 @@ describe("an audit of the log", () => {
       entry(8, sealed(7)),
       entry(9, clear, "noop")
     ])
-    expect(found(new LogAudit(log, stateOf({ cutover: 4, applied: 9 })))).toEqual({
+    expect(runAudit(new LogAudit(log, stateOf({ cutover: 4, applied: 9 })))).toEqual({
       clearCount: 2,
       unreadableCount: 0,
       sealed: [
@@ -97,7 +97,7 @@ describe("an audit of the log", () => {
   it("takes nothing for sealed that is in clear above the marker, or under a key that is not there", () => {
     const text = entry(3, Buffer.from("a plain write, where none may be"))
     const log = new Log([entry(1, clear), entry(2, sealed(9)), text, entry(4, sealed(8))])
-    expect(found(new LogAudit(log, stateOf({ cutover: 1, applied: 4 })))).toEqual({
+    expect(runAudit(new LogAudit(log, stateOf({ cutover: 1, applied: 4 })))).toEqual({
       clearCount: 1,
       unreadableCount: 2,
       sealed: [{ keyId: 9, count: 1 }]
@@ -112,8 +112,8 @@ describe("an audit of the log", () => {
       entry(3, marker),
       entry(4, sealed(9))
     ])
-    // The marker itself has nothing of a user in it.
-    expect(found(new LogAudit(log, stateOf({ cutover: 3, applied: 1 })))).toEqual({
+    // The marker itself holds no user data.
+    expect(runAudit(new LogAudit(log, stateOf({ cutover: 3, applied: 1 })))).toEqual({
       clearCount: 2,
       unreadableCount: 0,
       sealed: [{ keyId: 9, count: 1 }]
@@ -124,7 +124,7 @@ describe("an audit of the log", () => {
     const large = Buffer.alloc(100_000, "clear")
     const log = new Log(Array.from({ length: 50 }, (_, at) => entry(at + 1, large)))
     log.damaged = new Set([1, 17, 18, 50])
-    expect(found(new LogAudit(log, stateOf({ cutover: 50, applied: 50 })))).toMatchObject({
+    expect(runAudit(new LogAudit(log, stateOf({ cutover: 50, applied: 50 })))).toMatchObject({
       clearCount: 46,
       unreadableCount: 4
     })
@@ -136,9 +136,9 @@ describe("an audit of the log", () => {
     const audit = new LogAudit(log, stateOf({ cutover: 20, applied: 20 }))
     audit.next()
     log.forgotten = 15
-    expect(found(audit).clearCount).toBe(6)
+    expect(runAudit(audit).clearCount).toBe(6)
     const late = new LogAudit(log, stateOf({ cutover: 20, applied: 20 }))
     log.forgotten = 20
-    expect(found(late).clearCount).toBe(0)
+    expect(runAudit(late).clearCount).toBe(0)
   })
 })

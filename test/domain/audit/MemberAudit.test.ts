@@ -1,4 +1,4 @@
-/** SPEC §18: nothing that is found, or not known, is left out of what is left. */
+/** SPEC §18: the list of what remains includes every finding and everything that is unknown. */
 import { expect, it } from "vitest"
 import * as MemberAudit from "../../../src/domain/audit/MemberAudit.ts"
 
@@ -22,6 +22,8 @@ it.each([
     { remains: [{ path: "state/1", kind: "otherState" }] },
     [{ what: "otherState", path: "state/1" }]
   ]
-] as const)("%o leaves %o", (found, left) => {
-  expect(MemberAudit.leftOf({ ...clean, ...found } as MemberAudit.MemberAudit)).toEqual(left)
+] as const)("%o leaves %o", (findings, remaining) => {
+  expect(MemberAudit.leftOf({ ...clean, ...findings } as MemberAudit.MemberAudit)).toEqual(
+    remaining
+  )
 })

@@ -1,4 +1,4 @@
-/** SPEC §8, §18: every row of a state is looked at; what cannot be read is not proven. */
+/** SPEC §8, §18: the audit examines every row of a state. An unreadable row counts as unproven. */
 import { expect, it } from "vitest"
 import { StateAudit } from "../../../src/domain/audit/StateAudit.ts"
 import type { GroupId, LogIndex, Revision } from "../../../src/domain/Ids.ts"
@@ -20,14 +20,14 @@ it("counts values and results by their headers, and what is damaged apart", () =
   const value = (isSealed: boolean, bytes: Uint8Array) =>
     Value.encode({ isSealed, bytes, revision: 1 as Revision, createRevision: 1 as Revision })
   const put = (at: number, bytes: Buffer) => tables.kv.set(keyText(Buffer.from(`k${at}`)), bytes)
-  // Looks like an envelope, and is a value in clear.
+  // These plaintext values look like envelopes.
   for (let at = 0; at < 600; at++) put(at, value(false, sealed(3)))
   for (let at = 600; at < 900; at++) put(at, value(true, sealed(at % 2 === 0 ? 3 : 4)))
   put(1_000, Buffer.from("no header"))
   put(1_001, value(true, Buffer.of(1)))
   put(1_002, value(true, sealed(6)))
 
-  // Old values count like the others; where a key was removed there is none.
+  // Old values count like current values. A removal has no value.
   const old = (revision: number, bytes: Uint8Array) => {
     const key = HistoryRecord.rowKeyOf(revision as Revision, Buffer.from("old"))
     tables.history.set(keyText(key), Buffer.from(bytes))

@@ -7,7 +7,7 @@ describe("a queue of bytes", () => {
     const random = seededNumbers(7)
     for (let round = 0; round < 40; round++) {
       const queue = new ByteQueue()
-      const given: Array<{ readonly bytes: Buffer; readonly copy: Buffer }> = []
+      const outputs: Array<{ readonly bytes: Buffer; readonly copy: Buffer }> = []
       let waiting: Buffer = Buffer.alloc(0)
       for (let step = 0; step < 300; step++) {
         const size = random.below([2, 40, 2000, 20_000][random.below(4)]!)
@@ -19,10 +19,10 @@ describe("a queue of bytes", () => {
         expect(queue.peek(count).equals(waiting.subarray(0, count))).toBe(true)
         const bytes = queue.take(count)
         expect(bytes.equals(waiting.subarray(0, count))).toBe(true)
-        given.push({ bytes, copy: Buffer.from(bytes) })
+        outputs.push({ bytes, copy: Buffer.from(bytes) })
         waiting = waiting.subarray(count)
       }
-      expect(given.every(({ bytes, copy }) => bytes.equals(copy))).toBe(true)
+      expect(outputs.every(({ bytes, copy }) => bytes.equals(copy))).toBe(true)
     }
   })
 

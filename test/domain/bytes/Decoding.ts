@@ -1,6 +1,6 @@
 /**
- * What every decoder of the domain is held to: whatever it is fed, it answers a `Result`, fails with the
- * errors it names, and reads one spelling of each value only.
+ * The contract of every decoder in the domain. For any input, a decoder returns a `Result` and fails only
+ * with its declared errors. It accepts exactly one encoding of each value.
  */
 import { describe, expect, it } from "@effect/vitest"
 import * as Arbitrary from "effect/Arbitrary"
@@ -9,7 +9,7 @@ import * as Schema from "effect/Schema"
 
 export const hex = (digits: string): Buffer => Buffer.from(digits.replaceAll(/\s/g, ""), "hex")
 
-/** A schema of whole numbers, for properties. */
+/** A schema of integers, for property tests. */
 export const int = (minimum: number, maximum: number) =>
   Schema.Int.check(Schema.isBetween({ minimum, maximum }))
 
@@ -25,17 +25,17 @@ function byte() {
 
 interface Decoder<A, E extends { readonly _tag: string }> {
   readonly decode: (bytes: Uint8Array) => Result.Result<A, E>
-  /** One valid spelling per variant of the format. */
+  /** One valid encoding for each variant of the format. */
   readonly valid: ReadonlyArray<Uint8Array>
-  /** The tags of everything it may fail with. */
+  /** The tags of all errors that the decoder may return. */
   readonly failures: ReadonlyArray<E["_tag"]>
-  /** If every value has one spelling. */
+  /** Set this if every value has exactly one encoding. */
   readonly encode?: (value: A) => Uint8Array
-  /** If the format ends where it says, so that no shorter bytes are of it. */
+  /** Set this if the format marks its own end, so that no truncated input is valid. */
   readonly isDelimited?: boolean
 }
 
-/** Declares the tests. `name` is the format's. */
+/** Declares the tests. `name` is the name of the format. */
 export function describeTotalDecoder<A, E extends { readonly _tag: string }>(
   name: string,
   decoder: Decoder<A, E>
@@ -115,7 +115,7 @@ export function describeTotalDecoder<A, E extends { readonly _tag: string }>(
   })
 }
 
-/** Every copy of `bytes` with one bit changed, and which. */
+/** Yields every copy of `bytes` with one bit flipped, together with the position of that bit. */
 export function* flippedBits(
   bytes: Uint8Array
 ): Generator<{ readonly at: number; readonly changed: Uint8Array }> {
@@ -127,11 +127,11 @@ export function* flippedBits(
   }
 }
 
-/** The failure of a result that must be one. */
+/** Returns the failure of a result, and throws if the result is a success. */
 export function failureOf<A, E>(result: Result.Result<A, E>): E {
   if (Result.isFailure(result)) return result.failure
   throw new Error("expected a failure")
 }
 
-/** Compares as bytes, whatever class holds them. */
+/** Copies bytes into a plain `Uint8Array`, so that a comparison ignores their class. */
 export const bytesOf = (bytes: Uint8Array): Uint8Array => Uint8Array.from(bytes)

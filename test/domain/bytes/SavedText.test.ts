@@ -6,18 +6,18 @@ import { failureOf } from "./Decoding.ts"
 
 const text = 'first\nsecond, Zürich 😀\n\n{"last":1}\n'
 
-const bigEndian = (given: string) => Buffer.from(given, "utf16le").swap16()
+const bigEndian = (original: string) => Buffer.from(original, "utf16le").swap16()
 const withMark = (mark: ReadonlyArray<number>, bytes: Buffer) =>
   Buffer.concat([Uint8Array.from(mark), bytes])
 
-/** One text as editors and shells save it. */
-const saved = (given: string): ReadonlyArray<readonly [how: string, bytes: Buffer]> => [
-  ["UTF-8", Buffer.from(given)],
-  ["UTF-8 with a mark", withMark([0xef, 0xbb, 0xbf], Buffer.from(given))],
-  ["UTF-16 LE", Buffer.from(given, "utf16le")],
-  ["UTF-16 LE with a mark", withMark([0xff, 0xfe], Buffer.from(given, "utf16le"))],
-  ["UTF-16 BE", bigEndian(given)],
-  ["UTF-16 BE with a mark", withMark([0xfe, 0xff], bigEndian(given))]
+/** Returns a text in each encoding that editors and shells save. */
+const saved = (original: string): ReadonlyArray<readonly [how: string, bytes: Buffer]> => [
+  ["UTF-8", Buffer.from(original)],
+  ["UTF-8 with a mark", withMark([0xef, 0xbb, 0xbf], Buffer.from(original))],
+  ["UTF-16 LE", Buffer.from(original, "utf16le")],
+  ["UTF-16 LE with a mark", withMark([0xff, 0xfe], Buffer.from(original, "utf16le"))],
+  ["UTF-16 BE", bigEndian(original)],
+  ["UTF-16 BE with a mark", withMark([0xfe, 0xff], bigEndian(original))]
 ]
 
 const reading = (pieces: ReadonlyArray<Uint8Array>, lineBytesMax = 1_000) => {
@@ -56,9 +56,18 @@ describe("text as people save it", () => {
   })
 
   it("keeps what is in a line, and does not ask for an end of the last one", () => {
-    for (const given of ["", "a", "a\rb", "\u{feff}a", "a\u{feff}", "a\u{fffd}", "\n\n", " a\t"]) {
-      const bytes = withMark([0xef, 0xbb, 0xbf], Buffer.from(given))
-      expect(Result.getOrThrow(SavedText.decode(bytes))).toBe(given)
+    for (const original of [
+      "",
+      "a",
+      "a\rb",
+      "\u{feff}a",
+      "a\u{feff}",
+      "a\u{fffd}",
+      "\n\n",
+      " a\t"
+    ]) {
+      const bytes = withMark([0xef, 0xbb, 0xbf], Buffer.from(original))
+      expect(Result.getOrThrow(SavedText.decode(bytes))).toBe(original)
     }
   })
 

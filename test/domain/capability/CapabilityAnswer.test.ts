@@ -37,7 +37,7 @@ const member: CapabilityAnswer.CapabilityAnswer = {
   proofs: [{ keyId: KeyId.make(7), proof: Buffer.alloc(32, 0xbb) }]
 }
 
-// By hand from the layout in CapabilityAnswer.ts.
+// Written by hand from the layout in CapabilityAnswer.ts.
 const zero = "00".repeat(16)
 const newcomerBytes = hex(`5345414c4f4743 01 0102030405060708 ${zero} 0000000000000000
   02 6e32 ${"20".repeat(16)} 00 00000000 ${zero} 05 302e312e30 00 00`)

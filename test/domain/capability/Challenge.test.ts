@@ -24,7 +24,7 @@ const full: Challenge.Challenge = {
   ]
 }
 
-// By hand from the layout in Challenge.ts.
+// Written by hand from the layout in Challenge.ts.
 const head = `5345414c4f4751 01 0102030405060708 ${"a5".repeat(32)} ${"c0".repeat(16)}`
 const emptyBytes = hex(`${head} 00`)
 const fullBytes = hex(`${head} 02

@@ -18,7 +18,7 @@ const keyOf = (id: number, first = 0) =>
 
 describe("the proof that a node holds a key", () => {
   it("is what another implementation of HKDF and HMAC computes", () => {
-    // Python's hmac and hashlib, from the layout in Proof.ts.
+    // Computed with Python's hmac and hashlib, from the layout in Proof.ts.
     expect(Proof.prove(keyOf(0x01020304), subject).toString("hex")).toBe(
       "7830141495fec1623dca19a85a7c3e565dae42ef5072f7ab261ac89d060e4914"
     )

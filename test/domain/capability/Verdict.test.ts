@@ -19,13 +19,13 @@ const opening = (digit: string) => OpeningId.make(digit.repeat(32))
 const keyIds = [KeyId.make(7), KeyId.make(9)]
 const proof = Buffer.alloc(32)
 
-const asked: Verdict.Asked = {
+const target: Verdict.Asked = {
   nodeName: NodeName.make("n2"),
   incarnation: Incarnation.make("2".repeat(32)),
   member: { clusterId: cluster("c"), id: MemberId.make(2) }
 }
 const able: CapabilityAnswer = {
-  ...asked,
+  ...target,
   requestId: 1n,
   encryption: "ready",
   epoch: 4,
@@ -40,7 +40,7 @@ const facts: Verdict.Facts = {
   row: { lastEpoch: 4 as never, openingId: opening("a") }
 }
 const reasonOf = (answer: Partial<CapabilityAnswer>, known: Partial<Verdict.Facts> = {}) =>
-  Verdict.judge(asked, { ...able, ...answer }, { ...facts, ...known }).reason
+  Verdict.judge(target, { ...able, ...answer }, { ...facts, ...known }).reason
 
 describe("the verdict over a node", () => {
   it("is good for one that answers everything right", () => {
@@ -132,15 +132,15 @@ describe("the verdict over a node", () => {
   })
 
   it("takes no member for the node that is to become one", () => {
-    const newcomer = { ...asked, member: undefined }
+    const newcomer = { ...target, member: undefined }
     const answer = { ...able, member: undefined }
     expect(Verdict.judge(newcomer, answer, facts).reason).toBeUndefined()
     expect(Verdict.judge(newcomer, able, facts).reason).toMatchObject({ difference: "cluster" })
   })
 
   it("names every node that cannot take part, and no other", () => {
-    const silent = Verdict.unreachable({ ...asked, nodeName: NodeName.make("n3") }, "silent")
-    const good = Verdict.judge(asked, able, facts)
+    const silent = Verdict.unreachable({ ...target, nodeName: NodeName.make("n3") }, "silent")
+    const good = Verdict.judge(target, able, facts)
     expect(Verdict.refused([good, silent])).toEqual([
       { nodeName: "n3", reason: { _tag: "Unreachable", detail: "silent" } }
     ])

@@ -1,4 +1,4 @@
-/** SPEC §9, §12: the barrier against a multiset of proposals, over all sequences of five steps. */
+/** SPEC §9, §12: compares the barrier with a multiset of proposals, over all sequences of five steps. */
 import { describe, expect, it } from "vitest"
 import * as Barrier from "../../../src/domain/cutover/Barrier.ts"
 import type { Term } from "../../../src/domain/Ids.ts"
@@ -41,7 +41,7 @@ describe("the quiescence barrier (SPEC §9, §12)", () => {
       readonly barrier: Barrier.Barrier
       readonly term: Term
       readonly isClosed: boolean
-      /** The dumb model: the term of each user proposal that has not settled. */
+      /** The model: the term of each user proposal that has not settled. */
       readonly pending: ReadonlyArray<Term>
     }
     const steps = (world: World): ReadonlyArray<World> => {

@@ -1,8 +1,8 @@
 /**
- * Everything that can happen to a {@link World}: users, callers, the engine, the rest of the cluster.
+ * The events that can happen to a {@link World}: users, callers, the engine, the rest of the cluster.
  *
- * Each step is one turn of the real thing, in its order: what the shell, the coordinator and the
- * driver do between two waits. What is wrong within a step is noted in `World.wrong`.
+ * Each step is one turn of a real node: what the shell, the coordinator and the driver do between two waits,
+ * in the same order. A violation within a step is recorded in `World.wrong`.
  */
 import * as Barrier from "../../../src/domain/cutover/Barrier.ts"
 import * as Machine from "../../../src/domain/cutover/CutoverMachine.ts"
@@ -27,38 +27,39 @@ import {
   type World
 } from "./CutoverWorld.ts"
 
-/** Steps that happen by themselves as long as the node runs and somebody wins an election. */
+/** Returns whether a step eventually happens, provided that the node runs and a leader is elected. */
 export const isProgress = (name: string): boolean =>
   ["batch", "accept", "acknowledge", "apply", "elected", "begin", "drained"].includes(name)
 
-/** Everything that can happen to a world, with its name. */
+/** Lists every event that can happen to a world, with its name. */
 export const eventsOf = (rule: Rules) => {
   const dispatch = dispatcher(rule)
   const engine = engineEvents(rule, dispatch)
   return (world: World): ReadonlyArray<readonly [string, World]> =>
     [...userEvents(rule, world), ...callerEvents(rule, dispatch, world), ...engine(world)].flatMap(
-      ([name, next]) => (next === undefined ? [] : [[name, forgetful(rule, next)] as const])
+      ([name, next]) => (next === undefined ? [] : [[name, normalize(rule, next)] as const])
     )
 }
 
-/** Worlds that differ only in what matters to nobody any more are one. */
-function forgetful(rule: Rules, world: World): World {
+/** Resets the fields that no longer matter, so that equivalent worlds compare equal. */
+function normalize(rule: Rules, world: World): World {
   const { barrier, isCutOver, isFlagSet, machine, role, run, wrong } = world
   if (wrong !== undefined) return { ...start, wrong }
   if (Machine.isInFlight(machine)) return world
   const caller = world.caller === "waiting" ? "waiting" : "none"
   const ends = run === 0 ? 0 : world.ends
-  const known = { runKey: 1, fate: "notProposed", caller, ends } as const
-  if (role !== "stopped") return { ...world, ...known, ready: run === runsMax ? [] : world.ready }
+  const defaults = { runKey: 1, fate: "notProposed", caller, ends } as const
+  if (role !== "stopped")
+    return { ...world, ...defaults, ready: run === runsMax ? [] : world.ready }
   const { key, log, starts, term } = world
-  const gone = { ...start, ...known, barrier, isCutOver, isFlagSet, machine, role, run }
-  return starts === rule.startsMax ? gone : { ...gone, key, log, starts, term }
+  const stoppedWorld = { ...start, ...defaults, barrier, isCutOver, isFlagSet, machine, role, run }
+  return starts === rule.startsMax ? stoppedWorld : { ...stoppedWorld, key, log, starts, term }
 }
 
 type Event = readonly [string, World | undefined]
 type Dispatch = (world: World, run: number, event: Machine.CutoverEvent) => World
 
-/** The shell: the machine's actions, one after the other, for the run an event belongs to. */
+/** Models the shell: runs the machine's actions in order, for the run that an event belongs to. */
 const dispatcher =
   (rule: Rules): Dispatch =>
   (world, run, event) => {
@@ -88,7 +89,7 @@ function carriedOut(rule: Rules, world: World, action: Machine.CutoverAction): W
   }
 }
 
-/** As the shell does it: the barrier is asked, and lets the administration pass. */
+/** Proposes the marker as the shell does, through the barrier, which lets administration pass. */
 function proposeMarker(rule: Rules, world: World, term: Term): World {
   if (world.role !== "leader") return { ...world, fate: "refused" }
   if (rule.letIn(world.barrier, { source: "encryptionAdmin", term }) === undefined) return world
@@ -97,7 +98,7 @@ function proposeMarker(rule: Rules, world: World, term: Term): World {
   return { ...world, inbox: [...world.inbox, marker], fate: "unresolved" }
 }
 
-/** SPEC §12: what the caller is told is so at that moment, and it is told once, while it is there. */
+/** SPEC §12: the caller gets one answer, only while it waits, and the answer is true at that moment. */
 function answered(world: World, answer: Machine.CutoverAnswer): World {
   const { fate } = world
   const isTrue = {
@@ -107,14 +108,15 @@ function answered(world: World, answer: Machine.CutoverAnswer): World {
     MarkerRefused: fate === "refused",
     OutcomeUnknown: fate === "unresolved"
   }[answer._tag]
-  const told: World = { ...world, caller: "told" }
-  if (world.caller !== "waiting") return { ...told, wrong: world.wrong ?? "told who does not wait" }
+  const notified: World = { ...world, caller: "told" }
+  if (world.caller !== "waiting")
+    return { ...notified, wrong: world.wrong ?? "told who does not wait" }
   return isTrue
-    ? told
-    : { ...told, wrong: world.wrong ?? `told ${answer._tag} of a marker ${fate}` }
+    ? notified
+    : { ...notified, wrong: world.wrong ?? `told ${answer._tag} of a marker ${fate}` }
 }
 
-/** SPEC §12, release rule: also between two actions of one turn. */
+/** Checks the release rule of SPEC §12, which must also hold between two actions of one turn. */
 function checked(world: World): World {
   const unresolved = markers(world).some(
     (marker) => marker.run === world.run && marker.term === world.term
@@ -133,7 +135,7 @@ const settled = (world: World, term: number): World => ({
   barrier: Barrier.settle(world.barrier, { count: 1, term: term as Term })
 })
 
-/** Users, and the coordinator that makes entries of their requests. */
+/** Returns the events of users, and of the coordinator that turns their requests into entries. */
 function userEvents(rule: Rules, world: World): ReadonlyArray<Event> {
   const term = world.term as Term
   const admitted =
@@ -152,29 +154,29 @@ function userEvents(rule: Rules, world: World): ReadonlyArray<Event> {
   ]
 }
 
-/** Callers, and the waits of the program. */
+/** Returns the events of callers, and the ends of the program's waits. */
 function callerEvents(rule: Rules, dispatch: Dispatch, world: World): ReadonlyArray<Event> {
   const isDraining = world.machine._tag === "Draining"
   const mayTimeOut = Machine.mayBeInLog(world.machine) && world.caller === "waiting"
   const when = (condition: boolean, next: () => World): World | undefined =>
     condition ? next() : undefined
-  const tell = (event: Machine.CutoverEvent) => dispatch(world, world.run, event)
+  const send = (event: Machine.CutoverEvent) => dispatch(world, world.run, event)
   return [
-    ["ask", asked(world)],
+    ["ask", requestCutover(world)],
     beginning(dispatch, world),
     ["drained", when(isDraining && rule.isDrained(world.barrier), () => drained(dispatch, world))],
-    ["drain times out", when(isDraining, () => tell({ _tag: "DrainTimedOut" }))],
+    ["drain times out", when(isDraining, () => send({ _tag: "DrainTimedOut" }))],
     [
       "caller leaves",
       when(world.caller === "waiting" && Machine.isInFlight(world.machine), () =>
         dispatch({ ...world, caller: "gone" }, world.run, { _tag: "CallerLeft" })
       )
     ],
-    ["caller times out", when(mayTimeOut, () => tell({ _tag: "CallerTimedOut" }))]
+    ["caller times out", when(mayTimeOut, () => send({ _tag: "CallerTimedOut" }))]
   ]
 }
 
-function asked(world: World): World | undefined {
+function requestCutover(world: World): World | undefined {
   const mayAsk = world.ready.length < readyMax && world.run < runsMax && world.role === "leader"
   if (!mayAsk || Machine.isInFlight(world.machine)) return undefined
   const decision = Preflight.decide(factsOf(world))
@@ -185,13 +187,13 @@ function beginning(dispatch: Dispatch, world: World): Event {
   const [first, ...ready] = world.ready
   if (first === undefined || world.run === runsMax) return ["begin", undefined]
   const decision = Preflight.decideAgain(first, factsOf(world))
-  // A second caller, or one that comes too late, is told so; nothing else happens.
+  // A second caller, or a late caller, is refused. Nothing else changes.
   if (decision._tag !== "Ready") return ["is refused", { ...world, ready }]
   const { raftKeyId, term } = decision
   const runKey = raftKeyId as number as Key
   const run = world.run + 1
-  const asked = { ...world, ready, run, runKey, fate: "notProposed", ends: 0 } as const
-  return ["begin", dispatch({ ...asked, caller: "waiting" }, run, { _tag: "Started", term })]
+  const withRun = { ...world, ready, run, runKey, fate: "notProposed", ends: 0 } as const
+  return ["begin", dispatch({ ...withRun, caller: "waiting" }, run, { _tag: "Started", term })]
 }
 
 function drained(dispatch: Dispatch, world: World): World {
@@ -202,7 +204,7 @@ function drained(dispatch: Dispatch, world: World): World {
   return dispatch(next, next.run, { _tag: "MarkerRefused", rejection })
 }
 
-/** The engine, its log, and the rest of the cluster. */
+/** Returns the events of the engine, its log, and the rest of the cluster. */
 const engineEvents =
   (rule: Rules, dispatch: Dispatch) =>
   (world: World): ReadonlyArray<Event> =>
@@ -227,7 +229,10 @@ function localEvents(rule: Rules, dispatch: Dispatch, world: World): ReadonlyArr
   ]
 }
 
-/** Is a marker effective for the next entry: does it name the DEK active at its index (SPEC §19)? */
+/**
+ * Returns whether an effective marker precedes the next entry. A marker is effective if it names the DEK that
+ * is active at its index (SPEC §19).
+ */
 function isEffective({ isCutOver, key, log }: World): boolean {
   let active = key
   let cutOver = isCutOver
@@ -253,8 +258,8 @@ function accepted(rule: Rules, dispatch: Dispatch, world: World, entry: Entry): 
 function rejected(dispatch: Dispatch, world: World, entry: Entry): World {
   if (entry.kind === "user") return settled(world, entry.term)
   if (entry.kind !== "marker") return world
-  const told = entry.run === world.run ? { ...world, fate: "refused" as const } : world
-  return dispatch(told, entry.run, { _tag: "MarkerRefused", rejection: notLeader })
+  const withFate = entry.run === world.run ? { ...world, fate: "refused" as const } : world
+  return dispatch(withFate, entry.run, { _tag: "MarkerRefused", rejection: notLeader })
 }
 
 function acknowledged(dispatch: Dispatch, world: World, marker: Entry): World | undefined {
@@ -290,7 +295,7 @@ function applied(dispatch: Dispatch, world: World, entry: Entry): World {
   }
 }
 
-/** Whoever waits is told; users whose proposals are gone settle. */
+/** Stops the node: the waiting caller gets an answer, and the dropped user proposals settle. */
 function stopped(rule: Rules, dispatch: Dispatch, world: World): World {
   const log = world.log.map(unowned)
   let next: World = { ...world, role: "stopped", queue: [], inbox: [], log }
@@ -304,29 +309,29 @@ function stopped(rule: Rules, dispatch: Dispatch, world: World): World {
     : next
 }
 
-/** Nobody waits for it any more: its proposer was another opening. */
+/** Marks an entry as proposed by an earlier opening, so that no caller waits for it. */
 const unowned = (entry: Entry): Entry => {
   if (entry.kind === "marker") return { ...entry, run: 0, isAcknowledged: true }
   return entry.kind === "user" ? { ...entry, term: 0 } : entry
 }
 
 /**
- * SPEC §13: the flag is what the applied state says, and the state may be behind the log. What was
- * not durable is gone: see `truncated`, which a follower may meet right away.
+ * SPEC §13: after a start, the flag comes from the applied state, which may be behind the log. The event
+ * `truncated`, which can happen to a follower at once, models the loss of entries that were not durable.
  */
 function startEvents(rule: Rules, world: World): ReadonlyArray<Event> {
   const { key, log, run, starts, term } = world
   if (starts === rule.startsMax) return []
   const barrier = Barrier.enterTerm(Barrier.initial, term as Term)
   const ends = run === 0 ? 0 : 1
-  const known = { ...start, role: "follower", term, barrier, key, run, ends } as const
-  const begun: World = { ...known, starts: starts + 1, log }
-  // Applied once, so committed: of the last term, for nobody replaces it.
+  const follower = { ...start, role: "follower", term, barrier, key, run, ends } as const
+  const restarted: World = { ...follower, starts: starts + 1, log }
+  // The marker was applied once, so it is committed. It gets the last term, so that no leader replaces it.
   const marker: Entry = { kind: "marker", term: termsMax, key, run: 0, isAcknowledged: true }
   const { isCutOver } = world
   return [
-    ["starts", { ...begun, isCutOver, isFlagSet: isCutOver }],
-    ["starts behind the log", isCutOver ? { ...begun, log: [marker, ...log] } : undefined]
+    ["starts", { ...restarted, isCutOver, isFlagSet: isCutOver }],
+    ["starts behind the log", isCutOver ? { ...restarted, log: [marker, ...log] } : undefined]
   ]
 }
 
@@ -347,11 +352,13 @@ function clusterEvents(rule: Rules, dispatch: Dispatch, world: World): ReadonlyA
   ]
 }
 
-/** As the driver does it: intake shuts first, then the barrier and those who wait hear of it. */
+/**
+ * Steps down as the driver does: shuts the intake first, then notifies the barrier and the waiting callers.
+ */
 function followed(rule: Rules, dispatch: Dispatch, world: World, term: number): World {
   const hasLed = leads(world)
-  const heard = rule.enterTerm(world.barrier, term as Term)
-  const barrier = hasLed ? rule.enterTerm(heard, (world.term + 1) as Term) : heard
+  const entered = rule.enterTerm(world.barrier, term as Term)
+  const barrier = hasLed ? rule.enterTerm(entered, (world.term + 1) as Term) : entered
   let next: World = { ...world, role: "follower", term, barrier }
   if (!hasLed) return next
   for (const entry of world.log) {

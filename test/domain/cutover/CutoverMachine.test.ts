@@ -1,4 +1,4 @@
-/** SPEC §12: every reachable state of the machine keeps the release rule and has a way back to idle. */
+/** SPEC §12: every reachable state of the machine obeys the release rule and can return to idle. */
 import { describe, expect, it } from "vitest"
 import * as Machine from "../../../src/domain/cutover/CutoverMachine.ts"
 import { NotLeader } from "../../../src/domain/engine/Errors.ts"
@@ -23,13 +23,13 @@ const events: ReadonlyArray<Machine.CutoverEvent> = [
 
 interface Visited {
   readonly state: Machine.CutoverState
-  /** What a shell that carries the actions out would see. */
+  /** The barrier and the flag as they would be after a shell has run the actions. */
   readonly isBarrierClosed: boolean
   readonly isFlagSet: boolean
   readonly path: ReadonlyArray<string>
 }
 
-/** Every state that any sequence of events can reach, with the barrier and the flag beside it. */
+/** Visits every state that any sequence of events can reach, and tracks the barrier and the flag. */
 function explore(transition: typeof Machine.transition, check: (step: Step) => void): number {
   const start: Visited = { state: Machine.idle, isBarrierClosed: false, isFlagSet: false, path: [] }
   const seen = new Map<string, Visited>([[keyOf(start), start]])
@@ -64,7 +64,7 @@ interface Step {
 const keyOf = ({ isBarrierClosed, isFlagSet, state }: Visited): string =>
   JSON.stringify([state, isBarrierClosed, isFlagSet])
 
-/** SPEC §12: the rules, as something that can be broken. Answers the rule a step breaks. */
+/** Returns the rule of SPEC §12 that a step breaks, if any. */
 function brokenRule({ actions, event, from, to }: Step): string | undefined {
   const opens = actions.some((action) => action._tag === "OpenBarrier")
   const isRelease =

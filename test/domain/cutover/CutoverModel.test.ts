@@ -1,6 +1,6 @@
 /**
- * Machine, barrier and a model of the world, in all orders of all events (SPEC §12, §13, §19 I7, I8,
- * I11): every reachable state is visited, and what must hold in each is checked.
+ * Runs the machine, the barrier and a model of the world through every order of events (SPEC §12, §13, §19
+ * I7, I8, I11). The search visits every reachable state and checks its invariants.
  */
 import { describe, expect, it } from "vitest"
 import * as Barrier from "../../../src/domain/cutover/Barrier.ts"
@@ -10,7 +10,7 @@ import type { LogIndex } from "../../../src/domain/Ids.ts"
 import { eventsOf, isProgress } from "./CutoverEvents.ts"
 import { type Rules, rules, start, type World } from "./CutoverWorld.ts"
 
-/** Each must have happened, or the model has lost a part of the world. */
+/** Each of these events must occur. Otherwise the model no longer covers a part of the system. */
 const everyEvent = [
   "accept",
   "acknowledge",
@@ -43,13 +43,13 @@ interface Reached {
 interface Found {
   readonly states: number
   readonly steps: number
-  /** Each wrong thing once, with a shortest way to it. */
+  /** Each violation, with a shortest path to it. */
   readonly wrong: ReadonlyMap<string, string>
   /** How often each event happened. */
   readonly events: ReadonlyMap<string, number>
 }
 
-/** Breadth first, so that the way to a wrong state is a shortest one; ends early at `sought`. */
+/** Searches breadth first, so that the path to a violation is shortest. Stops early at `sought`. */
 function search(rule: Rules, sought?: string): Found {
   const next = eventsOf(rule)
   const reached: Array<Reached> = [{ world: start, from: -1, event: "start" }]
@@ -60,13 +60,14 @@ function search(rule: Rules, sought?: string): Found {
   let steps = 0
   for (let at = 0; at < reached.length; at++) {
     const { world } = reached[at]!
-    const found = world.wrong ?? wrongWith(world)
-    if (found !== undefined && !wrong.has(found)) wrong.set(found, wayTo(reached, at))
-    if (found !== undefined && found === sought) return { states: at + 1, steps, wrong, events }
+    const violation = world.wrong ?? wrongWith(world)
+    if (violation !== undefined && !wrong.has(violation)) wrong.set(violation, wayTo(reached, at))
+    if (violation !== undefined && violation === sought)
+      return { states: at + 1, steps, wrong, events }
     const onward: Array<number> = []
     progress.push(onward)
-    // What follows from a wrong state is of no interest.
-    if (found !== undefined) continue
+    // The successors of a bad state are not explored.
+    if (violation !== undefined) continue
     for (const [event, to] of next(world)) {
       steps += 1
       events.set(event, (events.get(event) ?? 0) + 1)
@@ -87,7 +88,7 @@ function search(rule: Rules, sought?: string): Found {
 
 const keyOf = (world: World): string => JSON.stringify(world)
 
-/** The rules that can be seen in a state, between two turns. */
+/** Checks the rules that hold in a state between two turns. */
 function wrongWith(world: World): string | undefined {
   const { barrier, caller, ends, isCutOver, isFlagSet, machine, role, run } = world
   const isRunning = Machine.isInFlight(machine)
@@ -100,7 +101,7 @@ function wrongWith(world: World): string | undefined {
   return undefined
 }
 
-/** A state from which no steps that happen by themselves lead to an open barrier. */
+/** Returns a state from which the progress steps never lead to an open barrier. */
 function firstStuck(
   reached: ReadonlyArray<Reached>,
   progress: ReadonlyArray<ReadonlyArray<number>>
@@ -131,7 +132,7 @@ function wayTo(reached: ReadonlyArray<Reached>, number: number): string {
   return way.join(" → ")
 }
 
-/** The machine, with one decision replaced. */
+/** Returns the machine with one decision replaced. */
 const planted =
   (
     replaced: (state: Machine.CutoverState, event: Machine.CutoverEvent) => Transition | undefined
@@ -146,7 +147,7 @@ const released: Transition = Machine.transition(
   { _tag: "CallerLeft" }
 )
 
-/** Each rule of SPEC §12 broken on purpose, and what the search must say of it. */
+/** Each bug breaks a rule of SPEC §12 on purpose, and names the violation that the search must report. */
 const bugs: Readonly<Record<string, readonly [broken: Partial<Rules>, wrong: string]>> = {
   "opens when the caller leaves": [
     { transition: planted((_, { _tag }) => (_tag === "CallerLeft" ? released : undefined)) },
@@ -257,8 +258,8 @@ describe("the cutover and its world (SPEC §12)", () => {
 
   for (const [name, [broken, wrong]] of Object.entries(bugs)) {
     it(`a planted bug is found: it ${name}`, () => {
-      const found = search({ ...rules, usersMax: 1, ...broken }, wrong)
-      expect([...found.wrong.keys()]).toContain(wrong)
+      const result = search({ ...rules, usersMax: 1, ...broken }, wrong)
+      expect([...result.wrong.keys()]).toContain(wrong)
     }, 120_000)
   }
 })

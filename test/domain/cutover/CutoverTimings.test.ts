@@ -1,4 +1,4 @@
-/** How long each step of a cutover took, from the events of its machine. */
+/** Tests how the duration of each cutover step is computed from the machine's events. */
 import { describe, expect, it } from "@effect/vitest"
 import * as Machine from "../../../src/domain/cutover/CutoverMachine.ts"
 import * as CutoverTimings from "../../../src/domain/cutover/CutoverTimings.ts"
@@ -10,7 +10,7 @@ const preceding = { gate: 7, registration: 2 }
 
 type Timed = readonly [at: number, event: Machine.CutoverEvent]
 
-/** A run of the machine, each event at its time since the barrier was closed. */
+/** Runs the machine. The time of each event is measured from when the barrier closed. */
 const run = (events: ReadonlyArray<Timed>) => {
   let state = Machine.transition(Machine.idle, { _tag: "Started", term }).state
   let timings = CutoverTimings.began(term, preceding)

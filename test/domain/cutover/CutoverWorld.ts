@@ -1,10 +1,9 @@
 /**
- * A dumb model of the world around the cutover: one node of a cluster, its log, its users, two
- * callers, and everything that can happen next.
+ * A simple model of the world around the cutover: one node of a cluster, its log, its users and two callers.
  *
- * The machine, the barrier and the preflight are the real ones (or broken ones, see {@link Rules});
- * the rest is as small as it can be: an entry is its kind and its term, a queue is a list. What
- * can happen to it is in `CutoverEvents.ts`, and `CutoverModel.test.ts` walks all there is.
+ * The machine, the barrier and the preflight are the real code, or broken variants (see {@link Rules}). The
+ * rest is minimal: an entry is a kind and a term, and a queue is a list. `CutoverEvents.ts` defines the
+ * events, and `CutoverModel.test.ts` explores all states.
  */
 import * as Barrier from "../../../src/domain/cutover/Barrier.ts"
 import * as Machine from "../../../src/domain/cutover/CutoverMachine.ts"
@@ -13,15 +12,15 @@ import * as Sidecar from "../../../src/domain/encryption/SidecarState.ts"
 import { LeaderNotReady, NodeStopped, NotLeader } from "../../../src/domain/engine/Errors.ts"
 import type { ClusterId, KeyId, LogIndex, Term } from "../../../src/domain/Ids.ts"
 
-/** What may be broken on purpose. */
+/** The parts that a test may break on purpose. */
 export interface Rules {
   readonly transition: typeof Machine.transition
   readonly letIn: typeof Barrier.letIn
   readonly enterTerm: typeof Barrier.enterTerm
   readonly isDrained: typeof Barrier.isDrained
-  /** Does the append guard of SPEC §10 watch over user proposals? */
+  /** Whether the append guard of SPEC §10 checks user proposals. */
   readonly isGuarded: boolean
-  /** Does a leader take nothing in before its own noop is applied (SPEC §13)? */
+  /** Whether a leader rejects proposals until its own noop is applied (SPEC §13). */
   readonly awaitsNoop: boolean
   readonly usersMax: number
   /** How often a node that has stopped may start again. */
@@ -39,12 +38,12 @@ export const rules: Rules = {
   startsMax: 0
 }
 
-/** Before and after the one rotation there may be. */
+/** The key before and after the rotation. The model allows at most one rotation. */
 export type Key = 1 | 2
 
 export type Entry =
   | { readonly kind: "user"; readonly term: number; readonly isSealed: boolean }
-  /** `run` 0: another leader's. */
+  /** A marker with `run` 0 was proposed by another leader. */
   | {
       readonly kind: "marker"
       readonly term: number
@@ -61,28 +60,31 @@ export interface World {
   readonly machine: Machine.CutoverState
   readonly barrier: Barrier.Barrier
   readonly isFlagSet: boolean
-  /** `unready`: leads, and has not applied its noop. */
+  /** An `unready` node leads, but has not applied its noop. */
   readonly role: "leader" | "unready" | "follower" | "stopped"
   readonly term: number
-  /** Terms of user proposals that were admitted and are in no batch yet. */
+  /** The terms of the user proposals that are admitted but not yet in a batch. */
   readonly queue: ReadonlyArray<number>
-  /** Proposed, and not yet looked at by the engine. */
+  /** The proposals that the engine has not processed yet. */
   readonly inbox: ReadonlyArray<Entry>
-  /** Above the applied index. */
+  /** The entries above the applied index. */
   readonly log: ReadonlyArray<Entry>
   readonly key: Key
   readonly isCutOver: boolean
-  /** How often the node has been started again. */
+  /** How often the node has restarted. */
   readonly starts: number
   /** Callers that have passed the preflight. */
   readonly ready: ReadonlyArray<Preflight.Ready>
-  /** Runs begun so far; the newest one, its caller, its marker, and how often it has ended. */
+  /**
+   * The number of runs so far. The next fields describe the newest run: its marker, its caller, and how often
+   * it has ended.
+   */
   readonly run: number
   readonly runKey: Key
   readonly caller: "none" | "waiting" | "told" | "gone"
   readonly fate: Fate
   readonly ends: number
-  /** The first thing that was wrong on the way here. */
+  /** The first violation on the path to this state. */
   readonly wrong: string | undefined
 }
 
@@ -133,14 +135,14 @@ export const factsOf = (world: World): Preflight.Facts => ({
   spaceLow: undefined
 })
 
-/** Does a marker count, as the append guard sees it (SPEC §10)? */
+/** Returns whether a marker counts for the append guard (SPEC §10). */
 export const markerCounts = ({ isCutOver, log }: World): boolean =>
   isCutOver || log.some(({ kind }) => kind === "marker")
 
 export const intakeOf = ({ role, term }: World): Preflight.Facts["intake"] =>
   role === "leader" ? { _tag: "Open", term: term as Term } : shut[role]
 
-/** Made once: an error takes longer than everything else in a step. */
+/** These are created once, because creating an error costs more than the rest of a step. */
 const shut = {
   unready: { _tag: "Shut", reason: new LeaderNotReady({ awaits: "noop" }) },
   follower: { _tag: "Shut", reason: new NotLeader({ leader: undefined }) },

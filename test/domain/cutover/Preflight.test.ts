@@ -24,7 +24,7 @@ const ready = { _tag: "Ready", term, raftKeyId: key } as const
 const outcomeOf = (decision: Preflight.Decision): string =>
   decision._tag === "Refused" ? decision.refusal._tag : decision._tag
 
-/** Each spoils one thing; the order is that of SPEC §12: the earlier one decides. */
+/** Each function breaks one precondition. They are in the order of SPEC §12, where the earlier check wins. */
 const spoilers: ReadonlyArray<readonly [string, (facts: Preflight.Facts) => Preflight.Facts]> = [
   ["CutoverInFlight", (of) => ({ ...of, state: { _tag: "Draining", term } })],
   [

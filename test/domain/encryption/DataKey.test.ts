@@ -8,7 +8,7 @@ import * as Samples from "./Samples.ts"
 const { clusterId, keyBytes } = Samples
 const identity = { id: Samples.key(7), purpose: "raft", clusterId } as const
 
-/** Every spelling in which the bytes of a sample key could show up. */
+/** Returns every encoding in which the bytes of a sample key could leak. */
 const spellings = (bytes: Uint8Array) => [
   Buffer.from(bytes).toString("hex"),
   Buffer.from(bytes).toString("base64"),

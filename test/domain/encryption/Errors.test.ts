@@ -25,7 +25,7 @@ const classes = Object.values({
 }).filter((each) => "prototype" in each && each.prototype instanceof Error)
 
 const place = { groupId: 0, index: 7, term: 3 }
-/** One of each class; `classes` says whether one was forgotten. */
+/** One sample of each error class. A test compares them with `classes`, so that none is missed. */
 const samples = [
   new Encryption.EnvelopeRefused({ envelope: "storage", keyId: 1, reason: "tagMismatch" }),
   new Encryption.RaftUnwrapFailed({ ...place, keyId: 1, reason: "unknownKeyId" }),

@@ -1,4 +1,4 @@
-/** SPEC §4: each spelling of a key, and what is none. */
+/** SPEC §4: every accepted encoding of a key, and content that is not a key. */
 import { describe, expect, it } from "@effect/vitest"
 import * as Result from "effect/Result"
 import * as KekContent from "../../../src/domain/encryption/KekContent.ts"
@@ -7,7 +7,7 @@ import { seededNumbers } from "../../support/SeededNumbers.ts"
 const numbers = seededNumbers(23)
 const random = (size: number) => Buffer.from(Array.from({ length: size }, () => numbers.below(256)))
 
-/** Of all values of a byte and all characters of both alphabets some are here. */
+/** This key has extreme byte values, and characters that differ between the two base64 alphabets. */
 const key = Buffer.from(`fbefbe${"00ff7f80".repeat(7)}3e`, "hex")
 const hex = key.toString("hex")
 const base64 = key.toString("base64")

@@ -1,4 +1,4 @@
-/** SPEC §18: a date that a key has been given stays, and goes with its key. */
+/** SPEC §18: the date of a key never changes once it is set, and is removed with the key. */
 import { expect, it } from "vitest"
 import * as KeyDates from "../../../src/domain/encryption/KeyDates.ts"
 import type { KeyId } from "../../../src/domain/Ids.ts"

@@ -7,7 +7,9 @@ import * as Samples from "./Samples.ts"
 const { kek, raftKey, storageKey } = Samples
 const [aad, plaintext] = [Buffer.from("aad"), Buffer.from("plaintext")]
 
-/** Short, so that equal parts occur, and parts that only differ in where one ends. */
+/**
+ * The parts are short, so the samples include equal parts and inputs that differ only in where a part ends.
+ */
 const part = Schema.Literals(["", "a", "b", "ab", "ba", "aab"])
 
 describe("Nonce", () => {

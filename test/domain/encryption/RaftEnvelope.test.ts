@@ -23,14 +23,14 @@ const golden = hex(`01 00 a1b2c3d4 a092cead46dc0c38ab0d469c
   5c89e9258574ae00 4ea60c82eb8372e2a758b2fdd43811af`)
 // The same for an empty body at group 0, term 1, index 1.
 const goldenEmpty = hex("01 00 a1b2c3d4 e5817047ffca8749007a4676 170cd8b11c115f9d9c99560af5a3b718")
-// The same as the first one, with a nonce of counters: 0002 0003 0000000000000004.
+// The same as `golden`, with a nonce made of counters: 0002 0003 0000000000000004.
 const goldenCounted = hex(`01 00 a1b2c3d4 0002 0003 0000000000000004
   dd34047c1578e70d 9d13c25893a4cd50f5b47db6c6a4c038`)
 
 const open = (sealed: Uint8Array, at: Partial<RaftEnvelope.OpenOptions> = {}) =>
   RaftEnvelope.open({ ...place, keys, ...at }, sealed)
 
-/** The AAD spelled out by other means than the envelope's own. */
+/** Builds the AAD independently of the envelope's code. */
 const aadOf = (at: { groupId: number; term: number; index: number }) => {
   const aad = Buffer.alloc(41)
   aad.write("R\x01\x00", "latin1")

@@ -5,7 +5,7 @@ import * as RecoveryKey from "../../../src/domain/encryption/RecoveryKey.ts"
 
 const entropy = Uint8Array.from({ length: 16 }, (_, at) => 0xf0 + at)
 const text = RecoveryKey.textOf(entropy)
-const read = (given: string) => KekContent.decode(Buffer.from(given))
+const read = (content: string) => KekContent.decode(Buffer.from(content))
 
 describe("a recovery key", () => {
   it("is eight groups of six digits, which are its KEK however they are typed", () => {

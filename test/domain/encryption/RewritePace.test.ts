@@ -1,4 +1,4 @@
-/** How fast a rewrite is, by what was counted in the last minute. */
+/** Tests the rate of a rewrite, which is computed from the counts of the last minute. */
 import { expect, it } from "vitest"
 import { RewritePace } from "../../../src/domain/encryption/RewritePace.ts"
 
@@ -9,7 +9,7 @@ it("a pace is the mean of the last minute, and begins anew with its count", () =
   expect(pace.rate()).toBeUndefined()
   pace.look({ atMillis: 30_000, count: 1_000 })
   expect(pace.rate()).toBe(0)
-  // The first look is too old to count.
+  // The first sample is too old to count.
   pace.look({ atMillis: 80_000, count: 6_000 })
   expect(pace.rate()).toBe(100)
   pace.look({ atMillis: 81_000, count: 5 })

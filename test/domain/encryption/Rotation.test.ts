@@ -1,4 +1,4 @@
-/** What the leader answers to who wants a DEK rotated, before anything is proposed (SPEC §18). */
+/** Tests how the leader answers a request to rotate a DEK, before it proposes anything (SPEC §18). */
 import { describe, expect, it } from "@effect/vitest"
 import * as Rotation from "../../../src/domain/encryption/Rotation.ts"
 import * as SidecarState from "../../../src/domain/encryption/SidecarState.ts"
@@ -9,7 +9,7 @@ import * as Samples from "./Samples.ts"
 const { index, key } = Samples
 const deliver = (id: number) => ({ keyId: key(id), wrapped: hex("aabb") })
 
-/** Storage key 7 and raft key 3, both of index 1. */
+/** Storage key 7 and raft key 3 were both created at index 1. */
 const bootstrapped = SidecarState.bootstrap(
   SidecarState.initial(Samples.clusterId),
   { storage: deliver(7), raft: deliver(3) },
@@ -28,9 +28,9 @@ const storage7 = { purpose: "storage", replaces: key(7) } as const
 
 const decide = (
   sidecar: SidecarState.SidecarState,
-  asked: Rotation.Asked,
+  request: Rotation.Asked,
   isBarrierClosed = false
-) => Rotation.decide({ sidecar, isBarrierClosed }, asked)
+) => Rotation.decide({ sidecar, isBarrierClosed }, request)
 
 const refusalOf = (decision: Rotation.Decision) =>
   decision._tag === "Refused" ? decision.refusal : undefined

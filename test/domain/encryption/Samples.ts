@@ -1,4 +1,4 @@
-/** Keys and identities of the golden bytes. Key bytes are counted up from a first byte. */
+/** The keys and identities behind the golden bytes. The bytes of a key count up from its first byte. */
 import * as DataKey from "../../../src/domain/encryption/DataKey.ts"
 import {
   ClusterId,
@@ -31,7 +31,7 @@ export const revision = (value: number): Revision => Revision.make(value)
 export const epoch = (value: number): LocalEpoch => LocalEpoch.make(value)
 export const key = (value: number): KeyId => KeyId.make(value)
 
-/** 32 bytes from `first` up, in a buffer of their own. */
+/** Returns 32 bytes that count up from `first`, in a new buffer. */
 export function keyBytes(first: number): Uint8Array {
   return Uint8Array.from({ length: DataKey.keyBytes }, (_, at) => first + at)
 }
@@ -46,7 +46,7 @@ export const raftKey = new DataKey.DataKey(raftIdentity, raftKeyBytes())
 export const storageKey = new DataKey.DataKey(storageIdentity, storageKeyBytes())
 export const kek = new DataKey.KeyEncryptionKey(kekBytes())
 
-/** A keystore of these keys. */
+/** Returns a keystore that holds these keys. */
 export const holding =
   (...keys: ReadonlyArray<DataKey.DataKey>) =>
   (keyId: KeyId): DataKey.DataKey | undefined =>

@@ -33,7 +33,7 @@ const state: SidecarState.SidecarState = {
   rewrappedIndex: index(0)
 }
 
-// Fields by hand from the layout in SidecarRecord.ts.
+// The fields are written by hand from the layout in SidecarRecord.ts.
 const golden = hex(`01 000102030405060708090a0b0c0d0e0f 00000007 00000009
   0000000000000010 0000000000000020 0000000000000030 0002
   00000007 01 0000000000000003 000102030405060708090a0b0c0d0e0f 0002 aabb

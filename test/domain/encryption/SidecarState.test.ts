@@ -1,4 +1,4 @@
-/** SPEC §7, §11: what each command of encryption changes, once, and in which state it is refused. */
+/** SPEC §7, §11: what each encryption command changes, that it takes effect once, and when it is refused. */
 import { describe, expect, it } from "@effect/vitest"
 import * as Schema from "effect/Schema"
 import type * as Command from "../../../src/domain/encryption/Command.ts"
@@ -12,7 +12,7 @@ const { index, key, revision } = Samples
 const at = (value: number) => ({ index: index(value), revision: revision(100 + value) })
 const deliver = (id: number) => ({ keyId: key(id), wrapped: hex("aabb") })
 
-/** The state after these commands, the first of them at index 1; each must be applied. */
+/** Returns the state after these commands, starting at index 1. Every command must be applied. */
 function stateAfter(...commands: ReadonlyArray<Command.Command>): SidecarState.SidecarState {
   let state = SidecarState.initial(Samples.clusterId)
   commands.forEach((command, position) => {
@@ -34,7 +34,7 @@ const rotateStorage = {
   ...deliver(9)
 } as const
 
-/** Refused: the state is the same object, so nothing of it can have changed. */
+/** Expects a refusal that returns the same state object, so nothing can have changed. */
 function refuses(
   state: SidecarState.SidecarState,
   command: Command.Command,

@@ -22,7 +22,7 @@ const golden = hex(`01 1acb04af472101768209a76e
 const goldenStorage = hex(`01 db2dc2629e9abd306097037a
   a23e4bccf614f02144189183134679c26bf71727b006d59fd4470c737f88c36b
   ef113a14b313c948a1d75925421b1ef1`)
-// The same as the first one, with the nonce f0…fb.
+// The same as `golden`, with the nonce f0…fb.
 const goldenDrawn = hex(`01 f0f1f2f3f4f5f6f7f8f9fafb
   bd7fc66720827c77b64062794203c5023a6b409f04fe728a8d469a285f012adf
   73d5dff70d2a3de6ba5cd8f7ed8a9987`)

@@ -21,8 +21,8 @@ const registry: WriterRegistry.WriterRegistry = {
   ]
 }
 
-// Fields by hand from the layout in WriterRecord.ts; checksums: Python's zlib.crc32(b"writers/" + the
-// hex digits of the key + b"\0" + 0001 + the bytes before it).
+// The fields are written by hand from the layout in WriterRecord.ts. The checksums are Python's
+// zlib.crc32(b"writers/" + the hex digits of the key + b"\0" + 0001 + the bytes before it).
 const writerRecord = {
   key: hex("01 0001"),
   value: hex("01 02 6e31 202122232425262728292a2b2c2d2e2f a790b1a5")

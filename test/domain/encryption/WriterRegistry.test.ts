@@ -25,7 +25,7 @@ const registryAfter = (...registrations: ReadonlyArray<Registration>) =>
     WriterRegistry.empty
   )
 
-/** Registers, and expects the registry unchanged, as the very same object. */
+/** Expects a refusal that returns the same registry object. */
 function refuses(registry: WriterRegistry.WriterRegistry, each: Registration) {
   const transition = WriterRegistry.register(registry, each)
   expect(transition.registry).toBe(registry)
@@ -157,7 +157,7 @@ describe("WriterRegistry", () => {
           outcome._tag === "Advanced" ||
           outcome._tag === "Unchanged"
         ) {
-          // May seal: nobody else ever did with this writer and epoch under this DEK.
+          // This opening may seal, so no other opening may have used this writer and epoch under this DEK.
           const place = `${step.keyId}/${outcome.writerId}/${step.epoch}`
           expect(holders.get(place) ?? openingId).toBe(openingId)
           holders.set(place, openingId)

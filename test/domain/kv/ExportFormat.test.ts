@@ -1,4 +1,4 @@
-/** An export that was cut or changed anywhere is refused. */
+/** An export that was truncated or changed anywhere is rejected. */
 import { describe, expect, it } from "@effect/vitest"
 import * as Result from "effect/Result"
 import type { TextUnreadable } from "../../../src/domain/bytes/Errors.ts"
@@ -23,7 +23,7 @@ const entry = (key: Uint8Array, value: Uint8Array) => ({
   createRevision: revision(1)
 })
 
-// Written by hand; base64 and CRC-32 by Python's `base64` and `zlib`.
+// Written by hand. The base64 and the CRC-32 come from Python's `base64` and `zlib`.
 const golden = [
   '{"format":"sealog-kv-export","version":1}',
   '{"key":"YQ==","value":"Zm9v"}',
@@ -53,9 +53,9 @@ function read(
   const reader = new ExportReader()
   const entries: Array<ExportedEntry> = []
   for (const piece of pieces(Buffer.from(text), pieceBytes)) {
-    const found = reader.push(piece)
-    if (Result.isFailure(found)) return Result.fail(found.failure)
-    entries.push(...found.success)
+    const result = reader.push(piece)
+    if (Result.isFailure(result)) return Result.fail(result.failure)
+    entries.push(...result.success)
   }
   return Result.map(reader.end(), (summary) => ({ entries, summary }))
 }
@@ -189,9 +189,9 @@ describe("an export", () => {
     let bytes = 0
     for (;;) {
       bytes += piece.length
-      const found = reader.push(piece)
-      if (Result.isFailure(found)) {
-        expect(found.failure).toMatchObject({ line: 2, reason: "lineTooLong" })
+      const result = reader.push(piece)
+      if (Result.isFailure(result)) {
+        expect(result.failure).toMatchObject({ line: 2, reason: "lineTooLong" })
         break
       }
       expect(bytes).toBeLessThanOrEqual(lineBytesMax)

@@ -1,6 +1,6 @@
 /**
- * SPEC §7: every request against a map, over a plaintext store, a sealed one and one that began to seal.
- * No nonce is used twice, and pages hold while others write.
+ * SPEC §7: compares every request with a map, on a plaintext store, a sealed store, and a store that starts
+ * sealing midway. No nonce is used twice, and paging stays correct during writes.
  */
 import { describe, expect, it } from "@effect/vitest"
 import * as Result from "effect/Result"
@@ -22,7 +22,9 @@ import { drawCommand, KvModel } from "./KvModel.ts"
 
 const never = Number.MAX_SAFE_INTEGER
 
-/** The machine over a real store, one commit per request; values are sealed above a revision. */
+/**
+ * Runs the machine on a real store, one commit per request. Values above revision `plainUntil` are sealed.
+ */
 function machine({ plainUntil }: { readonly plainUntil: number }) {
   const { store } = stateOnDisk()
   let revision = Revision.make(0)
@@ -133,20 +135,20 @@ for (const { name, plainUntil } of stores) {
         for (let step = 0; step < 60; step++) write()
         const always = new Set(model.keys())
         const ever = new Set(model.keys())
-        const found: Array<string> = []
+        const pagedKeys: Array<string> = []
         let continuation: Uint8Array | undefined
         do {
           const page = real.read({ _tag: "Range", span: Span.all, limit: 2, continuation })
           if (page._tag !== "Entries") throw new Error(page._tag)
-          found.push(...page.entries.map(({ key }) => Buffer.from(key).toString("latin1")))
+          pagedKeys.push(...page.entries.map(({ key }) => Buffer.from(key).toString("latin1")))
           continuation = page.isComplete ? undefined : page.entries.at(-1)?.key
           write()
           for (const key of always) if (!model.keys().includes(key)) always.delete(key)
           for (const key of model.keys()) ever.add(key)
         } while (continuation !== undefined)
-        expect(found, `seed ${seed}`).toEqual([...new Set(found)].sort())
-        for (const key of always) expect(found, `seed ${seed}`).toContain(key)
-        for (const key of found) expect(ever, `seed ${seed}`).toContain(key)
+        expect(pagedKeys, `seed ${seed}`).toEqual([...new Set(pagedKeys)].sort())
+        for (const key of always) expect(pagedKeys, `seed ${seed}`).toContain(key)
+        for (const key of pagedKeys) expect(ever, `seed ${seed}`).toContain(key)
       }
     })
 

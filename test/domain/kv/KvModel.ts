@@ -1,6 +1,6 @@
 /**
- * What KV requests mean, by a map and nothing else: slow, obvious, and written apart from the machine.
- * Keys and values are strings of one character per byte. And requests drawn from a seed.
+ * A model of KV requests that uses only a map. It is slow, obvious, and independent of the machine. Keys and
+ * values are strings with one character per byte. This file also generates requests from a seed.
  */
 import type { Revision } from "../../../src/domain/Ids.ts"
 import type * as Command from "../../../src/domain/kv/Command.ts"
@@ -22,7 +22,9 @@ export class KvModel {
   private stored = new Map<string, Stored>()
   revision = 0
 
-  /** Answers in the machine's words. Everything is judged on the state as it was before. */
+  /**
+   * Returns results in the machine's format. Everything is evaluated against the state before the request.
+   */
   apply(command: Command.Command): KvResult.KvResult {
     const before = new Map(this.stored)
     switch (command._tag) {
@@ -70,18 +72,18 @@ export class KvModel {
     stored: ReadonlyMap<string, Stored>,
     { key }: { readonly key: Uint8Array }
   ): KvResult.KeyResult {
-    const found = stored.get(textOf(key))
-    return found === undefined ? { _tag: "NotFound" } : { _tag: "Found", found: inBytes(found) }
+    const current = stored.get(textOf(key))
+    return current === undefined ? { _tag: "NotFound" } : { _tag: "Found", found: inBytes(current) }
   }
 
   private range({ continuation, limit, span }: Command.Range): KvResult.Entries {
-    const left = this.keys().filter(
+    const remaining = this.keys().filter(
       (key) => isIn(span, key) && (continuation === undefined || key > textOf(continuation))
     )
-    const entries = left.slice(0, limit).map((key) => {
+    const entries = remaining.slice(0, limit).map((key) => {
       return { key: bytesOf(key), ...inBytes(this.stored.get(key)!) }
     })
-    const isComplete = left.length <= limit
+    const isComplete = remaining.length <= limit
     return { _tag: "Entries", revision: this.revision as Revision, isComplete, entries }
   }
 }
@@ -106,15 +108,16 @@ const relations: Record<Operator, (a: number | string, b: number | string) => bo
 }
 
 function isTrue(compare: Compare, stored: ReadonlyMap<string, Stored>): boolean {
-  const found = stored.get(textOf(compare.key))
-  if (compare._tag === "Exists") return compare.exists ? found !== undefined : found === undefined
+  const current = stored.get(textOf(compare.key))
+  if (compare._tag === "Exists")
+    return compare.exists ? current !== undefined : current === undefined
   const relation = relations[compare.operator]
-  if (compare._tag === "Revision") return relation(found?.revision ?? 0, compare.revision)
-  if (found === undefined) return compare.operator === "notEqual"
-  return relation(found.value, textOf(compare.value))
+  if (compare._tag === "Revision") return relation(current?.revision ?? 0, compare.revision)
+  if (current === undefined) return compare.operator === "notEqual"
+  return relation(current.value, textOf(compare.value))
 }
 
-/** Requests on few keys, of bytes at the edges of their order, so that they meet. */
+/** Generates a request. There are few keys, made of boundary bytes, so that requests collide. */
 export function drawCommand({ below }: SeededNumbers, revision: number): Command.Command {
   const bytes = (lengthMax: number) =>
     Buffer.from(

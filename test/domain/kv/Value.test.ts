@@ -13,7 +13,7 @@ const sealed = {
   createRevision: revision(0x0102),
   bytes: Buffer.from("v")
 }
-// By hand from SPEC §8.
+// Written by hand from SPEC §8.
 const golden = hex("01 0000000000000304 0000000000000102 76")
 const goldenPlain = hex("00 0000000000000304 0000000000000102 76")
 const lease = "0123456789abcdef0123456789abcdef" as LeaseId

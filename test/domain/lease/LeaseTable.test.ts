@@ -1,4 +1,4 @@
-/** SPEC §23: keys go with their lease, and with no other; against a map. */
+/** SPEC §23: a key is removed with its own lease and with no other. The model is a map. */
 
 import * as Result from "effect/Result"
 import { describe, expect, it } from "vitest"
@@ -59,7 +59,7 @@ describe("leases (SPEC §23)", () => {
     const store = leasedStore()
     const leases = new Set<LeaseId>()
     const model = new Map<string, LeaseId | undefined>()
-    const seen = { ended: 0, unknown: 0, removed: 0 }
+    const outcomeCounts = { ended: 0, unknown: 0, removed: 0 }
     for (let round = 0; round < 4_000; round++) {
       const lease = idOf(1 + numbers.below(8))
       const key = `k${numbers.below(30)}`
@@ -70,24 +70,24 @@ describe("leases (SPEC §23)", () => {
       } else if (chance === 1) {
         const before = store.revision()
         const outcome = store.apply({ _tag: "EndLeases", leaseIds: [lease] })
-        const gone = [...model].filter(([, of]) => of === lease).map(([each]) => each)
+        const leaseKeys = [...model].filter(([, of]) => of === lease).map(([each]) => each)
         expect(outcome).toEqual({ _tag: "LeasesEnded", count: leases.delete(lease) ? 1 : 0 })
         expect(store.revision() - before, "one revision for all of them").toBe(
-          gone.length > 0 ? 1 : 0
+          leaseKeys.length > 0 ? 1 : 0
         )
-        for (const each of gone) model.delete(each)
-        seen.ended += 1
-        seen.removed += gone.length
+        for (const each of leaseKeys) model.delete(each)
+        outcomeCounts.ended += 1
+        outcomeCounts.removed += leaseKeys.length
       } else if (chance < 5) {
         store.request({ _tag: "Delete", key: text(key) })
         model.delete(key)
       } else {
-        const given = numbers.below(3) === 0 ? undefined : lease
-        const result = store.request(put(key, given))
-        if (given !== undefined && !leases.has(given)) {
-          expect(result).toEqual({ _tag: "LeaseUnknown", leaseId: given })
-          seen.unknown += 1
-        } else model.set(key, given)
+        const attachedLease = numbers.below(3) === 0 ? undefined : lease
+        const result = store.request(put(key, attachedLease))
+        if (attachedLease !== undefined && !leases.has(attachedLease)) {
+          expect(result).toEqual({ _tag: "LeaseUnknown", leaseId: attachedLease })
+          outcomeCounts.unknown += 1
+        } else model.set(key, attachedLease)
       }
       expect(store.keys()).toEqual([...model.keys()].toSorted())
       const counts = store.list().map(({ keyCount, leaseId }) => [leaseId, keyCount])
@@ -96,7 +96,9 @@ describe("leases (SPEC §23)", () => {
       })
       expect(counts).toEqual(expected)
     }
-    expect(Math.min(seen.ended, seen.unknown, seen.removed)).toBeGreaterThan(100)
+    expect(
+      Math.min(outcomeCounts.ended, outcomeCounts.unknown, outcomeCounts.removed)
+    ).toBeGreaterThan(100)
     store.apply({ _tag: "EndLeases", leaseIds: [...leases] })
     expect(store.leaseRows(), "the count alone").toBe(1)
   })
@@ -120,7 +122,7 @@ describe("leases (SPEC §23)", () => {
 
   it("have the time that was recorded last, if it is less than their full one", () => {
     const store = leasedStore()
-    const [leaseId, gone] = [idOf(1), idOf(2)]
+    const [leaseId, unknownLease] = [idOf(1), idOf(2)]
     store.apply({ _tag: "GrantLease", leaseId, ttlMillis: 5_000 })
     store.request(put("a", leaseId))
     const plain = store.list()
@@ -130,12 +132,15 @@ describe("leases (SPEC §23)", () => {
       [1_000, 1_000],
       [0, undefined]
     ] as const) {
-      const leases = [leaseId, gone].map((each) => ({ leaseId: each, remainingMillis: recorded }))
+      const leases = [leaseId, unknownLease].map((each) => ({
+        leaseId: each,
+        remainingMillis: recorded
+      }))
       store.apply({ _tag: "RecordLeaseTimes", leases })
       expect(store.list()).toEqual(
         remainingMillis === undefined ? plain : [{ ...plain[0]!, remainingMillis }]
       )
-      // What else is done to the lease leaves it alone.
+      // Other operations on the lease do not affect it.
       store.request(put("b", leaseId))
       store.request({ _tag: "Delete", key: text("b") })
       expect(store.list()[0]?.remainingMillis).toBe(remainingMillis)

@@ -1,4 +1,4 @@
-/** SPEC §23: no lease ends before its holder was told, whatever the clock of the leader does. */
+/** SPEC §23: a lease never ends earlier than its holder was promised, whatever the leader's clock does. */
 import { expect, it } from "vitest"
 import type { LeaseId } from "../../../src/domain/Ids.ts"
 import { LeaseTimes } from "../../../src/domain/lease/LeaseTimes.ts"
@@ -31,7 +31,7 @@ it("ends it after its time, and later if it is kept alive", () => {
 it("does not count a pause, nor a clock that goes back", () => {
   const times = running()
   times.look(51_000)
-  // Stopped for an hour: who keeps it alive has not been heard yet.
+  // The leader was paused for an hour, so it has not received the holder's renewals yet.
   times.look(51_000 + 3_600_000)
   expect(times.remainingMillis(leaseId)).toBe(1_000)
   times.look(51_000)
@@ -67,7 +67,7 @@ it("ends it sooner once its time in the state is shorter, and counts leases by o
 it("is recorded while its holder is silent, and is not kept before that is taken back", () => {
   const times = running()
   const next = new LeaseTimes({ stepMillisMax: 1_000 })
-  /** Of leaders that follow each other, each for as long as it takes to record a time once. */
+  /** Advances a leader's clock until it records a remaining time, and returns that record. */
   const recorded = (leader: LeaseTimes, from: number) => {
     for (let at = from; ; at += 250) {
       leader.look(at)
@@ -83,7 +83,7 @@ it("is recorded while its holder is silent, and is not kept before that is taken
   times.recordedFull([leaseId])
   expect(times.keep(lease, times.look(51_000))).toBe(true)
   expect(times.remainingMillis(leaseId)).toBe(3_000)
-  // Heard in half of its time: nothing is written.
+  // The holder renewed the lease recently, so nothing is written.
   times.look(52_000)
   expect(times.record(10)).toEqual([])
 

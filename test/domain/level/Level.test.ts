@@ -1,4 +1,4 @@
-/** SPEC §15: a cluster rises to the next level at one entry, and all of its members get their pins there. */
+/** SPEC §15: one entry raises the cluster to the next level and sets the pins of all members. */
 
 import * as Result from "effect/Result"
 import { describe, expect, it } from "vitest"
@@ -106,7 +106,7 @@ describe("the level of a cluster", () => {
       expect(after.clusterKeyId).toBe(isKnown ? keyId : 0)
       const [row] = MembersRecord.changed(groupId, Members.empty, after)
       const bytes = Buffer.from(row!.value!).toString("hex")
-      // Version, level, no grants; from the next level on the key.
+      // The record holds the version, the level, no grants, and at the newer level the key id.
       expect(bytes.slice(0, 16)).toBe(isKnown ? "0204000001020304" : "0203000000000000")
     }
     const renewed = Members.renewed({ ...pinned, level: Level.renewable }, keyId).members
@@ -150,18 +150,18 @@ describe("the level of a cluster", () => {
     const use = { _tag: "ClusterKeySeen", pin: pin(7), keyId: current, day: 5 } as const
     for (const level of [Level.watchable, Level.seenKeys]) {
       const members = { ...pinned, level }
-      const given = Members.accessed(members, { _tag: "GrantAccess", grant }, current).members
+      const withGrant = Members.accessed(members, { _tag: "GrantAccess", grant }, current).members
       const isRecorded = level === Level.seenKeys
       const seen = isRecorded ? { seen: [{ keyId: current, day: 0 }] } : {}
-      expect(given.access.get("app")).toEqual({ ...grant, ...seen })
-      const { members: used, outcome } = Members.accessed(given, use, current)
+      expect(withGrant.access.get("app")).toEqual({ ...grant, ...seen })
+      const { members: used, outcome } = Members.accessed(withGrant, use, current)
       expect(outcome._tag).toBe(isRecorded ? "Applied" : "Refused")
       expect(Members.accessed(used, use, current).outcome._tag).toBe(
         isRecorded ? "AlreadySo" : "Refused"
       )
       const rows = MembersRecord.changed(groupId, Members.empty, used)
       const bytes = Buffer.from(rows.at(-1)!.value!).toString("hex")
-      // Name, role, prefix and pin, as below it; then the count, the key and the day.
+      // Name, role, prefix and pin are as at the lower level. The count, the key and the day follow.
       const golden = `03617070${"02"}${"0000"}${pin(7)}`
       expect(bytes.slice(0, -8)).toBe(
         isRecorded ? `02${golden}${"0001"}${"01020304"}${"00000005"}` : `01${golden}`

@@ -1,4 +1,4 @@
-/** SPEC §16: the log forgets only what the state holds durably. */
+/** SPEC §16: compaction drops only entries that the state holds durably. */
 import { describe, expect, it } from "@effect/vitest"
 import type { LogIndex } from "../../../src/domain/Ids.ts"
 import * as Compaction from "../../../src/domain/log/Compaction.ts"
@@ -29,7 +29,7 @@ describe("Compaction", () => {
 
   it("keeps fewer entries if they are large", () => {
     expect(Compaction.through(extent(1, 10, 1_000), at(10), limits)).toBeUndefined()
-    // 200 bytes each: half of what may be taken is two of them.
+    // Each entry has 200 bytes, so two entries fill half of the byte limit.
     expect(Compaction.through(extent(1, 10, 2_000), at(10), limits)).toBe(8)
     expect(Compaction.through(extent(1, 2, 9_000), at(2), limits)).toBe(2)
   })

@@ -14,7 +14,7 @@ const local: LocalRecord.LocalRecord = {
     memberId: Ids.MemberId.make(7)
   },
   bootCount: 3,
-  // Not in order: the record is.
+  // These epochs are unsorted. The record sorts them.
   epochs: new Map([
     [0x01020304 as Ids.KeyId, 0xffff as Ids.LocalEpoch],
     [5 as Ids.KeyId, 1 as Ids.LocalEpoch]
@@ -26,7 +26,8 @@ const local: LocalRecord.LocalRecord = {
     ]
   ])
 }
-// Fields by hand; checksum: Python's zlib.crc32(b"local\0" + 0001 + everything before it).
+// The fields are written by hand. The checksum is Python's zlib.crc32(b"local\0" + 0001 + everything before
+// it).
 const golden = hex(`
   02 01 000102030405060708090a0b0c0d0e0f 0000000000000007
   0000000000000003 02 6e31 202122232425262728292a2b2c2d2e2f

@@ -76,23 +76,23 @@ describe("Payload", () => {
   )
 
   it("says of every opcode it does not know that it is unknown, not malformed", () => {
-    const known = [0x00, 0x01, 0x04, 0x05, 0x06, 0x07, 0x08]
+    const knownOpcodes = [0x00, 0x01, 0x04, 0x05, 0x06, 0x07, 0x08]
     for (let opcode = 0; opcode < 256; opcode++) {
       const read = Payload.decode(Uint8Array.of(opcode, 0, 0, 0))
-      const failure = known.includes(opcode) ? undefined : failureOf(read)
+      const failure = knownOpcodes.includes(opcode) ? undefined : failureOf(read)
       if (failure !== undefined) expect(failure).toMatchObject({ _tag: "UnknownOpcode", opcode })
     }
   })
 
   it("says of every sub-tag it does not know that it is unknown, not malformed", () => {
-    for (const [opcode, known] of [
+    for (const [opcode, knownSubTags] of [
       [0x05, [1, 2, 3, 4, 5, 6, 7]],
       [0x06, [1, 2]],
       [0x08, [1, 2, 3, 4, 5]]
     ] as const) {
       for (let subTag = 0; subTag < 256; subTag++) {
         const failure = failureOf(Payload.decode(Uint8Array.of(opcode, subTag, 0)))
-        const isKnown = (known as ReadonlyArray<number>).includes(subTag)
+        const isKnown = (knownSubTags as ReadonlyArray<number>).includes(subTag)
         expect(failure).toMatchObject(
           isKnown ? { _tag: "Malformed" } : { _tag: "UnknownOpcode", opcode, subTag }
         )
@@ -112,7 +112,7 @@ describe("Payload", () => {
   })
 
   it("refuses a request that would reach into the next one of its batch", () => {
-    // The first says it has 2 bytes, and that it carries a session, which takes 25.
+    // The first request declares 2 bytes and a session, but a session takes 25 bytes.
     const bytes = hex(`01 00000002 00000002 01 00
       00000020 00 ${"00".repeat(31)}`)
     expect(failureOf(Payload.decode(bytes))).toMatchObject({ reason: "truncated" })

@@ -7,7 +7,7 @@ import { bytesOf, describeTotalDecoder, failureOf, hex } from "../bytes/Decoding
 const proposalId = Schema.BigInt.check(
   Schema.isBetweenBigInt({ minimum: 0n, maximum: 0xffff_ffff_ffff_ffffn })
 )
-// Version, id, body: by hand.
+// Written by hand: version, id, body.
 const golden = hex("01 fedcba9876543210 626f6479")
 
 describe("ProposalEnvelope", () => {

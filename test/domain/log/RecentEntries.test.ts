@@ -19,7 +19,7 @@ describe("recent entries", () => {
     const log = new Map<number, Entry>()
     let last = 0
     for (let term = 1; term < 3_000; term++) {
-      // Mostly the next ones; now and then others take the place of some, or a snapshot leaves a gap.
+      // Most rounds append. Some replace the last entries, or leave a gap as a snapshot does.
       const way = numbers.below(20)
       const from = way === 0 ? last + 50 : Math.max(1, last + 1 - (way < 4 ? numbers.below(30) : 0))
       const entries = entriesOf(from, 1 + numbers.below(8), term)
@@ -28,8 +28,8 @@ describe("recent entries", () => {
       last = entries.at(-1)!.index
       recent.written(entries)
       for (let index = Math.max(1, last - 60); index <= last + 5; index++) {
-        const found = recent.get(index as LogIndex)
-        if (found !== undefined) expect(found).toBe(log.get(index))
+        const cached = recent.get(index as LogIndex)
+        if (cached !== undefined) expect(cached).toBe(log.get(index))
       }
       expect(recent.get(last as LogIndex)).toBe(entries.at(-1))
     }

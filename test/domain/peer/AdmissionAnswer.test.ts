@@ -5,7 +5,7 @@ import { ClusterId, MemberId, Pin } from "../../../src/domain/Ids.ts"
 import * as AdmissionAnswer from "../../../src/domain/peer/AdmissionAnswer.ts"
 import { describeTotalDecoder, hex } from "../bytes/Decoding.ts"
 
-// By hand from the layout in AdmissionAnswer.ts.
+// Written by hand from the layout in AdmissionAnswer.ts.
 const golden: ReadonlyArray<readonly [AdmissionAnswer.AdmissionAnswer, Buffer]> = [
   [
     {
@@ -34,7 +34,7 @@ const golden: ReadonlyArray<readonly [AdmissionAnswer.AdmissionAnswer, Buffer]> 
     { _tag: "Waiting", leader: { host: "127.0.0.1", port: 9000 } },
     hex("5345414c4f4741 01 02 0e 3132372e302e302e313a39303030")
   ],
-  // The reasons are numbered by hand here, so that none of them can move.
+  // The reason codes are written by hand here, so that none of them can change.
   [{ _tag: "Refused", reason: "protocolUnknown" }, hex("5345414c4f4741 01 03 00")],
   [{ _tag: "Refused", reason: "otherBootstrapList" }, hex("5345414c4f4741 01 03 01")],
   [{ _tag: "Refused", reason: "nameTaken" }, hex("5345414c4f4741 01 03 02")],

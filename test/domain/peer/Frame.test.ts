@@ -6,13 +6,13 @@ import { hex } from "../bytes/Decoding.ts"
 const bytesOf = ({ body, type }: Frame.Frame): Buffer =>
   Buffer.concat([Frame.header(type, body.length), body])
 
-/** All frames of a stream cut into these pieces, or the reason it was refused for. */
+/** Returns all frames of a stream that arrives in these pieces, or the reason why it was rejected. */
 function read(pieces: ReadonlyArray<Uint8Array>, reader = new Frame.FrameReader()) {
   const frames: Array<Frame.Frame> = []
   for (const piece of pieces) {
     const pushed = reader.push(piece)
     if (pushed._tag === "Failure") return pushed.failure.reason
-    // Views: what is kept of them is a copy.
+    // The reader returns views, so copy them.
     frames.push(...pushed.success.map(({ body, type }) => ({ type, body: Buffer.from(body) })))
   }
   return frames

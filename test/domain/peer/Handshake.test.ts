@@ -30,7 +30,7 @@ const greeting: Handshake.Greeting = {
   to: MemberId.make(1)
 }
 
-// By hand from the layout in Handshake.ts.
+// Written by hand from the layout in Handshake.ts.
 const golden = hex(`5345414c4f4750 01 000102030405060708090a0b0c0d0e0f 0005 0000000000000001
   0000000000000002 02 6e32 202122232425262728292a2b2c2d2e2f 0000000000000004
   505152535455565758595a5b5c5d5e5f 0e 3132372e302e302e313a39303030

@@ -19,7 +19,7 @@ const bootstrapping: Introduction.Introduction = {
   hasKek: false
 }
 
-// By hand from the layout in Introduction.ts.
+// Written by hand from the layout in Introduction.ts.
 const joiningBytes = hex(`5345414c4f4749 01 02 6e34 202122232425262728292a2b2c2d2e2f
   08 5b3a3a315d3a3731 00000000000000000000000000000000 01 05 302e312e30`)
 const bootstrappingBytes = hex(`5345414c4f4749 01 02 6e34 202122232425262728292a2b2c2d2e2f

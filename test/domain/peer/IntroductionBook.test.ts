@@ -23,19 +23,19 @@ const members = [1, 2, 3].map((id) => ({
   address: { host: "h", port: id }
 }))
 
-/** What member 1 answers; leader 0: none. */
+/** Returns the answer of member 1. Leader 0 means that there is no leader. */
 const answer = (
   introduction: Introduction,
   leader: number,
   known: ReadonlyArray<IntroductionBook.KnownMember> = members
 ) => {
-  const told = IntroductionBook.answerTo(introduction, {
+  const reply = IntroductionBook.answerTo(introduction, {
     clusterId,
     self: 1 as MemberId,
     members: known,
     leader: leader === 0 ? undefined : (leader as MemberId)
   })
-  return told._tag === "Refused" ? told.reason : told
+  return reply._tag === "Refused" ? reply.reason : reply
 }
 
 const waitingFor = (leader: number) => ({ _tag: "Waiting", leader: { host: "h", port: leader } })
@@ -51,12 +51,12 @@ describe("the answer to an introduction", () => {
   it("admits a member that has shown its key by that key, and tells it all of them", () => {
     const pins = new Map(members.map(({ id }) => [id, identityOf(id).pin]))
     const pinned = members.map((member) => ({ ...member, pin: pins.get(member.id) }))
-    const shown = (id: number) => introductionOf(2, { pin: identityOf(id).pin })
+    const introductionWithKey = (id: number) => introductionOf(2, { pin: identityOf(id).pin })
     const admitted = { _tag: "Admitted", clusterId, memberId: 2, pins }
-    expect(answer(shown(2), 1, pinned)).toEqual(admitted)
-    expect(answer(shown(9), 1, pinned)).toBe("nameTaken")
-    // The founding has been applied up to there.
-    expect(answer(shown(2), 1)).toEqual({ _tag: "Waiting", leader: undefined })
+    expect(answer(introductionWithKey(2), 1, pinned)).toEqual(admitted)
+    expect(answer(introductionWithKey(9), 1, pinned)).toBe("nameTaken")
+    // The founding is only partly applied: the members have no pins yet.
+    expect(answer(introductionWithKey(2), 1)).toEqual({ _tag: "Waiting", leader: undefined })
   })
 
   it("lets a stranger wait, and names the leader", () => {

@@ -1,4 +1,4 @@
-/** SPEC §15: secrets by which nodes find out that they belong together, and what is proven by them. */
+/** SPEC §15: the secrets that let the nodes of a cluster recognize each other, and what they prove. */
 import { describe, expect, it } from "@effect/vitest"
 import * as Result from "effect/Result"
 import * as Invitation from "../../../src/domain/peer/Invitation.ts"
@@ -8,7 +8,7 @@ import * as Proven from "../../../src/domain/peer/Proven.ts"
 import { identityOf } from "../../support/NodeIdentities.ts"
 import { describeTotalDecoder } from "../bytes/Decoding.ts"
 
-const made = (fill: number) => JoinSecret.make(Buffer.alloc(32, fill))
+const secretFilledWith = (fill: number) => JoinSecret.make(Buffer.alloc(32, fill))
 const publicOf = (key: JoinSecret.JoinKey | undefined) =>
   key === undefined ? undefined : NodeKey.publicOf(key)
 
@@ -19,11 +19,11 @@ describe("a secret", () => {
     expect(seed.every((byte) => byte === 0)).toBe(true)
     expect(text).toMatch(/^[A-Za-z0-9_-]{48}$/)
     expect(publicOf(JoinSecret.parse(text))).toEqual(publicOf(key))
-    expect(publicOf(made(8).key)).not.toEqual(publicOf(key))
+    expect(publicOf(secretFilledWith(8).key)).not.toEqual(publicOf(key))
   })
 
   it("is refused if a character is missing or another one, and if somebody has thought of it", () => {
-    const { text } = made(7)
+    const { text } = secretFilledWith(7)
     for (let at = 0; at < text.length; at++) {
       const other = text[at] === "A" ? "B" : "A"
       expect(JoinSecret.parse(`${text.slice(0, at)}${other}${text.slice(at + 1)}`)).toBeUndefined()
@@ -40,7 +40,7 @@ describe("a secret", () => {
   })
 
   it("is read from a file as people save it", () => {
-    const { key, text } = made(7)
+    const { key, text } = secretFilledWith(7)
     const saved = [
       `${text}\n`,
       `\ufeff${text}\r\n`,
@@ -56,7 +56,7 @@ describe("a secret", () => {
 
 describe("an invitation", () => {
   const { pin } = identityOf(2)
-  const { text } = made(7)
+  const { text } = secretFilledWith(7)
 
   it("is one word with address, pin and secret", () => {
     for (const address of [
@@ -91,7 +91,7 @@ const said = Buffer.from("hello")
 
 describe("a proof", () => {
   it("counts for its connection, direction, node and words only", () => {
-    const proven = Proven.by(made(7).key, place, said)
+    const proven = Proven.by(secretFilledWith(7).key, place, said)
     expect(Proven.isGood(proven, place)).toBe(true)
     const others: ReadonlyArray<Partial<Proven.Place>> = [
       { direction: "answer" },
@@ -100,13 +100,13 @@ describe("a proof", () => {
     ]
     for (const other of others) expect(Proven.isGood(proven, { ...place, ...other })).toBe(false)
     expect(Proven.isGood({ ...proven, said: Buffer.from("hullo") }, place)).toBe(false)
-    const { by } = Proven.by(made(8).key, place, said).signature
+    const { by } = Proven.by(secretFilledWith(8).key, place, said).signature
     const claimed = { ...proven, signature: { ...proven.signature, by } }
     expect(Proven.isGood(claimed, place)).toBe(false)
   })
 
   it("is read as it was written", () => {
-    const proven = Proven.by(made(7).key, place, said)
+    const proven = Proven.by(secretFilledWith(7).key, place, said)
     expect(Result.getOrThrow(Proven.decode(Proven.encode(proven)))).toEqual(proven)
   })
 })
@@ -115,7 +115,7 @@ describeTotalDecoder("proven introduction", {
   decode: Proven.decode,
   encode: Proven.encode,
   valid: [Buffer.alloc(0), said].map((words) =>
-    Proven.encode(Proven.by(made(7).key, place, words))
+    Proven.encode(Proven.by(secretFilledWith(7).key, place, words))
   ),
   failures: ["Malformed"]
 })

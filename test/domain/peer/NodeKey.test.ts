@@ -1,4 +1,4 @@
-/** The key of a node and its certificate: by OpenSSL's reading, and through a handshake of TLS. */
+/** Checks the key and the certificate of a node with OpenSSL and in a TLS handshake. */
 import { execFileSync } from "node:child_process"
 import { generateKeyPairSync, X509Certificate } from "node:crypto"
 import { duplexPair } from "node:stream"
@@ -13,15 +13,15 @@ describe("the key of a node", () => {
   it("has one certificate and one pin", () => {
     expect(certificateOf(1)).toEqual(certificateOf(1))
     expect(certificateOf(1)).not.toEqual(certificateOf(2))
-    const shown = new X509Certificate(certificateOf(1))
-    expect(NodeKey.pinOfCertificate(shown)).toBe(NodeKey.pinOf(keyOf(1)))
+    const parsed = new X509Certificate(certificateOf(1))
+    expect(NodeKey.pinOfCertificate(parsed)).toBe(NodeKey.pinOf(keyOf(1)))
     expect(NodeKey.pinOf(keyOf(1))).toMatch(/^[0-9a-f]{64}$/)
   })
 
   it("has a certificate that OpenSSL reads and verifies", () => {
     const pem = NodeKey.pemOf(certificateOf(3))
-    const openssl = (...given: ReadonlyArray<string>) =>
-      execFileSync("openssl", given, { input: pem, encoding: "utf8" })
+    const openssl = (...args: ReadonlyArray<string>) =>
+      execFileSync("openssl", args, { input: pem, encoding: "utf8" })
     const text = openssl("x509", "-noout", "-subject", "-issuer", "-dates", "-text")
     const pin = NodeKey.pinOf(keyOf(3))
     expect(text).toMatch(new RegExp(`subject=CN ?= ?${pin}\n`))
@@ -29,12 +29,12 @@ describe("the key of a node", () => {
     expect(text).toMatch(/notAfter=Dec 31 23:59:59 9999 GMT/)
     expect(text).toMatch(/Version: 3/)
     expect(text).toMatch(/Public Key Algorithm: ED25519/i)
-    // Spelled by OpenSSL again, it is the same to the byte.
+    // OpenSSL re-encodes the certificate to the same bytes.
     const again = execFileSync("openssl", ["x509", "-outform", "DER"], { input: pem })
     expect(again).toEqual(certificateOf(3))
-    const shown = new X509Certificate(pem)
-    expect(shown.checkHost(NodeKey.hostNameOf(pin))).toBeDefined()
-    expect(shown.verify(shown.publicKey)).toBe(true)
+    const parsed = new X509Certificate(pem)
+    expect(parsed.checkHost(NodeKey.hostNameOf(pin))).toBeDefined()
+    expect(parsed.verify(parsed.publicKey)).toBe(true)
   })
 
   it("has no pin if it is another kind of key", () => {

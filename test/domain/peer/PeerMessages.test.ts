@@ -18,7 +18,7 @@ const entry = (offset: number, kind: Entry["kind"], data: string): Entry => ({
   data: hex(data)
 })
 
-/** One of each kind, with its bytes by hand from the table in PeerMessages.ts. */
+/** One message of each kind. The bytes are written by hand from the table in PeerMessages.ts. */
 const samples: ReadonlyArray<readonly [Message, string]> = [
   [
     {

@@ -1,4 +1,6 @@
-/** SPEC §3: strangers cannot fill what a node remembers of its peers, nor push a member out. */
+/**
+ * SPEC §3: unknown nodes cannot grow a node's record of its peers without limit, or evict a member from it.
+ */
 import * as Result from "effect/Result"
 import { describe, expect, it } from "vitest"
 import type { Incarnation, MemberId, OpeningId } from "../../../src/domain/Ids.ts"
@@ -6,13 +8,13 @@ import * as Limits from "../../../src/domain/Limits.ts"
 import { type Openings, RememberedOpenings } from "../../../src/domain/peer/RememberedOpenings.ts"
 
 const incarnation = (number: number) => number.toString(16).padStart(32, "0") as Incarnation
-const seen = (bootCount: number) => ({ bootCount, openingId: "c".repeat(32) as OpeningId })
-const heard = (number: number, memberId: number, bootCount = 1) => ({
+const openingAt = (bootCount: number) => ({ bootCount, openingId: "c".repeat(32) as OpeningId })
+const greetingFrom = (number: number, memberId: number, bootCount = 1) => ({
   incarnation: incarnation(number),
   memberId: memberId as MemberId,
-  seen: seen(bootCount)
+  seen: openingAt(bootCount)
 })
-const known = (numbers: ReadonlyArray<number>, nextMemberId: number) => ({
+const configurationOf = (numbers: ReadonlyArray<number>, nextMemberId: number) => ({
   incarnations: new Set(numbers.map(incarnation)),
   nextMemberId: nextMemberId as MemberId
 })
@@ -23,17 +25,17 @@ class Keeper {
   openings: Openings = new Map()
 
   constructor() {
-    this.remembered.know(known([1, 2], 3))
+    this.remembered.know(configurationOf([1, 2], 3))
   }
 
-  /** Was it taken? */
+  /** Returns whether the opening was accepted. */
   hear(number: number, memberId: number, bootCount = 1): boolean {
-    const next = this.remembered.with(this.openings, heard(number, memberId, bootCount))
+    const next = this.remembered.with(this.openings, greetingFrom(number, memberId, bootCount))
     if (Result.isSuccess(next)) this.openings = next.success ?? this.openings
     return Result.isSuccess(next)
   }
 
-  /** As many strangers as there is room for. */
+  /** Adds unknown nodes up to the limit. */
   fill(from = 100): void {
     for (let at = 0; at < Limits.strangersMax; at++) this.hear(from + at, 50 + at)
   }
@@ -59,14 +61,14 @@ describe("the openings that are remembered (SPEC §3)", () => {
     keeper.fill()
     expect(keeper.hear(100, 50, 7)).toBe(true)
     expect(keeper.hear(100, 50, 6)).toBe(true)
-    expect(keeper.openings.get(incarnation(100))).toEqual(seen(7))
+    expect(keeper.openings.get(incarnation(100))).toEqual(openingAt(7))
   })
 
   it("are forgotten of strangers whose ids were given to others, not of who became a member", () => {
     const keeper = new Keeper()
     keeper.fill()
-    // The ids 50 to 59 are given; 100 is who it said it was.
-    keeper.remembered.know(known([1, 2, 100], 60))
+    // Ids 50 to 59 are now assigned. Only node 100 became the member that it claimed to be.
+    keeper.remembered.know(configurationOf([1, 2, 100], 60))
     expect(keeper.hear(500, 90)).toBe(true)
     expect([keeper.has(100), keeper.has(101), keeper.has(109)]).toEqual([true, false, false])
     expect([keeper.has(110), keeper.has(500)]).toEqual([true, true])
@@ -76,7 +78,7 @@ describe("the openings that are remembered (SPEC §3)", () => {
     const keeper = new Keeper()
     keeper.hear(1, 1)
     keeper.hear(2, 2)
-    keeper.remembered.know(known([1], 3))
+    keeper.remembered.know(configurationOf([1], 3))
     keeper.hear(500, 90)
     expect([keeper.has(1), keeper.has(2)]).toEqual([true, false])
   })
@@ -87,8 +89,8 @@ describe("the openings that are remembered (SPEC §3)", () => {
     keeper.fill()
     keeper.remembered = new RememberedOpenings()
     expect(keeper.hear(500, 90), "the members are not known yet").toBe(false)
-    keeper.remembered.know(known([1, 2], 3))
-    // Heard again: no leftover.
+    keeper.remembered.know(configurationOf([1, 2], 3))
+    // Node 100 connects again, so its record is no longer a leftover.
     keeper.hear(100, 50)
     keeper.fill(1000)
     expect([keeper.has(1), keeper.has(100)]).toEqual([true, true])

@@ -1,4 +1,4 @@
-/** SPEC §9: what speaks for a newer member. */
+/** SPEC §9: the vouchers that identify a newer member. */
 import { describe, expect, it } from "@effect/vitest"
 import * as Result from "effect/Result"
 import type { ClusterId, MemberId } from "../../../src/domain/Ids.ts"
@@ -48,7 +48,7 @@ describe("a voucher", () => {
   })
 })
 
-const told = new Map([
+const admissionPins = new Map([
   [2 as MemberId, identityOf(2).pin],
   [1 as MemberId, identityOf(1).pin]
 ])
@@ -56,13 +56,15 @@ const told = new Map([
 describeTotalDecoder("record of peer keys", {
   decode: PeerKeysRecord.decode,
   encode: PeerKeysRecord.encode,
-  valid: [PeerKeysRecord.empty, { told, vouchers: [by(1), by(3)] }].map(PeerKeysRecord.encode),
+  valid: [PeerKeysRecord.empty, { told: admissionPins, vouchers: [by(1), by(3)] }].map(
+    PeerKeysRecord.encode
+  ),
   failures: ["RecordCorrupted"],
   isDelimited: true
 })
 
 it("the record of peer keys has every bit checked", () => {
-  const record = PeerKeysRecord.encode({ told, vouchers: [by(1)] })
+  const record = PeerKeysRecord.encode({ told: admissionPins, vouchers: [by(1)] })
   record[20]! ^= 1
   expect(Result.isFailure(PeerKeysRecord.decode(record))).toBe(true)
 })

@@ -1,4 +1,4 @@
-/** Who may ask for votes at all (Raft thesis §3.4, §4.2). */
+/** Which members may ask for votes (Raft thesis §3.4, §4.2). */
 import { describe, expect, it } from "vitest"
 import { at, entriesFrom, index, member, Node, term } from "./support/Fixture.ts"
 

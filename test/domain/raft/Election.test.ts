@@ -262,8 +262,8 @@ describe("a refused vote", () => {
         hardState: { term: term(1), commit: index(1) }
       })
       candidate.raft.campaign()
-      const asked = candidate.work().find(({ to }) => to === voter.id)!
-      const [refusal] = voter.receive(asked)
+      const voteRequest = candidate.work().find(({ to }) => to === voter.id)!
+      const [refusal] = voter.receive(voteRequest)
       expect(refusal).toMatchObject({ granted: false })
       candidate.receive(refusal!)
       expect(candidate.status).toMatchObject({ commit: 2, applied: 2 })
@@ -299,8 +299,8 @@ describe("a refused vote", () => {
       hardState: { term: term(2), commit: index(1) }
     })
     candidate.raft.campaign()
-    const asked = candidate.work().find(({ to }) => to === voter.id)!
-    const [refusal] = voter.receive(asked)
+    const voteRequest = candidate.work().find(({ to }) => to === voter.id)!
+    const [refusal] = voter.receive(voteRequest)
     expect(refusal).toMatchObject({ granted: false, term: 1 })
     candidate.receive(refusal!)
     expect(candidate.status).toMatchObject({ term: 2, commit: 2 })
@@ -324,15 +324,15 @@ describe("a refused vote", () => {
       })
       candidate.raft.campaign()
       candidate.work()
-      const { role, term: asked } = candidate.status
+      const { role, term: currentTerm } = candidate.status
       const _tag = role === "Candidate" ? "VoteResponse" : "PreVoteResponse"
-      const inTerm = role === "Candidate" ? asked : asked + 1
-      candidate.receive({ _tag, ...answer(1, asked, false), committed: at(1, 2) })
+      const inTerm = role === "Candidate" ? currentTerm : currentTerm + 1
+      candidate.receive({ _tag, ...answer(1, currentTerm, false), committed: at(1, 2) })
       expect(candidate.status).toMatchObject({ role: "Follower", commit: 2, applied: 2 })
       for (const from of [2, 3]) candidate.receive({ _tag, ...answer(from, inTerm, true) })
       expect(candidate.status.role).toBe("Follower")
       candidate.tick(50)
-      expect(candidate.status).toMatchObject({ role: "Follower", term: asked })
+      expect(candidate.status).toMatchObject({ role: "Follower", term: currentTerm })
     }
   )
 

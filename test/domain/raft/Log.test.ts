@@ -13,7 +13,7 @@ const snapshotAt = (termOf: number, indexOf: number): Snapshot => ({
   membership: Membership.make(members(1, 2, 3))
 })
 
-/** A log whose first entries are stored and whose other ones are not. */
+/** Returns a log with `stored` entries on disk, followed by an unsaved `tail`. */
 function logOf(stored: ReadonlyArray<Entry>, tail: ReadonlyArray<Entry> = []) {
   const store = new MemoryLog()
   store.append(stored)

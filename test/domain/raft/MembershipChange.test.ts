@@ -40,7 +40,7 @@ function expectSound(membership: Membership.Membership, at: string): void {
   expect([learnersNext, autoLeave], at).toEqual([[], false])
 }
 
-/** The model of a change without halves: who is what after these steps. */
+/** Models a change without a joint configuration: returns the role of each member after these steps. */
 function model(
   before: Membership.Membership,
   steps: ReadonlyArray<MembershipChange.Step>
@@ -187,8 +187,8 @@ describe("the entry", () => {
     expect(MembershipChange.encode(MembershipChange.leaving)).toHaveLength(0)
     expect(MembershipChange.decode(new Uint8Array(0))).toEqual(MembershipChange.leaving)
     expect(MembershipChange.decode(Buffer.of(1, 0, 0, 0)), "another spelling").toBeUndefined()
-    const told = { ...MembershipChange.leaving, context: Uint8Array.of(7) }
-    expect(MembershipChange.decode(MembershipChange.encode(told))).toEqual(told)
+    const withContext = { ...MembershipChange.leaving, context: Uint8Array.of(7) }
+    expect(MembershipChange.decode(MembershipChange.encode(withContext))).toEqual(withContext)
   })
 
   it("has a fixed layout", () => {

@@ -1,6 +1,6 @@
 /**
- * Which messages no correct member sends. The simulation of the core asks it about every message: none of
- * those is refused.
+ * Tests which messages a correct member never sends. The simulation of the core runs the same check on every
+ * message, and none may be rejected.
  */
 import { describe, expect, it } from "vitest"
 import * as Limits from "../../../src/domain/Limits.ts"
@@ -21,7 +21,7 @@ import {
 const problemOf = (node: Node, message: Incoming) =>
   node.raft.problemOf({ to: node.id, ...message } as Message)
 
-/** Leads term 1 with three entries, all held by everybody. */
+/** Returns the leader of term 1, with three entries that every member holds. */
 const leader = () => {
   const node = new Node().lead()
   node.propose("a", "b")

@@ -17,17 +17,17 @@ const change = (
   })
 })
 
-/** Everything of a core that can be seen: for what must not have changed. */
-const seen = (node: Node) => ({
+/** Returns the observable state of a core, to check that nothing has changed. */
+const observe = (node: Node) => ({
   status: node.status,
   entries: node.entries(),
   hasReady: node.raft.hasReady()
 })
 
 function expectRejected(node: Node, drafts: ReadonlyArray<Draft>, rejection: Rejected): void {
-  const before = seen(node)
+  const before = observe(node)
   expect(node.raft.propose(drafts)).toEqual(rejection)
-  expect(seen(node)).toEqual(before)
+  expect(observe(node)).toEqual(before)
 }
 
 describe("a proposal that is accepted", () => {
@@ -121,13 +121,13 @@ describe("a proposal that is refused leaves no trace", () => {
 
   it("a function that throws", () => {
     const node = new Node().lead()
-    const before = seen(node)
+    const before = observe(node)
     const failure = new Error("the nonce is used up")
     const data = () => {
       throw failure
     }
     expect(() => node.raft.propose([draft("a"), { kind: "normal", data }])).toThrow(failure)
-    expect(seen(node)).toEqual(before)
+    expect(observe(node)).toEqual(before)
     expect(node.raft.propose([draft("b")])).toMatchObject({ from: 2, until: 3 })
   })
 })

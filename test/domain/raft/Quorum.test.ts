@@ -1,4 +1,4 @@
-/** Quorums against a model that tries every subset of the voters. */
+/** Compares quorums with a model that tries every subset of the voters. */
 import { describe, expect, it } from "vitest"
 import type { LogIndex, MemberId } from "../../../src/domain/Ids.ts"
 import * as Membership from "../../../src/domain/raft/Membership.ts"
@@ -17,7 +17,7 @@ function majoritiesOf(voters: ReadonlyArray<MemberId>): ReadonlyArray<ReadonlyAr
   return subsets.filter((subset) => subset.length * 2 > voters.length)
 }
 
-/** The model: an index is committed if all of some majority have it. */
+/** The model: an index is committed if every member of some majority has it. */
 function modelIndex(
   voters: ReadonlyArray<MemberId>,
   indexes: ReadonlyMap<MemberId, LogIndex>
@@ -30,7 +30,7 @@ function modelIndex(
   )
 }
 
-/** The model: tries every way in which those who are silent could still vote. */
+/** The model: tries every way in which the remaining voters could still vote. */
 function modelVote(joint: Quorum.JointVoters, votes: ReadonlyMap<MemberId, boolean>) {
   const halves = [joint.voters, joint.votersOutgoing]
   const wins = (granted: (id: MemberId) => boolean) =>

@@ -1,4 +1,4 @@
-/** What a change of the membership does to a group that runs (Raft thesis §4). */
+/** How a membership change affects a running group (Raft thesis §4). */
 import { describe, expect, it } from "vitest"
 import * as Membership from "../../../src/domain/raft/Membership.ts"
 import * as MembershipChange from "../../../src/domain/raft/MembershipChange.ts"
@@ -15,7 +15,7 @@ const propose = (node: Node, transition: MembershipChange.Transition, ...steps: 
   return node.raft.propose([{ kind: "membership", data }])
 }
 
-/** Proposes, and lets those who are there acknowledge. */
+/** Proposes a change, and lets the members acknowledge it. */
 const change = (node: Node, transition: MembershipChange.Transition, ...steps: Steps) => {
   const proposed = propose(node, transition, ...steps)
   if (proposed._tag !== "Appended") throw new Error(JSON.stringify(proposed))

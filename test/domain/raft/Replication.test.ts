@@ -1,4 +1,4 @@
-/** How a leader feeds its members: probing, the window, rejections, snapshots (thesis §3.5, §5). */
+/** How a leader replicates its log: probing, the window, rejections, snapshots (thesis §3.5, §5). */
 import { describe, expect, it } from "vitest"
 import { kibibyte, mebibyte } from "../../../src/domain/Limits.ts"
 import * as Entry from "../../../src/domain/raft/Entry.ts"

@@ -1,7 +1,8 @@
 /**
- * Random clusters of 1, 3 and 5 voters, with messages that are lost, doubled and reordered, crashes,
- * snapshots and changes of the members: I1 to I6 hold after every step (`support/SafetyChecks.ts`), and
- * once everything works again there is progress.
+ * Simulates random clusters of 1, 3 and 5 voters with crashes, snapshots, membership changes, and lost,
+ * duplicated and reordered messages. I1 to I6 must hold after every step (`support/SafetyChecks.ts`). When
+ * the faults end, the cluster must make progress.
+ *
  * `RAFT_SEED=17 vitest run test/domain/raft/Simulation.test.ts` runs one seed of each group.
  */
 import { describe, expect, it } from "vitest"
@@ -53,16 +54,16 @@ describe("a simulated cluster is safe after every step, and recovers", () => {
 })
 
 describe("the checks notice a planted bug", () => {
-  /** More seeds than any of them should need; the first one that notices ends the search. */
+  /** This is more seeds than any bug should need. The search ends at the first seed that detects the bug. */
   const seedsMax = 2000
 
-  /** Seeds that noticed a bug which few seeds notice. They are tried first. */
+  /** Seeds that are known to detect a bug that few seeds detect. They are tried first. */
   const recorded: Readonly<Partial<Record<PlantedBug, ReadonlyArray<number>>>> = {
     commitsEarlierTerms: [196, 431, 855],
     snapshotLosesTail: [1531, 2618]
   }
 
-  /** The first seed whose run breaks, and what that run says is broken. */
+  /** Returns the first seed whose run fails, and the violation that the run reports. */
   function firstViolation(
     plan: Omit<Plan, "seed">,
     seeds: Iterable<number> = Array(seedsMax).keys()

@@ -1,4 +1,4 @@
-/** Handing the leadership over (Raft thesis §3.10). */
+/** Leadership transfer (Raft thesis §3.10). */
 import { describe, expect, it } from "vitest"
 import { cluster, draft, member, Node, only, settle } from "./support/Fixture.ts"
 

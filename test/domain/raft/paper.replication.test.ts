@@ -1,4 +1,4 @@
-/** What the Raft thesis says on the replication of the log, one test per claim. */
+/** One test for each claim that the Raft thesis makes about log replication. */
 import { describe, expect, it } from "vitest"
 import type { Entry } from "../../../src/domain/raft/Entry.ts"
 import {
@@ -143,7 +143,7 @@ describe("§3.5 log replication", () => {
       granted: true,
       committed: undefined
     })
-    // What the leader sent until now went nowhere, because there was no network yet.
+    // The leader's messages so far were not delivered, because there was no network yet.
     for (const message of leader.sent) if (message.to === 2) follower.raft.step(message)
     settle([leader, follower])
     expect(positionsOf(follower.entries())).toEqual(positionsOf(leader.entries()))

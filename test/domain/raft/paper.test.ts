@@ -1,6 +1,6 @@
 /**
- * What the Raft thesis says, one test per claim, titled by its section. The claims of §3.5, on the
- * replication of the log, are in `paper.replication.test.ts`.
+ * One test for each claim of the Raft thesis, titled by its section. The claims of §3.5, about log
+ * replication, are in `paper.replication.test.ts`.
  */
 import { describe, expect, it } from "vitest"
 import type { Message } from "../../../src/domain/raft/Message.ts"
@@ -142,11 +142,11 @@ describe("§3.4 leader election", () => {
   ]
   it.each(ballots)(
     "a server that voted for %s, asked by %i, grants: %s",
-    (voted, asked, granted) => {
+    (voted, candidateId, granted) => {
       const vote = voted === undefined ? undefined : member(voted)
       const node = new Node({ hardState: { term: term(1), vote } })
-      const [answer] = node.receive(requestVote(asked, 1))
-      expect(answer).toMatchObject({ _tag: "VoteResponse", to: asked, term: 1, granted })
+      const [answer] = node.receive(requestVote(candidateId, 1))
+      expect(answer).toMatchObject({ _tag: "VoteResponse", to: candidateId, term: 1, granted })
     }
   )
 

@@ -1,4 +1,4 @@
-/** SPEC §18: who writes its files anew, in which order, and what stands against it. */
+/** SPEC §18: which members rewrite their files, in which order, and what blocks a scrub. */
 import { describe, expect, it } from "@effect/vitest"
 import * as Result from "effect/Result"
 import type { LogIndex, MemberId, NodeName } from "../../../src/domain/Ids.ts"

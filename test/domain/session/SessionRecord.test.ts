@@ -9,8 +9,8 @@ const groupId = GroupId.make(1)
 const sessionId = SessionId.make("d0d1d2d3d4d5d6d7d8d9dadbdcdddedf")
 const index = (value: number) => LogIndex.make(value)
 
-// Fields by hand from the layout in SessionRecord.ts; checksums: Python's zlib.crc32(b"sessions/" + the
-// hex digits of the key + b"\0" + 0001 + the bytes before it).
+// The fields are written by hand from the layout in SessionRecord.ts. The checksums are Python's
+// zlib.crc32(b"sessions/" + the hex digits of the key + b"\0" + 0001 + the bytes before it).
 const count = hex("01 00000003 b676abb6")
 const session = {
   key: hex("01 d0d1d2d3d4d5d6d7d8d9dadbdcdddedf"),

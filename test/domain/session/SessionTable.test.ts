@@ -1,4 +1,4 @@
-/** SPEC §7: a write of a session is applied once; the table against a map. */
+/** SPEC §7: each write of a session is applied once. The model of the table is a map. */
 import * as Result from "effect/Result"
 import { describe, expect, it } from "vitest"
 import * as Sidecar from "../../../src/domain/encryption/SidecarState.ts"
@@ -33,7 +33,10 @@ const sealing: Sidecar.SidecarState = {
   storageEnvelopeIndex: indexOf(10)
 }
 
-/** The table as the applier uses it: every call is a commit. `gathers`: of the level that gathers results. */
+/**
+ * Uses the table as the applier does, with one commit per call. `gathers` selects the level that gathers
+ * results.
+ */
 function tableOn(sidecar = plain, gathers = false) {
   const { contents, disk, store } = stateOnDisk()
   const context = { groupId, keys: allKeys, sidecar, gathers }
@@ -45,7 +48,7 @@ function tableOn(sidecar = plain, gathers = false) {
     rows: () => contents().sessions,
     open: (sessionId: SessionId, index = 1) =>
       store.transact((tx) => SessionTable.open(tx, groupId, { sessionId, index: indexOf(index) })),
-    /** As they are seen now. */
+    /** Expires these sessions, based on their current records. */
     expire: (...sessionIds: ReadonlyArray<SessionId>) =>
       store.transact((tx) => {
         writes.forget()
@@ -66,7 +69,7 @@ function tableOn(sidecar = plain, gathers = false) {
       SessionTable.list(store.reader, groupId, { after, limit }),
     find: (sessionId: SessionId, sequence: number) =>
       writes.find(store.reader, context, { sessionId, sequence }),
-    /** As they are stored. */
+    /** Reads the stored record of a session. */
     session: (sessionId: SessionId) => {
       const key = SessionRecord.sessionKey(sessionId)
       const value = store.reader.get("sessions", key)!
@@ -74,11 +77,11 @@ function tableOn(sidecar = plain, gathers = false) {
     },
     resultBytes: (sessionId: SessionId, sequence: number) =>
       store.reader.get("sessions", SessionRecord.resultKey({ sessionId, sequence }))?.length,
-    /** Applies a write as the applier would; answers what it is told. */
+    /** Applies a write as the applier would, and returns the outcome. */
     write: (sessionId: SessionId, sequence: number, result: Uint8Array, index = 20) =>
       store.transact((tx) => {
-        const known = writes.find(tx, context, { sessionId, sequence })
-        if (known._tag !== "New") return known
+        const lookup = writes.find(tx, context, { sessionId, sequence })
+        if (lookup._tag !== "New") return lookup
         const place = { index: indexOf(index), position: sequence % 7 }
         writes.record(tx, context, { sessionId, sequence, place, result })
         writes.save(tx, context)
@@ -118,7 +121,7 @@ describe("client sessions (SPEC §7)", () => {
     const transaction = new OverlayTransaction(store.reader, [])
     write(transaction, 1)
     write(transaction, 2)
-    // An attempt that is given up has changed what is remembered, not what was saved.
+    // An abandoned attempt changes the cache, but not the saved state.
     write(new OverlayTransaction(store.reader, [transaction.changes]), 3)
     writes.forget()
     disk.commit(transaction.changes)
@@ -186,15 +189,15 @@ describe("client sessions (SPEC §7)", () => {
     for (const resultBytesMax of [20, 20_000]) {
       const table = tableOn()
       table.open(a)
-      /** By sequence: the bytes of each record. */
+      /** Maps each sequence to the size of its record in bytes. */
       const model = new Map<number, number>()
       let floor = 0
       for (let step = 1; step <= 400; step++) {
         const sequence = Math.max(1, step + numbers.below(60) - 30)
-        const told = table.write(a, sequence, Buffer.alloc(numbers.below(resultBytesMax)), step)
-        if (sequence <= floor) expect(told).toMatchObject({ refusal: { sequence, floor } })
-        else expect(told._tag).toBe(model.has(sequence) ? "Repeated" : "Applied")
-        if (told._tag !== "Applied") continue
+        const outcome = table.write(a, sequence, Buffer.alloc(numbers.below(resultBytesMax)), step)
+        if (sequence <= floor) expect(outcome).toMatchObject({ refusal: { sequence, floor } })
+        else expect(outcome._tag).toBe(model.has(sequence) ? "Repeated" : "Applied")
+        if (outcome._tag !== "Applied") continue
         model.set(sequence, table.resultBytes(a, sequence) ?? 0)
         const bytes = () => [...model.values()].reduce((sum, size) => sum + size, 0)
         while (model.size > sessionResultsMax || bytes() > sessionResultBytesMax) {
@@ -260,12 +263,12 @@ describe("client sessions (SPEC §7)", () => {
     const table = tableOn()
     for (const [at, id] of [idOf(3), a, b].entries()) table.open(id, at + 1)
     table.write(a, 1, text("one"), 30)
-    const found = table.list(undefined, 2)
-    expect(found.map(({ lastIndex, sessionId }) => [sessionId, lastIndex])).toEqual([
+    const firstPage = table.list(undefined, 2)
+    expect(firstPage.map(({ lastIndex, sessionId }) => [sessionId, lastIndex])).toEqual([
       [idOf(3), 1],
       [a, 30]
     ])
-    expect(table.list(found[1]!.sessionId).map(({ sessionId }) => sessionId)).toEqual([b])
+    expect(table.list(firstPage[1]!.sessionId).map(({ sessionId }) => sessionId)).toEqual([b])
   })
 
   it("keep results in clear only until the storage envelope is enabled", () => {
@@ -319,12 +322,12 @@ describe("client sessions (SPEC §7)", () => {
             expect(table.expire(id)).toBe(known === undefined ? 0 : 1)
             model.delete(id)
           } else {
-            const told = table.write(id, sequence, text(`${step}`), 5 + step)
+            const outcome = table.write(id, sequence, text(`${step}`), 5 + step)
             const first = known?.get(sequence)
-            if (known === undefined) expect(told).toMatchObject(refused("SessionUnknown"))
-            else if (first !== undefined) expect(told).toEqual(repeated(first))
+            if (known === undefined) expect(outcome).toMatchObject(refused("SessionUnknown"))
+            else if (first !== undefined) expect(outcome).toEqual(repeated(first))
             else {
-              expect(told._tag).toBe("Applied")
+              expect(outcome._tag).toBe("Applied")
               known.set(sequence, `${step}`)
             }
           }
@@ -347,11 +350,11 @@ describe("client sessions (SPEC §7)", () => {
         const isLarge = numbers.below(8) === 0
         const result = Buffer.alloc(numbers.below(isLarge ? 40_000 : 80), step)
         const id = numbers.below(3) === 0 ? b : a
-        const told = [one, other].map((table) => {
+        const outcomes = [one, other].map((table) => {
           table.context.gathers = step > raisedAt
           return table.write(id, sequence, result, 5 + step)
         })
-        expect(told[0]).toEqual(told[1])
+        expect(outcomes[0]).toEqual(outcomes[1])
         if (numbers.below(4) === 0) other.forget()
       }
       expect(one.rows()).toEqual(other.rows())

@@ -1,4 +1,4 @@
-/** SPEC §17: a snapshot and a sidecar that tell different stories of the cutover are noticed. */
+/** SPEC §17: a snapshot and a sidecar that disagree about the cutover are detected. */
 import { describe, expect, it } from "vitest"
 import type { LogIndex } from "../../../src/domain/Ids.ts"
 import * as CutoverDivergence from "../../../src/domain/snapshot/CutoverDivergence.ts"
@@ -42,8 +42,8 @@ describe("snapshot and sidecar (SPEC §17)", () => {
   })
 
   /**
-   * The model: a log has one marker at most. A snapshot and a state tell the truth if there is a
-   * place for it (0 = nowhere) of which the header says what it should at `s`, and the sidecar at `a`.
+   * The model: a log has at most one marker. A snapshot and a state are consistent if some marker index (0
+   * for none) explains both the header at `s` and the sidecar at `a`.
    */
   it("disagree exactly when no log can have made both, over all small positions", () => {
     const size = 7

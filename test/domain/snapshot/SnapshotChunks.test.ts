@@ -15,7 +15,7 @@ import { seededNumbers } from "../../support/SeededNumbers.ts"
 
 const of = { ceiling: 9 as LogIndex, cutover: 0 as LogIndex, term: 3 as Term }
 
-/** Rows of all tables: none, one, or many; small and large. */
+/** Returns a state in which each table has zero, one or many rows, both small and large. */
 function randomState(seed: number): MemoryState {
   const numbers = seededNumbers(seed)
   const state = new MemoryState()
@@ -30,11 +30,11 @@ function randomState(seed: number): MemoryState {
   return state
 }
 
-const readerOf = (state: MemoryState, asked: (bytes: number) => void = () => {}): StateReader => ({
+const readerOf = (state: MemoryState, onRead: (bytes: number) => void = () => {}): StateReader => ({
   get: (table, key) => state.tables[table].get(keyText(key)),
   range: (table, range) => {
     const rows = state.tables[table].range(range)
-    asked(rows.reduce((bytes, { key, value }) => bytes + key.length + value.length, 0))
+    onRead(rows.reduce((bytes, { key, value }) => bytes + key.length + value.length, 0))
     return rows
   }
 })
@@ -59,17 +59,17 @@ describe("SnapshotChunks", () => {
         of
       )
       const decoder = new SnapshotDecoder()
-      const found: Array<string> = []
+      const decodedRows: Array<string> = []
       for (let piece = chunks.next(); piece !== undefined; piece = chunks.next()) {
         const rows = decoder.push(piece)
         if (rows._tag === "Failure") throw rows.failure
         for (const { key, table, value } of rows.success) {
-          found.push(described({ table, key, value }))
+          decodedRows.push(described({ table, key, value }))
         }
       }
       expect(decoder.isComplete).toBe(true)
       expect(decoder.of).toEqual(of)
-      expect(found).toEqual(rowsOf(state))
+      expect(decodedRows).toEqual(rowsOf(state))
       expect(chunks.next()).toBeUndefined()
       // A page ends with the row that fills it.
       expect(pageMax).toBeLessThan(256 * Limits.kibibyte + 400_000)

@@ -1,4 +1,4 @@
-/** SPEC §16: a snapshot file is read back as it was written, or not at all. */
+/** SPEC §16: a snapshot file is read back exactly as it was written, or is rejected. */
 import * as Result from "effect/Result"
 import { describe, expect, it } from "vitest"
 import { DataKey, KeyEncryptionKey } from "../../../src/domain/encryption/DataKey.ts"
@@ -38,7 +38,7 @@ const written = (key: DataKey | undefined, head = headOf(key)): ReadonlyArray<Bu
   return [writer.begin, ...frames]
 }
 
-/** What is in it, or why that is not known; in pieces of this size. */
+/** Reads a file in pieces of `size` bytes. Returns its content, or the reason why it cannot be read. */
 const read = (bytes: Buffer, key: DataKey | undefined, size = 1000) => {
   const reader = new SnapshotFileReader()
   const found: Array<Buffer> = []
@@ -93,7 +93,7 @@ describe("a snapshot file", () => {
       const twice = Buffer.concat([...parts.slice(0, at + 1), ...parts.slice(at)])
       expect(read(twice, key), `part ${at} twice`).not.toMatchObject({ found: expect.anything() })
     }
-    // Of two files under one key, as a machine that was copied could write them.
+    // Mix two files that use the same key, as a cloned machine could write them.
     const other = written(key, headOf(key, 1))
     const mixed = Buffer.concat([...parts.slice(0, 2), ...other.slice(2)])
     expect(read(mixed, key)).toMatchObject({ reason: "altered" })

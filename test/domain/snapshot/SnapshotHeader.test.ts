@@ -9,7 +9,7 @@ const header = (ceiling: number, cutover: number) => ({
   cutover: cutover as LogIndex
 })
 
-// By hand from SPEC §16: "SEALSNP1" is 5345414c534e5031.
+// Written by hand from SPEC §16: "SEALSNP1" is 5345414c534e5031.
 const v1 = hex("5345414c534e5031 0000000000010203")
 const v2 = hex("5345414c534e5032 0010 0000000000010203 0000000000000405")
 const v2Longer = hex("5345414c534e5032 0013 0000000000010203 0000000000000405 aabbcc")

@@ -1,4 +1,4 @@
-/** SPEC §16: only a holder of a KEK can prove a snapshot file, and the proof covers all of its head. */
+/** SPEC §16: only a holder of a KEK can prove a snapshot file, and the proof covers the whole head. */
 import * as Result from "effect/Result"
 import { describe, expect, it } from "vitest"
 import { DataKey, KeyEncryptionKey } from "../../../src/domain/encryption/DataKey.ts"
@@ -51,7 +51,7 @@ const readHead = (bytes: Uint8Array): Head => {
 
 describe("the proof of a snapshot file", () => {
   it("has these bytes, as another implementation computes them", () => {
-    // Computed with hmac of Python.
+    // Computed with Python's hmac.
     const proof = SnapshotProof.prove(SnapshotProof.keyOf(kek), Buffer.from("SEALFIL"))
     expect(proof.toString("hex")).toBe(
       "f5746d20b71fd6a49eafe8e897b2dc3b1bd350eb5f50932955932ebd31f22a4b"
@@ -64,10 +64,10 @@ describe("the proof of a snapshot file", () => {
 
   it("is read back from the file, and checked by its own KEK alone", () => {
     const head = { ...unproven, origin: { proofs: [prove(unproven)] } }
-    const found = readHead(new SnapshotFileWriter(head, key).begin)
-    expect(found.origin.proofs.map((proof) => Buffer.from(proof))).toEqual(head.origin.proofs)
-    expect(isProven(found)).toBe(true)
-    expect(isProven(found, other)).toBe(false)
+    const parsedHead = readHead(new SnapshotFileWriter(head, key).begin)
+    expect(parsedHead.origin.proofs.map((proof) => Buffer.from(proof))).toEqual(head.origin.proofs)
+    expect(isProven(parsedHead)).toBe(true)
+    expect(isProven(parsedHead, other)).toBe(false)
     const both = { ...head, origin: { proofs: [prove(unproven, other), prove(unproven)] } }
     expect(isProven(both) && isProven(both, other)).toBe(true)
     expect(isProven(unproven)).toBe(false)
@@ -78,8 +78,8 @@ describe("the proof of a snapshot file", () => {
       proofs: [prove(unproven)],
       signature: SnapshotProof.sign(clusterKey, provable(unproven))
     }
-    const found = readHead(new SnapshotFileWriter({ ...unproven, origin }, key).begin)
-    expect([isProven(found), signerOf(found)]).toEqual([true, NodeKey.pinOf(clusterKey)])
+    const parsedHead = readHead(new SnapshotFileWriter({ ...unproven, origin }, key).begin)
+    expect([isProven(parsedHead), signerOf(parsedHead)]).toEqual([true, NodeKey.pinOf(clusterKey)])
     const changes: ReadonlyArray<Partial<Head>> = [
       { clusterId: "f".repeat(32) as ClusterId },
       { savedAtMillis: 1 },
@@ -100,7 +100,7 @@ describe("the proof of a snapshot file", () => {
 
   it("has a signature that names its key, and no other bytes are one", () => {
     const signature = SnapshotProof.sign(clusterKey, provable(unproven))
-    // By hand, with the Ed25519 of Node and the fingerprint that clients have of this key.
+    // Check by hand, with Node's Ed25519 and the fingerprint that clients hold for this key.
     expect(signature.subarray(0, 32).equals(NodeKey.publicOf(clusterKey))).toBe(true)
     const signedBy = (bytes: Uint8Array) =>
       signerOf({ ...unproven, origin: { proofs: [], signature: bytes } })
@@ -120,11 +120,11 @@ describe("the proof of a snapshot file", () => {
     const forged = new SnapshotFileWriter(head, keyOf(2))
     const reader = new SnapshotFileReader()
     reader.push(Buffer.concat([forged.begin, forged.frame(Buffer.from("forged"), true)]))
-    const found = Result.getOrThrow(reader.head())!
-    expect(isProven(found)).toBe(true)
-    // The KEK opens the key that was proven, and not the one of the frames.
-    const identity = { id: found.slot!.keyId, purpose: "storage", clusterId } as const
-    const opened = Result.getOrThrow(SlottedDek.unwrap({ kek, identity }, found.slot!.wrapped))
+    const parsedHead = Result.getOrThrow(reader.head())!
+    expect(isProven(parsedHead)).toBe(true)
+    // The KEK unwraps the proven key, which is not the key of the frames.
+    const identity = { id: parsedHead.slot!.keyId, purpose: "storage", clusterId } as const
+    const opened = Result.getOrThrow(SlottedDek.unwrap({ kek, identity }, parsedHead.slot!.wrapped))
     expect(Result.isFailure(reader.next(opened))).toBe(true)
   })
 })

@@ -1,4 +1,4 @@
-/** SPEC §16: what a new cluster has of the old one, and what it has not. */
+/** SPEC §16: what a new cluster inherits from the old cluster, and what it does not. */
 import * as Result from "effect/Result"
 import { expect, it } from "vitest"
 import type { WrappedKey } from "../../../src/domain/encryption/SidecarState.ts"
@@ -48,7 +48,7 @@ it("has its keys and how far it was, and nobody of it", () => {
   const known = SnapshotState.begun(old, { ...begun, keepsAccess: true }).members
   expect(known).toMatchObject({ access: old.members.access, clusterKeyId: 5 })
 
-  // As rows, in the order of a snapshot, it is read back.
+  // The state can be read back from its rows in snapshot order.
   const rows = SnapshotState.rowsOf(next)
   const collected = new SnapshotState.SnapshotState()
   for (const row of rows) collected.add(row)

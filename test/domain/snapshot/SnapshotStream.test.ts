@@ -21,7 +21,7 @@ function encoded(rows: ReadonlyArray<TableRow>, what = of): ReadonlyArray<Buffer
   return [encoder.header, ...chunks, encoder.end()]
 }
 
-/** What a reader makes of the pieces: the rows and whether they are whole, or why it refuses. */
+/** Decodes the pieces. Returns the rows and whether they are complete, or the reason for the rejection. */
 function read(pieces: ReadonlyArray<Uint8Array>) {
   const decoder = new SnapshotDecoder()
   const rows: Array<TableRow> = []
@@ -31,7 +31,7 @@ function read(pieces: ReadonlyArray<Uint8Array>) {
       const { failure } = pushed
       return failure._tag === "SnapshotCorrupted" ? failure.reason : failure._tag
     }
-    // Views: what is kept of them is a copy.
+    // The decoder returns views, so copy them.
     for (const { key, table, value } of pushed.success) {
       rows.push({ table, key: Buffer.from(key), value: Buffer.from(value) })
     }
@@ -47,8 +47,8 @@ const row = (table: TableRow["table"], key: string, value: string | Buffer): Tab
 
 const two = [row("applied", "\0", "ab"), row("kv", "k1", "v")]
 
-// Fields by hand from the layout in SnapshotStream.ts; checksum: Python's zlib.crc32 of the label, the
-// header, the number and the payload.
+// The fields are written by hand from the layout in SnapshotStream.ts. The checksum is Python's zlib.crc32 of
+// the label, the header, the number and the payload.
 const golden = hex(`5345414c534e5032 0010 0000000000000009 0000000000000005
   00000025 00000000
   0000000000000003 01 0001 00 00000002 6162 06 0002 6b31 00000001 76 ff 0000000000000002
@@ -65,7 +65,7 @@ function randomRows(seed: number): ReadonlyArray<TableRow> {
   })
 }
 
-/** The stream cut anywhere. */
+/** Splits the stream at random positions. */
 function cut(stream: Buffer, seed: number): ReadonlyArray<Buffer> {
   const numbers = seededNumbers(seed)
   const pieces: Array<Buffer> = []
@@ -102,8 +102,8 @@ describe("a snapshot as a stream (SPEC §16)", () => {
   it("is not complete before its last byte", () => {
     const stream = Buffer.concat(encoded(two))
     for (let length = 0; length < stream.length; length++) {
-      const found = read([stream.subarray(0, length)])
-      expect(typeof found === "object" && found.isComplete, `${length} bytes`).toBe(false)
+      const result = read([stream.subarray(0, length)])
+      expect(typeof result === "object" && result.isComplete, `${length} bytes`).toBe(false)
     }
   })
 
@@ -111,8 +111,8 @@ describe("a snapshot as a stream (SPEC §16)", () => {
     for (let bit = 0; bit < 8 * golden.length; bit++) {
       const damaged = Buffer.from(golden)
       damaged[bit >>> 3]! ^= 1 << (bit & 7)
-      const found = read([damaged])
-      expect(typeof found === "string" || !found.isComplete, `bit ${bit}`).toBe(true)
+      const result = read([damaged])
+      expect(typeof result === "string" || !result.isComplete, `bit ${bit}`).toBe(true)
     }
   })
 

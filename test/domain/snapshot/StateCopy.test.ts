@@ -1,4 +1,4 @@
-/** SPEC §18: a copy that is made while the state changes is the state in the end. */
+/** SPEC §18: a copy that is made while the state changes ends up equal to the state. */
 import { describe, expect, it } from "@effect/vitest"
 import { StateCopy } from "../../../src/domain/snapshot/StateCopy.ts"
 import { Changes, keyText, readerOver } from "../../../src/domain/state/Changes.ts"
@@ -16,7 +16,7 @@ const rowsOf = (reader: StateReader) =>
     ])
   )
 
-/** A state that a test changes, and a copy that is told of it. */
+/** Returns a state that a test changes, and a copy that is notified of each change. */
 const make = () => {
   const state = new Changes()
   const copied = new Changes()
@@ -71,7 +71,7 @@ describe("StateCopy", () => {
           Array.from({ length: 1 + numbers.below(40) }, () => {
             const table = tables[numbers.below(tables.length)]!
             const key = String.fromCharCode(1 + numbers.below(255), numbers.below(8))
-            // Some are so large that a page has few of them.
+            // Some values are so large that only a few fit in a page.
             const value = `${numbers.below(1000)}`.padEnd(numbers.below(5) === 0 ? 60_000 : 1, ".")
             return [table, key, numbers.below(4) === 0 ? undefined : value] as const
           })

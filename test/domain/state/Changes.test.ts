@@ -6,10 +6,10 @@ import { SortedTable } from "../../../src/layers/storage/MemoryDisk.ts"
 import { seededNumbers } from "../../support/SeededNumbers.ts"
 
 const keyOf = (value: number) => Buffer.of(value)
-/** As many bytes as its number says, so that bounds in bytes fall anywhere; sometimes none. */
+/** Returns a value of 0 to 6 bytes, so that a byte limit can fall anywhere. */
 const valueOf = (value: number) => Buffer.alloc(value % 7, value)
 
-/** A table as a dumb sorted list. */
+/** Models a table as a simple sorted list. */
 const readerOf = (table: ReadonlyMap<number, number>): StateReader => ({
   get: (_table, key) => {
     const value = table.get(key[0]!)
@@ -42,7 +42,7 @@ const wideKeyOf = (value: number) => {
   return key
 }
 
-/** 2,000 rows of so many bytes; what is read of them is counted. */
+/** Returns a base of 2,000 rows with `valueBytes` each, and counts what is read from it. */
 function countingBase(valueBytes: number) {
   const read = { rows: 0, bytes: 0 }
   const disk = new SortedTable()
@@ -126,10 +126,10 @@ describe("Changes", () => {
         }
         return changes
       })
-      const over = readerOver(readerOf(base), () => oldestFirst.toReversed())
+      const overlay = readerOver(readerOf(base), () => oldestFirst.toReversed())
       const expected = readerOf(model)
       for (let key = 0; key < 24; key++) {
-        expect(over.get("kv", keyOf(key))).toEqual(expected.get("kv", keyOf(key)))
+        expect(overlay.get("kv", keyOf(key))).toEqual(expected.get("kv", keyOf(key)))
       }
       const sometimes = <A>(value: A) => (numbers.below(2) === 0 ? undefined : value)
       for (let ranges = 0; ranges < 4; ranges++) {
@@ -139,9 +139,9 @@ describe("Changes", () => {
           limit: sometimes(numbers.below(10)),
           bytesMax: sometimes(numbers.below(40))
         }
-        expect(over.range("kv", range)).toEqual(expected.range("kv", range))
+        expect(overlay.range("kv", range)).toEqual(expected.range("kv", range))
       }
-      expect(over.range("kv", {})).toEqual(expected.range("kv", {}))
+      expect(overlay.range("kv", {})).toEqual(expected.range("kv", {}))
     }
   })
 
@@ -149,7 +149,7 @@ describe("Changes", () => {
     const numbers = seededNumbers(6)
     for (let round = 0; round < 50; round++) {
       const changes = new Changes()
-      const over = readerOver(readerOf(new Map()), () => [changes])
+      const overlay = readerOver(readerOf(new Map()), () => [changes])
       const model = new Map<number, number>()
       for (let step = 0; step < 20; step++) {
         const key = numbers.below(24)
@@ -157,7 +157,7 @@ describe("Changes", () => {
         model.set(key, step)
         if (numbers.below(3) === 0) {
           const range = { from: keyOf(numbers.below(24)), until: keyOf(numbers.below(24)) }
-          expect(over.range("kv", range)).toEqual(readerOf(model).range("kv", range))
+          expect(overlay.range("kv", range)).toEqual(readerOf(model).range("kv", range))
         }
       }
     }
@@ -166,52 +166,52 @@ describe("Changes", () => {
   it("answers bytes that are the caller's", () => {
     const changes = new Changes()
     change(changes, 1, 2)
-    const over = readerOver(readerOf(new Map()), () => [changes])
-    over.get("kv", keyOf(1))!.fill(0)
-    for (const { key, value } of over.range("kv", {})) {
+    const overlay = readerOver(readerOf(new Map()), () => [changes])
+    overlay.get("kv", keyOf(1))!.fill(0)
+    for (const { key, value } of overlay.range("kv", {})) {
       key.fill(0)
       value.fill(0)
     }
-    expect(over.range("kv", {})).toEqual([{ key: keyOf(1), value: valueOf(2) }])
+    expect(overlay.range("kv", {})).toEqual([{ key: keyOf(1), value: valueOf(2) }])
   })
 
   describe("a range over pending changes copies no more of the base than it answers", () => {
     it("removals behind the answer cost no row", () => {
       const { base, read } = countingBase(1)
-      const over = readerOver(base, () => [removals(1000, 2000)])
-      expect(numbersOf(over.range("kv", { limit: 4 }))).toEqual([0, 1, 2, 3])
+      const overlay = readerOver(base, () => [removals(1000, 2000)])
+      expect(numbersOf(overlay.range("kv", { limit: 4 }))).toEqual([0, 1, 2, 3])
       expect(read.rows).toBeLessThanOrEqual(8)
     })
 
     it("nor do removals on both sides of it, in several layers", () => {
       const { base, read } = countingBase(1)
-      const over = readerOver(base, () => [removals(0, 2), removals(1000, 2000), removals(1, 3)])
-      expect(numbersOf(over.range("kv", { limit: 4 }))).toEqual([3, 4, 5, 6])
+      const overlay = readerOver(base, () => [removals(0, 2), removals(1000, 2000), removals(1, 3)])
+      expect(numbersOf(overlay.range("kv", { limit: 4 }))).toEqual([3, 4, 5, 6])
       expect(read.rows).toBeLessThanOrEqual(16)
     })
 
     it("rows hidden before it are read, and few behind them", () => {
       const { base, read } = countingBase(1)
-      const over = readerOver(base, () => [removals(0, 500)])
-      expect(numbersOf(over.range("kv", { limit: 4 }))).toEqual([500, 501, 502, 503])
+      const overlay = readerOver(base, () => [removals(0, 500)])
+      expect(numbersOf(overlay.range("kv", { limit: 4 }))).toEqual([500, 501, 502, 503])
       expect(read.rows).toBeLessThanOrEqual(2 * 504)
     })
 
     it("large rows are copied until their bytes are enough", () => {
       const { base, read } = countingBase(8 * kibibyte)
-      const over = readerOver(base, () => [removals(1000, 2000)])
+      const overlay = readerOver(base, () => [removals(1000, 2000)])
       const bytesMax = 64 * kibibyte
-      expect(numbersOf(over.range("kv", { bytesMax }))).toEqual([0, 1, 2, 3, 4, 5, 6, 7])
+      expect(numbersOf(overlay.range("kv", { bytesMax }))).toEqual([0, 1, 2, 3, 4, 5, 6, 7])
       expect(read.bytes).toBeLessThanOrEqual(2 * bytesMax)
     })
 
     it("large rows that are hidden are copied page by page", () => {
       const { base, read } = countingBase(8 * kibibyte)
-      const over = readerOver(base, () => [removals(0, 2), removals(3, 1000)])
-      expect(numbersOf(over.range("kv", { limit: 1 }))).toEqual([2])
+      const overlay = readerOver(base, () => [removals(0, 2), removals(3, 1000)])
+      expect(numbersOf(overlay.range("kv", { limit: 1 }))).toEqual([2])
       expect(read.bytes).toBeLessThanOrEqual(256 * kibibyte)
       read.bytes = 0
-      expect(numbersOf(over.range("kv", { limit: 2 }))).toEqual([2, 1000])
+      expect(numbersOf(overlay.range("kv", { limit: 2 }))).toEqual([2, 1000])
       expect(read.bytes).toBeLessThanOrEqual(1001 * (8 * kibibyte + 2) + 257 * kibibyte)
     })
 
@@ -237,8 +237,8 @@ describe("Changes", () => {
 
     it("all of a base of many pages is found, and none twice", () => {
       const { base } = countingBase(1 * kibibyte)
-      const over = readerOver(base, () => [removals(700, 900), removals(1999, 2000)])
-      const rows = numbersOf(over.range("kv", {}))
+      const overlay = readerOver(base, () => [removals(700, 900), removals(1999, 2000)])
+      const rows = numbersOf(overlay.range("kv", {}))
       expect(rows).toEqual(numbersOf(base.range("kv", {})).filter(isLeft))
     })
   })

@@ -36,7 +36,7 @@ describe("file systems (SPEC §17)", () => {
     }
   )
 
-  /** How WSL 2, WSL 1 and gVisor mount what is not theirs. */
+  /** How WSL 2, WSL 1 and gVisor mount the host's file systems. */
   const [wsl2, wsl1, gvisor] = [
     "1 2 0:5 / /data rw,noatime - 9p C:\\134 rw,aname=drvfs;path=C:\\;uid=1000,mmap,trans=fd,rfd=8,wfd=8",
     "1 2 0:5 / /data rw,noatime - drvfs C: rw",
@@ -64,7 +64,7 @@ describe("file systems (SPEC §17)", () => {
 })
 
 describe("the mount of a path", () => {
-  // Two lines of proc(5), one of a container, one over another.
+  // Two lines come from proc(5) and one from a container. One mount hides another.
   const mountInfo = [
     "22 1 98:0 / / rw,noatime shared:1 - ext4 /dev/sda1 rw,errors=remount-ro",
     "36 22 98:1 /mnt1 /mnt/data rw,noatime master:1 - ext3 /dev/root rw,errors=continue",
@@ -75,8 +75,8 @@ describe("the mount of a path", () => {
     ""
   ].join("\n")
   const of = (path: string) => {
-    const found = FileSystem.mountOf(mountInfo, path)
-    return found === undefined ? undefined : [found.mountPoint, found.type]
+    const matchingMount = FileSystem.mountOf(mountInfo, path)
+    return matchingMount === undefined ? undefined : [matchingMount.mountPoint, matchingMount.type]
   }
 
   it.each([

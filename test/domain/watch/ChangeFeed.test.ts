@@ -1,4 +1,4 @@
-/** SPEC §22: who waits is woken by the first change of his keys, and by no other. */
+/** SPEC §22: a waiting watcher is woken by the first change to its keys, and not by changes to other keys. */
 import { describe, expect, it } from "vitest"
 import type { Revision } from "../../../src/domain/Ids.ts"
 import * as Span from "../../../src/domain/kv/Span.ts"
@@ -129,7 +129,8 @@ describe("the feed of changes", () => {
       feed.note(changes(at, "other"))
       feed.tell(400)
     }
-    // Two rows of 53 bytes: nothing of its keys was changed before the next revision.
+    // Two rows of 53 bytes exceed a quarter of 400. The watcher learns that its keys did not change before
+    // revision 11.
     expect(woken).toEqual([undefined, 11])
   })
 })

@@ -1,4 +1,4 @@
-/** SPEC §22: one who watches is told of each change of his keys, once, wherever he begins. */
+/** SPEC §22: a watcher receives each change to its keys exactly once, wherever it starts. */
 import { expect, it } from "vitest"
 import type { Revision } from "../../../src/domain/Ids.ts"
 import type { Span } from "../../../src/domain/kv/Span.ts"
@@ -23,7 +23,7 @@ it("says the same from memory and from the state, of each range, from each revis
     watched.request(Array.from({ length: 1 + numbers.below(3) }, () => [key(), "v".repeat(size)]))
   }
   const last = watched.state.applied.revision
-  /** Holds nothing: everything is read from the state. */
+  /** This feed is empty, so everything is read from the state. */
   const empty = new ChangeFeed((last + 1) as Revision)
   expect(watched.feed.since, "memory has the newest alone").toBeGreaterThan(1)
   for (const [span, isWatched] of spans) {

@@ -1,4 +1,4 @@
-/** SPEC §22: the changes that are kept, against a list of all that were ever made. */
+/** SPEC §22: compares the retained changes with a list of all changes ever made. */
 
 import * as Result from "effect/Result"
 import { describe, expect, it } from "vitest"
@@ -18,18 +18,18 @@ describe("the history (SPEC §22)", () => {
     for (const isSealed of [false, true]) {
       const bytesMax = 4_000
       const watched = watchedStore({ bytesMax, isSealed })
-      const there = new Set<string>()
+      const liveKeys = new Set<string>()
       let forgotten = 0
       for (let round = 0; round < 600; round++) {
         const steps = Array.from({ length: 1 + numbers.below(4) }, (): Step => {
           const key = `k${numbers.below(12)}`
-          if (there.has(key) && numbers.below(4) === 0) return [key, undefined]
-          there.add(key)
+          if (liveKeys.has(key) && numbers.below(4) === 0) return [key, undefined]
+          liveKeys.add(key)
           return [key, "v".repeat(numbers.below(60))]
         })
         // A key that one step removes can be put by the next, and counts once.
         const last = new Map(steps)
-        for (const [key, value] of last) if (value === undefined) there.delete(key)
+        for (const [key, value] of last) if (value === undefined) liveKeys.delete(key)
         watched.request(steps)
         const { bytes, since } = watched.state.history!
         const { history } = watched.contents()
@@ -69,9 +69,11 @@ describe("the history (SPEC §22)", () => {
     for (let round = 0; round < 5_000; round++) watched.request([[`k${round}`, "v"]])
     watched.state.history = History.kept(watched.state.history, { bytesMax: 0 }, at(5_000))
     watched.request([["gap", "v"]])
-    const left = watched.contents().history.length
-    expect(left, "one entry forgets no more than it can in its turn").toBeGreaterThan(2_000)
-    expect(left).toBeLessThan(5_000)
+    const remainingRows = watched.contents().history.length
+    expect(remainingRows, "one entry forgets no more than it can in its turn").toBeGreaterThan(
+      2_000
+    )
+    expect(remainingRows).toBeLessThan(5_000)
     const bytesMax = 10_000_000
     watched.state.history = History.kept(watched.state.history, { bytesMax }, at(5_001))
     expect(watched.state.history.since).toBe(5_002)

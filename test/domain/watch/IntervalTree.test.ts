@@ -1,4 +1,4 @@
-/** Which intervals contain a key, against a list; and how many it looks at, whatever keys were chosen. */
+/** Compares the tree's lookups with a list, and bounds the comparisons for any choice of keys. */
 import { describe, expect, it } from "vitest"
 import * as IntervalTree from "../../../src/domain/watch/IntervalTree.ts"
 import { seededNumbers } from "../../support/SeededNumbers.ts"
@@ -36,10 +36,10 @@ describe("the intervals that contain a key", () => {
     let tree: Tree
     let foundCount = 0
     for (let round = 0; round < 3_000; round++) {
-      // Some have equal bounds, some end before they begin.
+      // Some intervals have equal bounds, and some end before they begin.
       const interval = { from: text(), until: numbers.below(4) === 0 ? undefined : text() }
       expect(IntervalTree.find(tree, interval)).toBe(model.get(textOf(interval)))
-      // It grows, then it shrinks again.
+      // The tree grows, then shrinks again.
       if (numbers.below(10) < (round % 1_000 < 500 ? 7 : 3)) {
         tree = IntervalTree.add(tree, interval)
         model.set(textOf(interval), interval)
@@ -51,14 +51,14 @@ describe("the intervals that contain a key", () => {
       const expected = [...model.values()].filter(
         ({ from, until }) => from <= key && (until === undefined || key < until)
       )
-      const found = IntervalTree.containing(tree, key)
-      expect(new Set(found)).toEqual(new Set(expected))
-      expect(found).toHaveLength(expected.length)
-      expect(found.map(({ from }) => from)).toEqual(expected.map(({ from }) => from).toSorted())
+      const matches = IntervalTree.containing(tree, key)
+      expect(new Set(matches)).toEqual(new Set(expected))
+      expect(matches).toHaveLength(expected.length)
+      expect(matches.map(({ from }) => from)).toEqual(expected.map(({ from }) => from).toSorted())
       if (round % 100 === 0) {
         expect(new Set(IntervalTree.all(tree))).toEqual(new Set(model.values()))
       }
-      foundCount += found.length
+      foundCount += matches.length
     }
     expect(foundCount).toBeGreaterThan(10_000)
   })
@@ -68,7 +68,7 @@ describe("the intervals that contain a key", () => {
       from: name(at),
       until: `${name(at)}x`
     }))
-    /** Each contains the next. */
+    /** Each interval contains the next. */
     const prefixes = Array.from({ length: 1_024 }, (_, at) => ({
       from: "p".repeat(at),
       until: `${"p".repeat(at)}q`
@@ -77,10 +77,10 @@ describe("the intervals that contain a key", () => {
       const tree = addAll(intervals)
       for (const text of ["orders/17", "zebra", `${name(9_999)}a`]) {
         const { count, key } = counted(text)
-        const found = IntervalTree.containing(tree, key)
-        expect(found.length).toBeLessThanOrEqual(1)
-        // An AVL tree of 16,384 is at most 20 deep; each node is compared three times.
-        expect(count()).toBeLessThanOrEqual(3 * 20 * (1 + found.length))
+        const matches = IntervalTree.containing(tree, key)
+        expect(matches.length).toBeLessThanOrEqual(1)
+        // An AVL tree of 16,384 nodes is at most 20 deep. Each node is compared three times.
+        expect(count()).toBeLessThanOrEqual(3 * 20 * (1 + matches.length))
       }
     }
   })
@@ -88,12 +88,12 @@ describe("the intervals that contain a key", () => {
   it("stay as they were for whoever searches while others are removed", () => {
     const intervals = Array.from({ length: 100 }, (_, at) => ({ from: name(at), until: undefined }))
     let tree = addAll(intervals)
-    const found = []
+    const matches = []
     for (const interval of IntervalTree.all(tree)) {
-      found.push(interval)
+      matches.push(interval)
       for (const other of intervals) tree = IntervalTree.remove(tree, other)
     }
-    expect(found).toEqual(intervals)
+    expect(matches).toEqual(intervals)
     expect(tree).toBeUndefined()
   })
 })

@@ -1,4 +1,4 @@
-/** A store whose changes are kept, and the list of everything that was ever changed in it. */
+/** A store with a history, and a list of every change that was ever made to it. */
 import * as ReplicatedState from "../../../src/domain/apply/ReplicatedState.ts"
 import { open } from "../../../src/domain/apply/SealedValueStore.ts"
 import * as StoreChanges from "../../../src/domain/apply/StoreChanges.ts"
@@ -12,7 +12,7 @@ import { allKeys, clusterId, groupId, stateOnDisk, storageKeyId, text } from "..
 
 export type Step = readonly [key: string, value: string | undefined]
 
-/** `bytesMax` of the history, which the format would not allow to be so small. */
+/** `bytesMax` limits the history. It may be smaller than the format allows. */
 export function watchedStore({
   bytesMax,
   isSealed = false
@@ -27,7 +27,7 @@ export function watchedStore({
     state.sidecar = { ...state.sidecar, active, storageEnvelopeIndex: 1 as LogIndex }
   }
   const feed = new ChangeFeed(1 as Revision)
-  const told: Array<{ revision: number; changes: Array<string> }> = []
+  const allChanges: Array<{ revision: number; changes: Array<string> }> = []
   const parts = { groupId, keys: allKeys, counters: new Counters(), feed, state }
   state.history = History.kept(
     undefined,
@@ -40,8 +40,8 @@ export function watchedStore({
     feed,
     state,
     store,
-    told,
-    /** One request. */
+    told: allChanges,
+    /** Applies one request. */
     request: (steps: ReadonlyArray<Step>) => {
       const before = state.applied.revision
       store.transact((transaction) => {
@@ -56,13 +56,13 @@ export function watchedStore({
       feed.tell(bytesMax)
       const { revision } = state.applied
       if (revision === before) return
-      // Of each key the last that becomes of it, if it was there or is.
+      // Only the last step on each key counts.
       const last = new Map(steps)
       const keys = [...last.keys()].toSorted()
       const changes = keys.map((key) => `${key}=${last.get(key) ?? "-"}`)
-      told.push({ revision, changes })
+      allChanges.push({ revision, changes })
     },
-    /** All from there on, page by page. */
+    /** Reads all changes from revision `from` on, page by page. */
     read: (from: number, span = Span.all, fed = feed) => {
       const source = {
         feed: fed,

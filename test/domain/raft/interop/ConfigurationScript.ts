@@ -1,4 +1,4 @@
-/** etcd's `confchange` files, run on `MembershipChange`: stateful within a file. */
+/** Runs etcd's `confchange` files on `MembershipChange`. The directives of a file share one state. */
 import type { LogIndex, MemberId } from "../../../../src/domain/Ids.ts"
 import * as Membership from "../../../../src/domain/raft/Membership.ts"
 import * as MembershipChange from "../../../../src/domain/raft/MembershipChange.ts"

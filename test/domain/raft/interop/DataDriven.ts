@@ -1,18 +1,18 @@
 /**
- * Reads files of cockroachdb's data-driven format, in which etcd-io/raft's test scripts are written.
+ * Parses cockroachdb's data-driven format, which the test scripts of etcd-io/raft use.
  *
- * What must never happen here: a stanza that is there and not returned, or one that is guessed at. What
- * cannot be read is a {@link ParseFailure}. Proof: `Script.test.ts`.
+ * The parser never drops a stanza and never guesses. Input that it cannot read causes a {@link ParseFailure}.
+ * Proof: `Script.test.ts`.
  */
 
 /** One stanza: what to do, and the output that is expected. */
 export interface Directive {
   readonly command: string
-  /** Arguments in order; a bare one has no values. */
+  /** The arguments in order. A bare argument has no values. */
   readonly args: ReadonlyArray<Argument>
   readonly input: string
   readonly expected: string
-  /** Of its first line, from 1. */
+  /** The number of the stanza's first line, counted from 1. */
   readonly line: number
 }
 
@@ -21,7 +21,7 @@ export interface Argument {
   readonly values: ReadonlyArray<string>
 }
 
-/** Not in the format. */
+/** The text is not in the data-driven format. */
 export class ParseFailure extends Error {
   override readonly name = "ParseFailure"
   readonly line: number
@@ -65,7 +65,7 @@ export function parse(text: string): ReadonlyArray<Directive> {
 
 interface Piece {
   readonly text: string
-  /** The first line after it. */
+  /** The first line after this piece. */
   readonly next: number
 }
 
@@ -75,7 +75,7 @@ function upTo(lines: ReadonlyArray<string>, from: number, line: number): Piece {
   return { text: lines.slice(from, end).join("\n"), next: end + 1 }
 }
 
-/** Until a blank line; or, after a doubled separator, until the next doubled one. */
+/** Reads the output up to a blank line. After a doubled separator, reads up to the next doubled separator. */
 function outputOf(lines: ReadonlyArray<string>, from: number, line: number): Piece {
   if (lines[from] !== separator) {
     const blank = lines.indexOf("", from)

@@ -1,4 +1,4 @@
-/** Prints the core's data in the words of etcd's test files. */
+/** Prints the core's data in the format of etcd's test files. */
 import type { MemberId } from "../../../../src/domain/Ids.ts"
 import type { Entry } from "../../../../src/domain/raft/Entry.ts"
 import type { HardState } from "../../../../src/domain/raft/HardState.ts"
@@ -11,8 +11,8 @@ import type { Snapshot } from "../../../../src/domain/raft/Snapshot.ts"
 import type { PeerStatus } from "../../../../src/domain/raft/Status.ts"
 
 /**
- * etcd has two encodings of a change of the membership, and prints which was used. This core has
- * one: the interpreter remembers here which entries stand for etcd's older one.
+ * etcd has two encodings of a membership change, and prints which it used. This core has only one, so the
+ * interpreter records here which entries stand for etcd's older encoding.
  */
 export const firstFormat = new WeakSet<Uint8Array>()
 
@@ -117,7 +117,7 @@ const actionLetters = { addVoter: "v", addLearner: "l", remove: "r", update: "u"
 const step = ({ action, member }: MembershipChange.Step): string =>
   `${actionLetters[action]}${member}`
 
-/** The inverse of how a change is printed: `v1 l2 r3 u4`. */
+/** Parses the steps of a change from their printed form: `v1 l2 r3 u4`. */
 export function parseSteps(text: string): ReadonlyArray<MembershipChange.Step> {
   const actions = { v: "addVoter", l: "addLearner", r: "remove", u: "update" } as const
   return text

@@ -1,4 +1,4 @@
-/** The scripts of a folder and of the folders in it: every file but what describes them. */
+/** Lists the scripts in a folder and its subfolders: every file except the documentation. */
 import { existsSync, readdirSync, readFileSync } from "node:fs"
 import { join, relative } from "node:path"
 import * as Script from "./Script.ts"
@@ -9,13 +9,13 @@ export interface ScriptFile {
   readonly path: string
 }
 
-/** `RAFT_TESTDATA` names the folder, else it is beside the checkout. */
+/** Returns the folder that `RAFT_TESTDATA` names. The default is beside the checkout. */
 export const defaultFolder = (): string =>
   process.env.RAFT_TESTDATA ?? join(import.meta.dirname, "../../../../../shared/raft-testdata")
 
 const isDescription = (name: string): boolean => /^(README|LICENSE|NOTICE|\.)/i.test(name)
 
-/** In alphabetical order; none if the folder is absent. */
+/** Returns the scripts in alphabetical order, or an empty list if the folder does not exist. */
 export function filesOf(folder: string): ReadonlyArray<ScriptFile> {
   if (!existsSync(folder)) return []
   return readdirSync(folder, { recursive: true, withFileTypes: true })

@@ -1,11 +1,11 @@
 /**
- * Runs the directives of etcd's `interaction` files on nodes of this core and prints what happens in
- * the words of those files.
+ * Runs the directives of etcd's `interaction` files on nodes of this core, and prints the results in the
+ * format of those files.
  *
- * Only log lines are left out, on both sides. The core differs from etcd's in three things that the
- * interpreter makes up for, none of which is in an expected output: a change of the membership that
- * cannot be made is refused here (etcd appends an empty entry instead, and so does the interpreter),
- * the two encodings of a change (`Describe.firstFormat`), and the content of snapshots.
+ * Only log lines are ignored, on both sides. The interpreter compensates for three differences from etcd,
+ * none of which appears in an expected output. First, this core rejects an impossible membership change,
+ * while etcd and the interpreter append an empty entry. Second, etcd has two encodings of a change
+ * (`Describe.firstFormat`). Third, the content of snapshots differs.
  */
 import type { LogIndex, MemberId, Term } from "../../../../src/domain/Ids.ts"
 import { invariant } from "../../../../src/domain/Invariant.ts"
@@ -29,7 +29,7 @@ interface Node {
   readonly id: MemberId
   readonly raft: Raft.Raft
   readonly log: MemoryLog
-  /** Snapshots at every applied index; the last one is what a peer would be sent. */
+  /** A snapshot for every applied index. A peer would be sent the last snapshot. */
   readonly history: Array<Snapshot>
   electionTimeoutTicks: number
 }
@@ -69,7 +69,7 @@ export class InteractionScript {
   private output = ""
   private isQuiet = false
 
-  /** Runs one directive; the answer is `ok` if it has printed nothing. */
+  /** Runs a directive and returns its output, or `ok` if it printed nothing. */
   run(directive: Directive): string {
     this.output = ""
     const error = this.dispatch(directive)
@@ -278,7 +278,7 @@ export class InteractionScript {
     return undefined
   }
 
-  /** Lets these nodes work and receive, in turn, until none has anything to do. */
+  /** Lets these nodes work and receive messages in turn, until all are idle. */
   private stabilize(nodes: ReadonlyArray<Node>): void {
     let isDone = false
     while (!isDone) {

@@ -1,7 +1,6 @@
 /**
- * What etcd's scripts may ask for and this core leaves out on purpose: asynchronous storage writes,
- * leases in place of a quorum for reads, forgetting the leader, changes of the configuration that are
- * not validated, proposals that a follower forwards.
+ * A script needs a feature that this core omits on purpose: asynchronous storage writes, lease-based reads,
+ * forgetting the leader, unvalidated configuration changes, or proposal forwarding.
  */
 export class LeftOut extends Error {
   override readonly name = "LeftOut"

@@ -1,4 +1,4 @@
-/** etcd's `quorum` files, run on `Quorum`: each directive stands for itself. */
+/** Runs etcd's `quorum` files on `Quorum`. Each directive is independent. */
 import type { LogIndex, MemberId } from "../../../../src/domain/Ids.ts"
 import { invariant } from "../../../../src/domain/Invariant.ts"
 import * as Membership from "../../../../src/domain/raft/Membership.ts"
@@ -7,7 +7,7 @@ import { type Directive, UnknownCommand, valuesOf } from "./DataDriven.ts"
 
 export const commands: ReadonlySet<string> = new Set(["committed", "vote"])
 
-/** The picture of the voters, and in the last line the result. */
+/** Returns the diagram of the voters, with the result in the last line. */
 export function run(directive: Directive): string {
   const [voters, votersOutgoing] = [idsOf(directive, "cfg"), idsOf(directive, "cfgj")]
   const ids = [...new Set([...voters, ...votersOutgoing])]
@@ -32,8 +32,8 @@ const idsOf = (directive: Directive, key: string): ReadonlyArray<MemberId> =>
     .filter((id) => id !== "" && id !== "zero")
     .map((id) => Number(id) as MemberId)
 
-/** `_` stands for a voter of whom nothing is known. */
-const known = <A>(
+/** Parses one value for each voter. `_` means that the voter's value is unknown. */
+const parseByVoter = <A>(
   ids: ReadonlyArray<MemberId>,
   values: ReadonlyArray<string>,
   parse: (value: string) => A
@@ -50,12 +50,12 @@ function committed(
   ids: ReadonlyArray<MemberId>,
   values: ReadonlyArray<string>
 ): string {
-  const indexes = known(ids, values, (value) => Number(value) as LogIndex)
+  const indexes = parseByVoter(ids, values, (value) => Number(value) as LogIndex)
   const index = Quorum.committedIndex(joint, (id) => indexes.get(id))
   return `${table(Membership.sorted(ids), indexes)}${index === Quorum.everyIndex ? "∞" : index}`
 }
 
-/** The picture the scripts expect above the result: the longer the bar, the further the voter. */
+/** Draws the diagram that the scripts expect above the result. A longer bar means a higher index. */
 function table(ids: ReadonlyArray<MemberId>, indexes: ReadonlyMap<MemberId, LogIndex>): string {
   if (ids.length === 0) return "<empty majority quorum>"
   const indexOf = (id: MemberId): number => indexes.get(id) ?? 0
@@ -75,7 +75,7 @@ function voted(
 ): string {
   const result = Quorum.voteResult(
     joint,
-    known(ids, values, (value) => value === "y")
+    parseByVoter(ids, values, (value) => value === "y")
   )
   return { won: "VoteWon", lost: "VoteLost", pending: "VotePending" }[result]
 }

@@ -1,10 +1,10 @@
 /**
- * Runs a file of etcd's test scripts on this core and judges each of its stanzas.
+ * Runs one of etcd's test scripts on this core and returns a verdict for each stanza.
  *
- * Which kind a file is of is told by its directives. What must never happen here: a stanza that counts
- * as passed without having been compared. An unknown command, a file that cannot be read and any
- * difference fail; skipped is only what asks for something in {@link LeftOut}, and what comes after
- * it in that file, because the state is another one then. Proof: `Script.test.ts`.
+ * The directives determine the kind of file. A stanza passes only if its output was compared. An unknown
+ * command, an unreadable file and any difference are failures. A stanza is skipped only if it needs a feature
+ * in {@link LeftOut}, or follows such a stanza in its file, because the state differs from then on. Proof:
+ * `Script.test.ts`.
  */
 import * as ConfigurationScript from "./ConfigurationScript.ts"
 import { type Directive, ParseFailure, parse, UnknownCommand } from "./DataDriven.ts"
@@ -20,13 +20,13 @@ export interface Stanza {
   readonly reason: string
 }
 
-/** What the core prints for a stanza, and what of the expected output it is compared with. */
+/** Produces the core's output for a stanza, and selects the part of the expected output to compare. */
 interface Interpreter {
   readonly run: (directive: Directive) => string
   readonly compared: (output: string) => string
 }
 
-/** One verdict for each stanza; one failed one for a file that cannot be read. */
+/** Returns a verdict for each stanza, or a single failure if the file cannot be parsed. */
 export function run(text: string): ReadonlyArray<Stanza> {
   let directives: ReadonlyArray<Directive>
   try {
@@ -83,7 +83,7 @@ function interpreterOf(directives: ReadonlyArray<Directive>): Interpreter {
   }
 }
 
-/** Log lines are about etcd's code; a directive that prints nothing else is answered with `ok`. */
+/** Removes log lines, which are specific to etcd's code. If nothing remains, the output is `ok`. */
 function withoutLogLines(output: string): string {
   const lines = output
     .trimEnd()

@@ -1,7 +1,8 @@
 /**
- * etcd's own scripts on this core, compared stanza by stanza. They are not part of this repository:
- * `RAFT_TESTDATA` names a folder that holds them as `quorum`, `confchange` and `interaction`, from
- * `quorum/testdata`, `confchange/testdata` and `testdata` of etcd-io/raft. What is skipped: `LeftOut.ts`.
+ * Runs etcd's own scripts on this core and compares them stanza by stanza. The scripts are not part of this
+ * repository. `RAFT_TESTDATA` names a folder that holds `quorum`, `confchange` and `interaction`, copied from
+ * `quorum/testdata`, `confchange/testdata` and `testdata` of etcd-io/raft. `LeftOut.ts` lists what is
+ * skipped.
  */
 import { describe, expect, it } from "vitest"
 import * as Folder from "./Folder.ts"

@@ -1,4 +1,4 @@
-/** One core with its driver and disk, and short ways to write terms, entries and messages. */
+/** A core with its driver and disk, and shorthands for terms, entries and messages. */
 import type { LogIndex, MemberId, Term } from "../../../../src/domain/Ids.ts"
 import type { Entry, EntryKind } from "../../../../src/domain/raft/Entry.ts"
 import type * as HardState from "../../../../src/domain/raft/HardState.ts"
@@ -37,7 +37,7 @@ export const entry = (termOf: number, indexOf: number, content = ""): Entry => (
   data: bytes(content)
 })
 
-/** Entries of these terms, one after the other, from an index on. */
+/** Returns consecutive entries with these terms, starting at index `from`. */
 export const entriesFrom = (from: number, ...terms: ReadonlyArray<number>): ReadonlyArray<Entry> =>
   terms.map((termOf, offset) => entry(termOf, from + offset))
 
@@ -52,10 +52,10 @@ export interface Start extends Partial<Omit<Options, "log">> {
 
 type WithoutAddress<M> = M extends Message ? Omit<M, "to"> & { readonly to?: MemberId } : never
 
-/** Everything but the receiver, who is the node it is sent to. */
+/** A message without its receiver, which is the node that it is passed to. */
 export type Incoming = WithoutAddress<Message>
 
-/** A member and its driver. Everything the driver hands out is kept. */
+/** A member and its driver. The node records all output of the driver. */
 export class Node {
   readonly id: MemberId
   readonly log: MemoryLog
@@ -98,14 +98,14 @@ export class Node {
     return this.raft.status()
   }
 
-  /** Runs the driver until there is nothing to do, and answers the messages it sent. */
+  /** Runs the driver until it is idle, and returns the messages that it sent. */
   work(): ReadonlyArray<Message> {
     const before = this.sent.length
     while (this.raft.hasReady()) this.workOnce()
     return this.sent.slice(before)
   }
 
-  /** One Ready: persist, send, apply, advance. */
+  /** Processes one Ready: persist, send, apply, advance. */
   workOnce(): Ready {
     const ready = this.raft.ready()
     this.persist(ready)
@@ -122,7 +122,7 @@ export class Node {
     if (ready.hardState !== undefined) this.log.hardState = ready.hardState
   }
 
-  /** Hands in a message, and answers what is sent because of it. */
+  /** Delivers a message, and returns the messages sent in response. */
   receive(message: Incoming): ReadonlyArray<Message> {
     this.raft.step({ ...message, to: this.id } as Message)
     return this.work()
@@ -148,7 +148,7 @@ export class Node {
     return this
   }
 
-  /** Everybody it asked votes for it. */
+  /** Grants every vote that this node has requested. */
   grantAll(): ReadonlyArray<Message> {
     const before = this.sent.length
     for (const message of [...this.sent]) {
@@ -165,7 +165,7 @@ export class Node {
     return this.sent.slice(before)
   }
 
-  /** Everybody has everything the leader has. */
+  /** Makes the other members acknowledge the leader's whole log. */
   acknowledgeAll(...only: ReadonlyArray<number>): ReadonlyArray<Message> {
     const before = this.sent.length
     const { lastIndex, progress } = this.status
@@ -185,7 +185,7 @@ export class Node {
     })
   }
 
-  /** The whole log as it counts now. */
+  /** Returns the whole log, including unsaved entries. */
   entries(): ReadonlyArray<Entry> {
     return this.raft.entriesFrom(this.status.firstIndex, Number.POSITIVE_INFINITY) ?? []
   }
@@ -212,7 +212,7 @@ export const append = (
   ...content
 })
 
-/** The messages of one kind. */
+/** Returns the messages of one kind. */
 export const only = <Tag extends Message["_tag"]>(
   tag: Tag,
   messages: ReadonlyArray<Message>
@@ -221,7 +221,7 @@ export const only = <Tag extends Message["_tag"]>(
     (message): message is Extract<Message, { readonly _tag: Tag }> => message._tag === tag
   )
 
-/** Connects nodes by a network without faults, and runs it until nothing is on its way. */
+/** Connects nodes by a reliable network, and runs it until no message is in flight. */
 export function settle(nodes: ReadonlyArray<Node>, isCut: (message: Message) => boolean = never) {
   const byId = new Map(nodes.map((node) => [node.id, node]))
   let inFlight = nodes.flatMap((node) => [...node.work()])
@@ -235,7 +235,7 @@ export function settle(nodes: ReadonlyArray<Node>, isCut: (message: Message) => 
 
 const never = () => false
 
-/** Nodes of one group, with equal options. */
+/** Returns the nodes of one group, all with the same options. */
 export const cluster = (count: number, start: Start = {}): ReadonlyArray<Node> => {
   const voters = Array.from({ length: count }, (_, position) => position + 1)
   return voters.map((id) => new Node({ voters, ...start, id: member(id) }))

@@ -1,4 +1,4 @@
-/** A log store in memory for the tests of the core: what a driver would have written. */
+/** An in-memory log store for the tests of the core. It holds what a driver would have written. */
 import type { LogIndex, Term } from "../../../../src/domain/Ids.ts"
 import { invariant } from "../../../../src/domain/Invariant.ts"
 import { type Entry, prefixWithin } from "../../../../src/domain/raft/Entry.ts"
@@ -10,10 +10,10 @@ import type { Snapshot } from "../../../../src/domain/raft/Snapshot.ts"
 export class MemoryLog implements LogReader {
   hardState: HardState.HardState = HardState.initial
   membership: Membership.Membership
-  /** What `snapshot()` answers; by default what the log starts with. */
+  /** Supplies the result of `snapshot()`. The default is the snapshot that the log starts from. */
   snapshotToSend: () => Snapshot | undefined = () => this.base
   private stored: ReadonlyArray<Entry> = []
-  /** What stands for everything before the first entry. */
+  /** The snapshot that covers everything before the first entry. */
   private base: Snapshot | undefined = undefined
   private baseIndex = 0
   private baseTerm = 0 as Term
@@ -51,7 +51,7 @@ export class MemoryLog implements LogReader {
     return this.snapshotToSend()
   }
 
-  /** Everything that is stored. */
+  /** Returns all stored entries. */
   all(): ReadonlyArray<Entry> {
     return this.stored
   }
@@ -83,14 +83,14 @@ export class MemoryLog implements LogReader {
     this.membership = snapshot.membership
   }
 
-  /** The same content, independent of later writes: what a disk holds after a crash. */
+  /** Returns a copy that later writes do not affect, like a disk after a crash. */
   copy(): MemoryLog {
     const copy = new MemoryLog(this.membership)
     copy.become(this)
     return copy
   }
 
-  /** Takes over the content of another log. */
+  /** Replaces this log's content with the content of another log. */
   become(other: MemoryLog): void {
     this.hardState = other.hardState
     this.stored = other.stored

@@ -6,7 +6,7 @@ export interface Random {
   /** An integer in `[from, until)`. */
   readonly between: (from: number, until: number) => number
   readonly chance: (probability: number) => boolean
-  /** One of a non-empty list. */
+  /** Returns an element of a non-empty list. */
   readonly pick: <A>(from: ReadonlyArray<A>) => A
   readonly shuffled: <A>(of: ReadonlyArray<A>) => ReadonlyArray<A>
 }

@@ -1,6 +1,6 @@
 /**
- * What must hold in every cluster at every moment (SPEC §19, I1–I6), checked from outside: from what
- * members persist, send, commit and apply. Each check names the invariant it found broken.
+ * The invariants that hold in every cluster at all times (SPEC §19, I1–I6). The checks observe only what
+ * members persist, send, commit and apply. A failed check names the broken invariant.
  */
 import type { LogIndex, MemberId, Term } from "../../../../src/domain/Ids.ts"
 import type { Entry } from "../../../../src/domain/raft/Entry.ts"
@@ -25,7 +25,7 @@ export interface Observed {
 export class SafetyChecks {
   private readonly leaders = new Map<Term, MemberId>()
   private readonly votes = new Map<string, MemberId>()
-  /** By position: what the entry holds, and the term of the entry before it. */
+  /** Maps a position to the content of its entry and the term of the previous entry. */
   private readonly entries = new Map<string, string>()
   private readonly committed = new Map<LogIndex, string>()
   private readonly checkedCommit = new Map<Raft, LogIndex>()
@@ -34,7 +34,7 @@ export class SafetyChecks {
   /** The highest index any member has known to be committed. */
   committedMax = 0 as LogIndex
 
-  /** Run after every step, on every member that took part in it. */
+  /** Call this after every step, for every member that took part in the step. */
   member(member: Observed, disks: ReadonlyMap<MemberId, MemoryLog>): void {
     const status = member.raft.status()
     const { term } = member.disk.hardState
@@ -47,9 +47,9 @@ export class SafetyChecks {
 
   /** I1, and that a leader has every committed entry (thesis §3.6.4). */
   private leader(member: Observed, { firstIndex, term }: Status): void {
-    const known = this.leaders.get(term)
-    if (known === member.id) return
-    demand(known === undefined, `${known} and ${member.id} lead in term ${term}`)
+    const earlier = this.leaders.get(term)
+    if (earlier === member.id) return
+    demand(earlier === undefined, `${earlier} and ${member.id} lead in term ${term}`)
     this.leaders.set(term, member.id)
     for (let index = firstIndex; index <= this.committedMax; index++) {
       const committed = this.committed.get(index)
@@ -61,7 +61,7 @@ export class SafetyChecks {
     }
   }
 
-  /** I3 and I4: what is committed stays, and was durable on a quorum before. */
+  /** I3 and I4: a committed entry never changes, and was durable on a quorum before it was committed. */
   private commit(
     member: Observed,
     { commit, firstIndex, membership }: Status,
@@ -72,12 +72,12 @@ export class SafetyChecks {
     for (let index = Math.max(checked + 1, firstIndex); index <= commit; index++) {
       const entry = entryAt(member, index as LogIndex)
       demand(entry !== undefined, `${member.id} committed ${index}, which it does not hold`)
-      const known = this.committed.get(entry.index)
+      const earlier = this.committed.get(entry.index)
       demand(
-        known === undefined || known === contentOf(entry),
+        earlier === undefined || earlier === contentOf(entry),
         `${member.id} committed another entry at ${index}`
       )
-      if (known !== undefined) continue
+      if (earlier !== undefined) continue
       this.durable(entry, membership, disks)
       this.committed.set(entry.index, contentOf(entry))
     }
@@ -100,14 +100,14 @@ export class SafetyChecks {
     }
   }
 
-  /** I2: two entries with one position are one entry, and follow the same one. */
+  /** I2: two entries at the same position are equal, and so are their predecessors. */
   persisted({ disk, id }: Pick<Observed, "disk" | "id">, entries: ReadonlyArray<Entry>): void {
     let before = disk.term(((entries[0]?.index ?? 1) - 1) as LogIndex)
     for (const entry of entries) {
       const content = `${contentOf(entry)} after term ${before}`
       const position = `${entry.term}/${entry.index}`
-      const known = this.entries.get(position) ?? content
-      demand(known === content, `${id} holds another entry at ${position}`)
+      const earlier = this.entries.get(position) ?? content
+      demand(earlier === content, `${id} holds another entry at ${position}`)
       this.entries.set(position, content)
       before = entry.term
     }
@@ -117,8 +117,8 @@ export class SafetyChecks {
   sent(message: Message): void {
     if (message._tag !== "VoteResponse" || !message.granted) return
     const ballot = `${message.from} in ${message.term}`
-    const known = this.votes.get(ballot) ?? message.to
-    demand(known === message.to, `${ballot} voted for ${known} and ${message.to}`)
+    const earlier = this.votes.get(ballot) ?? message.to
+    demand(earlier === message.to, `${ballot} voted for ${earlier} and ${message.to}`)
     this.votes.set(ballot, message.to)
   }
 
@@ -135,24 +135,24 @@ export class SafetyChecks {
     )
   }
 
-  /** I6: equal applied index, equal state. */
+  /** I6: members with the same applied index have the same state. */
   state(id: MemberId, index: LogIndex, digest: string): void {
-    const known = this.states.get(index) ?? digest
-    demand(known === digest, `the state of ${id} at ${index} differs from another member's`)
+    const earlier = this.states.get(index) ?? digest
+    demand(earlier === digest, `the state of ${id} at ${index} differs from another member's`)
     this.states.set(index, digest)
   }
 
-  /** I10: a read sees what was committed anywhere when it was asked. */
+  /** I10: a read sees everything that any member had committed when the read was requested. */
   read(id: MemberId, index: LogIndex, floor: LogIndex): void {
     demand(index >= floor, `${id} may read at ${index}, but ${floor} was committed before`)
   }
 }
 
-/** The content of an entry, apart from where it is. */
+/** Returns the content of an entry without its index. */
 export const contentOf = ({ data, kind, term }: Entry): string =>
   `${term} ${kind} ${Buffer.from(data).toString("hex")}`
 
-/** An entry as the member itself sees it: the unsaved tail counts. */
+/** Returns an entry as the member sees it, including the unsaved tail. */
 const entryAt = ({ raft }: Observed, index: LogIndex): Entry | undefined =>
   raft.entriesFrom(index, 0)?.[0]
 

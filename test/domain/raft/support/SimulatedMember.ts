@@ -1,8 +1,8 @@
 /**
- * One member of a simulated cluster: a core, its driver, its disk and its state machine.
+ * A member of a simulated cluster: a core, its driver, its disk and its state machine.
  *
- * The driver does one phase of persist → send → apply at a time, so that anything may come between
- * two phases: messages, proposals, a crash. A crash takes the core and what was not durable.
+ * The driver runs one phase of persist → send → apply at a time, so messages, proposals or a crash can come
+ * between two phases. A crash loses the core and everything that was not durable.
  */
 import type { LogIndex, MemberId } from "../../../../src/domain/Ids.ts"
 import { invariant } from "../../../../src/domain/Invariant.ts"
@@ -20,11 +20,11 @@ import { contentOf, type SafetyChecks } from "./SafetyChecks.ts"
 
 /** Ways to break the contract of the driver, for the tests that must catch them. */
 export type DriverBug =
-  /** Messages leave before what they vouch for is written. */
+  /** Messages are sent before the data that they acknowledge is written. */
   | "sendsBeforePersisting"
   /** The vote is not written. */
   | "forgetsVote"
-  /** A write is taken for durable before it is. */
+  /** A write is treated as durable too early. */
   | "losesLastWrite"
 
 export interface Settings {
@@ -39,7 +39,7 @@ export interface Settings {
   readonly driverBug: DriverBug | undefined
 }
 
-/** What a member meets outside of itself. */
+/** The member's interface to the rest of the simulation. */
 export interface Surroundings {
   readonly random: Random
   readonly checks: SafetyChecks
@@ -56,7 +56,7 @@ interface Applied {
   readonly digest: string
 }
 
-/** What snapshots stand for: their content travels beside the core. */
+/** The content of each snapshot, which is transferred outside the core. */
 const contents = new WeakMap<Snapshot, Applied>()
 
 type Phase = "persist" | "send" | "apply"
@@ -71,7 +71,7 @@ export class SimulatedMember {
   readonly disk: MemoryLog
   raft: Raft.Raft | undefined = undefined
   private working: Working | undefined = undefined
-  /** Every state since the last one that is known to be flushed, which comes first. */
+  /** The last state that is known to be flushed, followed by every later state. */
   private history: Array<Applied>
   private hardStateSynced: HardState.HardState
   private lastWrite: MemoryLog
@@ -199,7 +199,7 @@ export class SimulatedMember {
     if (mustSync || snapshot !== undefined) this.hardStateSynced = this.disk.hardState
   }
 
-  /** The planted bug; what is flushed of the state machine must still be in the log. */
+  /** The planted bug. The log must still hold the entries that the state machine has flushed. */
   private loseLastWrite(): void {
     const flushed = this.history[0]!.snapshot.index
     if (this.lastWrite.lastIndex() >= flushed) this.disk.become(this.lastWrite)
@@ -238,7 +238,7 @@ export class SimulatedMember {
   }
 }
 
-/** FNV-1a, enough to tell states apart. */
+/** FNV-1a, which is good enough to distinguish states. */
 function hash(text: string): string {
   let value = 0xcbf29ce484222325n
   for (const character of text) {

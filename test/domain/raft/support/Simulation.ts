@@ -1,6 +1,6 @@
 /**
- * A cluster run by one seed: a random schedule over members, disks and a network that drops, delays,
- * repeats, reorders and partitions, with every invariant checked after every step.
+ * Simulates a cluster from one seed. A random schedule drives the members, their disks, and a network that
+ * drops, delays, repeats, reorders and partitions. Every invariant is checked after every step.
  */
 import type { LogIndex, MemberId, Term } from "../../../../src/domain/Ids.ts"
 import * as Membership from "../../../../src/domain/raft/Membership.ts"
@@ -17,13 +17,13 @@ import { type Settings, SimulatedMember } from "./SimulatedMember.ts"
 export interface Plan {
   readonly seed: number
   readonly voters: number
-  /** Nodes that are there but no members yet; with any, the membership changes. */
+  /** How many nodes are not members yet. If there are any, the run changes the membership. */
   readonly spares: number
   readonly steps: number
   readonly bugs?: Partial<Pick<Settings, "plantedBug" | "driverBug">>
 }
 
-/** What a run did, to see that it did something. */
+/** The statistics of a run, to check that it did real work. */
 export interface Outcome {
   readonly committed: number
   readonly terms: number
@@ -31,11 +31,11 @@ export interface Outcome {
   readonly snapshots: number
   readonly reads: number
   readonly membershipChanges: number
-  /** Equal for equal seeds. */
+  /** The same seed produces the same trace. */
   readonly trace: string
 }
 
-/** Runs the plan and then heals everything; throws if an invariant broke or progress stopped. */
+/** Runs the plan and then ends all faults. Throws if an invariant broke or progress stopped. */
 export function run(plan: Plan): Outcome {
   const simulation = new Simulation(plan)
   for (let step = 0; step < plan.steps; step++) simulation.step()
@@ -45,7 +45,7 @@ export function run(plan: Plan): Outcome {
 
 const electionTicks = 6
 
-/** How often what happens, in calm and in stormy weather. */
+/** The relative frequency of each event, in calm periods and in stormy periods. */
 const calm = {
   deliver: 500,
   work: 260,
@@ -88,7 +88,7 @@ class Simulation {
   private readonly disks: ReadonlyMap<MemberId, SimulatedMember["disk"]>
   private readonly ids: ReadonlyArray<MemberId>
   private network: Array<Message> = []
-  /** Members of one side of a partition hear only each other. */
+  /** The members on one side of a partition can reach only each other. */
   private side: ReadonlySet<MemberId> = new Set()
   private readonly readFloors = new Map<bigint, { id: MemberId; floor: LogIndex }>()
   private proposals = 0
@@ -191,8 +191,8 @@ class Simulation {
   }
 
   /**
-   * Everything works again: the cluster must elect a leader that commits, and every member of its
-   * configuration must arrive at the same state.
+   * Ends all faults. The cluster must then elect a leader that commits, and every member of its configuration
+   * must reach the same state.
    */
   recover(): void {
     this.heal()
@@ -243,7 +243,7 @@ class Simulation {
 
   private deliver(): void {
     if (this.network.length === 0) return
-    // Mostly in order, sometimes not.
+    // Messages usually arrive in order.
     const at = this.random.chance(0.7) ? 0 : this.random.between(0, this.network.length)
     const [message] = this.network.splice(at, 1)
     if (this.isCut(message!)) this.lost(message!)
@@ -272,7 +272,7 @@ class Simulation {
     this.lost(message!)
   }
 
-  /** The sender of a snapshot always hears what became of it. */
+  /** The sender of a snapshot always learns the outcome. */
   private lost(message: Message): void {
     if (message._tag !== "InstallSnapshot") return
     this.members.get(message.from)?.raft?.reportSnapshot(message.to, "failed")
@@ -313,7 +313,7 @@ class Simulation {
     this.counts.reads++
   }
 
-  /** Every leader tries some change of the membership. */
+  /** Makes every leader try a random membership change. */
   private reshape(): void {
     for (const { raft } of this.members.values()) {
       if (raft?.status().role === "Leader") this.changeMembership(raft)
@@ -338,7 +338,7 @@ class Simulation {
     if (proposed._tag === "Appended") this.counts.membershipChanges++
   }
 
-  /** In the end: leaves a joint configuration that waits for it, and proposes once more. */
+  /** At the end of a run, leaves a pending joint configuration and proposes once more. */
   private finish(member: SimulatedMember): void {
     const { raft } = member
     if (raft === undefined || raft.status().role !== "Leader") return
@@ -349,7 +349,7 @@ class Simulation {
     this.propose(member)
   }
 
-  /** Do the leader of the latest term and everybody it replicates to hold and agree on all? */
+  /** Returns whether the newest leader and all members that it replicates to agree on the whole log. */
   private hasConverged(committedBefore: LogIndex): boolean {
     const leader = [...this.members.values()]
       .map(({ raft }) => raft!.status())
@@ -364,9 +364,9 @@ class Simulation {
 }
 
 /**
- * A configuration counts when it is applied, so a member that was removed may still be needed by the
- * others, who do not know yet, and may refuse them. A careful operator lets a leader hand over before
- * it is removed, and does not shrink a group to less than three voters; so does the schedule.
+ * A configuration takes effect when it is applied. Members that have not applied a removal may still need the
+ * removed member, which may refuse them. A careful operator therefore transfers leadership before removing
+ * the leader, and keeps at least three voters. The schedule does the same.
  */
 function isProvident({ id, membership }: Status, next: Membership.Membership): boolean {
   const isShrinking = next.voters.length < membership.voters.length
