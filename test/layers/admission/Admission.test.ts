@@ -35,7 +35,7 @@ const settings = NodeConfigLive.layer({
   peerConnectTimeoutMillis: 300
 })
 
-/** A node that wants to become a member; what it tells its operator meanwhile. */
+/** Starts a node that asks to become a member, and collects its messages to the operator. */
 const start = Effect.fnUntraced(function* (
   id: number,
   layer: Layer.Layer<
@@ -45,13 +45,13 @@ const start = Effect.fnUntraced(function* (
   >,
   incarnation = incarnationOf(id)
 ) {
-  const told: Array<string> = []
+  const notices: Array<string> = []
   const nodeName = NodeName.make(`n${id}`)
   const telemetry = Layer.effect(
     Telemetry,
     Effect.map(Telemetry, (live) => ({
       ...live,
-      report: (event) => void ("detail" in event && told.push(`${event._tag}: ${event.detail}`))
+      report: (event) => void ("detail" in event && notices.push(`${event._tag}: ${event.detail}`))
     }))
   ).pipe(Layer.provide(TelemetryLive.layer({ nodeName, groupId: 0 as never })))
   const keystore = Layer.provide(KeystoreLive.layer, [CsprngNode.layer, kek()])
@@ -59,7 +59,7 @@ const start = Effect.fnUntraced(function* (
   const context = yield* Layer.build(Layer.fresh(Layer.provide(layer, parts)))
   const admission = Context.get(context, Admission)
   const admitting = yield* Effect.forkScoped(admission.admit({ nodeName, incarnation }))
-  return { admitted: Fiber.join(admitting), stop: Fiber.interrupt(admitting), told }
+  return { admitted: Fiber.join(admitting), stop: Fiber.interrupt(admitting), told: notices }
 })
 
 type BootstrapLayer = ReturnType<typeof AdmissionBootstrap.layer>
@@ -72,7 +72,7 @@ const bootstrapping = (id: number, list: BootstrapList.BootstrapList) =>
 
 const clusterId = "c".repeat(32) as ClusterId
 
-/** A member of a cluster that answers so. */
+/** Starts a member that gives this answer to introductions. */
 const listening = (
   port: number,
   answer: (introduction: Introduction) => AdmissionAnswer.AdmissionAnswer
@@ -128,7 +128,8 @@ describe("AdmissionBootstrap", () => {
     Effect.gen(function* () {
       const list = listOf(yield* keptPorts(2))
       const two = yield* start(2, bootstrapping(2, list))
-      // Killed while it waits, and again when it has founded and told nobody.
+      // The founder is killed while it waits, and again after it founds the cluster but before it notifies a
+      // peer.
       for (let life = 0; life < 2; life += 1) {
         const scope = yield* Effect.scoped(
           Effect.flatMap(start(1, bootstrapping(1, list)), ({ admitted, stop }) =>
@@ -137,7 +138,7 @@ describe("AdmissionBootstrap", () => {
         )
         expect(life === 0 || scope).toBeTruthy()
       }
-      // What it has founded is durable by now, and the members answer.
+      // The founding is durable by now, and the members answer.
       yield* listening(list[0]!.address.port, () => admittedAs(2))
       expect(yield* two.admitted).toEqual({ clusterId, memberId: 2, founding: undefined })
     })
@@ -189,8 +190,8 @@ describe("AdmissionBootstrap", () => {
       const ports = yield* keptPorts(2)
       const one = yield* start(1, bootstrapping(1, listOf(ports)))
       const two = yield* start(2, bootstrapping(2, listOf(ports.toReversed(), ["n2", "n1"])))
-      const isTold = (told: ReadonlyArray<string>) =>
-        told.some((line) => /IntroductionRefused: its --bootstrap list is different/.test(line))
+      const isTold = (lines: ReadonlyArray<string>) =>
+        lines.some((line) => /IntroductionRefused: its --bootstrap list is different/.test(line))
       yield* until(() => isTold(one.told) && isTold(two.told))
       yield* one.stop
       yield* two.stop
@@ -222,13 +223,13 @@ describe("AdmissionJoin", () => {
       expect(four.told[0]).toMatch(/ECONNREFUSED/)
       const waiting = { _tag: "Waiting", leader: { host: "127.0.0.1", port: leader } } as const
       yield* listening(target, () => waiting)
-      const asked = yield* Deferred.make<Introduction>()
+      const received = yield* Deferred.make<Introduction>()
       let isAdded = false
       yield* listening(leader, (introduction) => {
-        Deferred.doneUnsafe(asked, Effect.succeed(introduction))
+        Deferred.doneUnsafe(received, Effect.succeed(introduction))
         return isAdded ? admittedAs(4) : waiting
       })
-      expect(yield* Deferred.await(asked)).toMatchObject({
+      expect(yield* Deferred.await(received)).toMatchObject({
         ...{ nodeName: "n4", incarnation: incarnationOf(4), hasKek: true, listDigest: undefined },
         address: { host: "127.0.0.1", port: own }
       })
@@ -236,7 +237,7 @@ describe("AdmissionJoin", () => {
       yield* until(() => four.told.includes(`AdmissionWaiting: ${sentence}`))
       isAdded = true
       expect(yield* four.admitted).toEqual({ clusterId, memberId: 4, founding: undefined })
-      // Once for each change.
+      // Each change is reported once.
       expect(new Set(four.told).size).toBe(four.told.length)
     })
   )

@@ -1,4 +1,4 @@
-/** SPEC §15: nodes on several machines find each other by a secret, and nobody gets in between. */
+/** SPEC §15: nodes on several machines recognize each other by a secret, and detect a man in the middle. */
 import { connect } from "node:net"
 import * as tls from "node:tls"
 import { describe, expect, it } from "@effect/vitest"
@@ -37,19 +37,19 @@ const settings = NodeConfigLive.layer({
 const live = (name: string, body: () => Effect.Effect<void, unknown, Scope.Scope>) =>
   it.live(name, () => Effect.scoped(body()))
 
-/** A node of the list that was given this secret. */
+/** Starts a node of the bootstrap list with this secret. */
 const start = Effect.fnUntraced(function* (
   id: number,
   list: BootstrapList.BootstrapList,
   key: JoinSecret.JoinKey | "none" = secretOf(1)
 ) {
-  const told: Array<string> = []
+  const notices: Array<string> = []
   const nodeName = NodeName.make(`n${id}`)
   const telemetry = Layer.effect(
     Telemetry,
     Effect.map(Telemetry, (quiet) => ({
       ...quiet,
-      report: (event) => void ("detail" in event && told.push(`${event.detail}`))
+      report: (event) => void ("detail" in event && notices.push(`${event.detail}`))
     }))
   ).pipe(Layer.provide(TelemetryLive.layer({ nodeName, groupId: 0 as GroupId })))
   const identity = Layer.succeed(NodeIdentity, identityOf(id))
@@ -63,7 +63,7 @@ const start = Effect.fnUntraced(function* (
     .admit({ nodeName, incarnation: incarnationOf(id) })
     .pipe(Effect.provideContext(context))
   const admitting = yield* Effect.forkScoped(admitted)
-  return { admitted: Fiber.join(admitting), told }
+  return { admitted: Fiber.join(admitting), told: notices }
 })
 
 const listOf = (ports: ReadonlyArray<number>) =>
@@ -100,19 +100,19 @@ describe("nodes that were given one secret", () => {
       const [port, other] = (yield* keptPorts(2)) as [number, number]
       const one = yield* start(1, listOf([port, other]))
       yield* until(() => one.told.length > 0)
-      const said = (socket: ReturnType<typeof connect>) =>
+      const countReplyBytes = (socket: ReturnType<typeof connect>) =>
         Effect.callback<number>((resume) => {
           let bytes = 0
-          socket.on("data", (heard: Buffer) => {
-            bytes += heard.length
+          socket.on("data", (chunk: Buffer) => {
+            bytes += chunk.length
           })
           socket.on("error", () => {})
           socket.on("close", () => resume(Effect.succeed(bytes)))
           socket.write(Buffer.from("0000000105", "hex"))
         })
-      expect(yield* said(connect({ host: "127.0.0.1", port }))).toBe(0)
+      expect(yield* countReplyBytes(connect({ host: "127.0.0.1", port }))).toBe(0)
       const keys = PeerTls.keysOf(identityOf(9))
-      expect(yield* said(tls.connect({ host: "127.0.0.1", port, ...keys }))).toBe(0)
+      expect(yield* countReplyBytes(tls.connect({ host: "127.0.0.1", port, ...keys }))).toBe(0)
       const plain = yield* start(2, listOf([port, other]), "none")
       yield* until(() => plain.told.length > 0)
       expect(plain.told[0]).toMatch(/closed the connection|ECONNRESET/)
@@ -129,7 +129,7 @@ const introduction = {
   softwareVersion: "1"
 }
 
-/** Member 1, which has made an invitation with this secret. */
+/** Starts member 1, which has created an invitation with this secret. */
 const inviting = Effect.fnUntraced(function* (key = secretOf(1)) {
   const heard: Array<unknown> = []
   const door: PeerIntroduced.Door = {
@@ -174,7 +174,7 @@ describe("a node that was invited", () => {
   live("is not deceived by somebody in between who passes on all that is said", () =>
     Effect.gen(function* () {
       const { heard, port } = yield* inviting()
-      // He ends both connections himself, and has a key for each.
+      // The man in the middle terminates both TLS connections with its own key.
       const keys = PeerTls.keysOf(identityOf(9))
       const between = yield* rogue((near) => {
         const towards = new tls.TLSSocket(near, { ...keys, isServer: true, requestCert: true })
@@ -188,7 +188,7 @@ describe("a node that was invited", () => {
           from.on("close", () => to.destroy())
         }
       })
-      // It knows the secret and no pin, as in a founding.
+      // The joining node knows the secret but no pin, as in a founding.
       const failure = yield* Effect.flip(introduced(between.port, { key: secretOf(1) }))
       expect(failure._tag).toBe("PeerConnectionFailure")
       expect(heard, "its proof is of no use there").toEqual([])

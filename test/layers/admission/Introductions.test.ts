@@ -1,4 +1,4 @@
-/** SPEC §15: what a node answers to those that ask to be let in. */
+/** SPEC §15: how a node answers nodes that ask to join. */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"

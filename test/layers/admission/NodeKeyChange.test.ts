@@ -1,4 +1,4 @@
-/** SPEC §9: after a change of KEKs the leader asks the members for their pins at once, not a minute later. */
+/** SPEC §9: after a KEK change, the leader asks the members for their pins at once, not a minute later. */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"

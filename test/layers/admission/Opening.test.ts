@@ -1,6 +1,6 @@
 /**
- * SPEC §3, §6: the identity of a data directory, its boot count and its epochs, each durable before it is
- * used; and that strangers cannot fill what a node remembers of its peers.
+ * SPEC §3, §6: the identity, the boot count and the epochs of a data directory are durable before they are
+ * used. Unknown nodes cannot grow a node's record of its peers without limit.
  */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -40,7 +40,7 @@ interface Options {
   readonly nodeName?: string
 }
 
-/** A fresh layer: an opening of its own each time it is provided. */
+/** Returns a fresh layer, so each use is a separate opening. */
 const opened = (disk: MemoryDisk, { nodeName = "n1", seed = 1 }: Options = {}) =>
   OpeningLive.layer({ nodeName: nodeName as NodeName }).pipe(
     Layer.provide(AdmissionAlone.layer()),
@@ -61,7 +61,7 @@ const identityOf = ({ clusterId, incarnation, groupId, memberId }: Opening["Serv
   memberId
 })
 
-/** What is durable, read past the layers. */
+/** Reads the durable record directly from the disk. */
 const localOf = (disk: MemoryDisk) =>
   Result.getOrThrow(LocalRecord.decode(groupId, disk.local ?? Buffer.of()))
 
@@ -242,8 +242,8 @@ describe("the epochs of an opening (SPEC §6)", () => {
         Effect.gen(function* () {
           disk.logWriteMillis = 10
           const before = disk.journal.length
-          const asked = Array.from({ length: 8 }, () => epochFor(key(5)))
-          const fibre = yield* Effect.forkChild(Effect.all(asked, { concurrency: "unbounded" }))
+          const requests = Array.from({ length: 8 }, () => epochFor(key(5)))
+          const fibre = yield* Effect.forkChild(Effect.all(requests, { concurrency: "unbounded" }))
           yield* TestClock.adjust(1000)
           expect(yield* Fiber.join(fibre)).toEqual(Array.from({ length: 8 }, () => 1))
           expect(disk.journal.length - before).toBe(1)
@@ -315,7 +315,7 @@ describe("the epochs of an opening (SPEC §6)", () => {
 
 describe("the openings of peers (SPEC §3)", () => {
   const incarnation = (number: number) => number.toString(16).padStart(32, "0") as Incarnation
-  const heard = (number: number, memberId: number) => ({
+  const greetingFrom = (number: number, memberId: number) => ({
     incarnation: incarnation(number),
     memberId: memberId as MemberId,
     seen: { bootCount: 1, openingId: "c".repeat(32) as OpeningId }
@@ -326,7 +326,7 @@ describe("the openings of peers (SPEC §3)", () => {
       const openings = yield* PeerOpenings
       openings.know(members)
       return yield* Effect.forEach(heardOnes, (number) =>
-        Effect.result(openings.remember(heard(number, number < 3 ? number : 99)))
+        Effect.result(openings.remember(greetingFrom(number, number < 3 ? number : 99)))
       )
     }).pipe(Effect.provide(opened(disk, { seed })))
 

@@ -1,4 +1,4 @@
-/** Which peer address a node has, and that it is the one its peers dial. */
+/** Tests how a node chooses its peer address, which must be the address that its peers dial. */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -44,13 +44,13 @@ interface Known {
   readonly log?: ReadonlyArray<Member>
 }
 
-/** What node 2 finds out, as text. */
-const found = ({ applied = [], log = [] }: Known, options: PeerAddressLive.Options) => {
+/** Returns the result for node 2, as text. */
+const resolveAddress = ({ applied = [], log = [] }: Known, options: PeerAddressLive.Options) => {
   const entries = entriesOf(log)
   const members = { ...Members.empty, byId: new Map(applied.map((member) => [member.id, member])) }
   const reader = {
     lastIndex: () => entries.length as LogIndex,
-    // One at a time: a log may be longer than what is read at once.
+    // Return one entry per call, because a log may be longer than a single read.
     entries: (from: LogIndex) => entries.slice(from - 1, from)
   }
   const position = { index: 0 as LogIndex, term: 0 as Term }
@@ -69,41 +69,49 @@ describe("the peer address", () => {
 
   it.effect("is that of the own row, whatever the list says", () =>
     Effect.gen(function* () {
-      expect(yield* found({ applied: [one, two] }, { listed: at("127.0.0.1:9") })).toBe(
+      expect(yield* resolveAddress({ applied: [one, two] }, { listed: at("127.0.0.1:9") })).toBe(
         "127.0.0.1:2"
       )
-      expect(yield* found({ applied: [one, two] }, { given: at("127.0.0.1:2") })).toBe(
+      expect(yield* resolveAddress({ applied: [one, two] }, { given: at("127.0.0.1:2") })).toBe(
         "127.0.0.1:2"
       )
-      expect(yield* found({ applied: [one, memberAt(2, undefined)] }, {})).toBeUndefined()
+      expect(yield* resolveAddress({ applied: [one, memberAt(2, undefined)] }, {})).toBeUndefined()
     })
   )
 
   it.effect("is that of the entry which adds the node, before it is applied", () =>
     Effect.gen(function* () {
-      expect(yield* found({ log: [one, two, memberAt(3, "127.0.0.1:3")] }, {})).toBe("127.0.0.1:2")
-      expect(yield* found({ log: [one, memberAt(2, undefined)] }, {})).toBeUndefined()
+      expect(yield* resolveAddress({ log: [one, two, memberAt(3, "127.0.0.1:3")] }, {})).toBe(
+        "127.0.0.1:2"
+      )
+      expect(yield* resolveAddress({ log: [one, memberAt(2, undefined)] }, {})).toBeUndefined()
     })
   )
 
   it.effect("is that of the command line while the node has no entry", () =>
     Effect.gen(function* () {
-      expect(yield* found({}, { listed: at("127.0.0.1:2") })).toBe("127.0.0.1:2")
+      expect(yield* resolveAddress({}, { listed: at("127.0.0.1:2") })).toBe("127.0.0.1:2")
       expect(
-        yield* found({ log: [one] }, { given: at("127.0.0.1:3"), listed: at("127.0.0.1:3") })
+        yield* resolveAddress(
+          { log: [one] },
+          { given: at("127.0.0.1:3"), listed: at("127.0.0.1:3") }
+        )
       ).toBe("127.0.0.1:3")
-      expect((yield* Effect.flip(found({}, {})))._tag).toBe("PeerAddressUnknown")
+      expect((yield* Effect.flip(resolveAddress({}, {})))._tag).toBe("PeerAddressUnknown")
     })
   )
 
   it.effect("is not another one than its peers dial", () =>
     Effect.gen(function* () {
-      const moved = found({ applied: [one, two] }, { given: at("127.0.0.1:3") })
+      const moved = resolveAddress({ applied: [one, two] }, { given: at("127.0.0.1:3") })
       expect(yield* Effect.flip(moved)).toMatchObject({
         given: "127.0.0.1:3",
         known: "127.0.0.1:2"
       })
-      const alone = found({ log: [one, memberAt(2, undefined)] }, { given: at("127.0.0.1:3") })
+      const alone = resolveAddress(
+        { log: [one, memberAt(2, undefined)] },
+        { given: at("127.0.0.1:3") }
+      )
       expect(yield* Effect.flip(alone)).toMatchObject({ given: "127.0.0.1:3", known: "" })
     })
   )
@@ -113,18 +121,22 @@ describe("the peer address", () => {
     () =>
       Effect.gen(function* () {
         const applied = [one, two].map((member) => ({ ...member, pin: "ab".repeat(32) as Pin }))
-        expect(yield* found({ applied }, { given: at("127.0.0.1:3") })).toBe("127.0.0.1:3")
-        expect(yield* found({ applied }, {})).toBe("127.0.0.1:2")
+        expect(yield* resolveAddress({ applied }, { given: at("127.0.0.1:3") })).toBe("127.0.0.1:3")
+        expect(yield* resolveAddress({ applied }, {})).toBe("127.0.0.1:2")
       })
   )
 
   it.effect("of the only member is what the command line says", () =>
     Effect.gen(function* () {
       for (const known of [two, memberAt(2, undefined)]) {
-        expect(yield* found({ applied: [known] }, { given: at("127.0.0.1:3") })).toBe("127.0.0.1:3")
-        expect(yield* found({ log: [known] }, { given: at("127.0.0.1:3") })).toBe("127.0.0.1:3")
+        expect(yield* resolveAddress({ applied: [known] }, { given: at("127.0.0.1:3") })).toBe(
+          "127.0.0.1:3"
+        )
+        expect(yield* resolveAddress({ log: [known] }, { given: at("127.0.0.1:3") })).toBe(
+          "127.0.0.1:3"
+        )
         const coming = { applied: [known], log: [memberAt(3, "127.0.0.1:4")] }
-        const refused = found(coming, { given: at("127.0.0.1:3") })
+        const refused = resolveAddress(coming, { given: at("127.0.0.1:3") })
         expect((yield* Effect.flip(refused))._tag, "somebody is coming").toBe("PeerAddressDiffers")
       }
     })

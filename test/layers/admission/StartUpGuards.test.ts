@@ -1,6 +1,6 @@
 /**
- * SPEC §17: a node refuses to start on a state, keys or a directory that are not its own. With real
- * processes: `test/e2e/StartUpGuards.test.ts`.
+ * SPEC §17: a node refuses to start on a state, keys or a directory that are not its own.
+ * `test/e2e/StartUpGuards.test.ts` tests the same with real processes.
  */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -22,7 +22,7 @@ const appliedKey = Buffer.from([0]).toString("latin1")
 
 const index = (value: number) => value as LogIndex
 
-/** A disk on which a node has made a few entries, in the phase asked for. */
+/** Returns a disk on which a node has written a few entries, in the given phase. */
 const usedDisk = ({ phase, seed = 1 }: { readonly phase: 0 | 1 | 2; readonly seed?: number }) =>
   Effect.gen(function* () {
     const disk = new MemoryDisk()
@@ -44,7 +44,7 @@ const setApplied = (disk: MemoryDisk, value: number) => {
   disk.tables.applied.set(appliedKey, AppliedRecord.encode(groupId, applied))
 }
 
-/** Everything that is on the disk but the node's own record. */
+/** Returns everything on the disk except the node's local record. */
 const contentOf = (disk: MemoryDisk) => ({
   entries: [...disk.entries].map(([at, record]) => [at, record.toString("hex")]),
   meta: [...disk.meta].map(([name, record]) => [name, record.toString("hex")]),
@@ -54,8 +54,8 @@ const contentOf = (disk: MemoryDisk) => ({
 const open = (options: MemoryNodeOptions) => Effect.void.pipe(Effect.provide(memoryNode(options)))
 
 /**
- * The error of a start that is refused: one sentence that says what to do, and nothing was written
- * but, where the node is the right one, that it was opened.
+ * Returns the error of a refused start. The message must say what to do. The start must write nothing, except
+ * that the node that owns the disk may record the opening.
  */
 const refusalOf = (options: MemoryNodeOptions) =>
   Effect.gen(function* () {

@@ -1,4 +1,4 @@
-/** An audit of a node on LMDB, and of one in memory, keeps the contract of `test/contracts/Audit.ts`. */
+/** Runs the contract in `test/contracts/Audit.ts` against a node on LMDB and a node in memory. */
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
@@ -13,13 +13,13 @@ import * as DiskScan from "../../processes/DiskScan.ts"
 import { kek, memoryNode } from "../../support/MemoryNode.ts"
 
 const root = mkdtempSync(join(tmpdir(), "sealog-audit-"))
-let made = 0
+let directoryCount = 0
 
 afterAll(() => rmSync(root, { recursive: true, force: true }))
 
 Contract.suite("LMDB", () => {
-  made += 1
-  const directory = join(root, String(made))
+  directoryCount += 1
+  const directory = join(root, String(directoryCount))
   return {
     open: () =>
       Node.layer({ directory, nodeName: "n1" as NodeName }).pipe(
@@ -27,8 +27,8 @@ Contract.suite("LMDB", () => {
         Layer.provide(Logger.layer([]))
       ),
     found: async (texts) => {
-      const found = await DiskScan.scan(directory, texts)
-      return texts.filter((_, at) => found[at]!.inState)
+      const hits = await DiskScan.scan(directory, texts)
+      return texts.filter((_, at) => hits[at]!.inState)
     },
     leaveState: () => {
       mkdirSync(join(directory, "state/7"))

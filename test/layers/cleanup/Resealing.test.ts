@@ -1,4 +1,4 @@
-/** SPEC §18: a rewrite goes on by itself, through restarts and rotations, until nothing is in clear. */
+/** SPEC §18: a rewrite continues on its own, across restarts and rotations, until no plaintext remains. */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
@@ -20,8 +20,8 @@ const clearCount = (disk: MemoryDisk) =>
     return header._tag === "Failure" || !header.success.isSealed
   }).length
 
-/** Until it is over; every look is a second. */
-const over = Effect.gen(function* () {
+/** Advances the clock one second at a time until the rewrite ends. */
+const rewriteEnd = Effect.gen(function* () {
   for (let second = 0; (yield* progress)?.endedIndex === 0; second++) {
     expect(second).toBeLessThan(60)
     yield* TestClock.adjust("1 second")
@@ -35,9 +35,9 @@ describe("a rewrite", () => {
       yield* ready
       expect(yield* Effect.flip(rewrite)).toMatchObject({ _tag: "StorageEnvelopeNotEnabled" })
       yield* enableStorage
-      const begun = yield* rewrite
-      expect(begun.wasAlreadyBegun).toBe(false)
-      expect(yield* rewrite).toEqual({ ...begun, wasAlreadyBegun: true })
+      const firstAnswer = yield* rewrite
+      expect(firstAnswer.wasAlreadyBegun).toBe(false)
+      expect(yield* rewrite).toEqual({ ...firstAnswer, wasAlreadyBegun: true })
     }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
 
@@ -48,7 +48,7 @@ describe("a rewrite", () => {
       yield* (yield* Watch).keep({})
       for (let at = 0; at < 30; at++) yield* put(`k${at}`, "before")
       yield* enableStorage
-      // Ten writes between two steps: new keys, and changes that are kept for those who watch.
+      // Ten writes run between two steps. They add new keys, and changes that are kept for watchers.
       let count = 0
       const write = Effect.suspend(() => put(`new${count++}`, "v"))
       yield* Effect.forkScoped(Effect.forever(Effect.andThen(write, Effect.sleep("1 milli"))))
@@ -79,7 +79,7 @@ describe("a rewrite", () => {
       yield* Effect.gen(function* () {
         yield* ready
         const { keyId } = yield* rotate
-        expect(yield* over).toMatchObject({ keyId })
+        expect(yield* rewriteEnd).toMatchObject({ keyId })
         expect(clearCount(disk)).toBe(0)
         for (const [key, value] of values) expect(yield* get(key)).toBe(value)
       }).pipe(Effect.provide(memoryNode({ disk })))

@@ -1,4 +1,4 @@
-/** SPEC §18: a node in memory scrubs itself while it serves; what stands against it is told. */
+/** SPEC §18: a node in memory scrubs itself while it serves requests, and reports what blocks a scrub. */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"

@@ -1,4 +1,4 @@
-/** SPEC §18: the state is written anew while commits go on, on both stores, and survives a crash anywhere. */
+/** SPEC §18: both stores rewrite the state while commits continue, and survive a crash at any point. */
 import { mkdtempSync, readdirSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
@@ -56,12 +56,12 @@ const makes = { LMDB: () => storesIn(join(root, "LMDB")), memory: () => undefine
 describe("StateRenewal", () => {
   it.live("says how many rows it has copied", () => {
     let count = 0
-    const told = StateRenewal.renew(groupId, (rowCount) => {
+    const renewal = StateRenewal.renew(groupId, (rowCount) => {
       count += rowCount
     })
     return Effect.gen(function* () {
       yield* prepare
-      yield* Effect.provide(told, idleEngine)
+      yield* Effect.provide(renewal, idleEngine)
       expect(count).toBe((yield* StateStore).sizeOf().rowCount)
     }).pipe(Effect.provide(memoryStores(new MemoryDisk())))
   })
@@ -103,7 +103,7 @@ describe("StateRenewal", () => {
               count += 1
               yield* round.withPermits(1)(commit)
               yield* Effect.yieldNow
-              // Nobody ever sees an older state.
+              // A reader never sees an older state.
               expect(reader.get("kv", newest)).toEqual(Buffer.from(`${count}`))
             }
           })
@@ -121,14 +121,14 @@ describe("StateRenewal", () => {
           expect(rows).toEqual([...model].toSorted(([a], [b]) => (a < b ? -1 : 1)))
           expect(count).toBeGreaterThan(0)
           expect(writtenAnew()).toBe(1)
-          // A transfer that reads the old one goes on.
+          // A transfer that is reading the old state can continue.
           expect(contentOf(old.reader)).toEqual(before)
           yield* Scope.close(scope, Exit.void)
           yield* Effect.flatMap(StateStore, ({ flush }) => flush)
-          const found = yield* content
-          expect(contentOf(durable)).toEqual(found)
-          expect(found).not.toEqual(before)
-          return found
+          const finalContent = yield* content
+          expect(contentOf(durable)).toEqual(finalContent)
+          expect(finalContent).not.toEqual(before)
+          return finalContent
         }).pipe(Effect.provide(open()))
         const again = yield* Effect.provide(
           Effect.all([content, Effect.map(RaftLogStore, (log) => log.snapshotPointer())]),
@@ -173,7 +173,7 @@ describe("StateRenewal", () => {
     const canary = "a value in clear"
     const isInFile = Effect.map(
       Effect.promise(() => DiskScan.scan(join(directory), [canary])),
-      ([found]) => found!.inState
+      ([hit]) => hit!.inState
     )
     const key = Buffer.from("a key")
     return Effect.gen(function* () {

@@ -1,4 +1,4 @@
-/** SPEC §14: whom the leader asks, and that it compares what they prove and say with what it knows. */
+/** SPEC §14: which members the leader asks, and how it checks their proofs and claims. */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -41,7 +41,7 @@ const member = (id: number, address: Member["address"]): Member => ({
   address
 })
 const self = member(1, undefined)
-/** Nobody listens there, and nobody may without being root. */
+/** Port 1 has no listener, and binding it requires root. */
 const learner = member(2, { host: "127.0.0.1", port: 1 })
 
 const joined = (action: "addVoter" | "addLearner", described: Member) =>
@@ -49,7 +49,7 @@ const joined = (action: "addVoter" | "addLearner", described: Member) =>
 
 const pinOf = (id: number) => String(id).repeat(64) as Pin
 
-/** This node as it answers itself; its proofs are what `forged` makes of them. */
+/** Provides this node's own answers, with each proof passed through `forged`. */
 const capability = (forged: (proof: Buffer) => Buffer) =>
   Layer.effect(
     Capability,
@@ -71,7 +71,7 @@ const capability = (forged: (proof: Buffer) => Buffer) =>
     }))
   )
 
-/** What the gate of a leader with these members says. */
+/** Returns the result of the gate on a leader with these members. */
 const checked = (
   changes: ReadonlyArray<ReturnType<typeof joined>>,
   forged: (proof: Buffer) => Buffer = (proof) => proof
@@ -80,10 +80,10 @@ const checked = (
     (before, change) => Members.apply(before, change).members,
     Members.empty
   )
-  return asked(members, (gate) => gate.check, forged)
+  return withGate(members, (gate) => gate.check, forged)
 }
 
-const asked = <A, E>(
+const withGate = <A, E>(
   members: Members.Members,
   question: (gate: CapabilityGate["Service"]) => Effect.Effect<A, E>,
   forged: (proof: Buffer) => Buffer = (proof) => proof
@@ -129,7 +129,7 @@ describe("the capability gate of a leader (SPEC §14)", () => {
       const away: Member = { ...learner, pin: pinOf(2) }
       const byId = new Map([self, away].map((row) => [row.id, row]))
       const pins = (level: number, wanted: number) =>
-        asked({ ...Members.empty, byId, level }, (gate) => gate.pins(wanted))
+        withGate({ ...Members.empty, byId, level }, (gate) => gate.pins(wanted))
       const known = new Map([self, away].map(({ id }) => [id, pinOf(id)]))
       expect(yield* yield* pins(5, 6)).toEqual(known)
       const refused = { nodes: [{ nodeName: "n2", reason: { _tag: "Unreachable" } }] }
@@ -152,8 +152,8 @@ describe("the capability gate of a leader (SPEC §14)", () => {
 })
 
 /**
- * Three nodes in phase 1. `liar` has led, so that its epoch 1 is registered; `lie` says what it answers
- * from then on, and `leader` is who asks.
+ * Starts three nodes in phase 1. `liar` is a former leader, so its epoch 1 is registered. `lie` overrides its
+ * answers from then on, and `leader` is the node that asks.
  */
 const withLiar = Effect.gen(function* () {
   const lies = new Map<string, Partial<CapabilityAnswer>>()
@@ -173,7 +173,7 @@ const withLiar = Effect.gen(function* () {
   yield* inTime(cluster.engine(liar).transferLeadership(cluster.memberId(leader)))
   yield* until(() => cluster.readyLeader() === leader)
   yield* inTime(cluster.engine(leader).sealingReady)
-  const lie = (told: Partial<CapabilityAnswer>) => lies.set(liar, told)
+  const lie = (falseAnswer: Partial<CapabilityAnswer>) => lies.set(liar, falseAnswer)
   return {
     cluster,
     leader,
@@ -210,18 +210,18 @@ describe("what a member says of itself, in a cluster", () => {
       { formats: older },
       { _tag: "FormatTooOld", format: "snapshot header", needed: 2, understood: 1 }
     ]
-  ])("keeps the cutover back, named, and nothing is proposed: %s", ([, told, reason]) =>
+  ])("keeps the cutover back, named, and nothing is proposed: %s", ([, falseAnswer, reason]) =>
     Effect.gen(function* () {
       const { ask, cluster, leader, liar, lie, statusOf } = yield* withLiar
       const { lastIndex } = cluster.engine(leader).status()
-      lie(told)
+      lie(falseAnswer)
       expect(yield* Effect.flip(ask)).toMatchObject({
         _tag: "CapabilityCheckFailed",
         nodes: [{ nodeName: liar, reason }]
       })
       expect(cluster.engine(leader).status().lastIndex).toBe(lastIndex)
       expect(yield* statusOf).toMatchObject({ phase: 1, isBarrierClosed: false })
-      // It was that, and nothing else.
+      // The lie was the only cause of the failure.
       lie({})
       yield* ask
       expect(yield* statusOf).toMatchObject({ phase: 2, isBarrierClosed: false })

@@ -1,4 +1,4 @@
-/** SPEC §21: the certificate of an operator is taken anew when its files change, never without its key. */
+/** SPEC §21: an operator's certificate is reloaded when its files change, but never without its key. */
 import { rmSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { describe, expect, it } from "@effect/vitest"
@@ -16,8 +16,8 @@ import * as Sockets from "../../support/Sockets.ts"
 
 const dayMillis = 24 * 60 * 60_000
 
-/** Two certificates of one authority, the first of which is in its files. */
-const begun = Effect.gen(function* () {
+/** Creates two certificates from one authority, and writes the first to the files. */
+const setUp = Effect.gen(function* () {
   const directory = yield* temporaryDirectory
   const { issue } = Certificates.authority(directory)
   const [first, second] = [issue(10), issue(20)]
@@ -34,38 +34,38 @@ const served = (paths: CertificateFile.Paths) =>
 describe("the certificate of an operator", () => {
   it.effect("is taken anew with its key, and kept while only half of them is there", () => {
     const lines = new LogLines()
-    const told = (event: string, count: number) =>
+    const expectLogged = (event: string, count: number) =>
       Effect.gen(function* () {
         yield* TestClock.adjust(10_000)
         yield* Sockets.until(() => lines.of(event).length === count)
       })
     return Effect.gen(function* () {
-      const { directory, first, paths, second } = yield* begun
+      const { directory, first, paths, second } = yield* setUp
       const { current } = yield* served(paths)
       const before = current()
       expect(before.chain).toBe(first.certificate)
 
       writeFileSync(paths.certificate, second.certificate)
-      yield* told("CertificateNotRenewed", 1)
+      yield* expectLogged("CertificateNotRenewed", 1)
       expect(current()).toBe(before)
       writeFileSync(paths.key, second.key)
-      yield* told("CertificateRenewed", 1)
+      yield* expectLogged("CertificateRenewed", 1)
       expect(current().chain).toBe(second.certificate)
       expect(current().endsAtMillis - before.endsAtMillis).toBeGreaterThan(9 * dayMillis)
 
       rmSync(paths.key)
-      yield* told("CertificateNotRenewed", 2)
+      yield* expectLogged("CertificateNotRenewed", 2)
       expect(current().chain).toBe(second.certificate)
-      // As it was, it is no news.
+      // Restoring the same certificate logs nothing.
       Certificates.write(directory, second)
-      yield* told("CertificateRenewed", 1)
+      yield* expectLogged("CertificateRenewed", 1)
       expect(lines.all).toHaveLength(3)
     }).pipe(Effect.provide(Logger.layer([lines.logger])))
   })
 
   it.live("may be saved by any editor, with others around it", () =>
     Effect.gen(function* () {
-      const { first, paths, second } = yield* begun
+      const { first, paths, second } = yield* setUp
       const crlf = (text: string) => text.replaceAll("\n", "\r\n")
       const chain = `\uFEFFof the firm\n${first.certificate}\n${second.certificate}`
       writeFileSync(paths.certificate, crlf(chain))

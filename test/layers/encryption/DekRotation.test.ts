@@ -1,6 +1,6 @@
 /**
- * SPEC §18, §6: a DEK is rotated on one node, online: what the caller is told, which keys seal what, and
- * what a restart and a repetition find.
+ * SPEC §18, §6: online rotation of a DEK on one node. The tests cover the result, which keys seal what,
+ * restarts, and repeated requests.
  */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -41,7 +41,9 @@ const phase1 = Effect.gen(function* () {
   yield* sealingReady
 })
 
-/** The key ids in the raft envelopes above an index: behind the proposal id, version and flag. */
+/**
+ * Returns the key ids of the raft envelopes above an index. The id follows the proposal id, version and flag.
+ */
 const sealedWith = (above: number) =>
   Effect.map(entriesOf, (entries) =>
     entries
@@ -211,7 +213,7 @@ describe("rotateDek", () => {
   )
 })
 
-/** What embedders and RPC clients call: with patience in front. */
+/** Returns the services that embedders and RPC clients call, which retry temporary refusals. */
 const front = (disk: MemoryDisk) =>
   Sealog.layerKvMemory({ disk, nodeName: NodeName.make("n1") }).pipe(
     Layer.provide(Layer.mergeAll(kek(), Logger.layer([])))

@@ -1,6 +1,6 @@
 /**
- * SPEC §6: a leader rotates the raft DEK by itself when a registered epoch under it has passed 0xFF00,
- * once, and not in the middle of a cutover.
+ * SPEC §6: a leader rotates the raft DEK automatically when a registered epoch under it exceeds 0xFF00. It
+ * rotates once, and never during a cutover.
  */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -22,7 +22,7 @@ import { cutOver, entriesOf, get, put, ready, status } from "../../support/NodeC
 
 const sealingReady = Effect.flatMap(RaftEngine, (engine) => engine.sealingReady)
 
-/** A disk on which each purpose has one key, closed; whoever opens it next has the epoch after this. */
+/** Returns a closed disk with one key for each purpose. Its next opening gets the epoch after `lastEpoch`. */
 const diskAt = Effect.fnUntraced(function* (phase: 1 | 2, lastEpoch: number) {
   const disk = yield* Stages.phase1
   const enter = Effect.gen(function* () {

@@ -1,6 +1,6 @@
 /**
- * SPEC §18, §20: DEKs rotated in a cluster of three: under load, with leaders that go, with members that
- * were away, and in a race with the marker.
+ * SPEC §18, §20: DEK rotation in a cluster of three: under load, with failing leaders, with members that were
+ * offline, and in a race with the marker.
  */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -25,12 +25,12 @@ const rotate = (request: RotateRequest) =>
 
 type Elected = Effect.Success<ReturnType<typeof elected>>
 
-/** As its leader has applied it. */
+/** Returns the sidecar that the leader has applied. */
 const sidecarOf = ({ cluster }: Elected) => cluster.applier(cluster.readyLeader()!).sidecar
 const keysOf = (cluster: Elected, purpose: "storage" | "raft") =>
   sidecarOf(cluster).keys.filter((key) => key.purpose === purpose)
 
-/** All have applied the same, and hold the same encryption state and the keys to it. */
+/** Checks that all members have the same applied index and encryption state, and hold its keys. */
 const agree = ({ cluster }: Elected) =>
   Effect.gen(function* () {
     const applied = (name: string) => cluster.applier(name).position.index
@@ -56,7 +56,7 @@ const inPhase2 = Effect.fnUntraced(function* (options: Parameters<typeof elected
   return { ...all, cutoverIndex }
 })
 
-/** From and to this node nothing comes through. */
+/** Drops all messages to and from this node. */
 const isolate = (cluster: MemoryCluster, name: string) => {
   const id = cluster.memberId(name)
   cluster.network.fate = ({ from, to }) => (from === id || to === id ? [] : [0])
@@ -64,7 +64,7 @@ const isolate = (cluster: MemoryCluster, name: string) => {
 
 const isAck = ({ _tag }: Message) => _tag === "AppendResponse"
 
-/** Everything comes through, but what would tell a leader that an entry is durable elsewhere. */
+/** Drops only acknowledgements, so that the leader cannot commit. */
 const holdCommits = (cluster: MemoryCluster) => {
   cluster.network.fate = (message) => (isAck(message) ? [] : [0])
 }
@@ -73,7 +73,7 @@ const heal = (cluster: MemoryCluster) => {
   cluster.network.fate = () => [0]
 }
 
-/** Of this node's log, from an index on. */
+/** Returns the entries of this node's log from index `from` on. */
 const entriesFrom = ({ cluster }: Elected, name: string, from: number) =>
   cluster.on(
     name,

@@ -1,4 +1,4 @@
-/** SPEC §2, §4: the storage envelope is enabled once, whoever asks and however often; and the status. */
+/** SPEC §2, §4: tests the status, and that any number of requests enables the storage envelope only once. */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -26,7 +26,7 @@ import {
 
 const sealingReady = Effect.flatMap(RaftEngine, (engine) => engine.sealingReady)
 
-/** The payloads in the log, in order, while it is plaintext. */
+/** Returns the payloads of a plaintext log, in order. */
 const payloadsOf = Effect.map(entriesOf, (entries) =>
   entries
     .filter(({ kind }) => kind === "normal")
@@ -194,7 +194,7 @@ describe("status (SPEC §2)", () => {
         writerId: 1,
         localEpoch: 1,
         registeredEpoch: 1,
-        // The KEK of the node, which all nodes have while there are no others.
+        // This is the node's KEK. All nodes share it until other KEKs are added.
         kek: {
           slots: [
             { name: "kek", kind: "node", publicKey: expect.stringMatching(/^[0-9a-f]{64}$/) }

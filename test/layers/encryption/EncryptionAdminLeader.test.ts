@@ -1,4 +1,4 @@
-/** SPEC §14: who is asked to enable the storage envelope, and in which term it is proposed. */
+/** SPEC §14: which node may enable the storage envelope, and in which term the command is proposed. */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -27,14 +27,14 @@ import { Sidecar } from "../../../src/services/engine/Sidecar.ts"
 import { Coordinator } from "../../../src/services/requests/Coordinator.ts"
 import { csprng, kek } from "../../support/MemoryNode.ts"
 
-/** A node of which the test says whether it leads, before the gate and after it. */
+/** A node whose leadership the test controls, before and after the gate. */
 class FakeNode {
   intake: Intake = { _tag: "Open", term: 4 as Term }
   intakeAfterGate: Intake | undefined
   gateCount = 0
-  /** There are DEKs, and only the enabling itself is left to propose. */
+  /** If true, the DEKs exist, and only the command that enables the envelope remains to be proposed. */
   isBootstrapped = false
-  /** Of each command, the term it was to be proposed in. */
+  /** The term in which each command was to be proposed. */
   readonly terms: Array<Term> = []
 
   get layer() {

@@ -1,4 +1,4 @@
-/** SPEC §11: a keystore that unwraps a key and does not hold it stops the node; it does not spin. */
+/** SPEC §11: if a keystore unwraps a key but does not keep it, the node halts instead of looping. */
 import { expect, it } from "@effect/vitest"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"

@@ -1,4 +1,4 @@
-/** SPEC §4: what a node remembers of the KEKs that its source has given. */
+/** SPEC §4: which KEKs from its source a node keeps in memory. */
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { DataKey, KeyEncryptionKey } from "../../../src/domain/encryption/DataKey.ts"
@@ -20,7 +20,7 @@ it.effect("the KEK of its start stays, however often another one lies there", ()
     const load = Effect.sync(() => kekOf(byte++))
     const keks = yield* HeldKeks.make({ source: "a place", load })
     const ofNobody = WrappedDek.wrap(kekOf(99), new DataKey(identity, new Uint8Array(32).fill(5)))
-    for (let asked = 0; asked < 10; asked++) {
+    for (let attempt = 0; attempt < 10; attempt++) {
       const { mismatched } = yield* keks.unwrap([{ ...identity, wrapped: ofNobody }])
       expect(mismatched).toEqual([1])
     }
@@ -57,11 +57,13 @@ it.effect("a KEK that replaces the first one is there for the next backup", () =
     const sealedFor = (some: typeof slots) =>
       SlottedDek.seal({ slots: some, isExposed: false }, dek)
     const opening = (some: typeof slots) =>
-      Effect.map(keks.opening(sealedFor(some)), (found) => found.map(({ slotKey }) => slotKey))
+      Effect.map(keks.opening(sealedFor(some)), (matching) =>
+        matching.map(({ slotKey }) => slotKey)
+      )
     expect(yield* opening(slots)).toEqual([kekOf(1).slotKey])
     byte = 2
     expect(yield* opening(slots)).toEqual([kekOf(2).slotKey, kekOf(1).slotKey])
-    // The first one stays in memory, and proves nothing for a file that it does not open.
+    // The first KEK stays in memory, but proves nothing for a file that it does not open.
     expect(yield* opening(slots.slice(1))).toEqual([kekOf(2).slotKey])
     expect(yield* keks.opening(WrappedDek.wrap(kekOf(1), dek))).toHaveLength(1)
   })

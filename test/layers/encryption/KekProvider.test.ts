@@ -1,4 +1,4 @@
-/** SPEC §4: which files are a KEK, who may read them, and that no error shows a byte of one. */
+/** SPEC §4: which files are valid KEKs, which permissions they need, and that errors never reveal a KEK. */
 import { execFileSync } from "node:child_process"
 import { chmodSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
@@ -34,12 +34,12 @@ const load = (path: string) =>
     Effect.provide(KekProviderFile.layer({ path }))
   )
 
-/** Everything an error shows, in every way it is printed; with a cause, if it has one. */
+/** Returns every printed form of an error, including its cause. */
 const shownOf = (error: Error) =>
   [error.message, String(error), JSON.stringify(error), inspect(error, { depth: 9 })].join("\n")
 
 const expectNoneOf = (content: Buffer, shown: string) => {
-  // A few bytes may stand in any text by chance.
+  // Short content could appear in any text by chance.
   if (content.length < 8) return
   for (const encoding of ["hex", "base64", "base64url", "latin1"] as const) {
     expect(shown).not.toContain(content.toString(encoding))

@@ -1,4 +1,4 @@
-/** SPEC §4: a KEK that a command prints, and all that such a command does instead. */
+/** SPEC §4: reading a KEK from a command's output, and the ways in which the command can fail. */
 import { randomBytes } from "node:crypto"
 import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises"
 import { tmpdir } from "node:os"
@@ -57,7 +57,7 @@ describe("the KEK from a command", () => {
       const failure = yield* Effect.flip(load({ command, timeoutMillis: 500 }))
       expect(failure.message).toMatch(/no answer in 500 ms/)
       const pid = Number(yield* Effect.promise(() => readFile(path, "utf8")))
-      // Of one that is gone nobody can be told anything.
+      // Signal 0 fails if the process no longer exists.
       const isGone = Effect.sync(() => {
         try {
           return !process.kill(pid, 0)

@@ -1,4 +1,4 @@
-/** SPEC §4: a KEK in the environment is read once, and is gone from there. */
+/** SPEC §4: a KEK in the environment is read once and then removed from the environment. */
 import { randomBytes } from "node:crypto"
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"

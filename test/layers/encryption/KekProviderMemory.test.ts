@@ -1,4 +1,4 @@
-/** A key out of memory or the configuration: every form is the same key, and none is in an error. */
+/** A KEK from memory or the configuration: every form yields the same key, and errors never reveal it. */
 import { inspect } from "node:util"
 import { describe, expect, it } from "@effect/vitest"
 import * as Config from "effect/Config"

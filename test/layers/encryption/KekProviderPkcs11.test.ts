@@ -1,7 +1,7 @@
 /**
- * SPEC §4: a KEK that only a key in a PKCS#11 token makes, tried with softhsm2.
+ * SPEC §4: a KEK that is derived from a key in a PKCS#11 token, tested with softhsm2.
  *
- * Needs Debian's package `softhsm2` and, where `NODE_PATH` says, the package `pkcs11js`.
+ * The tests need the Debian package `softhsm2`, and the package `pkcs11js` on `NODE_PATH`.
  */
 import { execFileSync } from "node:child_process"
 import { existsSync } from "node:fs"

@@ -1,4 +1,4 @@
-/** SPEC §6: a key that has sealed as much as it may is replaced by the leader itself. */
+/** SPEC §6: the leader automatically replaces a key that has reached its limit of seals. */
 import { expect, it } from "@effect/vitest"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -21,7 +21,7 @@ it.effect("a key is replaced once it has sealed enough, and the next one counts 
   Effect.gen(function* () {
     yield* ready
     yield* enableStorage
-    // The level that counts comes with it; it is over in a moment.
+    // A rewrite raises the cluster to the level that counts seals. It finishes quickly.
     yield* Effect.flatMap(EncryptionAdmin, ({ rewrite }) => rewrite)
     yield* TestClock.adjust("5 seconds")
     const before = yield* activeStorage

@@ -1,4 +1,6 @@
-/** SPEC §4: DEKs are drawn, wrapped and unwrapped, all or none; and what an embedder's KEK may do wrong. */
+/**
+ * SPEC §4: DEKs are generated, wrapped and unwrapped, all or none. Also tests faults of an embedder's KEK.
+ */
 import { createCipheriv } from "node:crypto"
 import { inspect } from "node:util"
 import { describe, expect, it } from "@effect/vitest"
@@ -24,19 +26,19 @@ interface Options {
   readonly kek?: Layer.Layer<KekProvider>
 }
 
-/** Fresh: tests open one keystore beside another. */
+/** The layer is fresh, because tests open several keystores at once. */
 const keystore = ({ kek = memoryKek(), random = csprng(1) }: Options = {}) =>
   Layer.fresh(KeystoreLive.layer).pipe(Layer.provide([random, kek]))
 
-/** Every draw of 4 bytes yields the next of these; everything else is from a seed. */
+/** Each request for 4 random bytes returns the next of these ids. All other bytes come from a seed. */
 const idsInTurn = (...drawn: ReadonlyArray<number>) => {
-  const left = [...drawn]
+  const remaining = [...drawn]
   const numbers = seededNumbers(3)
   return Layer.succeed(Csprng, {
     bytes: (size) => {
       const bytes = Buffer.allocUnsafeSlow(size)
       for (let at = 0; at < size; at++) bytes[at] = numbers.below(256)
-      const next = size === 4 ? left.shift() : undefined
+      const next = size === 4 ? remaining.shift() : undefined
       if (next !== undefined) bytes.writeUInt32BE(next)
       return bytes
     }
@@ -52,7 +54,7 @@ const draw = (options?: { readonly purpose?: KeyPurpose; readonly taken?: Readon
     })
   )
 
-/** The row that the drawn key becomes once it has come back through the log. */
+/** Returns the row that a generated key becomes after it has passed through the log. */
 const row = (
   { keyId, wrapped }: { readonly keyId: KeyId; readonly wrapped: Uint8Array },
   purpose: KeyPurpose = "raft"

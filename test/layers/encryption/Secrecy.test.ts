@@ -1,6 +1,6 @@
 /**
- * No key, no value, and no bytes of a KEK or a DEK in the log or the metrics of a node (SPEC §4), at
- * the most talkative level, through all phases and through every failure a node reports.
+ * The log and the metrics of a node never contain a key, a value, or bytes of a KEK or a DEK (SPEC §4). The
+ * test uses the most verbose level, and covers all phases and every failure that a node reports.
  */
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -36,7 +36,7 @@ const canaryValue = "canary value nobody may read"
 const groupId = 0 as GroupId
 const kekByte = 0xa7
 
-/** Everything that came out, and every secret that went in. */
+/** Collects all output of the node, and every secret that it was given. */
 class Output {
   text = ""
   readonly secrets: Record<string, Uint8Array> = {
@@ -57,7 +57,7 @@ class Output {
   }
 }
 
-/** Runs `effect` on a node; what it logs, and what a scrape says at its end, is output. */
+/** Runs `effect` on a node. Adds the node's log and a final scrape of its metrics to `output`. */
 const on = <A, E, R extends NodeServices>(
   output: Output,
   disk: MemoryDisk,
@@ -102,7 +102,7 @@ const life = Effect.gen(function* () {
   yield* status
 })
 
-/** Requests that are refused, each holding the canaries. */
+/** Sends requests that contain the canaries and are refused. */
 const refusals = (disk: MemoryDisk) =>
   Effect.gen(function* () {
     yield* enter(2)
@@ -130,7 +130,7 @@ const refusals = (disk: MemoryDisk) =>
 
 const halted = Effect.flip(Effect.flatMap(RaftEngine, (engine) => engine.stopped))
 
-/** Halts at an entry whose payload nobody understands, and which is made of canaries. */
+/** Makes the node halt at an entry with an unknown opcode and a payload of canaries. */
 const unknownOpcode = Effect.gen(function* () {
   yield* ready
   const payload = Buffer.concat([Buffer.from([0x7f]), text(canaryKey), text(canaryValue)])
@@ -153,7 +153,7 @@ const faultyDisk = (disk: MemoryDisk) =>
     yield* halted
   })
 
-/** The last sealed entry of a node that has lost its state is changed; it halts there again. */
+/** Corrupts the last sealed entry of a node that has lost its state, so the node halts at that entry. */
 const tampered = (output: Output) =>
   Effect.gen(function* () {
     const disk = new MemoryDisk()
@@ -189,16 +189,16 @@ it.effect("neither the log nor the metrics hold a key, a value or key bytes", ()
     yield* on(output, faulty, 6, faultyDisk(faulty))
     yield* tampered(output)
 
-    // It was there, and it was talkative.
+    // Check that the secrets were collected and the output was verbose.
     const names = Object.keys(output.secrets)
     expect(names.slice(0, 3)).toEqual(["key", "value", "kek"])
     expect(names.filter((name) => name.startsWith("raft DEK"))).toHaveLength(3)
     expect(names.filter((name) => name.startsWith("storage DEK"))).toHaveLength(3)
-    for (const said of [
+    for (const fragment of [
       ...["ApplyFailed", "LogWriteFailure", "RaftUnwrapFailed", "CutoverEnded", "SpaceBelowMark"],
       ...["unknownOpcode", "malformed", "sealog_seals_total"]
     ]) {
-      expect(output.text).toContain(said)
+      expect(output.text).toContain(fragment)
     }
     expect(Canary.found(output.text, output.secrets)).toEqual([])
   })

@@ -1,4 +1,4 @@
-/** SPEC §18: which KEKs open a cluster is changed on one node, and what a restart with each of them finds. */
+/** SPEC §18: changes the KEKs of a cluster of one node, and restarts the node with each KEK. */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -18,7 +18,7 @@ const slotOf = (name: string, byte: number, kind: "node" | "recovery" = "node") 
   ...{ name, kind, publicKey: kekOf(byte).slotKey }
 })
 
-/** What lies where the node takes its KEK from; `asked` counts how often it looked. */
+/** The source of the node's KEK. `asked` counts how often the node has read it. */
 class Place {
   asked = 0
   byte: number
@@ -36,8 +36,7 @@ class Place {
 
 const admin = <A, E>(call: (admin: EncryptionAdmin["Service"]) => Effect.Effect<A, E>) =>
   Effect.flatMap(EncryptionAdmin, call)
-const add = (...given: Parameters<typeof slotOf>) =>
-  admin(({ addSlot }) => addSlot(slotOf(...given)))
+const add = (...args: Parameters<typeof slotOf>) => admin(({ addSlot }) => addSlot(slotOf(...args)))
 const remove = (...names: ReadonlyArray<string>) => admin(({ removeSlots }) => removeSlots(names))
 const slots = Effect.map(status, ({ kek }) => kek?.slots.map(({ name }) => name))
 const exposed = Effect.map(status, ({ keys }) =>
@@ -86,7 +85,7 @@ describe("slots", () => {
         yield* Effect.gen(function* () {
           yield* opened
           const old = (yield* status).keys.map(({ id }) => id)
-          // What it would start with now is in the slot that is to go.
+          // The KEK that the node would restart with is in the slot that is being removed.
           expect(yield* Effect.flip(remove("kek"))).toMatchObject({
             _tag: "SlotNeeded",
             nodes: [{ nodeName: "n1", reason: { _tag: "KeyNotHeld" } }]

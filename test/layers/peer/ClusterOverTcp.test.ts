@@ -1,4 +1,4 @@
-/** Whole nodes over real sockets, with a log that is soon compacted (SPEC §9, §15, §16). */
+/** Tests whole nodes over real sockets, with a log that is compacted early (SPEC §9, §15, §16). */
 import { expect, it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -80,18 +80,18 @@ it.live("a member that was away for longer than the log reaches back gets a snap
         yield* leader.store.put(bytes(`k${at}`), bytes(`v${at}`))
       }
       const behind = disks[away]!
-      // The log is looked at when something is applied.
+      // Compaction is considered only when an entry is applied.
       while (leader.engine.status().firstIndex <= 40) {
         yield* leader.store.put(bytes("more"), bytes("v"))
       }
 
       const again = yield* open(list, away, behind)
       yield* until(() => again.applier.position.index >= leader.applier.position.index)
-      // It has not seen the entries before: they came as a state.
+      // The member never received the earlier entries. It received a snapshot instead.
       expect(again.engine.status().firstIndex).toBeGreaterThan(40)
       expect([...again.applier.members.byId.keys()]).toEqual([1, 2, 3])
-      const found = yield* again.store.get(bytes("k0"), { stale: true })
-      expect(new TextDecoder().decode(found?.value)).toBe("v0")
+      const stored = yield* again.store.get(bytes("k0"), { stale: true })
+      expect(new TextDecoder().decode(stored?.value)).toBe("v0")
     })
   )
 )

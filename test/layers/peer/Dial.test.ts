@@ -1,4 +1,4 @@
-/** SPEC §9: a node with two keys gets through to a peer that learns of the new one meanwhile. */
+/** SPEC §9: a node with two keys connects to a peer that learns of the new key between attempts. */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type { Greeting } from "../../../src/domain/peer/Handshake.ts"
@@ -15,7 +15,7 @@ const dialledWith = (knownPins: ReadonlyArray<string>) =>
   Effect.gen(function* () {
     const peer = yield* openMember(2, { keyOf: 2 })
     const [first, second] = [renewed, before].map(PeerTls.keysOf)
-    const shown: Array<PeerTls.Keys> = []
+    const presentedKeys: Array<PeerTls.Keys> = []
     const { clusterId, groupId, ...node } = openingOf(1)
     const greeting: Greeting = {
       ...{ clusterId, groupId, to: member(2) },
@@ -25,11 +25,13 @@ const dialledWith = (knownPins: ReadonlyArray<string>) =>
       "hello",
       { ...peerOf(2, peer.address.port), pin: identityOf(2).pin },
       {
-        // What the peer knows changes in front of each attempt.
+        // The key that the peer knows changes before each attempt.
         greetingTo: () =>
           Effect.sync(() => {
-            const pin = [before, renewed].find((key) => key.pin === knownPins[shown.length])!.pin
-            shown.push(first!)
+            const pin = [before, renewed].find(
+              (key) => key.pin === knownPins[presentedKeys.length]
+            )!.pin
+            presentedKeys.push(first!)
             peer.post.transport.setPeers([{ ...peerOf(1, 1), pin }], allKnown)
             return greeting
           }),
@@ -40,7 +42,7 @@ const dialledWith = (knownPins: ReadonlyArray<string>) =>
       }
     )
     const exit = yield* Effect.exit(Effect.scoped(greeted))
-    return { exit: exit._tag, attempts: shown.length }
+    return { exit: exit._tag, attempts: presentedKeys.length }
   }).pipe(Effect.scoped)
 
 it.live("shows its other key, and the first again, if it is refused for its key", () =>
@@ -49,7 +51,7 @@ it.live("shows its other key, and the first again, if it is refused for its key"
     assert.deepStrictEqual(yield* dialledWith([now]), { exit: "Success", attempts: 1 })
     assert.deepStrictEqual(yield* dialledWith([old, old]), { exit: "Success", attempts: 2 })
     assert.deepStrictEqual(yield* dialledWith([old, now, now]), { exit: "Success", attempts: 3 })
-    // A peer that never knows the key that is shown is not asked for ever.
+    // The node stops retrying if the peer never knows the key that it presents.
     assert.deepStrictEqual(yield* dialledWith([old, now, old]), { exit: "Failure", attempts: 3 })
   })
 )

@@ -1,4 +1,4 @@
-/** SPEC §3: of two copies of a disk that greet at the same moment one is let in. */
+/** SPEC §3: if two copies of a disk greet at the same time, only one is accepted. */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -15,13 +15,13 @@ import { PeerOpenings } from "../../../src/services/admission/PeerOpenings.ts"
 import { member } from "../../contracts/Transport.ts"
 import { openingOf } from "../../support/PeerIdentities.ts"
 
-/** What a newer member with this opening says to member 1. */
+/** Returns the greeting that a newer member with this opening sends to member 1. */
 const greetingOf = (opening: Partial<Opening["Service"]>): Greeting => {
   const { clusterId, groupId, ...node } = openingOf(2, opening)
   return { clusterId, groupId, node: { ...node, endpoint: "", address: "" }, to: member(1) }
 }
 
-/** Member 1, whose disk takes its time; nobody is known to it, and so everybody newer. */
+/** Creates member 1 with a slow disk. It knows no members, so every peer counts as newer. */
 const makeIdentity = Effect.fnUntraced(function* (disk: Effect.Effect<unknown>) {
   const seen = new Map<Incarnation, SeenOpening>()
   const table = new PeerTable(() => {
@@ -36,8 +36,8 @@ const makeIdentity = Effect.fnUntraced(function* (disk: Effect.Effect<unknown>) 
       Effect.andThen(
         disk,
         Effect.sync(() => {
-          const known = seen.get(incarnation)
-          const isNewer = known === undefined || opened.bootCount > known.bootCount
+          const previous = seen.get(incarnation)
+          const isNewer = previous === undefined || opened.bootCount > previous.bootCount
           if (isNewer) seen.set(incarnation, opened)
         })
       )

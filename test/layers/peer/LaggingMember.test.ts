@@ -1,6 +1,6 @@
 /**
- * SPEC §9: a member that was killed before it applied the entry that gave the members their pins catches up
- * from members at the newest level. It knows no pins, and no vouchers speak for it.
+ * SPEC §9: a member is killed before it applies the entry that sets the pins. It must catch up from members
+ * at the newest level, although it knows no pins and has no vouchers.
  */
 import { expect, it } from "@effect/vitest"
 import * as Context from "effect/Context"
@@ -34,7 +34,7 @@ import { identityOf } from "../../support/NodeIdentities.ts"
 
 const settings = NodeConfigLive.layer({ peerBackoffMillis: { min: 1, max: 50 } })
 
-/** Messages from members are lost while this holds; questions about capabilities are answered. */
+/** While `isDeaf` is true, messages from members are dropped. Capability challenges are still answered. */
 interface Hearing {
   isDeaf: boolean
 }
@@ -54,7 +54,7 @@ const transportAt = (listen: BootstrapList.BootstrapList[number]["address"], hea
     Layer.provide(TransportSocket.layer({ listen, clientEndpoint: Effect.succeed(undefined) }))
   )
 
-/** The cluster begins at the first level, as one did whose founders had no keys to show. */
+/** Starts the cluster at the first level, like a cluster whose founders had no node keys. */
 const withoutLevels = Layer.effect(
   Admission,
   Effect.map(Admission, ({ admit }) => ({
@@ -127,8 +127,8 @@ it.live("a member that has yet to apply the members' pins catches up", () =>
       expect(again.applier.members.level).toBe(1)
       yield* until(() => again.applier.members.level === Level.newest)
       yield* leader.store.put(bytes("k"), bytes("after"))
-      const found = yield* again.store.get(bytes("k"), { stale: false })
-      expect(new TextDecoder().decode(found?.value)).toBe("after")
+      const stored = yield* again.store.get(bytes("k"), { stale: false })
+      expect(new TextDecoder().decode(stored?.value)).toBe("after")
     })
   )
 )

@@ -1,4 +1,4 @@
-/** SPEC §14 over real sockets; also a node that is silent, hangs up, or answers another question. */
+/** SPEC §14 over real sockets, including a node that is silent, hangs up, or answers another challenge. */
 import { createServer, type Socket } from "node:net"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -44,8 +44,8 @@ const answerTo = (requestId: bigint, epoch: number): Buffer => {
   return Buffer.concat([Frame.header("capability", body.length), body])
 }
 
-/** What is told of a node that behaves so once it is asked. */
-const asked = (behave: (socket: Socket) => void) =>
+/** Returns the outcome of challenging a node that reacts with `behave`. */
+const challengeNode = (behave: (socket: Socket) => void) =>
   Effect.gen(function* () {
     const port = yield* Effect.acquireRelease(
       Effect.callback<{ readonly server: ReturnType<typeof createServer>; readonly port: number }>(
@@ -70,7 +70,7 @@ const asked = (behave: (socket: Socket) => void) =>
 describe("asking a node what it can do", () => {
   it.live("takes the answer to this question, and passes over those to others", () =>
     Effect.gen(function* () {
-      const answer = yield* asked((socket) => {
+      const answer = yield* challengeNode((socket) => {
         socket.write(answerTo(4n, 1))
         socket.write(answerTo(5n, 2))
       })
@@ -80,21 +80,24 @@ describe("asking a node what it can do", () => {
 
   it.live("has no answer if only old ones come", () =>
     Effect.gen(function* () {
-      const detail = yield* Effect.flip(asked((socket) => socket.end(answerTo(4n, 1))))
+      const detail = yield* Effect.flip(challengeNode((socket) => socket.end(answerTo(4n, 1))))
       assert.strictEqual(detail, "silent")
     })
   )
 
   it.live("tells a node that hangs up, and one whose answer cannot be read", () =>
     Effect.gen(function* () {
-      assert.strictEqual(yield* Effect.flip(asked((socket) => socket.end())), "silent")
+      assert.strictEqual(yield* Effect.flip(challengeNode((socket) => socket.end())), "silent")
       const garbled = Buffer.concat([Frame.header("capability", 3), Buffer.from("abc")])
-      assert.strictEqual(yield* Effect.flip(asked((socket) => socket.write(garbled))), "unreadable")
+      assert.strictEqual(
+        yield* Effect.flip(challengeNode((socket) => socket.write(garbled))),
+        "unreadable"
+      )
     })
   )
 })
 
-/** Member 2 behind its transport, and a newcomer 4 at the port at which it waits. */
+/** Starts member 2 behind its transport, and newcomer 4 on the port where it waits for admission. */
 const open = Effect.gen(function* () {
   const [four, nobody] = (yield* keptPorts(2)) as [number, number]
   const { parts } = socketPeer(2)

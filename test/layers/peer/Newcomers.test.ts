@@ -1,4 +1,4 @@
-/** SPEC §9: a node follows a newcomer once a member confirms it, or its operator does. */
+/** SPEC §9: a node follows a newcomer only after a member or the operator confirms it. */
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -21,8 +21,8 @@ const newcomerOf = (id: number, nodeName = `n${id}`): Newcomer => ({
   pin: identityOf(id).pin
 })
 
-/** A node that knows the members 1 and 2, and what they answer now. */
-class Asked {
+/** A node that knows members 1 and 2, and the answers that they currently give. */
+class FakePeers {
   answers: ReadonlyArray<Effect.Effect<Standing | undefined>> = []
   told: PinTable = new Map()
   count = 0
@@ -55,40 +55,40 @@ class Asked {
 const known = [member(1), member(2)]
 const soon = Effect.repeat(Effect.yieldNow, { times: 20 })
 
-const run = (name: string, body: (asked: Asked) => Effect.Effect<void, unknown, Newcomers>) =>
+const run = (name: string, body: (peers: FakePeers) => Effect.Effect<void, unknown, Newcomers>) =>
   it.effect(name, () => {
-    const asked = new Asked()
-    return Effect.provide(body(asked), asked.layer)
+    const peers = new FakePeers()
+    return Effect.provide(body(peers), peers.layer)
   })
 
-run("a removal outweighs what others say, and is final", (asked) =>
+run("a removal outweighs what others say, and is final", (peers) =>
   Effect.gen(function* () {
     const { decide, unanswered } = yield* Newcomers
-    asked.answers = [Effect.succeed("member"), Effect.succeed("removed")]
+    peers.answers = [Effect.succeed("member"), Effect.succeed("removed")]
     expect(decide(newcomerOf(4), known)).toBe("asking")
     yield* soon
-    asked.answers = [Effect.succeed("member")]
+    peers.answers = [Effect.succeed("member")]
     expect(decide(newcomerOf(4), known)).toBe("removed")
     yield* soon
     expect(decide(newcomerOf(4), known)).toBe("removed")
-    expect([asked.count, unanswered()]).toEqual([2, []])
+    expect([peers.count, unanswered()]).toEqual([2, []])
   })
 )
 
 run(
   "members that do not answer are asked again, one inquiry at a time, each with a bound",
-  (asked) =>
+  (peers) =>
     Effect.gen(function* () {
       const { decide, unanswered } = yield* Newcomers
-      asked.answers = [Effect.never, Effect.succeed("unknown")]
+      peers.answers = [Effect.never, Effect.succeed("unknown")]
       for (let times = 0; times < 5; times += 1) {
         expect(decide(newcomerOf(4), known)).toBe("asking")
         yield* soon
       }
-      expect(asked.count).toBe(2)
+      expect(peers.count).toBe(2)
       yield* TestClock.adjust(5_000)
       expect(unanswered()).toEqual([newcomerOf(4)])
-      asked.answers = [Effect.succeed("member")]
+      peers.answers = [Effect.succeed("member")]
       expect(decide(newcomerOf(4), known)).toBe("unanswered")
       yield* soon
       expect(decide(newcomerOf(4), known)).toBe("member")
@@ -98,13 +98,13 @@ run(
 
 run(
   "a confirmation counts for a minute, and a newcomer that greets later is asked about again",
-  (asked) =>
+  (peers) =>
     Effect.gen(function* () {
       const { decide } = yield* Newcomers
-      asked.answers = [Effect.succeed("member")]
+      peers.answers = [Effect.succeed("member")]
       decide(newcomerOf(4), known)
       yield* soon
-      asked.answers = [Effect.succeed("removed")]
+      peers.answers = [Effect.succeed("removed")]
       yield* TestClock.adjust(59_000)
       expect(decide(newcomerOf(4), known)).toBe("member")
       yield* TestClock.adjust(1_000)
@@ -114,7 +114,7 @@ run(
     })
 )
 
-run("an operator accepts the one that is meant, durably", (asked) =>
+run("an operator accepts the one that is meant, durably", (peers) =>
   Effect.gen(function* () {
     const { accept, decide, forgetBelow, unanswered } = yield* Newcomers
     const name = "n5" as NodeName
@@ -125,9 +125,9 @@ run("an operator accepts the one that is meant, durably", (asked) =>
     const several = yield* Effect.flip(accept(name))
     expect(several.message).toMatch(/members 4 and 5 all call themselves n5.*--id/)
     expect(yield* accept(name, member(5))).toEqual(five)
-    expect(asked.told).toEqual(new Map([[member(5), five.pin]]))
+    expect(peers.told).toEqual(new Map([[member(5), five.pin]]))
     expect(unanswered()).toEqual([four])
-    // Its row has come, or that of a later member.
+    // The node has applied this member's row, or the row of a later member.
     forgetBelow(member(5))
     expect(unanswered()).toEqual([])
   })

@@ -1,4 +1,4 @@
-/** SPEC §9: what a member does about a peer from which nothing comes. */
+/** SPEC §9: how a member handles a silent peer. */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Frame from "../../../src/domain/peer/Frame.ts"
@@ -8,7 +8,7 @@ import { peerOf } from "../../support/PeerIdentities.ts"
 import { framed, greetingOf, type Member, openMember, rogue } from "../../support/SocketMembers.ts"
 import { proxy } from "../../support/StubNode.ts"
 
-/** Each reaches the other through a path that can die. */
+/** Opens two members that reach each other through paths that a test can freeze. */
 const openApart = Effect.fnUntraced(function* (settings: { readonly peerStallMillis: number }) {
   const [one, two] = [yield* openMember(1, { settings }), yield* openMember(2, { settings })]
   const [toOne, toTwo] = [yield* proxy(one.address), yield* proxy(two.address)]
@@ -18,7 +18,7 @@ const openApart = Effect.fnUntraced(function* (settings: { readonly peerStallMil
   const bytes = ({ post }: Member) => post.transport.connections()[0]!.bytesReceived
   yield* until(() => isUp(one) && isUp(two))
   const before = [bytes(one), bytes(two)] as const
-  /** Returns when each has heard so many frames without a message. */
+  /** Waits until each member has received `count` empty frames. */
   const beats = (count: number) => {
     const size = count * (Frame.headerBytes + PeerMessages.encode([]).length)
     return until(() => bytes(one) >= before[0] + size && bytes(two) >= before[1] + size)
@@ -32,15 +32,15 @@ describe("a path between members", () => {
       Effect.gen(function* () {
         const { beats, isUp, one, toOne, toTwo, two } = yield* openApart({ peerStallMillis: 200 })
         yield* beats(1)
-        // Nobody is told, and nobody has anything to say.
+        // Neither side is notified, and neither has a message to send.
         yield* toOne.freeze
         yield* toTwo.freeze
         yield* until(() => !isUp(one) && !isUp(two))
         yield* toOne.thaw
         yield* toTwo.thaw
-        const heard = ({ post }: Member, from: number) => post.numbersFrom(from).includes(3)
+        const hasReceived = ({ post }: Member, from: number) => post.numbersFrom(from).includes(3)
         yield* until(
-          () => heard(one, 2) && heard(two, 1),
+          () => hasReceived(one, 2) && hasReceived(two, 1),
           () => {
             one.post.transport.send([numbered(1, 2, 3)])
             two.post.transport.send([numbered(2, 1, 3)])
@@ -54,7 +54,7 @@ describe("a path between members", () => {
     Effect.scoped(
       Effect.gen(function* () {
         const { beats, one, toOne, toTwo, two } = yield* openApart({ peerStallMillis: 500 })
-        // Six times as long as a silent peer is kept.
+        // This is six times the time-out for a silent peer.
         yield* beats(30)
         expect([toOne.acceptedCount(), toTwo.acceptedCount()]).toEqual([1, 1])
         expect([one.post.messages, two.post.messages]).toEqual([[], []])

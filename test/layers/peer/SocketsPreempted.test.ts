@@ -1,6 +1,6 @@
 /**
- * Real sockets and fibres that are stopped after so many operations, so that a socket has its turn
- * between any two of them: nothing that it says then is missed (SPEC §9, §16).
+ * Uses real sockets and fibres that yield after a fixed number of operations, so a socket event can occur
+ * between any two operations. No event may be missed (SPEC §9, §16).
  */
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"

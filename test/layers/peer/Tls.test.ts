@@ -1,4 +1,4 @@
-/** SPEC §9: members that have pins show their keys to each other, and nobody else gets in between them. */
+/** SPEC §9: members with pins authenticate each other by their keys, and no other node can intercept them. */
 import { connect, type Socket } from "node:net"
 import * as tls from "node:tls"
 import { describe, expect, it } from "@effect/vitest"
@@ -24,7 +24,7 @@ const keyed = (id: number, keyOf = id) => openMember(id, { keyOf })
 const reasons = ({ events }: Member) =>
   events.flatMap((event) => (event._tag === "PeerRefused" ? [event.reason] : []))
 
-/** A way to this port on which everything that passes is kept. */
+/** Starts a proxy to this port that records all traffic. */
 const tapped = Effect.fnUntraced(function* (port: number) {
   const passed: Array<Buffer> = []
   const { port: tap } = yield* rogue((near) => {
@@ -63,13 +63,13 @@ SnapshotTransferContract.suite("TLS", openMembers)
 const live = <E>(name: string, body: () => Effect.Effect<void, E, Scope.Scope>) =>
   it.live(name, () => Effect.scoped(body()))
 
-/** What a connection to this port is told before it is hung up on. */
-const told = (socket: Socket) =>
+/** Returns the bytes that a socket receives before it is closed. */
+const readUntilClosed = (socket: Socket) =>
   Effect.callback<Buffer>((resume) => {
-    const heard: Array<Buffer> = []
-    socket.on("data", (bytes: Buffer) => heard.push(bytes))
+    const chunks: Array<Buffer> = []
+    socket.on("data", (bytes: Buffer) => chunks.push(bytes))
     socket.on("error", () => {})
-    socket.on("close", () => resume(Effect.succeed(Buffer.concat(heard))))
+    socket.on("close", () => resume(Effect.succeed(Buffer.concat(chunks))))
   })
 
 const reach = (from: Member, to: Member) =>
@@ -101,7 +101,7 @@ describe("members with pins", () => {
     Effect.gen(function* () {
       const [one, impostor] = [yield* keyed(1), yield* keyed(2, 3)]
       one.post.transport.setPeers([pinned(2, impostor.address.port)], allKnown)
-      // It is dialled only.
+      // The impostor only accepts connections: it has no working address to dial.
       impostor.post.transport.setPeers([peerOf(1, 1)], allKnown)
       yield* until(() => reasons(one).length > 0)
       expect(reasons(one)).toEqual(["otherKey"])
@@ -122,7 +122,7 @@ describe("members with pins", () => {
       one.post.transport.setPeers([pinned(2, 1)], allKnown)
       const socket = connect({ host: "127.0.0.1", port: one.address.port })
       socket.write(framed("hello", greetingOf(2)))
-      expect(yield* told(socket)).toHaveLength(0)
+      expect(yield* readUntilClosed(socket)).toHaveLength(0)
       expect([...one.seen], "its opening is not kept").toEqual([])
     })
   )
@@ -133,7 +133,7 @@ describe("members with pins", () => {
       const one = yield* openMember(1, { keyOf: 1, settings: patient })
       one.post.transport.setPeers([pinned(2, 1)], allKnown)
       const dialled = (options: tls.ConnectionOptions) =>
-        told(tls.connect({ host: "127.0.0.1", port: one.address.port, ...options }))
+        readUntilClosed(tls.connect({ host: "127.0.0.1", port: one.address.port, ...options }))
       const keys = PeerTls.keysOf(identityOf(2))
       expect(yield* dialled({ rejectUnauthorized: false })).toHaveLength(0)
       expect(yield* dialled({ ...keys, ALPNProtocols: ["h2"] })).toHaveLength(0)
@@ -146,7 +146,7 @@ describe("members with pins", () => {
   live("are asked what they can do behind their keys, and nobody in their place", () =>
     Effect.gen(function* () {
       const { ask } = yield* MemberChallenge
-      const asked = Effect.fnUntraced(function* (keyOf: number) {
+      const challengeWithKey = Effect.fnUntraced(function* (keyOf: number) {
         const { address, post } = yield* keyed(2, keyOf)
         post.transport.setPeers([], allKnown)
         const way = yield* tapped(address.port)
@@ -155,9 +155,9 @@ describe("members with pins", () => {
         const detail = yield* Effect.flip(ask(row, question))
         return { detail, isClear: way.passed().includes("SEALOG") }
       })
-      // A member of these tests does not know what it can do, and hangs up.
-      expect(yield* asked(2)).toEqual({ detail: "silent", isClear: false })
-      expect(yield* asked(3)).toEqual({ detail: "otherKey", isClear: false })
+      // The members in these tests have no capability handler, so they hang up.
+      expect(yield* challengeWithKey(2)).toEqual({ detail: "silent", isClear: false })
+      expect(yield* challengeWithKey(3)).toEqual({ detail: "otherKey", isClear: false })
     }).pipe(
       Effect.provide(MemberChallengeSocket.layer),
       Effect.provideService(NodeIdentity, identityOf(1))
@@ -194,7 +194,7 @@ describe("members with pins", () => {
       const [known] = one.post.transport.connections()
       expect(known).toMatchObject({ isConnected: true, movedTo: undefined })
       expect(one.seen.get(incarnationOf(2))).toMatchObject({ bootCount: 1 })
-      // Nobody is there.
+      // This address has no listener.
       one.post.transport.setPeers([pinned(2, 1)], allKnown)
       const movedTo = () => one.post.transport.connections()[0]!.movedTo
       yield* until(() => movedTo() !== undefined)

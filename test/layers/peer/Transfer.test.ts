@@ -1,4 +1,4 @@
-/** One transfer between two sockets, one of which does not do its part (SPEC §16). */
+/** Tests a transfer between two sockets when one side misbehaves (SPEC §16). */
 import { describe, expect, it } from "@effect/vitest"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -41,7 +41,7 @@ describe("a sender", () => {
       const sending = yield* Effect.forkScoped(
         PeerTransfer.send(near, message, Stream.make(Buffer.from("all")), brief)
       )
-      // Longer than the sender waits for silence: four of these are as long.
+      // Wait longer than the sender's time-out for silence, which equals four of these keep-alive frames.
       yield* until(() => near.bytesReceived >= 12 * 5)
       yield* Deferred.succeed(install, undefined)
       yield* until(() => sending.pollUnsafe() !== undefined)
@@ -60,7 +60,7 @@ describe("a sender", () => {
 })
 
 describe("a receiver", () => {
-  /** What becomes of its bytes, when this is what comes. */
+  /** Returns the outcome for the receiver when the far end behaves like `send`. */
   const receiving = Effect.fnUntraced(function* (send: (far: PeerSocket) => void) {
     const { far, near } = yield* peerSockets
     const drained = yield* Deferred.make<void, unknown>()
@@ -79,17 +79,17 @@ describe("a receiver", () => {
 
   live("gives up on a sender that falls silent, and says that it has not installed", () =>
     Effect.gen(function* () {
-      const told: Array<number> = []
+      const outcomes: Array<number> = []
       const { drained } = yield* receiving((far) => {
         far.onFrame = ({ body, type }) => {
-          if (type === "outcome") told.push(body[0]!)
+          if (type === "outcome") outcomes.push(body[0]!)
         }
         begin(far)
         far.send("chunk", Buffer.from("some"))
       })
       expect(yield* Effect.flip(drained)).toMatchObject({ reason: "stalled", peer: 1 })
-      yield* until(() => told.length > 0)
-      expect(told).toEqual([0])
+      yield* until(() => outcomes.length > 0)
+      expect(outcomes).toEqual([0])
     })
   )
 

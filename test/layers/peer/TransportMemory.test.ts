@@ -1,4 +1,4 @@
-/** The memory twin of the transport keeps its contract, and does to messages what it is told. */
+/** The in-memory transport meets the contract, and applies the faults that a test configures. */
 import { describe, expect, it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -62,7 +62,7 @@ describe("MemoryNetwork", () => {
       const [, two] = yield* openOn(network, 2)
       const message = numbered(1, 2, 7)
       const caller = network.callerOf(message.from)!
-      const of = (node: Partial<Caller["node"]>) => ({
+      const callerWith = (node: Partial<Caller["node"]>) => ({
         ...caller,
         node: { ...caller.node, ...node }
       })
@@ -70,9 +70,9 @@ describe("MemoryNetwork", () => {
       const clusterId = "f".repeat(32) as ClusterId
       expect(network.deliver(message, { ...caller, clusterId })).toBe(false)
       expect(network.deliver(message)).toBe(true)
-      expect(network.deliver(message, of({ openingId }))).toBe(false)
-      expect(network.deliver(message, of({ openingId, bootCount: 2 }))).toBe(true)
-      // The one that was there first has become the old copy.
+      expect(network.deliver(message, callerWith({ openingId }))).toBe(false)
+      expect(network.deliver(message, callerWith({ openingId, bootCount: 2 }))).toBe(true)
+      // The first opening now counts as the old copy.
       expect(network.deliver(message)).toBe(false)
       expect(two!.numbersFrom(1)).toEqual([7, 7])
     })

@@ -1,6 +1,6 @@
 /**
- * SPEC §3, §9: members over real sockets, and peers that are slow, dead, hostile, copies of another or
- * older than they were. Strangers cost a bounded memory.
+ * SPEC §3, §9: members over real sockets, with peers that are slow, dead, hostile, cloned or rolled back.
+ * Unknown nodes use a bounded amount of memory.
  */
 import { connect, type Socket } from "node:net"
 import { describe, expect, it } from "@effect/vitest"
@@ -119,7 +119,7 @@ describe("members that dial each other (SPEC §3, §9)", () => {
         introduce(one, two)
         const sending = () => two.post.transport.send([numbered(2, 1, 1)])
         yield* until(() => two.post.unreachable.length > 5, sending)
-        // Once where it refuses, and once more where it is refused itself.
+        // Each side logs at most twice: when it refuses, and when it is refused.
         for (const at of [one, two]) {
           expect(new Set(refusals(at))).toEqual(new Set([reason]))
           expect(refusals(at).length).toBeLessThanOrEqual(2)
@@ -178,7 +178,7 @@ describe("members that dial each other (SPEC §3, §9)", () => {
   )
 })
 
-/** Greets as member 2 and then takes nothing more. */
+/** Greets as member 2 and then stops reading. */
 const welcomeAndStop = (socket: Socket) => {
   socket.once("data", () => {
     socket.pause()
@@ -244,16 +244,16 @@ describe("a peer that is slow, dead or hostile", () => {
     )
   )
 
-  /** Says this to a member and waits until it hangs up; answers what it was told. */
+  /** Sends these bytes to a member, waits until it hangs up, and returns its reply. */
   const say = (to: Member, bytes: Buffer) =>
     Effect.callback<Buffer>((resume) => {
-      const told: Array<Buffer> = []
+      const chunks: Array<Buffer> = []
       const socket = connect({ host: "127.0.0.1", port: to.address.port }, () => {
         socket.write(bytes)
       })
-      socket.on("data", (more) => told.push(more))
+      socket.on("data", (more) => chunks.push(more))
       socket.on("error", () => {})
-      socket.on("close", () => resume(Effect.succeed(Buffer.concat(told))))
+      socket.on("close", () => resume(Effect.succeed(Buffer.concat(chunks))))
     })
 
   live("that speaks another language is told nothing, one of another version is told so", () =>
@@ -265,8 +265,8 @@ describe("a peer that is slow, dead or hostile", () => {
         expect(yield* say(one, Buffer.alloc(0))).toHaveLength(0)
         const greeting = greetingOf(2)
         greeting[7] = 9
-        const told = yield* say(one, framed("hello", greeting))
-        const refusal = Handshake.decodeRefusal(told.subarray(Frame.headerBytes))
+        const reply = yield* say(one, framed("hello", greeting))
+        const refusal = Handshake.decodeRefusal(reply.subarray(Frame.headerBytes))
         expect(refusal).toMatchObject({ success: { reason: "protocolUnknown" } })
       })
     )

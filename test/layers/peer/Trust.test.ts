@@ -1,4 +1,4 @@
-/** SPEC §9: who says to be a newer member is heard if somebody speaks for it whom this node knows. */
+/** SPEC §9: a node accepts a peer that claims to be a newer member only if a known member vouches for it. */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -22,11 +22,14 @@ const { allKnown, member, numbered, until } = TransportContract
 
 const pinned = (id: number, port: number) => ({ ...peerOf(id, port), pin: identityOf(id).pin })
 
-/** In memory; what the node keeps is seen here. */
-const keysOf = (told: PinTable = new Map(), given: ReadonlyArray<Signature.Signature> = []) => {
-  let vouchers = given
+/** Keeps the peer keys in memory, where the test can inspect them. */
+const keysOf = (
+  admissionPins: PinTable = new Map(),
+  initialVouchers: ReadonlyArray<Signature.Signature> = []
+) => {
+  let vouchers = initialVouchers
   return {
-    told: () => told,
+    told: () => admissionPins,
     vouchers: () => vouchers,
     admit: () => Effect.void,
     keep: (voucher) =>
@@ -48,11 +51,11 @@ const reasons = ({ events }: Member) =>
 const live = (name: string, body: () => Effect.Effect<void, unknown, Scope.Scope>) =>
   it.live(name, () => Effect.scoped(body()))
 
-/** Member 1 knows 2, which is gone, and no member 4. */
+/** Member 1 knows member 2, which is offline, and does not know member 4. */
 const lagging = Effect.fnUntraced(function* (keys = keysOf(), answer?: Ask) {
   const one = yield* openMember(1, { keyOf: 1, keys, ...(answer && { answer }) })
-  const known = { nextMemberId: member(3), isPinned: true }
-  one.post.transport.setPeers([pinned(2, 1)], known)
+  const configuration = { nextMemberId: member(3), isPinned: true }
+  one.post.transport.setPeers([pinned(2, 1)], configuration)
   return one
 })
 
@@ -89,7 +92,7 @@ describe("a member that came later than this node knows", () => {
         [undefined, 4],
         [keysOf(), 4],
         [keysOf(new Map(), [voucherOf(5, 2), voucherOf(4, 9)]), 4],
-        // With the papers of another, and a key of its own.
+        // This node has the voucher of another member, but its own key.
         [keysOf(new Map(), [voucherOf(4, 2)]), 9]
       ]
       for (const [keys, keyOf] of wrong) {
@@ -135,8 +138,8 @@ describe("a member that came later than this node knows", () => {
 
   live("is heard by the key that this node was told when it was let in", () =>
     Effect.gen(function* () {
-      const told = new Map([[member(4), identityOf(4).pin]])
-      const one = yield* openMember(1, { keyOf: 1, keys: keysOf(told) })
+      const admissionPins = new Map([[member(4), identityOf(4).pin]])
+      const one = yield* openMember(1, { keyOf: 1, keys: keysOf(admissionPins) })
       one.post.transport.setPeers([], { nextMemberId: member(1) })
       const impostor = yield* newer(one, keysOf(), 9)
       yield* until(() => reasons(impostor).length > 0)
@@ -154,7 +157,7 @@ describe("whom others speak for", () => {
       const four = yield* newer(one, keys)
       yield* speaks(four, one)
       expect(keys.vouchers()).toEqual([voucherOf(4, 2)])
-      // Member 2 is removed, and 3 has come.
+      // Member 2 is removed, and member 3 is added.
       one.post.transport.setPeers([pinned(3, 1)], { nextMemberId: member(4), isPinned: true })
       yield* until(() => reasons(four).length > 0)
       expect(reasons(four)).toEqual(["notVouched"])
@@ -190,8 +193,8 @@ live(
   "a node that was told of keys does not hear who was removed before, in the log that it replays",
   () =>
     Effect.gen(function* () {
-      const told = new Map([[member(3), identityOf(3).pin]])
-      const one = yield* openMember(1, { keyOf: 1, keys: keysOf(told) })
+      const admissionPins = new Map([[member(3), identityOf(3).pin]])
+      const one = yield* openMember(1, { keyOf: 1, keys: keysOf(admissionPins) })
       const removed = yield* openMember(2, { keyOf: 9 })
       const row = peerOf(2, removed.address.port)
       one.post.transport.setPeers([row], { nextMemberId: member(4) })
@@ -204,11 +207,11 @@ live(
 
 live("a member says what it can do to members only", () =>
   Effect.gen(function* () {
-    let asked = 0
+    let questionCount = 0
     const capability: Capability["Service"] = {
       answer: () =>
         Effect.suspend(() => {
-          asked += 1
+          questionCount += 1
           return Effect.never
         })
     }
@@ -225,8 +228,8 @@ live("a member says what it can do to members only", () =>
         Effect.provide(Layer.fresh(MemberChallengeSocket.layer)),
         Effect.provideService(NodeIdentity, identityOf(keyOf))
       )
-    expect([yield* ask(9), asked]).toEqual(["silent", 0])
-    expect([yield* ask(2), asked]).toEqual(["silent", 1])
+    expect([yield* ask(9), questionCount]).toEqual(["silent", 0])
+    expect([yield* ask(2), questionCount]).toEqual(["silent", 1])
   })
 )
 
@@ -247,8 +250,8 @@ live("members give each other vouchers, and keep those for themselves", () =>
 
 live("a row without a pin yet is judged by the one that this node was told", () =>
   Effect.gen(function* () {
-    const told = new Map([[member(2), identityOf(2).pin]])
-    const one = yield* openMember(1, { keyOf: 1, keys: keysOf(told) })
+    const admissionPins = new Map([[member(2), identityOf(2).pin]])
+    const one = yield* openMember(1, { keyOf: 1, keys: keysOf(admissionPins) })
     const impostor = yield* openMember(2, { keyOf: 9 })
     one.post.transport.setPeers([peerOf(2, impostor.address.port)], allKnown)
     impostor.post.transport.setPeers([peerOf(1, one.address.port)], allKnown)

@@ -1,4 +1,6 @@
-/** SPEC §8: a ballast file is made where there is ample room, completed, and never in the way. */
+/**
+ * SPEC §8: a ballast file is created only if there is ample space, is completed, and never blocks the node.
+ */
 import { existsSync, mkdirSync, statSync, truncateSync } from "node:fs"
 import { mkdtemp, rm } from "node:fs/promises"
 import { tmpdir } from "node:os"

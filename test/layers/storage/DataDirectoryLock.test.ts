@@ -21,7 +21,9 @@ const opened = <A, E, R>(directory: string, inside: Effect.Effect<A, E, R>) =>
 
 const program = BuiltPrograms.pathOf("test/support/ProcessLockHolder.ts")
 
-/** A process that wants the lock; `answer` is its first word, `end` resolves with its stderr. */
+/**
+ * Starts a process that tries to take the lock. `answer` is its first output, and `end` returns its stderr.
+ */
 const holder = (directory: string) =>
   Effect.acquireRelease(
     Effect.sync(() => {
@@ -113,7 +115,7 @@ describe("DataDirectoryLock", () => {
     })
   )
 
-  // In another process, since what never returns is a call that nothing here could interrupt.
+  // This runs in another process, because a call that hangs here could not be interrupted.
   it.live("fails where the file system takes no directory and says that there is none", (context) =>
     Effect.gen(function* () {
       context.skip(process.platform !== "linux", "there is no /proc that takes no directory")

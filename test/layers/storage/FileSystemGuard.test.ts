@@ -1,4 +1,4 @@
-/** SPEC §17: what is probed of the file system under a data directory, on real mounts where possible. */
+/** SPEC §17: tests the probes of the file system under a data directory, on real mounts where possible. */
 import { existsSync, mkdirSync, readdirSync, symlinkSync, writeFileSync } from "node:fs"
 import { mkdtemp, rm } from "node:fs/promises"
 import { tmpdir } from "node:os"
@@ -37,7 +37,7 @@ describe("FileSystemGuard", () => {
       const directory = yield* temporaryDirectory
       expect(yield* pathOf(directory)).toBe(directory)
       expect(readdirSync(directory)).toEqual([])
-      // What a killed opening may have left.
+      // A killed opening may leave this file behind.
       writeFileSync(join(directory, "PROBE"), "left by another opening")
       expect(yield* pathOf(directory)).toBe(directory)
       expect(readdirSync(directory)).toEqual([])

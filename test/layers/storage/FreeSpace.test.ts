@@ -1,4 +1,4 @@
-/** SPEC §8: who is refused when the disk fills up, what is promised, and what is given back. */
+/** SPEC §8: which requests are refused when the disk fills up, and how space is reserved and released. */
 import { mkdirSync, statfsSync, symlinkSync } from "node:fs"
 import { mkdtemp, rm } from "node:fs/promises"
 import { tmpdir } from "node:os"
@@ -31,13 +31,13 @@ import { cutOver, enableStorage, get, put, ready } from "../../support/NodeCalls
 
 const { freeBytesHalt, freeBytesMin } = NodeConfigLive.defaults
 
-/** A coordinator over an engine that the test answers for, on a disk with room for two requests. */
+/** Returns a coordinator over an engine that the test controls, on a disk with room for two requests. */
 const tight = (engine: HeldEngine, disk: MemoryDisk) => {
   disk.freeBytes = freeBytesMin + 2 * costBytes(1)
   return coordinatorOver(engine, { disk, settings: { proposalTimeoutMillis: 50 } })
 }
 
-/** Two requests are admitted and a third is not: all that was promised before was given back. */
+/** Checks that every earlier reservation was released: two requests are admitted and a third is not. */
 const hasRoomForTwo = Effect.gen(function* () {
   const { release, reserve } = yield* FreeSpace
   expect([reserve(1), reserve(1)]).toEqual([undefined, undefined])
@@ -168,7 +168,7 @@ const temporaryDirectory = Effect.acquireRelease(
 )
 
 describe("a commit that would leave too little (SPEC §8)", () => {
-  /** The stores over a directory; `disk` says what is free. */
+  /** Returns the stores over a directory. `disk` sets the free space. */
   const stores = (directory: string, disk: { freeBytes: number }) => {
     const budget = new SpaceBudget(NodeConfigLive.defaults, () => disk.freeBytes)
     const options = {
@@ -305,7 +305,7 @@ describe("FreeSpaceStatfs", () => {
       yield* Effect.gen(function* () {
         const { bavail, bsize } = statfsSync(directory)
         const { freeBytes, reserve } = yield* FreeSpace
-        // Others use the disk as well: within a tenth is the same disk.
+        // Other processes use the disk too, so the comparison is approximate.
         expect(freeBytes() / (bavail * bsize)).toBeCloseTo(1, 1)
         expect(reserve(Number.MAX_SAFE_INTEGER / 4)?._tag).toBe("SpaceLow")
         yield* Effect.promise(() => rm(directory, { recursive: true }))
@@ -321,11 +321,11 @@ describe("FreeSpaceStatfs", () => {
       for (const name of ["log", "state"]) {
         const directory = yield* temporaryDirectory
         symlinkSync(small.path, join(directory, name))
-        const found = yield* Effect.map(FreeSpace, ({ freeBytes }) => freeBytes()).pipe(
+        const measuredBytes = yield* Effect.map(FreeSpace, ({ freeBytes }) => freeBytes()).pipe(
           Effect.provide(statfs(directory))
         )
-        expect(found).toBeLessThanOrEqual(48 << 20)
-        expect(found).toBeGreaterThan(freeBytesHalt)
+        expect(measuredBytes).toBeLessThanOrEqual(48 << 20)
+        expect(measuredBytes).toBeGreaterThan(freeBytesHalt)
       }
     })
   )

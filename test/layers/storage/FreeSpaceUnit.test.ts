@@ -1,10 +1,10 @@
-/** SPEC §8: free space is counted in the file system's own unit, whatever Node.js tells of it. */
+/** SPEC §8: free space is counted in the file system's own unit, whatever block size Node.js reports. */
 import { statfsSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { describe, expect, it } from "vitest"
 import * as FreeSpaceUnit from "../../../src/layers/storage/FreeSpaceUnit.ts"
 
-/** As virtiofs answers: it likes to be given 1 MiB at a time, and counts in 4 KiB. */
+/** virtiofs reports a preferred block size of 1 MiB, but counts blocks of 4 KiB. */
 const large = { bavail: 1000, bsize: 256 * 4096 }
 
 const neverAsked = () => expect.unreachable("Node.js has told the unit")
@@ -16,13 +16,13 @@ describe("the free space of a disk", () => {
   })
 
   it("is counted in what stat says, asked once, where Node.js does not tell frsize", () => {
-    let asked = 0
+    let callCount = 0
     const unitOf = () => {
-      asked += 1
+      callCount += 1
       return 512
     }
     const read = FreeSpaceUnit.reader("/", { statfs: () => large, unitOf })
-    expect([read(), read(), asked]).toEqual([512_000, 512_000, 1])
+    expect([read(), read(), callCount]).toEqual([512_000, 512_000, 1])
   })
 
   it("is never more than the usual unit makes of it, where nobody tells the unit", () => {
@@ -40,13 +40,13 @@ describe("the free space of a disk", () => {
   })
 
   it("is the same by stat and by Node.js on a real disk", () => {
-    // Without the field, as Node.js 22 answers.
+    // Omit the field, as Node.js 22 does.
     const statfs = (path: string) => {
       const { bavail, bsize } = statfsSync(path)
       return { bavail, bsize }
     }
     const free = FreeSpaceUnit.reader(tmpdir())()
-    // Others write to this disk as well.
+    // Other processes write to this disk too.
     expect(FreeSpaceUnit.reader(tmpdir(), { statfs })() / free).toBeCloseTo(1, 1)
   })
 })

@@ -1,4 +1,4 @@
-/** SPEC §8, §17: an environment is there whole or not at all, whenever its making was cut off. */
+/** SPEC §8, §17: an environment is created completely or not at all, wherever its creation is interrupted. */
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, truncateSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
@@ -7,10 +7,10 @@ import * as Effect from "effect/Effect"
 import * as LmdbEnvironment from "../../../src/layers/storage/LmdbEnvironment.ts"
 
 const root = mkdtempSync(join(tmpdir(), "sealog-environment-"))
-let made = 0
+let directoryCount = 0
 const fresh = () => {
-  made += 1
-  const directory = join(root, String(made))
+  directoryCount += 1
+  const directory = join(root, String(directoryCount))
   mkdirSync(directory)
   return directory
 }
@@ -18,7 +18,7 @@ const fresh = () => {
 afterAll(() => rmSync(root, { recursive: true, force: true }))
 
 const key = Buffer.from("key")
-/** Opens it, does something with its one table, and closes it. */
+/** Opens the environment, runs `use` on its only table, and closes it. */
 const using = <A>(directory: string, use: (table: LmdbEnvironment.TableDatabase) => Promise<A>) =>
   Effect.scoped(
     Effect.flatMap(

@@ -1,6 +1,6 @@
 /**
- * SPEC §8: a failed commit is final. In a process of its own, because a failing LMDB may take its
- * process along, and because the limit on the size of files that fails it is a process's.
+ * SPEC §8: a failed commit is final. The tests use a separate process for two reasons. A failing LMDB may
+ * crash its process, and the file size limit that causes the failure applies to a whole process.
  */
 import { spawnSync } from "node:child_process"
 import { mkdtempSync, rmSync } from "node:fs"
@@ -12,7 +12,7 @@ import * as BuiltPrograms from "../../processes/BuiltPrograms.ts"
 const program = BuiltPrograms.pathOf("test/support/ProcessFullDisk.ts")
 
 describe("LMDB on a disk that refuses a write", () => {
-  // One write, few, and so many that lmdb-js starts before the turn is over.
+  // The cases are one write, a few writes, and so many that lmdb-js starts before the turn ends.
   it.each([1, 3, 20, 2000])("fails that write and every later one, %i entries", (count) => {
     const directory = mkdtempSync(join(tmpdir(), "sealog-full-"))
     onTestFinished(() => rmSync(directory, { recursive: true, force: true }))
@@ -24,7 +24,7 @@ describe("LMDB on a disk that refuses a write", () => {
       cause: "Error: Input/output error",
       lastIndex: 1,
       term: 0,
-      // A commit is written behind: what fails is known a little later.
+      // Commits are written in the background, so a failure shows a little later.
       state: ["none", "StateWriteFailure", "StateWriteFailure"],
       flush: "StateWriteFailure",
       rows: [1],

@@ -1,6 +1,6 @@
 /**
- * SPEC §17: a data file that LMDB cannot open is refused in one sentence. They are opened in another
- * process, since what LMDB does not refuse may end it.
+ * SPEC §17: a data file that LMDB cannot open is rejected with a one-sentence error. The files are opened in
+ * another process, because damage that LMDB does not detect may crash the process.
  */
 import { spawnSync } from "node:child_process"
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs"
@@ -14,7 +14,7 @@ const directory = mkdtempSync(join(tmpdir(), "sealog-header-"))
 const dataFile = join(directory, "log", "data.mdb")
 const second = 8192
 
-/** A file that LMDB has written; the newer meta record is the second. */
+/** A file that LMDB has written. The second meta record is the newer. */
 let file: Buffer
 beforeAll(async () => {
   mkdirSync(join(directory, "log"))
@@ -46,7 +46,7 @@ const program = `
     console.log(message)
   }`
 
-/** What is said of each file, one after the other; less where the process has ended before. */
+/** Returns the result of opening each file. The list is shorter if the process crashed. */
 const opened = (...files: ReadonlyArray<Uint8Array>): ReadonlyArray<string> => {
   const directories = files.map((bytes) => {
     const path = mkdtempSync(join(directory, "file-"))
@@ -60,13 +60,13 @@ const opened = (...files: ReadonlyArray<Uint8Array>): ReadonlyArray<string> => {
   return stdout.trimEnd().split("\n")
 }
 
-/** The file with some of its bytes replaced. */
-const having = (value: number, from: number, until: number) =>
+/** Returns a copy of the file with a range of bytes replaced. */
+const withBytes = (value: number, from: number, until: number) =>
   Buffer.from(file).fill(value, from, until)
 
 describe("a data file of LMDB", () => {
   it("is opened as LMDB has written it, also if its older header is gone", () => {
-    const withoutOlder = having(0, second + transactionAt, second + transactionAt + 8)
+    const withoutOlder = withBytes(0, second + transactionAt, second + transactionAt + 8)
     expect(opened(file, withoutOlder)).toEqual(["opened", "opened"])
   })
 
@@ -76,19 +76,19 @@ describe("a data file of LMDB", () => {
     const damages: ReadonlyArray<readonly [Uint8Array, string]> = [
       [file.subarray(0, 100), none],
       [file.subarray(0, second), none],
-      [having(0, 18, 20), none],
-      [having(9, 28, 29), "MDB_VERSION_MISMATCH"],
+      [withBytes(0, 18, 20), none],
+      [withBytes(9, 28, 29), "MDB_VERSION_MISMATCH"],
       [file.map(() => below(256)), "pages of"],
       [Buffer.alloc(file.length), "pages of 0 bytes"],
-      [having(0, 48, 52), "pages of 0 bytes"],
-      [having(1, 48, 49), "pages of 8193 bytes"],
-      [having(0, second + 48, second + 52), "pages of 8192 and 0 bytes"]
+      [withBytes(0, 48, 52), "pages of 0 bytes"],
+      [withBytes(1, 48, 49), "pages of 8193 bytes"],
+      [withBytes(0, second + 48, second + 52), "pages of 8192 and 0 bytes"]
     ]
-    const said = opened(...damages.map(([damaged]) => damaged))
-    expect(said).toHaveLength(damages.length)
+    const results = opened(...damages.map(([damaged]) => damaged))
+    expect(results).toHaveLength(damages.length)
     for (const [at, [, reason]] of damages.entries()) {
-      expect(said[at]).toContain(`log/data.mdb is damaged (${reason}`)
-      expect(said[at]).toContain("; restore the data directory from a backup")
+      expect(results[at]).toContain(`log/data.mdb is damaged (${reason}`)
+      expect(results[at]).toContain("; restore the data directory from a backup")
     }
   })
 })

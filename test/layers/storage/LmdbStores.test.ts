@@ -1,4 +1,4 @@
-/** The stores on LMDB keep the contracts of `test/contracts`. */
+/** Runs the contracts in `test/contracts` against the LMDB stores. */
 import { mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
@@ -24,7 +24,7 @@ import type { MakeStores, StoredRecord } from "../../contracts/Stores.ts"
 const root = mkdtempSync(join(tmpdir(), "sealog-stores-"))
 const groupId = 0 as GroupId
 const mapSizeBytes = 64 << 20
-let made = 0
+let directoryCount = 0
 
 afterAll(() => rmSync(root, { recursive: true, force: true }))
 
@@ -53,7 +53,7 @@ const flipped = (bit: number) => (value: Buffer | undefined) => {
   return damaged
 }
 
-/** Writes the new value through a handle of its own, past every check of ours. */
+/** Writes the new value through a separate handle, bypassing the store's checks. */
 const change = (directory: string, record: StoredRecord, edit: Edit): Promise<void> =>
   changeAt(directory, { environment: "log", ...placeOf(record) }, edit)
 
@@ -82,8 +82,8 @@ async function changeAt(directory: string, place: Place, edit: Edit): Promise<vo
 }
 
 const makeStores: MakeStores = () => {
-  made += 1
-  const directory = join(root, String(made))
+  directoryCount += 1
+  const directory = join(root, String(directoryCount))
   return {
     open: () =>
       StateStoreLmdb.layer({ groupId, mapSizeBytes }).pipe(

@@ -1,4 +1,4 @@
-/** However much of a log goes at once, no commit is longer than its bound. */
+/** No commit exceeds its size limit, however many entries are dropped from the log at once. */
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type { GroupId, LogIndex, StateGeneration, Term } from "../../../src/domain/Ids.ts"
@@ -10,7 +10,7 @@ import { RaftLogStore } from "../../../src/services/storage/RaftLogStore.ts"
 
 const at = (index: number) => index as LogIndex
 
-/** Notes how many entries each commit removes. */
+/** Records how many entries each commit removes. */
 class WatchedDisk extends MemoryDisk {
   readonly removed: Array<number> = []
 
@@ -33,12 +33,12 @@ it.live(
       const log = yield* RaftLogStore
       yield* log.persist({ entries, hardState: undefined })
       yield* log.compact({ through: at(12), cutover: at(0) })
-      const of = { index: at(30), term: 2 as Term, cutover: at(0) }
-      yield* log.install({ ...of, generation: 1 as StateGeneration })
+      const position = { index: at(30), term: 2 as Term, cutover: at(0) }
+      yield* log.install({ ...position, generation: 1 as StateGeneration })
       expect([log.reader.firstIndex(), log.reader.lastIndex()]).toEqual([31, 30])
       expect(disk.entries.size).toBe(0)
       expect(disk.removed.reduce((sum, count) => sum + count, 0)).toBe(40)
-      // 8 MiB, less what the records of the entries take.
+      // The limit is 8 MiB. With the overhead of their records, only 7 entries fit.
       expect(Math.max(...disk.removed)).toBe(7)
     }).pipe(Effect.provide(LogEnvironmentMemory.layer({ disk, groupId: 0 as GroupId })))
   }

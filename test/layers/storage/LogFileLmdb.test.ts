@@ -1,4 +1,4 @@
-/** SPEC §8: a file of the log that was written anew has nothing of entries that are gone. */
+/** SPEC §8: a rewritten log file contains no bytes of removed entries. */
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"

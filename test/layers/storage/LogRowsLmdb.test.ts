@@ -1,4 +1,4 @@
-/** A log on LMDB with entries of all sizes, beside a list of them. */
+/** Compares a log on LMDB with a list, for entries of all sizes. */
 import { mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
@@ -23,7 +23,7 @@ const layerOf = (directory: string) =>
     Layer.provide(DataDirectoryLock.layer({ directory }))
   )
 
-/** Its record takes so many bytes. */
+/** Returns an entry whose record takes `recordBytes` bytes. */
 const entryOf = (index: number, recordBytes: number, term = 1) => ({
   ...{ index: index as LogIndex, term: term as Term, kind: "normal" as const },
   data: Buffer.alloc(recordBytes - EntryRecord.overheadBytes, index + 31 * term)
@@ -45,15 +45,15 @@ const all = Effect.map(RaftLogStore, ({ reader }) =>
 const persist = (entries: ReadonlyArray<ReturnType<typeof entryOf>>) =>
   Effect.flatMap(RaftLogStore, (log) => log.persist({ entries, hardState: undefined }))
 
-/** A log that cuts, with an entry of each size. */
-const begun = Effect.gen(function* () {
+/** Returns a log that splits large entries into pieces, with one entry of each size. */
+const filledLog = Effect.gen(function* () {
   const log = yield* RaftLogStore
   yield* log.raiseFormat(Level.pieced)
   yield* persist(written)
   return log
 })
 
-/** How many rows the tables of a closed log have. */
+/** Counts the rows in the tables of a closed log. */
 const rowsIn = async (directory: string) => {
   const environment = open({ path: join(directory, "log"), pageSize: 8192, maxDbs: 8 })
   const countOf = (name: string) =>
@@ -87,14 +87,14 @@ describe("LogRowsLmdb", () => {
     const directory = join(root, "gone")
     return Effect.gen(function* () {
       yield* Effect.gen(function* () {
-        const log = yield* begun
-        // Of the last two, one is replaced by a shorter one, and one is cut off.
+        const log = yield* filledLog
+        // Of the last two entries, one is replaced by a shorter entry and the other is truncated away.
         yield* persist([entryOf(6, 3 * pieceBytes, 2)])
         yield* log.compact({ through: 5 as LogIndex, cutover: 0 as LogIndex })
       }).pipe(Effect.provide(layerOf(directory)))
       expect(yield* Effect.promise(() => rowsIn(directory))).toEqual({ entries: 1, pieces: 2 })
-      const left = yield* all.pipe(Effect.provide(layerOf(directory)))
-      expect(left).toEqual([entryOf(6, 3 * pieceBytes, 2)])
+      const remaining = yield* all.pipe(Effect.provide(layerOf(directory)))
+      expect(remaining).toEqual([entryOf(6, 3 * pieceBytes, 2)])
     })
   })
 
@@ -111,7 +111,7 @@ describe("LogRowsLmdb", () => {
     return Effect.gen(function* () {
       yield* Effect.asVoid(RaftLogStore).pipe(Effect.provide(layerOf(directory)))
       yield* Effect.promise(stray)
-      yield* Effect.asVoid(begun).pipe(Effect.provide(layerOf(directory)))
+      yield* Effect.asVoid(filledLog).pipe(Effect.provide(layerOf(directory)))
       expect(yield* all.pipe(Effect.provide(layerOf(directory)))).toEqual(written)
     })
   })
@@ -120,7 +120,7 @@ describe("LogRowsLmdb", () => {
     const directory = join(root, "anew")
     return Effect.gen(function* () {
       yield* Effect.gen(function* () {
-        const log = yield* begun
+        const log = yield* filledLog
         yield* log.writeAnew
         yield* persist([entryOf(8, 140_000)])
         expect(yield* all).toEqual([...written, entryOf(8, 140_000)])

@@ -1,6 +1,6 @@
 /**
- * The memory stores keep the contracts of `test/contracts`; and what a crash of `MemoryDisk` keeps: every
- * write of the log that has returned, and of the state some prefix of its commits.
+ * Runs the contracts in `test/contracts` against the memory stores. Also tests what survives a crash of
+ * `MemoryDisk`: every log write that has returned, and some prefix of the state's commits.
  */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -138,7 +138,7 @@ describe("MemoryDisk", () => {
   it.effect("a crash during a write leaves all of it or nothing, and ends the opening", () => {
     const disk = new MemoryDisk()
     const opened = LogEnvironmentMemory.layer({ disk, groupId })
-    /** Crashes after so many milliseconds of a write that takes 10. */
+    /** Crashes `millis` milliseconds into a write that takes 10. */
     const crashAfter = (millis: number) =>
       Effect.gen(function* () {
         const { persist, reader } = yield* RaftLogStore

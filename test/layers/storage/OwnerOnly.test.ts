@@ -1,4 +1,4 @@
-/** SPEC §8: nobody but its owner reads what is in a data directory, whoever has made it. */
+/** SPEC §8: only the owner can read the files in a data directory, however they were created. */
 import { spawnSync } from "node:child_process"
 import {
   chmodSync,
@@ -25,7 +25,7 @@ const nextTurn = Effect.callback<void>((resume) => void setImmediate(() => resum
 
 const modeOf = (path: string) => (statSync(path).mode & 0o777).toString(8)
 
-/** Of everything below a directory, by name. */
+/** Returns the mode of every path below a directory, by name. */
 const modesIn = (directory: string) =>
   Object.fromEntries(
     readdirSync(directory, { recursive: true, encoding: "utf8" })
@@ -35,8 +35,8 @@ const modesIn = (directory: string) =>
 
 const module = new URL("../../../src/layers/storage/OwnerOnly.ts", import.meta.url).href
 
-/** Mends it as another user, who may not be able to read the sources. */
-const mendAs = (uid: number, directory: string): unknown => {
+/** Fixes the permissions as another user, who may not be able to read the sources. */
+const fixModesAs = (uid: number, directory: string): unknown => {
   const program = `
     import { mend } from ${JSON.stringify(module)}
     process.setgroups([])
@@ -79,7 +79,7 @@ describe("a data directory", () => {
         expect(modeOf(directory)).toBe("755")
       })
       yield* startAndStop
-      // As earlier releases, and copies, have left it.
+      // Earlier releases and copy tools leave these modes.
       for (const name of Object.keys(ownModes)) {
         chmodSync(join(directory, name), statSync(join(directory, name)).isFile() ? 0o664 : 0o755)
       }
@@ -102,11 +102,11 @@ describe("a data directory", () => {
         chmodSync(file, inFile)
       }
       modes(0o755, 0o755, 0o644)
-      expect(mendAs(other, directory)).toEqual([file])
+      expect(fixModesAs(other, directory)).toEqual([file])
       modes(0o755, 0o755, 0o600)
-      expect(mendAs(other, directory)).toEqual([])
+      expect(fixModesAs(other, directory)).toEqual([])
       modes(0o755, 0o755, 0o644)
-      expect(mendAs(owner, directory)).toEqual([])
+      expect(fixModesAs(owner, directory)).toEqual([])
       expect([modeOf(join(directory, "log")), modeOf(file)]).toEqual(["700", "600"])
     })
   )

@@ -14,7 +14,7 @@ const directory = Effect.acquireRelease(
   Effect.sync(() => mkdtempSync(join(tmpdir(), "sealog-keys-"))),
   (path) => Effect.sync(() => rmSync(path, { recursive: true }))
 )
-/** As it is after a start. */
+/** Loads the keys from the directory, as a start does. */
 const opened = (path: string) =>
   Effect.provide(PeerKeys, Layer.fresh(PeerKeysFile.layer({ directory: path })))
 
@@ -24,13 +24,13 @@ it.effect("what a node knows of keys is there after a restart, for its owner onl
     const file = join(path, PeerKeysFile.fileName)
     const keys = yield* opened(path)
     expect([keys.told().size, keys.vouchers().length, existsSync(file)]).toEqual([0, 0, false])
-    const told = new Map([[1 as MemberId, identityOf(1).pin]])
+    const admissionPins = new Map([[1 as MemberId, identityOf(1).pin]])
     const voucher = Signature.make(identityOf(2).privateKey, Buffer.from("any"))
-    yield* keys.admit(told)
+    yield* keys.admit(admissionPins)
     yield* keys.keep(voucher)
     expect(statSync(file).mode & 0o777).toBe(0o600)
     const again = yield* opened(path)
-    expect(again.told()).toEqual(told)
+    expect(again.told()).toEqual(admissionPins)
     expect(again.vouchers()).toEqual([voucher])
   })
 )

@@ -1,4 +1,4 @@
-/** SPEC §8, §18: whatever lies beside the files of a node is named, and its own files are not. */
+/** SPEC §8, §18: stray files in a node's directory are reported, and the node's own files are not. */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { dirname, join } from "node:path"

@@ -1,4 +1,4 @@
-/** What a staged state takes of the disk, and when the states of the past are gone (SPEC §8, §16). */
+/** Tests how much disk a staged state uses, and when old states are removed (SPEC §8, §16). */
 import { mkdtempSync, readdirSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
@@ -20,7 +20,7 @@ afterAll(() => rmSync(root, { recursive: true, force: true }))
 
 const generationsIn = (directory: string) => readdirSync(join(directory, "state")).sort()
 
-/** Some mebibytes, in rows. */
+/** Returns rows that add up to `count` mebibytes. */
 const mebibytes = (count: number) =>
   Array.from({ length: count }, (_, at) => ({
     table: "kv" as const,

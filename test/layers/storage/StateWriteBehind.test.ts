@@ -1,4 +1,4 @@
-/** SPEC §8: which commits of the state do not wait for others. No time passes here. */
+/** SPEC §8: which state commits are written without waiting for more. The clock never advances here. */
 import { afterEach, beforeEach, describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
