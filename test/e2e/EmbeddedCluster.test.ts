@@ -121,9 +121,9 @@ describe("a member inside a program", () => {
         Effect.flip(Effect.scoped(Layer.build(Member.layerKv({ ...named, ...options })))).pipe(
           Effect.provide(KekProviderNone.layer)
         )
-      expect((yield* refused({ listen: "here" })).message).toMatch(/listen is not HOST:PORT/)
-      expect((yield* refused({ join: "them" })).message).toMatch(/join is not the whole line/)
-      expect((yield* refused({ bootstrap: { n1: "x" } })).message).toMatch(/bootstrap is not like/)
+      expect((yield* refused({ listen: "here" })).message).toMatch(/listen must be HOST:PORT/)
+      expect((yield* refused({ join: "them" })).message).toMatch(/join must be the whole line/)
+      expect((yield* refused({ bootstrap: { n1: "x" } })).message).toMatch(/bootstrap must be like/)
       expect(yield* refused({ listen: "0.0.0.0:0" })).toMatchObject({ _tag: "ListenRefused" })
     })
   )

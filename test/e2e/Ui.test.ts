@@ -102,7 +102,7 @@ describe("sealog ui", () => {
       const press = (name: string) => page.getByRole("button", { name, exact: true }).click()
       const result = page.locator("#dialog-result")
       yield* Effect.promise(async () => {
-        await page.getByText("Values are stored in clear").waitFor()
+        await page.getByText("Values are stored in plaintext").waitFor()
         await press("Seal values…")
         await press("Seal values")
         await result.getByText(/^Values are sealed from index \d+ on$/).waitFor()
