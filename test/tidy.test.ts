@@ -11,7 +11,7 @@ import { tmpdir } from "node:os"
 import { join, posix } from "node:path"
 import { describe, expect, it, onTestFinished } from "vitest"
 import { examplesAreUsers, harnessArrows, importArrows, type Rule } from "./support/ImportRules.ts"
-import { domainCircle, proofsExist, rooms, walls } from "./support/RoomRules.ts"
+import { importCycles, proofsExist, rooms, unusedPermissions, walls } from "./support/RoomRules.ts"
 
 /** May only shrink: an entry whose file no longer breaks the rule fails the test. */
 const exceptions: ReadonlyArray<{
@@ -202,18 +202,33 @@ describe("the tree is tidy", () => {
     expect(files.some(({ path }) => path === "test/tidy.test.ts")).toBe(true)
   })
 
-  it("has rooms without a circle", () => {
+  it("has no cycle between the folders of layers", () => {
     const names = Object.keys(rooms)
     for (const [at, name] of names.entries()) {
       expect(names.slice(0, at), name).toEqual(expect.arrayContaining([...rooms[name]!]))
     }
   })
 
-  it("has a domain without a circle of folders", () => {
-    expect(domainCircle(files)).toEqual([])
+  it("permits only the imports between folders that some file uses", () => {
+    expect(unusedPermissions(files)).toEqual([])
+    const dial = { path: "src/layers/peer/Dial.ts", text: 'import "../socket/Dial.ts"\n' }
+    expect(unusedPermissions([dial], { peer: ["socket", "storage"] })).toEqual(["peer → storage"])
+  })
+
+  it("has no cycle between the folders of the domain", () => {
+    const folderOf = (path: string) => /^src\/domain\/([^/]+)\//.exec(path)?.[1]
+    expect(importCycles(files, folderOf)).toEqual([])
     const log = { path: "src/domain/log/Entry.ts", text: 'import "../state/Store.ts"\n' }
-    const state = { path: "src/domain/state/Store.ts", text: 'import "../log/Entry.ts"\n' }
-    expect(domainCircle([log, state])).toEqual(["log", "state"])
+    const state = { path: "src/domain/state/Rows.ts", text: 'import "../log/Index.ts"\n' }
+    expect(importCycles([log, state], folderOf)).toEqual(["log → state → log"])
+  })
+
+  // Biome's rule ignores imports of types.
+  it("has no cycle between files", () => {
+    expect(importCycles(files)).toEqual([])
+    const a = { path: "src/A.ts", text: 'import "./B.ts"\n' }
+    const b = { path: "src/B.ts", text: 'import type { A } from "./A.ts"\n' }
+    expect(importCycles([a, b])).toEqual(["src/A.ts → src/B.ts → src/A.ts"])
   })
 
   it.each(rules)("$name", (rule) => {
@@ -255,7 +270,7 @@ describe("the rules have teeth", () => {
     [importArrows, core, 'const lmdb = await import("lmdb")\n'],
     [importArrows, core, 'import { Transport } from "../../services/Transport.ts"\n'],
     [importArrows, core, 'export { Transport } from "../../services/Transport.ts"\n'],
-    [importArrows, service, 'import * as Node from "../layers/node/Node.ts"\n'],
+    [importArrows, service, 'import * as Node from "../../layers/node/Node.ts"\n'],
     [importArrows, service, 'import { open } from "lmdb"\n'],
     [importArrows, layer, 'import { main } from "../../main.ts"\n'],
     [importArrows, layer, 'import { seeded } from "../../../test/support/Seed.ts"\n'],
@@ -305,7 +320,7 @@ describe("the rules have teeth", () => {
     [core, 'import * as Option from "effect/Option"\nimport * as Quorum from "./Quorum.ts"\n'],
     [core, 'import { Rpc, RpcGroup } from "effect/rpc"\nimport { crc32 } from "node:zlib"\n'],
     [core, "// Never Date.now: the tick is an input.\n"],
-    [service, 'import * as Context from "effect/Context"\nimport "../domain/Ids.ts"\n'],
+    [service, 'import * as Context from "effect/Context"\nimport "../../domain/Ids.ts"\n'],
     [layer, 'import { open } from "lmdb"\nimport * as Quorum from "../../domain/raft/Quorum.ts"\n'],
     [
       "src/main.ts",

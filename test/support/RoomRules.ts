@@ -1,10 +1,10 @@
-/** House rules about the rooms of `src/layers`, and about the tests that comments name as proof. */
+/** House rules about the folders of `src/layers`, import cycles, and tests that comments name as proof. */
 import { posix } from "node:path"
 import { importsOf, type Rule } from "./ImportRules.ts"
 
 /**
- * Which room may import which; what lies in `src/layers` itself may be used everywhere. Each names only
- * rooms that stand before it, so there is no circle.
+ * The folders that each folder of `src/layers` may import. Every folder may import the files in `src/layers`
+ * itself. A row names only folders above it, so there is no cycle.
  */
 export const rooms: Readonly<Record<string, ReadonlyArray<string>>> = {
   administration: [],
@@ -61,8 +61,19 @@ export const rooms: Readonly<Record<string, ReadonlyArray<string>>> = {
   ]
 }
 
-/** `undefined` outside of `src/layers`, and for what lies there in no room. */
+interface File {
+  readonly path: string
+  readonly text: string
+}
+
+/** Returns `undefined` for a file that is not in a folder of `src/layers`. */
 const roomOf = (path: string): string | undefined => /^src\/layers\/([^/]+)\//.exec(path)?.[1]
+
+/** The paths of the project's files that a file imports, for types too. */
+const targetsOf = ({ path, text }: File): ReadonlyArray<string> =>
+  importsOf(text)
+    .filter(({ specifier }) => specifier.startsWith("."))
+    .map(({ specifier }) => posix.join(posix.dirname(path), specifier))
 
 export const walls: Rule = {
   name: "walls",
@@ -70,10 +81,8 @@ export const walls: Rule = {
   report: (path, text) => {
     const room = roomOf(path)
     const allowed = room === undefined ? [] : rooms[room]
-    if (allowed === undefined) return [`src/layers/${room} is no room`]
-    return importsOf(text)
-      .filter(({ specifier }) => specifier.startsWith("."))
-      .map(({ specifier }) => posix.join(posix.dirname(path), specifier))
+    if (allowed === undefined) return [`src/layers/${room} has no row in test/support/RoomRules.ts`]
+    return targetsOf({ path, text })
       .filter((target) => {
         const entered = roomOf(target)
         return entered !== undefined && entered !== room && !allowed.includes(entered)
@@ -82,11 +91,21 @@ export const walls: Rule = {
   }
 }
 
-/** A paragraph of a comment, from the word on. */
+/** The permissions of `table` that no file uses, as `importer → imported`. */
+export function unusedPermissions(files: ReadonlyArray<File>, table = rooms): Array<string> {
+  const used = new Set(
+    files.flatMap((file) => targetsOf(file).map((path) => `${roomOf(file.path)} → ${roomOf(path)}`))
+  )
+  return Object.entries(table)
+    .flatMap(([room, allowed]) => allowed.map((target) => `${room} → ${target}`))
+    .filter((permission) => !used.has(permission))
+}
+
+/** Matches from `Proof:` to the end of its paragraph. */
 const proofs = /\bProof:(?:[^\n]|\n\s*(?:\*|\/\/) (?=\S))*/g
 const namedTests = /`([\w./-]+\.test\.ts)`/g
 
-/** `paths`: of all files. Some tests are named without their folder. */
+/** `paths` lists all files. A comment may name a test without its folder. */
 export const proofsExist = (paths: ReadonlyArray<string>): Rule => {
   const known = new Set(paths)
   const named = new Set(paths.map((path) => posix.basename(path)))
@@ -101,26 +120,35 @@ export const proofsExist = (paths: ReadonlyArray<string>): Rule => {
   }
 }
 
-/** Folders of `src/domain` that reach each other by their imports; empty if there is no circle. */
-export function domainCircle(
-  files: ReadonlyArray<{ readonly path: string; readonly text: string }>
-): ReadonlyArray<string> {
-  const folderOf = (path: string) => /^src\/domain\/([^/]+)\//.exec(path)?.[1]
-  const left = new Map<string, Set<string>>()
-  for (const { path, text } of files) {
-    const folder = folderOf(path)
-    if (folder === undefined) continue
-    const entered = left.get(folder) ?? new Set()
-    left.set(folder, entered)
-    for (const { specifier } of importsOf(text)) {
-      const target = folderOf(posix.join(posix.dirname(path), specifier))
-      if (target !== undefined && target !== folder) entered.add(target)
+/**
+ * Returns the import cycles between groups of files, each as a path that ends where it begins. `groupOf`
+ * names the group of a file, or leaves the file out. By default each file is a group of its own.
+ */
+export function importCycles(
+  files: ReadonlyArray<File>,
+  groupOf: (path: string) => string | undefined = (path) => path
+): Array<string> {
+  const edges = new Map<string, Set<string>>()
+  for (const file of files) {
+    const group = groupOf(file.path)
+    if (group === undefined) continue
+    const targets = edges.get(group) ?? new Set()
+    edges.set(group, targets)
+    for (const target of targetsOf(file).map(groupOf)) {
+      if (target !== undefined && target !== group) targets.add(target)
     }
   }
-  const isFree = (folder: string) => ![...left.get(folder)!].some((target) => left.has(target))
-  for (let free = [...left.keys()].filter(isFree); free.length > 0; ) {
-    for (const folder of free) left.delete(folder)
-    free = [...left.keys()].filter(isFree)
+  const cycles: Array<string> = []
+  const finished = new Set<string>()
+  const visit = (group: string, trail: ReadonlyArray<string>): void => {
+    if (finished.has(group)) return
+    if (trail.includes(group)) {
+      cycles.push([...trail.slice(trail.indexOf(group)), group].join(" → "))
+      return
+    }
+    for (const target of edges.get(group) ?? []) visit(target, [...trail, group])
+    finished.add(group)
   }
-  return [...left.keys()]
+  for (const group of edges.keys()) visit(group, [])
+  return cycles
 }
