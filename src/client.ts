@@ -56,6 +56,52 @@ export {
 export { type LeaseStatus, Leases } from "./services/requests/Leases.ts"
 export { Watch, type WatchFailure, type WatchOptions } from "./services/requests/Watch.ts"
 
+// ── Procedures ───────────────────────────────────────────────────────────────────────────────────
+
+export { KeyEncryptionKey } from "./domain/encryption/DataKey.ts"
+/** The client's connections, which procedures require. `SealogClient.layer` provides them. */
+export type { ClientWay } from "./layers/client/ClientWay.ts"
+export {
+  type Event as ChangeKekEvent,
+  type Failure as ChangeKekFailure,
+  KekNotTakenIn,
+  type Options as ChangeKekOptions,
+  type Result as ChangeKekResult,
+  SlotNameInvalid
+} from "./layers/operations/ChangeKek.ts"
+/** Each procedure is a stream of progress events that ends with the result. */
+export {
+  changeKek,
+  encryptEverything,
+  type ImportOptions,
+  importKeys,
+  replaceMember
+} from "./layers/operations/ClientProcedures.ts"
+export type {
+  Event as EncryptEvent,
+  Failure as EncryptFailure,
+  Result as EncryptResult
+} from "./layers/operations/EncryptEverything.ts"
+export { AuditUnavailable } from "./layers/operations/EncryptionAudit.ts"
+export {
+  type Event as ImportEvent,
+  type Failure as ImportFailure,
+  type Imported as ImportResult,
+  ImportReadFailure,
+  ImportStopped
+} from "./layers/operations/KvImport.ts"
+export {
+  type Done as ProcedureDone,
+  type Procedure,
+  run as runProcedure
+} from "./layers/operations/Procedure.ts"
+export {
+  type Event as ReplaceMemberEvent,
+  type Failure as ReplaceMemberFailure,
+  MemberIsThere,
+  type Result as ReplaceMemberResult
+} from "./layers/operations/ReplaceMember.ts"
+
 // ── Identifiers ──────────────────────────────────────────────────────────────────────────────────
 
 export { KeyId, LeaseId, LogIndex, MemberId, NodeName, Revision } from "./domain/Ids.ts"
@@ -64,9 +110,10 @@ export { SessionId, type SessionSequence } from "./domain/log/Request.ts"
 
 // ── Why it did not work ──────────────────────────────────────────────────────────────────────────
 
-export { EndpointUnreachable } from "./domain/api/Errors.ts"
+export { ConnectionLost, EndpointUnreachable, RequestDied } from "./domain/api/Errors.ts"
 /** Families of them: what is open, what may be repeated. `Effect.catchIf(Failure.isOpen, …)`. */
 export * as Failure from "./domain/api/Failure.ts"
+export { TextUnreadable } from "./domain/bytes/Errors.ts"
 export { CapabilityCheckFailed, SlotNeeded } from "./domain/capability/Errors.ts"
 export {
   CutoverInFlight,
@@ -96,9 +143,11 @@ export {
 /** By the cluster, of what this client may not do. */
 export { AccessDenied } from "./domain/grants/Errors.ts"
 export {
+  ExportInvalid,
   KeyEmpty,
   KeyRepeated,
   KeyTooLarge,
+  KeyValueLineInvalid,
   RangeLimitOutOfRange,
   RequestTooLarge,
   RevisionOutOfRange,
@@ -116,6 +165,7 @@ export {
   TooManyLeases
 } from "./domain/lease/Errors.ts"
 export {
+  InvitationRefused,
   LastVoter,
   LeadershipTransferFailed,
   LearnerLagging,
@@ -131,6 +181,7 @@ export {
   PeerNotRegistered,
   QuorumWouldBeLost
 } from "./domain/members/Errors.ts"
+export { ScrubHeldUp, ScrubNotDone, ScrubSpaceLow, ScrubTooEarly } from "./domain/scrub/Errors.ts"
 export {
   SequenceForgotten,
   SequenceOutOfRange,

@@ -122,6 +122,34 @@ export {
 /** What is changed in {@link KvStore}, as it is. */
 export { Watch, type WatchFailure, type WatchOptions } from "./services/requests/Watch.ts"
 
+// ── Procedures ───────────────────────────────────────────────────────────────────────────────────
+
+export {
+  SnapshotCorrupted,
+  SnapshotInconsistent,
+  SnapshotVersionUnknown
+} from "./domain/snapshot/Errors.ts"
+export type { Head as SnapshotHead } from "./domain/snapshot/SnapshotFile.ts"
+/** A procedure is a stream of progress events that ends with the result. `sealog/client` has the others. */
+export {
+  type Done as ProcedureDone,
+  type Procedure,
+  run as runProcedure
+} from "./layers/operations/Procedure.ts"
+export {
+  SnapshotFileUnreadable,
+  SnapshotKeyMissing,
+  SnapshotNotAuthenticated
+} from "./layers/operations/SnapshotReading.ts"
+export {
+  DirectoryInUse,
+  type Event as RestoreEvent,
+  type Failure as RestoreFailure,
+  type ProgramOptions as RestoreOptions,
+  type Restored as RestoreResult,
+  restoreSnapshot
+} from "./layers/operations/SnapshotRestore.ts"
+
 // ── What you bring ───────────────────────────────────────────────────────────────────────────────
 
 export { KeyEncryptionKey, type KeyPurpose } from "./domain/encryption/DataKey.ts"

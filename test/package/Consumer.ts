@@ -96,6 +96,20 @@ import { SharedLogSql, SharedNode } from "sealog/shared"
 export const node = SharedNode.layerKv()
 export const log = SharedLogSql.layer({ log: "orders" })
 `,
+  "lone-procedures.ts": `
+import * as Stream from "effect/Stream"
+import { changeKek, encryptEverything, importKeys, replaceMember, runProcedure } from "sealog/client"
+export const events = Stream.runCollect(encryptEverything)
+export const encrypt = runProcedure(encryptEverything)
+export const change = (options: Parameters<typeof changeKek>[0]) => runProcedure(changeKek(options))
+export const replace = (name: Parameters<typeof replaceMember>[0]) => runProcedure(replaceMember(name))
+export const load = runProcedure(importKeys({ from: "keys.jsonl", format: "jsonl" }))
+`,
+  "lone-restore.ts": `
+import { NodeName, restoreSnapshot, runProcedure } from "sealog"
+export const events = restoreSnapshot({ from: "saved", directory: "data", nodeName: NodeName.make("n1") })
+export const restore = runProcedure(events)
+`,
   "lone-client.ts": `
 import { SealogClient } from "sealog/client"
 export const client = SealogClient.layer({ endpoints: ["127.0.0.1:7070"] })

@@ -159,7 +159,7 @@ describe("the package", () => {
   it("is shown in programs that are all found here, and run but for one of several machines", () => {
     expect(pagePrograms).toHaveLength(page.match(/^```ts/gm)!.length)
     expect(printing).toHaveLength(pagePrograms.length - 1)
-    expect(clients).toHaveLength(2)
+    expect(clients).toHaveLength(3)
   })
 
   it("lets nobody import what is inside", async () => {
@@ -266,6 +266,9 @@ describe("the package in use", () => {
     async ({ name, printed }, { onTestFinished }) => {
       const data = join(folder, `served-${name}`)
       const flags = ["--data-dir", data, "--name", "n1", "--listen", "127.0.0.1:0"]
+      const kekFile = `${data}.kek`
+      writeFileSync(kekFile, Buffer.alloc(32, 1), { mode: 0o600 })
+      flags.push("--kek-file", kekFile, "--begin-in-plaintext")
       const main = join(installed, "dist/main.js")
       const served = spawn(process.execPath, [main, "serve", ...flags, "--log-level", "none"])
       onTestFinished(async () => {

@@ -1,6 +1,7 @@
 /** Whatever an embedder can be told, by any of the services and layers, it can import and name. */
 import type * as Effect from "effect/Effect"
 import { describe, expect, it } from "vitest"
+import type * as Client from "../../src/client.ts"
 import * as Public from "../../src/index.ts"
 
 /** What the methods and effects of a service fail with. */
@@ -16,6 +17,7 @@ type Failure =
   | Public.Sealog.StartFailure
   | FailureOf<Public.ClusterAdmin["Service"]>
   | Public.Member.StartFailure
+  | Public.RestoreFailure
   | FailureOf<Public.Cutover["Service"]>
   | FailureOf<Public.EncryptionAdmin["Service"]>
   | FailureOf<Public.KekProvider["Service"]>
@@ -25,9 +27,18 @@ type Failure =
 /** Tags that the public module has no class for; the compiler names them. */
 type Missing = Exclude<Failure["_tag"], keyof typeof Public>
 
+type ProcedureFailure =
+  | Client.ChangeKekFailure
+  | Client.EncryptFailure
+  | Client.ImportFailure
+  | Client.ReplaceMemberFailure
+type MissingInClient = Exclude<ProcedureFailure["_tag"], keyof typeof Client>
+
 describe("the public module", () => {
   it("exports the class of every failure, under its tag", () => {
-    const missing: [Missing] extends [never] ? "none" : Missing = "none"
+    const missing: [Missing | MissingInClient] extends [never]
+      ? "none"
+      : Missing | MissingInClient = "none"
     expect(missing).toBe("none")
     const errors = Object.entries(Public).flatMap(([name, exported]) =>
       typeof exported === "function" && exported.prototype instanceof Error

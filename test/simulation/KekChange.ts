@@ -9,8 +9,8 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
 import type { KeyEncryptionKey } from "../../src/domain/encryption/DataKey.ts"
-import * as SlotTables from "../../src/layers/command/encryption/SlotTables.ts"
 import * as KekProviderNone from "../../src/layers/encryption/KekProviderNone.ts"
+import * as ChangeKek from "../../src/layers/operations/ChangeKek.ts"
 import { EncryptionAdmin } from "../../src/services/encryption/EncryptionAdmin.ts"
 import { KekProvider } from "../../src/services/encryption/KekProvider.ts"
 import type { MemoryCluster } from "../support/MemoryCluster.ts"
@@ -114,7 +114,7 @@ export class KekChange {
       const { members: known, sidecar } = cluster.applier(name)
       const members = [...known.byId.values()]
       const isPast = Effect.flatMap(EncryptionAdmin, ({ status }) =>
-        SlotTables.isPast(status(), sidecar.rewrappedIndex)
+        ChangeKek.isPast(status(), sidecar.rewrappedIndex)
           ? Effect.void
           : Effect.fail({ _tag: "NotPast" })
       )

@@ -25,7 +25,6 @@ export const rooms: Readonly<Record<string, ReadonlyArray<string>>> = {
   admission: ["client", "encryption", "peer"],
   engine: ["encryption"],
   front: ["socket", "wire", "rpc"],
-  http: ["locks", "socket", "client", "encryption"],
   "database-log": ["storage", "engine"],
   node: [
     "administration",
@@ -43,7 +42,8 @@ export const rooms: Readonly<Record<string, ReadonlyArray<string>>> = {
     "front",
     "database-log"
   ],
-  operations: ["socket", "storage", "encryption", "node"],
+  operations: ["socket", "storage", "wire", "client", "encryption", "node"],
+  http: ["locks", "socket", "client", "encryption", "operations"],
   command: [
     "locks",
     "socket",
@@ -55,9 +55,9 @@ export const rooms: Readonly<Record<string, ReadonlyArray<string>>> = {
     "rpc",
     "admission",
     "front",
-    "http",
     "node",
-    "operations"
+    "operations",
+    "http"
   ]
 }
 

@@ -70,6 +70,7 @@ export type Services =
   | EncryptionAdmin
   | ClusterAdmin
   | ClusterOperations
+  | ClientWay.ClientWay
 /** Why there is no client. Nothing was changed. */
 export type StartFailure = ClientOptionsInvalid | EndpointUnreachable | AccessDenied | NotLeader
 
@@ -115,9 +116,7 @@ const spans = Layer.merge(ServiceSpans.administration, ServiceSpans.store)
  * With the way that all of them ask by. A layer is built once in a program, by its identity, and most parts
  * of a client are constants: unless they are its own, a second client writes to the cluster of the first.
  */
-export const layerWithWay = (
-  options: Options
-): Layer.Layer<Services | ClientWay.ClientWay, StartFailure> => {
+export const layerWithWay = (options: Options): Layer.Layer<Services, StartFailure> => {
   const client = spans.pipe(
     Layer.provideMerge(
       Layer.mergeAll(

@@ -6,7 +6,6 @@
 import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
-import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
@@ -15,6 +14,7 @@ import * as Endpoint from "../../domain/Endpoint.ts"
 import { MemberId, NodeName } from "../../domain/Ids.ts"
 import * as ShellCommand from "../../domain/ShellCommand.ts"
 import type * as RpcClientSocket from "../client/RpcClientSocket.ts"
+import * as ReplaceMember from "../operations/ReplaceMember.ts"
 import * as Client from "./Client.ts"
 import * as MemberProgress from "./MemberProgress.ts"
 import * as Output from "./Output.ts"
@@ -199,30 +199,18 @@ const remove = Command.make(
   }, Effect.scoped)
 ).pipe(Command.withDescription("Take a member out, running or not; its number is never used again"))
 
-/** It may be the new one already: given twice, the command must not take that out. */
-export class MemberIsThere extends Data.TaggedError("MemberIsThere")<{
-  readonly nodeName: NodeName
-}> {
-  override get message() {
-    return `${this.nodeName} is connected, so nothing was done; to take out a member that works, stop it first`
-  }
-}
-
 const replace = Command.make(
   "replace",
   { name: name, ...Client.flags },
   Effect.fnUntraced(function* ({ name: nodeName, ...given }) {
     const client = yield* Client.connect(given)
-    const known = (yield* client.members).find((member) => member.nodeName === nodeName)
-    // The list of a node that has just started knows of no connection yet: so all are asked.
-    const answers = [yield* client.status, ...(yield* client.statusSurvey)]
-    const isThere = answers.some((status) => status.nodeName === nodeName)
-    if (isThere || known?.isConnected === true) return yield* new MemberIsThere({ nodeName })
-    if (known !== undefined) yield* client.removeMember(nodeName)
-    const { join, validMillis } = yield* client.inviteMember
+    const json = yield* Progress.follow(
+      ReplaceMember.make(client, nodeName),
+      () => Progress.waitForAnswer
+    )
     yield* Output.answer({
-      json: { removed: known?.id, join, validMillis },
-      text: `start ${nodeName} on the new machine, in an empty directory, with\n${ShellCommand.of("--join", join)}`
+      json,
+      text: `start ${nodeName} on the new machine, in an empty directory, with\n${ShellCommand.of("--join", json.join)}`
     })
   }, Effect.scoped)
 ).pipe(

@@ -6,10 +6,14 @@
  * `test/layers/command/Progress.test.ts`, `test/e2e/Progress.test.ts`.
  */
 import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
 import * as Option from "effect/Option"
-import type * as Scope from "effect/Scope"
+import * as Scope from "effect/Scope"
+import type * as Stream from "effect/Stream"
 import * as PrintableText from "../../domain/PrintableText.ts"
 import * as MonotonicClock from "../MonotonicClock.ts"
+import type * as InputFile from "../operations/InputFile.ts"
+import * as Procedure from "../operations/Procedure.ts"
 import * as ProgressMeter from "../operations/ProgressMeter.ts"
 import * as Output from "./Output.ts"
 import { CommandProcess } from "./Process.ts"
@@ -154,9 +158,60 @@ export const during =
   <A, E, R>(work: Effect.Effect<A, E, R>): Effect.Effect<A, E, Exclude<R, Scope.Scope>> =>
     Effect.scoped(Effect.andThen(wait(what, look), work))
 
-/** Of a question that is answered at once, but for an election, a node that hangs, or a cutover. */
-export const untilAnswered = during("waits for an answer")
+const waitingForAnswer = "waits for an answer"
+
+/** For a request that is answered at once, except during an election or a cutover, or if a node hangs. */
+export const untilAnswered = during(waitingForAnswer)
+
+/** Shows the line of {@link untilAnswered} until the scope closes. */
+export const waitForAnswer = wait(waitingForAnswer)
 
 /** Shows on the terminal what `work` reports to its `ProgressMeter`. */
 export const metered = <A, E, R>(work: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Effect.provideService(work, ProgressMeter.ProgressMeter, { count: make, wait })
+
+type Show<Event> = (event: Event) => Effect.Effect<void, never, Scope.Scope>
+
+/** Returns a function that clears the current line, then runs an effect that may show the next line. */
+const makeLine = Effect.map(Effect.scope, (parent) => {
+  let scope = Scope.forkUnsafe(parent)
+  return Effect.fnUntraced(function* <A>(next: Effect.Effect<A, never, Scope.Scope>) {
+    yield* Scope.close(scope, Exit.void)
+    scope = Scope.forkUnsafe(parent)
+    return yield* Scope.provide(next, scope)
+  })
+})
+
+/** Renders the events that `work` reports. A line that `show` starts stays until the next event. */
+export const rendering = <Event, A, E, R>(
+  show: Show<Event>,
+  work: (report: Procedure.Report<Event>) => Effect.Effect<A, E, R>
+) => Effect.scoped(Effect.flatMap(makeLine, (replace) => work((event) => replace(show(event)))))
+
+/** Runs a procedure, renders its events as {@link rendering} does, and returns its result. */
+export const follow = <Event extends { readonly _tag: string }, E, R>(
+  procedure: Stream.Stream<Event, E, R>,
+  show: Show<Exclude<Event, Procedure.Done<unknown>>>
+) => rendering(show, (report) => Procedure.run(procedure, report))
+
+const isRead = (event: { readonly _tag: string }): event is InputFile.Read => event._tag === "Read"
+
+/** Runs a procedure and returns its result. Shows how much of the input each step has read. */
+export const followReading = Effect.fnUntraced(function* <
+  Event extends { readonly _tag: string },
+  E,
+  R
+>(procedure: Stream.Stream<Event, E, R>) {
+  const replace = yield* makeLine
+  let shownBytes = 0
+  let progress: Progress | undefined
+  const show = Effect.fnUntraced(function* (event: { readonly _tag: string }) {
+    if (event._tag === "Step") yield* replace(Effect.void)
+    if (!isRead(event)) return
+    if (event.readBytes === 0) {
+      progress = yield* replace(make({ unit: "bytes", total: event.totalBytes }))
+    } else progress?.add(event.readBytes - shownBytes)
+    shownBytes = event.readBytes
+  })
+  return yield* Procedure.run(procedure, show)
+}, Effect.scoped)

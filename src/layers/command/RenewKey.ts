@@ -22,7 +22,10 @@ export const renewed = Effect.fnUntraced(function* (client: RpcClientSocket.Clie
 export const textOf = ({
   clients,
   fingerprint
-}: Effect.Success<ReturnType<typeof renewed>>): string =>
+}: {
+  readonly clients: ReadonlyArray<string>
+  readonly fingerprint: string
+}): string =>
   `clients know the cluster by ${fingerprint} from now on; ${
     clients.length === 0
       ? "nobody has an access file"

@@ -201,10 +201,12 @@ const restore = Command.make(
   },
   Effect.fnUntraced(function* ({ file: path, ...given }) {
     const { directory, keepsAccess, nodeName } = given
-    const { restore } = yield* Effect.promise(() => import("../operations/SnapshotRestore.ts"))
+    const SnapshotRestore = yield* Effect.promise(() => import("../operations/SnapshotRestore.ts"))
     const input = yield* SnapshotReading.opened(path)
     const made = yield* Effect.provide(
-      Progress.metered(restore({ input, directory, nodeName, keepsAccess, authentication: given })),
+      Progress.followReading(
+        SnapshotRestore.make({ input, directory, nodeName, keepsAccess, authentication: given })
+      ),
       yield* KekSource.layerOf(given)
     )
     const { clusterId, head, isAuthenticated: authenticated, keyCount } = made

@@ -1,54 +1,99 @@
 /**
- * What a command reads: a file, a pipe in the place of one (`/dev/stdin`, `<(…)`), or stdin.
+ * The input of a command or a procedure: a file, a pipe (`/dev/stdin`, `<(…)`), stdin, or a program's stream.
  *
  * Proof: `test/e2e/KvTransfer.test.ts`, `test/e2e/KvBytes.test.ts`.
  */
+import * as NodeFileSystem from "@effect/platform-node/NodeFileSystem"
 import * as Effect from "effect/Effect"
 import * as FileSystem from "effect/FileSystem"
 import type { PlatformError } from "effect/PlatformError"
 import * as Stdio from "effect/Stdio"
 import * as Stream from "effect/Stream"
+import type { Report } from "./Procedure.ts"
 import * as ProgressMeter from "./ProgressMeter.ts"
 
-export interface Input {
-  /** For people. */
+export interface Input<E = Error> {
+  /** Names the input in messages. */
   readonly name: string
-  readonly bytes: Stream.Stream<Uint8Array, PlatformError>
-  /** May it be read twice? A pipe is empty the second time. */
+  readonly bytes: Stream.Stream<Uint8Array, E>
+  /** True if the input can be read twice. A pipe is empty the second time. */
   readonly isRepeatable: boolean
+  /** Known only for a regular file. */
+  readonly sizeBytes?: number | undefined
 }
 
-/** Whoever waits at a terminal sees how far it is read. */
-const watched = <E>(bytes: Stream.Stream<Uint8Array, E>, total?: number) =>
+/** What a program gives a procedure to read: the path of a file, or a stream that is read once. */
+export type Source = string | Stream.Stream<Uint8Array, Error>
+
+/** How much of the input the current step has read. The first event of each step has `readBytes` 0. */
+export type Read = {
+  readonly _tag: "Read"
+  readonly readBytes: number
+  readonly totalBytes: number | undefined
+}
+
+const withMeter = <E>(bytes: Stream.Stream<Uint8Array, E>, total?: number) =>
   Stream.unwrap(
     Effect.map(ProgressMeter.count({ unit: "bytes", total }), ({ add }) =>
       Stream.tap(bytes, ({ length }) => Effect.sync(() => add(length)))
     )
   )
 
-/** Not opened by its path: what a program gave us as stdin may be a socket. */
+/** Stdin is not opened by its path, because the parent process may have passed a socket. */
 const stdinPaths = ["-", "/dev/stdin"]
 
-/** A dash, or no path, is stdin. */
+/** Opens the input of a command. A dash, or no path, means stdin. */
 export const open: (
   path: string | undefined
-) => Effect.Effect<Input, PlatformError, FileSystem.FileSystem | Stdio.Stdio> = Effect.fnUntraced(
-  function* (path: string | undefined) {
+) => Effect.Effect<Input<PlatformError>, PlatformError, FileSystem.FileSystem | Stdio.Stdio> =
+  Effect.fnUntraced(function* (path: string | undefined) {
     const { stdin } = yield* Stdio.Stdio
-    if (path === undefined || stdinPaths.includes(path)) {
-      return { name: "stdin", bytes: watched(stdin), isRepeatable: false }
-    }
-    const fileSystem = yield* FileSystem.FileSystem
-    const { size, type } = yield* fileSystem.stat(path)
-    const isRepeatable = type === "File"
-    const total = isRepeatable ? Number(size) : undefined
-    return { name: path, bytes: watched(fileSystem.stream(path), total), isRepeatable }
+    return path === undefined || stdinPaths.includes(path)
+      ? { name: "stdin", bytes: withMeter(stdin), isRepeatable: false }
+      : yield* openFile(path)
+  })
+
+/** Opens the input of a program. A dash has no special meaning here. */
+export const openSource = (source: Source): Effect.Effect<Input, PlatformError> =>
+  typeof source === "string"
+    ? Effect.provide(openFile(source), NodeFileSystem.layer)
+    : Effect.succeed({ name: "the stream", bytes: source, isRepeatable: false })
+
+const openFile = Effect.fnUntraced(function* (path: string) {
+  const fileSystem = yield* FileSystem.FileSystem
+  const { size, type } = yield* fileSystem.stat(path)
+  const isRepeatable = type === "File"
+  const sizeBytes = isRepeatable ? Number(size) : undefined
+  return {
+    name: path,
+    bytes: withMeter(fileSystem.stream(path), sizeBytes),
+    isRepeatable,
+    sizeBytes
   }
-)
+})
+
+/** Returns the same input, which reports a `Read` event for each piece. */
+export const reporting = (input: Input, report: Report<Read>): Input => ({
+  ...input,
+  bytes: Stream.suspend(() => {
+    let readBytes = 0
+    const add = (count: number) => {
+      readBytes += count
+      return report({ _tag: "Read", readBytes, totalBytes: input.sizeBytes })
+    }
+    const pieces = Stream.filter(input.bytes, ({ length }) => length > 0)
+    return Stream.unwrap(
+      Effect.as(
+        add(0),
+        Stream.tap(pieces, ({ length }) => add(length))
+      )
+    )
+  })
+})
 
 /** All of it; fails as soon as there is more than it may have. */
 export const readAll = <E>(
-  { bytes }: Input,
+  { bytes }: Input<PlatformError>,
   bound: { readonly bytesMax: number; readonly tooLarge: () => E }
 ): Effect.Effect<Buffer, PlatformError | E> =>
   Effect.suspend(() => {

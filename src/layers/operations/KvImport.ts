@@ -17,6 +17,7 @@ import { KeyValueReader } from "../../domain/kv/KeyValueLines.ts"
 import * as Limits from "../../domain/Limits.ts"
 import type { TxnOptions } from "../../services/requests/KvStore.ts"
 import * as InputFile from "./InputFile.ts"
+import * as Procedure from "./Procedure.ts"
 import * as SystemReason from "./SystemReason.ts"
 
 /** What was to be imported could not be read. */
@@ -44,7 +45,7 @@ export interface Target {
   readonly txn: (options: TxnOptions) => Effect.Effect<{ readonly revision: Revision }, Error>
 }
 
-export interface Imported {
+export type Imported = {
   readonly count: number
   /** Of the last transaction; 0 if there was none. */
   readonly revision: Revision
@@ -87,21 +88,46 @@ const batchesInFlightMax = 4
 
 type Bytes = Stream.Stream<Uint8Array, ImportReadFailure>
 
+/** The step `check` runs only for a regular file. */
+export type Event =
+  | Procedure.Step<"check" | "write">
+  | InputFile.Read
+  /** `count` is the number of keys written so far. */
+  | { readonly _tag: "Written"; readonly count: number }
+
+export type Failure =
+  | ExportInvalid
+  | ImportReadFailure
+  | ImportStopped
+  | KeyValueLineInvalid
+  | TextUnreadable
+
+export const formats = { export: exported, jsonl: ownLines } as const
+
+export const readFailure = (from: string) => (cause: Error) =>
+  new ImportReadFailure({ from, cause })
+
 /**
- * Reads a file twice: nothing is written unless all of it is right. A pipe is written as it is read:
- * what is wrong is only seen when the rest is written.
+ * Reads a file twice, and writes nothing unless all of it is valid. A pipe or a stream is written as it is
+ * read, so a fault in it is found only after the keys before the fault are written.
  */
-export const from = Effect.fnUntraced(function* (
+export const make = (
   target: Target,
-  path: string | undefined,
+  input: InputFile.Input,
   format: Format = exported
-) {
-  const failed = (name: string) => (cause: Error) => new ImportReadFailure({ from: name, cause })
-  const input = yield* Effect.mapError(InputFile.open(path), failed(path ?? "stdin"))
-  const source: Bytes = Stream.mapError(input.bytes, failed(input.name))
-  if (input.isRepeatable) yield* Stream.runDrain(entriesOf(source, format))
-  return yield* importAll(target, source, format)
-})
+): Procedure.Procedure<Imported, Event, Failure> =>
+  Procedure.make(
+    Effect.fnUntraced(function* (report: Procedure.Report<Event>) {
+      const { bytes } = InputFile.reporting(input, report)
+      const source: Bytes = Stream.mapError(bytes, readFailure(input.name))
+      if (input.isRepeatable) {
+        yield* report({ _tag: "Step", step: "check" })
+        yield* Stream.runDrain(entriesOf(source, format))
+      }
+      yield* report({ _tag: "Step", step: "write" })
+      return yield* importAll(target, { source, format, report })
+    })
+  )
 
 /** The entries, a piece at a time; fails at the first thing that is wrong. */
 const entriesOf = (source: Bytes, format: Format) =>
@@ -116,8 +142,11 @@ const entriesOf = (source: Bytes, format: Format) =>
 
 const importAll = (
   target: Target,
-  source: Bytes,
-  format: Format
+  {
+    format,
+    report,
+    source
+  }: { readonly source: Bytes; readonly format: Format; readonly report: Procedure.Report<Event> }
 ): Effect.Effect<Imported, ImportStopped> =>
   Effect.suspend(() => {
     const batches = new Batches()
@@ -125,9 +154,10 @@ const importAll = (
     let revision = 0 as Revision
     const write = (batch: ReadonlyArray<ExportedEntry>): Effect.Effect<void, Error> => {
       const onSuccess = batch.map((entry) => ({ _tag: "Put", ...entry }) as const)
-      return Effect.map(target.txn({ compares: [], onSuccess, onFailure: [] }), (done) => {
+      return Effect.flatMap(target.txn({ compares: [], onSuccess, onFailure: [] }), (done) => {
         count += batch.length
         if (done.revision > revision) revision = done.revision
+        return report({ _tag: "Written", count })
       })
     }
     const concurrency = format.isAscending ? batchesInFlightMax : 1

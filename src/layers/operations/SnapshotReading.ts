@@ -85,12 +85,11 @@ export interface Reading<E, R, Refusal> {
 /** Of the first bytes alone. */
 export const headOf = Effect.fnUntraced(function* (path: string) {
   const reader = new SnapshotFile.SnapshotFileReader()
-  const { bytes } = yield* opened(path)
+  const bytes = Stream.mapError((yield* opened(path)).bytes, unreadable(path))
   const found = yield* Stream.mapEffect(bytes, (piece) => {
     reader.push(piece)
     return Effect.fromResult(reader.head())
   }).pipe(
-    Stream.mapError((cause) => (cause._tag === "PlatformError" ? unreadable(path)(cause) : cause)),
     Stream.filter((head) => head !== undefined),
     Stream.runHead
   )
@@ -100,6 +99,9 @@ export const headOf = Effect.fnUntraced(function* (path: string) {
 const unreadable = (path: string) => (cause: Error) => new SnapshotFileUnreadable({ path, cause })
 
 export const opened = (path: string) => Effect.mapError(InputFile.open(path), unreadable(path))
+
+export const openSource = (source: InputFile.Source) =>
+  Effect.mapError(InputFile.openSource(source), unreadable(String(source)))
 
 /** Returns what the snapshot stands for, once every row has been taken. */
 export const read = Effect.fnUntraced(function* <E, R, Refusal = never>(
@@ -154,6 +156,9 @@ const keyOf = Effect.fnUntraced(function* (
   return yield* new KekMismatch({ keyIds: [slot.keyId], opening: { kind: "snapshot", path } })
 })
 
+/** A shorter prefix could be matched by a forger's key. */
+const fingerprintDigitsMin = 32
+
 /** Why nothing shows who made the file. Without a KEK and a fingerprint there is nothing to compare. */
 function problemOf(
   head: Head,
@@ -164,7 +169,8 @@ function problemOf(
   const provable = SnapshotFile.provable(head)
   if (fingerprint !== undefined) {
     const signer = SnapshotProof.signerOf(provable, head.origin)
-    return signer?.startsWith(fingerprint) === true ? undefined : "otherFingerprint"
+    const isSigner = fingerprint.length >= fingerprintDigitsMin && signer?.startsWith(fingerprint)
+    return isSigner === true ? undefined : "otherFingerprint"
   }
   if (kek === undefined) return undefined
   const slots = SlottedDek.read(head.slot.wrapped)?.slots

@@ -10,6 +10,7 @@ import { dirname } from "node:path"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Stream from "effect/Stream"
 import type { WrappedKey } from "../../domain/encryption/SidecarState.ts"
 import type {
   ClusterId,
@@ -25,6 +26,7 @@ import type { Head } from "../../domain/snapshot/SnapshotFile.ts"
 import * as SnapshotState from "../../domain/snapshot/SnapshotState.ts"
 import type { TableRow } from "../../domain/snapshot/SnapshotStream.ts"
 import { LevelLimit } from "../../services/administration/LevelLimit.ts"
+import type { KekProvider } from "../../services/encryption/KekProvider.ts"
 import { Keystore } from "../../services/encryption/Keystore.ts"
 import { Csprng } from "../../services/node/Csprng.ts"
 import { LocalStore } from "../../services/storage/LocalStore.ts"
@@ -37,7 +39,8 @@ import * as Node from "../node/Node.ts"
 import * as NodeConfigLive from "../node/NodeConfigLive.ts"
 import * as LmdbFile from "../storage/LmdbFile.ts"
 import * as NodeIdentityFile from "../storage/NodeIdentityFile.ts"
-import type * as InputFile from "./InputFile.ts"
+import * as InputFile from "./InputFile.ts"
+import * as Procedure from "./Procedure.ts"
 import * as SnapshotReading from "./SnapshotReading.ts"
 
 export interface Options {
@@ -51,7 +54,7 @@ export interface Options {
   readonly authentication?: SnapshotReading.Authentication
 }
 
-export interface Restored {
+export type Restored = {
   readonly head: Head
   readonly isAuthenticated: boolean
   readonly keyCount: number
@@ -73,13 +76,63 @@ export const requireUnused = (directory: string): Effect.Effect<void, DirectoryI
       : Effect.void
   )
 
-/** The directory is there when it returns, and not before. */
-export const restore = Effect.fnUntraced(function* (options: Options) {
+export type Event = Procedure.Step<"copy" | "check" | "install"> | InputFile.Read
+
+export type Failure = Effect.Error<ReturnType<typeof restore>>
+
+/** An interrupted or failed restore leaves nothing behind, so it can be run again. */
+export const make = (
+  options: Options
+): Procedure.Procedure<Restored, Event, Failure, KekProvider> =>
+  Procedure.make((report: Report) => restore(options, report))
+
+export interface ProgramOptions {
+  /** A snapshot file, or a stream of its bytes such as `ClusterOperations.snapshotSave`. */
+  readonly from: InputFile.Source
+  /** Must be empty or absent. */
+  readonly directory: string
+  readonly nodeName: NodeName
+  /** Keeps the old access files valid. Set it only if the old machines are destroyed. Default: false. */
+  readonly keepsAccess?: boolean | undefined
+  /** Accepts a snapshot whose origin cannot be verified. Default: false. */
+  readonly allowsUnauthenticated?: boolean | undefined
+  /** The fingerprint of the cluster that must have signed the snapshot: 32 to 64 hex digits. */
+  readonly fingerprint?: string | undefined
+}
+
+/** Does what `sealog snapshot restore` does. */
+export const restoreSnapshot = ({
+  allowsUnauthenticated = false,
+  fingerprint,
+  from,
+  keepsAccess = false,
+  ...target
+}: ProgramOptions): Procedure.Procedure<Restored, Event, Failure, KekProvider> =>
+  Stream.unwrap(
+    Effect.map(SnapshotReading.openSource(from), (input) =>
+      make({
+        ...target,
+        input,
+        keepsAccess,
+        authentication: { allowsUnauthenticated, fingerprint }
+      })
+    )
+  )
+
+type Report = Procedure.Report<Event>
+const ignoreEvents: Report = () => Effect.void
+
+/** The directory appears only when it is complete. */
+export const restore = Effect.fnUntraced(function* (
+  options: Options,
+  report: Report = ignoreEvents
+) {
   const { directory } = options
   yield* requireUnused(directory)
   const making = `${directory}.restoring-${process.pid}`
-  const restored = yield* restoreHere(options).pipe(
-    Effect.provide(partsIn(making)),
+  const restored = yield* restoreHere(options, report).pipe(
+    // A program may run a node of its own, whose keystore and stores must not be reused here.
+    Effect.provide(partsIn(making), { local: true }),
     Effect.scoped,
     Effect.onError(() => Effect.sync(() => rmSync(making, { recursive: true, force: true })))
   )
@@ -99,12 +152,15 @@ const partsIn = (directory: string) =>
   )
 
 /** Into the stores that are given, which are empty. */
-export const restoreHere = Effect.fnUntraced(function* ({
-  authentication = { allowsUnauthenticated: false },
-  input,
-  keepsAccess,
-  nodeName
-}: Omit<Options, "directory">) {
+export const restoreHere = Effect.fnUntraced(function* (
+  {
+    authentication = { allowsUnauthenticated: false },
+    input,
+    keepsAccess,
+    nodeName
+  }: Omit<Options, "directory">,
+  report: Report = ignoreEvents
+) {
   const csprng = yield* Csprng
   const { pin } = yield* NodeIdentity
   const clusterId = csprng.bytes(16).toString("hex") as ClusterId
@@ -116,7 +172,8 @@ export const restoreHere = Effect.fnUntraced(function* ({
   let keyCount = 0
   const life = { clusterId, member, keepsAccess, level: yield* LevelLimit }
   const begin = yield* Effect.cached(begun(staging, old, life))
-  const of = yield* SnapshotReading.read(input, {
+  yield* report({ _tag: "Step", step: "copy" })
+  const of = yield* SnapshotReading.read(InputFile.reporting(input, report), {
     authentication,
     begin: (head, isAuthenticated) =>
       Effect.sync(() => {
@@ -136,8 +193,10 @@ export const restoreHere = Effect.fnUntraced(function* ({
   })
   const level = yield* begin
   staging.begunAt(of.ceiling)
+  yield* report({ _tag: "Step", step: "check" })
   const reader = yield* staging.complete
   yield* Effect.fromResult(SnapshotCheck.check(reader, { groupId: Node.groupId, clusterId, of }))
+  yield* report({ _tag: "Step", step: "install" })
   yield* counted(staging, { of, level, record: { nodeName, incarnation, clusterId } })
   invariant(found !== undefined, "a snapshot that was read had a head")
   return { ...found, keyCount, clusterId } satisfies Restored

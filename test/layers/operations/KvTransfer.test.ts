@@ -9,8 +9,10 @@ import type { Revision } from "../../../src/domain/Ids.ts"
 import { ExportInvalid, KeyValueLineInvalid } from "../../../src/domain/kv/Errors.ts"
 import { ExportWriter } from "../../../src/domain/kv/ExportFormat.ts"
 import * as Limits from "../../../src/domain/Limits.ts"
+import * as InputFile from "../../../src/layers/operations/InputFile.ts"
 import * as KvExport from "../../../src/layers/operations/KvExport.ts"
 import * as KvImport from "../../../src/layers/operations/KvImport.ts"
+import * as Procedure from "../../../src/layers/operations/Procedure.ts"
 import type { TxnOptions } from "../../../src/services/requests/KvStore.ts"
 import { temporaryDirectory } from "../../support/ProcessSealog.ts"
 
@@ -112,6 +114,11 @@ const writing = (transactionsMax: number) => {
   return { target: { txn }, done, inFlightMax: () => inFlightMax }
 }
 
+const importFile = (target: KvImport.Target, path: string, format?: KvImport.Format) =>
+  Effect.flatMap(InputFile.open(path), (input) =>
+    Procedure.run(KvImport.make(target, input, format))
+  )
+
 const numbered = (count: number, value?: Uint8Array) =>
   Array.from({ length: count }, (_, at) => entry(String(at).padStart(6, "0"), value))
 
@@ -126,7 +133,7 @@ describe("an import (SPEC §2)", () => {
       ]
       writeFileSync(path, exportOf(entries))
       const { done, inFlightMax, target } = writing(1_000)
-      const imported = yield* KvImport.from(target, path)
+      const imported = yield* importFile(target, path)
       assert.deepStrictEqual(imported, { count: 1_005, revision: revision(done.length) })
       const keys = done.flatMap(({ onSuccess }) =>
         onSuccess.map(({ key }) => Buffer.from(key).toString())
@@ -149,7 +156,7 @@ describe("an import (SPEC §2)", () => {
       const path = join(yield* temporaryDirectory, "export")
       writeFileSync(path, exportOf(numbered(1_000)))
       const { target } = writing(3)
-      const stopped = yield* Effect.flip(KvImport.from(target, path))
+      const stopped = yield* Effect.flip(importFile(target, path))
       assert.instanceOf(stopped, KvImport.ImportStopped)
       assert.strictEqual(stopped.cause, lost)
       assert.isAtMost(stopped.count, 3 * 128)
@@ -161,7 +168,7 @@ describe("an import (SPEC §2)", () => {
       const path = join(yield* temporaryDirectory, "export")
       writeFileSync(path, exportOf(numbered(1_000)).slice(0, -2))
       const { done, target } = writing(1_000)
-      const refused = yield* Effect.flip(KvImport.from(target, path))
+      const refused = yield* Effect.flip(importFile(target, path))
       assert.instanceOf(refused, ExportInvalid)
       assert.lengthOf(done, 0)
     }).pipe(Effect.provide(NodeServices.layer))
@@ -179,7 +186,7 @@ describe("an import of one's own lines (SPEC §2)", () => {
         const keys = Array.from({ length: 1_000 }, (_, at) => `k${(at * 7) % 300}`)
         writeFileSync(path, keys.map((key, at) => ownLine(key, `${at}`)).join("\n"))
         const { done, inFlightMax, target } = writing(1_000)
-        const imported = yield* KvImport.from(target, path, KvImport.ownLines)
+        const imported = yield* importFile(target, path, KvImport.ownLines)
         assert.deepStrictEqual(imported, { count: 1_000, revision: revision(done.length) })
         const left = new Map<string, string>()
         for (const { onSuccess } of done) {
@@ -202,7 +209,7 @@ describe("an import of one's own lines (SPEC §2)", () => {
       const lines = Array.from({ length: 1_000 }, (_, at) => ownLine(`k${at}`, ""))
       writeFileSync(path, lines.with(899, '{"key":"a"}').join("\n"))
       const { done, target } = writing(1_000)
-      const refused = yield* Effect.flip(KvImport.from(target, path, KvImport.ownLines))
+      const refused = yield* Effect.flip(importFile(target, path, KvImport.ownLines))
       assert.instanceOf(refused, KeyValueLineInvalid)
       assert.match(refused.message, /^line 900 /)
       assert.lengthOf(done, 0)

@@ -5,34 +5,17 @@
  * `test/e2e/Audit.test.ts`, `test/layers/command/encryption/AuditTable.test.ts`.
  */
 import * as Command from "effect/cli/Command"
-import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import type { AuditedMember, ClusterAudit } from "../../../domain/api/AuditApi.ts"
 import * as MemberAudit from "../../../domain/audit/MemberAudit.ts"
 import type * as RpcClientSocket from "../../client/RpcClientSocket.ts"
-import * as RpcConnection from "../../wire/Connection.ts"
+import * as EncryptionAudit from "../../operations/EncryptionAudit.ts"
 import * as Client from "../Client.ts"
 import { AnswerIsNo } from "../Failure.ts"
 import * as MemberProgress from "../MemberProgress.ts"
 import * as Output from "../Output.ts"
 import * as Progress from "../Progress.ts"
 import * as AuditTable from "./AuditTable.ts"
-
-/** Nobody has looked at anything. */
-export class AuditUnavailable extends Data.TaggedError("AuditUnavailable")<{
-  readonly endpoint: string
-}> {
-  override get message() {
-    return `the node at ${this.endpoint} runs an earlier release, which has no audit; upgrade it, or ask another member`
-  }
-}
-
-const isCleanMember = ({ audit }: AuditedMember): boolean =>
-  audit !== undefined && MemberAudit.leftOf(audit).length === 0
-
-/** A list without members proves nothing. */
-export const isClean = ({ isConfirmed, members }: ClusterAudit): boolean =>
-  isConfirmed && members.length > 0 && members.every(isCleanMember)
 
 /** Of a member, with its time as people and programs read it. */
 const jsonOf = (member: AuditedMember) => {
@@ -41,48 +24,44 @@ const jsonOf = (member: AuditedMember) => {
   const { atMillis, clusterId: _, memberId: _id, nodeName: _name, ...found } = audit
   return {
     ...known,
-    isClean: isCleanMember(member),
+    isClean: EncryptionAudit.isCleanMember(member),
     at: new Date(atMillis).toISOString(),
     ...found,
     left: MemberAudit.leftOf(audit)
   }
 }
 
-/** Says how far the members are, whatever they are asked for that goes through all that they have. */
-export const looking = (client: RpcClientSocket.Client) =>
-  Progress.during(
+/** Shows how far the members are in reading all their data, until the scope closes. */
+export const showProgress = (client: RpcClientSocket.Client) =>
+  Progress.wait(
     "the members look at all that they have",
     MemberProgress.look(client, (all) => MemberProgress.passOf(all, "audit"))
   )
 
-/** Asks for an audit. */
-export const audited = Effect.fnUntraced(function* (client: RpcClientSocket.Client) {
-  const found = yield* client.clusterAudit.pipe(
-    Effect.catchTag("RequestDied", (failure) =>
-      Effect.fail(RpcConnection.isUnknownRequest(failure) ? new AuditUnavailable(failure) : failure)
-    ),
-    looking(client)
-  )
-  const { clusterId, isConfirmed, members } = found
+export const answerOf = (audit: ClusterAudit) => {
+  const { clusterId, isConfirmed, members } = audit
+  const isClean = EncryptionAudit.isClean(audit)
   return {
-    found,
     json: {
       clusterId,
-      isClean: isClean(found),
+      isClean,
       isConfirmed,
       members: members.map(jsonOf),
-      ...AuditTable.notes
+      ...EncryptionAudit.notes
     },
-    text: AuditTable.textOf(found, isClean(found))
+    text: AuditTable.textOf(audit, isClean)
   }
-})
+}
 
 export const command = Command.make(
   "audit",
   Client.flags,
   Effect.fnUntraced(function* (given) {
-    const answer = yield* audited(yield* Client.connect(given))
-    yield* Output.answer(answer)
-    if (!isClean(answer.found)) return yield* new AnswerIsNo()
+    const client = yield* Client.connect(given)
+    const audit = yield* Effect.scoped(
+      Effect.andThen(showProgress(client), EncryptionAudit.run(client))
+    )
+    yield* Output.answer(answerOf(audit))
+    if (!EncryptionAudit.isClean(audit)) return yield* new AnswerIsNo()
   }, Effect.scoped)
 ).pipe(Command.withDescription("Count what is in clear in the files of every member, and say why"))

@@ -15,6 +15,7 @@ import * as Schema from "effect/Schema"
 import type { SurveyedNode } from "../../../domain/api/AdminApi.ts"
 import { EncryptionDisableUnsupported } from "../../../domain/encryption/Errors.ts"
 import { KeyId } from "../../../domain/Ids.ts"
+import * as RpcIdempotent from "../../client/Idempotent.ts"
 import type * as RpcClientSocket from "../../client/RpcClientSocket.ts"
 import * as Client from "../Client.ts"
 import * as Failure from "../Failure.ts"
@@ -56,13 +57,14 @@ const enableStorageEnvelope = Command.make(
   Client.flags,
   Effect.fnUntraced(function* (given) {
     const client = yield* Client.connect(given)
-    yield* Output.answer(yield* Phases.storageEnvelope(client))
+    const outcome = yield* Progress.untilAnswered(RpcIdempotent.ask(client.enableStorageEnvelope))
+    yield* Output.answer(Phases.storageEnvelope(outcome))
   }, Effect.scoped)
 ).pipe(Command.withDescription("Phase 0 to 1: seal values in the state store"))
 
 /** Fails like the cutover would. */
 const rehearse = Effect.fnUntraced(function* (client: RpcClientSocket.Client) {
-  const { failure, json, text } = yield* Phases.rehearsal(client)
+  const { failure, json, text } = Phases.rehearsal(yield* client.cutoverDryRun)
   const refusal = failure === undefined ? {} : Failure.jsonOf(failure)
   yield* Output.answer({ json: { ...json, ...refusal }, text })
   if (failure !== undefined) return yield* new Failure.AnswerTellsFailure({ cause: failure })
@@ -80,7 +82,8 @@ const enableRaftEnvelope = Command.make(
   Effect.fnUntraced(function* (given) {
     const client = yield* Client.connect(given)
     if (given.dryRun) return yield* rehearse(client)
-    yield* Output.answer(yield* Phases.raftEnvelope(client))
+    const outcome = yield* Progress.untilAnswered(RpcIdempotent.ask(client.enableRaftEnvelope))
+    yield* Output.answer(Phases.raftEnvelope(outcome))
   }, Effect.scoped)
 ).pipe(Command.withDescription("Phase 1 to 2: seal the entries of the log, live"))
 
@@ -139,7 +142,9 @@ const retireDek = Command.make(
   Effect.fnUntraced(function* (given) {
     const { keyId, locksOutClients } = given
     const client = yield* Client.connect(given)
-    yield* Audit.looking(client)(client.retireDek(keyId, { locksOutClients }))
+    yield* Effect.scoped(
+      Effect.andThen(Audit.showProgress(client), client.retireDek(keyId, { locksOutClients }))
+    )
     yield* Output.answer({
       json: { keyId },
       text: locksOutClients

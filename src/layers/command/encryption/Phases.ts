@@ -1,62 +1,52 @@
 /**
- * The steps from phase 0 to phase 2 as commands take them, and what each tells (SPEC §2, §12).
+ * What the commands print about the steps from phase 0 to phase 2 (SPEC §2, §12).
  *
- * Each may be given again: it says then that it was done, with the original index. What must never happen: a
- * rehearsal that is accepted though a node has refused. Proof: `test/e2e/Admin.test.ts`,
- * `test/e2e/CapabilityGate.test.ts`.
+ * A step that was done before reports its original index. A dry run is never shown as accepted if a node has
+ * refused. Proof: `test/e2e/Admin.test.ts`, `test/e2e/CapabilityGate.test.ts`.
  */
-import * as Effect from "effect/Effect"
-import { CapabilityCheckFailed } from "../../../domain/capability/Errors.ts"
 import { sentenceOf } from "../../../domain/capability/Reason.ts"
-import * as Verdict from "../../../domain/capability/Verdict.ts"
-import * as RpcIdempotent from "../../client/Idempotent.ts"
-import type * as RpcClientSocket from "../../client/RpcClientSocket.ts"
+import { type Outcomes, refusalOf } from "../../operations/EncryptEverything.ts"
 import * as Output from "../Output.ts"
-import * as Progress from "../Progress.ts"
 
-type Client = RpcClientSocket.Client
+export const storageEnvelope = (outcome: Outcomes["storageEnvelope"]): Output.Forms => {
+  const verb = outcome.wasAlreadyActive ? "was already enabled" : "enabled"
+  return {
+    json: outcome,
+    text: `storage envelope ${verb} at index ${outcome.index}; values written from now on are sealed`
+  }
+}
 
-export const storageEnvelope = (client: Client) =>
-  Effect.map(Progress.untilAnswered(RpcIdempotent.ask(client.enableStorageEnvelope)), (done) => {
-    const verb = done.wasAlreadyActive ? "was already enabled" : "enabled"
-    return {
-      json: done,
-      text: `storage envelope ${verb} at index ${done.index}; values written from now on are sealed`
-    }
-  })
+/** Lists every node's answer. `failure` is the error that the cutover would fail with. */
+export const rehearsal = (outcome: Outcomes["dryRun"]) => {
+  const { cutoverIndex, nodes } = outcome
+  const failure = refusalOf(outcome)
+  const rows = nodes.map(({ nodeName, reason, softwareVersion }) => [
+    nodeName,
+    softwareVersion ?? "-",
+    reason === undefined ? "ok" : sentenceOf(reason)
+  ])
+  return {
+    failure,
+    json: {
+      accepted: failure === undefined,
+      wasAlreadyActive: cutoverIndex !== undefined,
+      cutoverIndex: cutoverIndex ?? 0,
+      nodes: nodes.map(({ reason, ...node }) => ({
+        ...node,
+        answer: reason?._tag ?? "ok",
+        ...(reason === undefined ? {} : { reason, advice: sentenceOf(reason) })
+      }))
+    },
+    text:
+      cutoverIndex !== undefined
+        ? `raft envelope is enabled already; entries above index ${cutoverIndex} are sealed`
+        : Output.columns([["NODE", "VERSION", "ANSWER"], ...rows])
+  }
+}
 
-/** What every node answered; `failure` is what the cutover would fail with. */
-export const rehearsal = (client: Client) =>
-  Effect.map(client.cutoverDryRun, ({ cutoverIndex, nodes }) => {
-    const refused = Verdict.refused(nodes.map(({ nodeName, reason }) => ({ nodeName, reason })))
-    const rows = nodes.map(({ nodeName, reason, softwareVersion }) => [
-      nodeName,
-      softwareVersion ?? "-",
-      reason === undefined ? "ok" : sentenceOf(reason)
-    ])
-    return {
-      failure: refused.length > 0 ? new CapabilityCheckFailed({ nodes: refused }) : undefined,
-      json: {
-        accepted: refused.length === 0,
-        wasAlreadyActive: cutoverIndex !== undefined,
-        cutoverIndex: cutoverIndex ?? 0,
-        nodes: nodes.map(({ reason, ...node }) => ({
-          ...node,
-          answer: reason?._tag ?? "ok",
-          ...(reason === undefined ? {} : { reason, advice: sentenceOf(reason) })
-        }))
-      },
-      text:
-        cutoverIndex !== undefined
-          ? `raft envelope is enabled already; entries above index ${cutoverIndex} are sealed`
-          : Output.columns([["NODE", "VERSION", "ANSWER"], ...rows])
-    }
-  })
-
-export const raftEnvelope = (client: Client) =>
-  Effect.map(Progress.untilAnswered(RpcIdempotent.ask(client.enableRaftEnvelope)), (done) => ({
-    json: done,
-    text: done.wasAlreadyActive
-      ? `raft envelope was already enabled; entries above index ${done.cutoverIndex} are sealed`
-      : `raft envelope enabled; entries above index ${done.cutoverIndex} are sealed; writers waited ${done.barrierClosedMillis.toFixed(1)} ms`
-  }))
+export const raftEnvelope = (outcome: Outcomes["cutover"]): Output.Forms => ({
+  json: outcome,
+  text: outcome.wasAlreadyActive
+    ? `raft envelope was already enabled; entries above index ${outcome.cutoverIndex} are sealed`
+    : `raft envelope enabled; entries above index ${outcome.cutoverIndex} are sealed; writers waited ${outcome.barrierClosedMillis.toFixed(1)} ms`
+})

@@ -10,26 +10,11 @@ import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import type { RewriteStatus } from "../../../domain/api/AdminApi.ts"
 import * as RpcIdempotent from "../../client/Idempotent.ts"
-import type * as RpcClientSocket from "../../client/RpcClientSocket.ts"
+import * as EncryptEverything from "../../operations/EncryptEverything.ts"
 import * as Client from "../Client.ts"
 import * as Output from "../Output.ts"
 import * as Progress from "../Progress.ts"
 import * as Tables from "./Tables.ts"
-
-const lookMillis = 1_000
-
-/** Tells how far it is until it is over. */
-const over = (client: RpcClientSocket.Client) =>
-  client.encryptionStatus.pipe(
-    Effect.map(({ rewrite }) => rewrite),
-    Effect.tap((rewrite) =>
-      rewrite?.endedIndex === 0
-        ? Effect.andThen(Output.log(lineOf(rewrite)), Effect.sleep(lookMillis))
-        : Effect.void
-    ),
-    // The node that answers may not have applied its beginning yet.
-    Effect.repeat({ until: (rewrite) => rewrite !== undefined && rewrite.endedIndex !== 0 })
-  )
 
 const lineOf = (rewrite: RewriteStatus): string => {
   const { rowCount, rowsPerSecond, seenCount } = rewrite
@@ -40,15 +25,11 @@ const lineOf = (rewrite: RewriteStatus): string => {
   return `${seenCount} of about ${rowCount} values and results${pace}`
 }
 
-type Begun = Effect.Success<RpcClientSocket.Client["rewrite"]>
+export const show = ({ status }: EncryptEverything.RewriteProgress) => Output.log(lineOf(status))
 
-/** Waits until it is over. */
-export const ended = (client: RpcClientSocket.Client, begun: Begun) =>
-  Effect.map(over(client), (rewrite) => ({
-    json: { ...begun, ...rewrite },
-    // Somebody may have rotated the key meanwhile.
-    text: `nothing in the state is in clear or under an old key since index ${rewrite?.endedIndex}; all is under key ${rewrite?.keyId}`
-  }))
+/** The key is taken from the last status, because it may have been rotated during the rewrite. */
+const textOf = ({ endedIndex, keyId }: RewriteStatus): string =>
+  `nothing in the state is in clear or under an old key since index ${endedIndex}; all is under key ${keyId}`
 
 export const command = Command.make(
   "rewrite",
@@ -68,7 +49,8 @@ export const command = Command.make(
         text: `begun: everything comes under key ${begun.keyId}; \`encryption status\` says how far it is`
       })
     }
-    yield* Output.answer(yield* ended(client, begun))
+    const status = yield* EncryptEverything.awaitRewrite(client, show)
+    yield* Output.answer({ json: { ...begun, ...status }, text: textOf(status) })
   }, Effect.scoped)
 ).pipe(
   Command.withDescription(

@@ -23,7 +23,7 @@ import * as RecoveryKey from "../../../domain/encryption/RecoveryKey.ts"
 import { SlotRefused } from "../../../domain/encryption/SlotErrors.ts"
 import * as RpcIdempotent from "../../client/Idempotent.ts"
 import type * as RpcClientSocket from "../../client/RpcClientSocket.ts"
-import * as MonotonicClock from "../../MonotonicClock.ts"
+import * as ChangeKek from "../../operations/ChangeKek.ts"
 import * as CommandClient from "../Client.ts"
 import * as KekSource from "../KekSource.ts"
 import * as Output from "../Output.ts"
@@ -42,53 +42,27 @@ const name = Argument.String("NAME").pipe(
   Argument.withDescription("What you call the slot")
 )
 
-const lookMillis = 200
-const waitMillisMax = 30_000
-/** Members that run apply the change within this time, so nothing is said before. */
-const quietMillis = 2_000
-
-interface Waiting {
-  /** Members that may still need what was there before the change. */
-  readonly names: ReadonlyArray<string>
-  /** Those of them that do not answer. */
-  readonly silent: ReadonlyArray<string>
-}
-
-/** Members that may still need what was there before this entry, once every member had some time. */
-const past = Effect.fnUntraced(function* (client: Client, index: number) {
-  const nowMillis = yield* MonotonicClock.now
-  const fromMillis = nowMillis()
-  const isOver = (millis: number) => nowMillis() - fromMillis >= millis
-  const look = Effect.map(
-    client.encryptionSurvey,
-    (nodes): Waiting => ({
-      names: SlotTables.waitsFor(nodes, index),
-      silent: nodes.flatMap(({ nodeName, status }) => (status === undefined ? [nodeName] : []))
-    })
-  )
-  const lookUntil = (until: (waiting: Waiting) => boolean) =>
-    look.pipe(
-      Effect.tap((waiting) => (until(waiting) ? Effect.void : Effect.sleep(lookMillis))),
-      Effect.repeat({ until })
-    )
-  const first = yield* lookUntil(
-    ({ names, silent }) => names.length === 0 || silent.length > 0 || isOver(quietMillis)
-  )
-  if (first.names.length === 0) return first.names
-  yield* Output.complain(waitingText(first))
-  const last = yield* lookUntil(({ names }) => names.length === 0 || isOver(waitMillisMax)).pipe(
-    Progress.during("waiting for the members to apply the change")
-  )
-  return last.names
-})
-
-const waitingText = ({ names, silent }: Waiting): string => {
+/** Renders one event of a change of slots on stderr. */
+const show = (event: ChangeKek.Event) => {
+  if (event._tag === "Step") {
+    const isRequest = event.step === "addSlot" || event.step === "removeSlots"
+    return isRequest ? Progress.waitForAnswer : Effect.void
+  }
+  const { nodeNames, unreachable, waitMillisMax } = event
   const reason =
-    silent.length === 0
+    unreachable.length === 0
       ? ""
-      : `: ${silent.join(", ")} ${silent.length === 1 ? "does" : "do"} not answer`
-  return `waiting up to ${waitMillisMax / 1_000} s for ${names.join(", ")} to apply the change${reason}`
+      : `: ${unreachable.join(", ")} ${unreachable.length === 1 ? "does" : "do"} not answer`
+  return Effect.andThen(
+    Output.complain(
+      `waiting up to ${waitMillisMax / 1_000} s for ${nodeNames.join(", ")} to apply the change${reason}`
+    ),
+    Progress.wait("waiting for the members to apply the change")
+  )
 }
+
+const awaitMembers = (client: Client, index: number) =>
+  Progress.rendering(show, (report) => ChangeKek.awaitMembers(client, index, report))
 
 const waitsText = (names: ReadonlyArray<string>): string =>
   names.length === 0
@@ -163,7 +137,7 @@ const addRecovery = Effect.fnUntraced(function* (client: Client, name: KeySlot["
   const done = yield* Effect.onError(added(client, slot), (cause) =>
     isMaybeThere(cause) ? keyAlone : Effect.void
   )
-  const waitsFor = yield* Effect.onError(past(client, done.index), () => keyAlone)
+  const waitsFor = yield* Effect.onError(awaitMembers(client, done.index), () => keyAlone)
   yield* Output.answer({
     json: { ...done, waitsFor, ...key },
     text: `slot ${name} is there: its recovery key opens the cluster${waitsText(waitsFor)}`
@@ -178,7 +152,7 @@ const add = Command.make(
     const { slotKey: publicKey } = yield* KekSource.load(given)
     const client = yield* CommandClient.connect(given)
     const done = yield* added(client, { name, kind: "node", publicKey })
-    const waitsFor = yield* past(client, done.index)
+    const waitsFor = yield* awaitMembers(client, done.index)
     yield* Output.answer({
       json: { ...done, waitsFor },
       text: `nodes can start with the KEK in slot ${name}${waitsText(waitsFor)}`
@@ -186,39 +160,30 @@ const add = Command.make(
   }, Effect.scoped)
 ).pipe(Command.withDescription("Let another KEK open the cluster, beside those that do"))
 
-/** The rest of them goes on; what is sealed from now on they do not open. */
-const removed = Effect.fnUntraced(function* (client: Client, names: ReadonlyArray<string>) {
-  const done = yield* Progress.untilAnswered(RpcIdempotent.ask(client.removeSlots(names)))
-  const waitsFor = yield* past(client, done.index)
-  const { keys } = yield* client.encryptionStatus
-  // An earlier release does not renew the key of the cluster.
-  const renewed = done.fingerprint && {
-    fingerprint: done.fingerprint,
-    clients: (yield* client.accesses).map(({ name }) => name)
-  }
-  const files = renewed?.clients.length
-    ? `\n${RenewKey.textOf(renewed)}; until then they trust anyone who has an old KEK and an old copy`
-    : ""
-  const exposedKeys = keys.filter(({ isExposed }) => isExposed).map(({ id }) => id)
+/** Returns the lines that say what remains to do after slots were removed. */
+const adviceOf = ({ clients = [], exposedKeys, fingerprint, waitsFor }: ChangeKek.Removal) => {
+  const files =
+    fingerprint && clients.length > 0
+      ? `\n${RenewKey.textOf({ clients, fingerprint })}; until then they trust anyone who has an old KEK and an old copy`
+      : ""
   const rest =
     exposedKeys.length === 0
       ? ""
       : `\nwhoever has them and an old copy can still read what is under the data keys ${exposedKeys.join(", ")}: be rid of them with \`encryption rewrite\`, \`encryption scrub --again\`, and \`encryption retire-dek\` for each`
-  return {
-    json: { ...done, ...renewed, waitsFor, exposedKeys },
-    text: `${waitsText(waitsFor)}${files}${rest}`
-  }
-})
+  return `${waitsText(waitsFor)}${files}${rest}`
+}
 
 const remove = Command.make(
   "remove",
   { names: Argument.variadic(name, { min: 1 }), ...CommandClient.flags },
   Effect.fnUntraced(function* ({ names, ...given }) {
     const client = yield* CommandClient.connect(given)
-    const { json, text } = yield* removed(client, names)
+    const json = yield* Progress.rendering(show, (report) =>
+      ChangeKek.removeSlots(client, names, report)
+    )
     const what =
       json.removed.length === 0 ? "there was no such slot" : `removed: ${json.removed.join(", ")}`
-    yield* Output.answer({ json, text: `${what}; both data keys are new${text}` })
+    yield* Output.answer({ json, text: `${what}; both data keys are new${adviceOf(json)}` })
   }, Effect.scoped)
 ).pipe(Command.withDescription("Let a KEK open nothing new any more, without having it"))
 
@@ -237,23 +202,12 @@ export const rotateKek = Command.make(
   "rotate-kek",
   { name, keep, ...KekSource.flags, ...CommandClient.flags },
   Effect.fnUntraced(function* ({ keep, name, ...given }) {
-    const { slotKey: publicKey } = yield* KekSource.load(given)
+    const kek = yield* KekSource.load(given)
     const client = yield* CommandClient.connect(given)
-    const slot: KeySlot = { name, kind: "node", publicKey }
-    const { index } = yield* Progress.untilAnswered(RpcIdempotent.ask(client.addSlot(slot)))
-    const waitsFor = yield* past(client, index)
-    if (waitsFor.length > 0) return yield* new SlotTables.KekNotTakenIn({ nodes: waitsFor })
-    const { kek } = yield* client.encryptionStatus
-    const others = (kek?.slots ?? []).filter(
-      (slot) => slot.kind === "node" && slot.name !== name && !keep.includes(slot.name)
-    )
-    const { json, text } = yield* removed(
-      client,
-      others.map((slot) => slot.name)
-    )
+    const json = yield* Progress.follow(ChangeKek.make(client, { name, kek, keep }), show)
     yield* Output.answer({
-      json: { name, ...json },
-      text: `the KEK in slot ${name} has taken the place of those before it, and both data keys are new${text}`
+      json,
+      text: `the KEK in slot ${name} has taken the place of those before it, and both data keys are new${adviceOf(json)}`
     })
   }, Effect.scoped)
 ).pipe(Command.withDescription("Replace the KEK that nodes start with; can be given again"))

@@ -7,6 +7,7 @@
  */
 import type { EncryptionStatus, RewriteStatus, SurveyedNode } from "../../../domain/api/AdminApi.ts"
 import * as CutoverTimings from "../../../domain/cutover/CutoverTimings.ts"
+import * as ChangeKek from "../../operations/ChangeKek.ts"
 import * as Output from "../Output.ts"
 import * as SlotTables from "./SlotTables.ts"
 
@@ -118,7 +119,7 @@ const millis = (value: number | undefined) => (value === undefined ? "-" : `${va
 /** After a change of the KEKs: whose members must not lose theirs yet. */
 const keksInUse = (nodes: ReadonlyArray<SurveyedNode>): ReadonlyArray<string> => {
   const isChanged = nodes.some(({ status }) => (status?.kek?.index ?? 0) !== 0)
-  const names = isChanged ? SlotTables.waitsFor(nodes) : []
+  const names = isChanged ? ChangeKek.waitsFor(nodes) : []
   return names.length === 0 ? [] : [SlotTables.stillNeeded(names)]
 }
 

@@ -11,6 +11,7 @@ import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import type { ExportSummary } from "../../../domain/kv/ExportFormat.ts"
+import * as InputFile from "../../operations/InputFile.ts"
 import * as KvExport from "../../operations/KvExport.ts"
 import * as KvImport from "../../operations/KvImport.ts"
 import * as Client from "../Client.ts"
@@ -88,10 +89,13 @@ export const importation = Command.make(
   Effect.fnUntraced(function* ({ file, ...given }) {
     const client = yield* Client.connectToWrite(given)
     if (Option.isSome(given.from) && Option.isSome(file)) return yield* new TwoInputs()
-    const from = Option.orElse(given.from, () => file)
-    const format = given.format === "jsonl" ? KvImport.ownLines : KvImport.exported
-    const imported = yield* Progress.metered(
-      KvImport.from(client, Option.getOrUndefined(from), format)
+    const path = Option.getOrUndefined(Option.orElse(given.from, () => file))
+    const input = yield* Effect.mapError(
+      InputFile.open(path),
+      KvImport.readFailure(path ?? "stdin")
+    )
+    const imported = yield* Progress.followReading(
+      KvImport.make(client, input, KvImport.formats[given.format])
     )
     yield* Output.answer({
       json: imported,

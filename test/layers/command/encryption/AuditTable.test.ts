@@ -4,8 +4,8 @@ import type { AuditedMember, ClusterAudit } from "../../../../src/domain/api/Aud
 import * as FileHistory from "../../../../src/domain/audit/FileHistory.ts"
 import type { MemberAudit } from "../../../../src/domain/audit/MemberAudit.ts"
 import type { KeyId } from "../../../../src/domain/Ids.ts"
-import { isClean } from "../../../../src/layers/command/encryption/Audit.ts"
 import * as AuditTable from "../../../../src/layers/command/encryption/AuditTable.ts"
+import { isClean } from "../../../../src/layers/operations/EncryptionAudit.ts"
 
 const none = { clearCount: 0, unreadableCount: 0, sealed: [] }
 const clean = {

@@ -1,0 +1,167 @@
+/**
+ * Replaces the KEK that nodes start with: adds a slot for the new KEK, then removes the others (SPEC §18).
+ *
+ * Only the public half of the KEK is sent to the cluster. No slot is removed until every member has applied
+ * the new slot. The procedure can be interrupted and run again. Proof:
+ * `test/layers/operations/ChangeKek.test.ts`, `test/e2e/RotateKek.test.ts`.
+ */
+import * as Data from "effect/Data"
+import * as Effect from "effect/Effect"
+import * as Schema from "effect/Schema"
+import type { EncryptionStatus, SurveyedNode } from "../../domain/api/AdminApi.ts"
+import type { SuccessOf } from "../../domain/api/Operations.ts"
+import type { KeyEncryptionKey } from "../../domain/encryption/DataKey.ts"
+import { type KeySlot, SlotName } from "../../domain/encryption/KeySlot.ts"
+import type { KeyId, NodeName } from "../../domain/Ids.ts"
+import * as MonotonicClock from "../MonotonicClock.ts"
+import * as Procedure from "./Procedure.ts"
+import { type Client, untilKnown } from "./ProcedureClient.ts"
+
+export interface Options {
+  /** The name of the new slot: 1 to 24 characters of `A-Z a-z 0-9 _ . -`. */
+  readonly name: string
+  readonly kek: KeyEncryptionKey
+  /** Slots that stay beside the new slot. Recovery keys always stay. */
+  readonly keep?: ReadonlyArray<string> | undefined
+}
+
+export type Event =
+  | Procedure.Step<"addSlot" | "awaitSlot" | "removeSlots" | "awaitRemoval">
+  /** Some members are slow to apply the change. */
+  | {
+      readonly _tag: "WaitingForMembers"
+      readonly nodeNames: ReadonlyArray<NodeName>
+      /** The members that do not answer at all. */
+      readonly unreachable: ReadonlyArray<NodeName>
+      readonly waitMillisMax: number
+    }
+
+export type Removal = SuccessOf<"SlotsRemove"> & {
+  /** The clients whose access files need the new `fingerprint`. Absent if there is no new fingerprint. */
+  readonly clients?: ReadonlyArray<string>
+  /** The members that have not applied the removal yet. They may still need the old KEK. */
+  readonly waitsFor: ReadonlyArray<NodeName>
+  /** The data keys that an old KEK opens in an old copy of the data. */
+  readonly exposedKeys: ReadonlyArray<KeyId>
+}
+
+export type Result = { readonly name: string } & Removal
+
+/** They are away, or behind. Nothing was removed. */
+export class KekNotTakenIn extends Data.TaggedError("KekNotTakenIn")<{
+  readonly nodes: ReadonlyArray<string>
+}> {
+  override get message() {
+    return `the new KEK is in its slot, but ${this.nodes.join(", ")} may not have taken that in, so the old one stays; start these nodes, or remove them, and give the command again`
+  }
+}
+
+/** Nothing was sent to the cluster. */
+export class SlotNameInvalid extends Data.TaggedError("SlotNameInvalid")<{
+  readonly slotName: string
+}> {
+  override get message() {
+    return `${JSON.stringify(this.slotName)} is not a valid slot name; use 1 to 24 characters of A-Z a-z 0-9 _ . -`
+  }
+}
+
+export type Failure = Effect.Error<ReturnType<typeof change>>
+
+export const make = (
+  client: Client,
+  options: Options
+): Procedure.Procedure<Result, Event, Failure> =>
+  Procedure.make((report: Report) => change(client, options, report))
+
+type Report = Procedure.Report<Event>
+
+const change = Effect.fnUntraced(function* (
+  client: Client,
+  { keep = [], kek, name }: Options,
+  report: Report
+) {
+  if (!Schema.is(SlotName)(name)) return yield* new SlotNameInvalid({ slotName: name })
+  const slot: KeySlot = { name, kind: "node", publicKey: kek.slotKey }
+  yield* report({ _tag: "Step", step: "addSlot" })
+  const { index } = yield* untilKnown(client, client.addSlot(slot))
+  yield* report({ _tag: "Step", step: "awaitSlot" })
+  const lagging = yield* awaitMembers(client, index, report)
+  if (lagging.length > 0) return yield* new KekNotTakenIn({ nodes: lagging })
+  const status = yield* client.encryptionStatus
+  const oldNames = (status.kek?.slots ?? [])
+    .filter((slot) => slot.kind === "node" && slot.name !== name && !keep.includes(slot.name))
+    .map((slot) => slot.name)
+  const result: Result = { name, ...(yield* removeSlots(client, oldNames, report)) }
+  return result
+})
+
+/** Removes slots. The cluster replaces both data keys, so the removed KEKs open nothing sealed later. */
+export const removeSlots = Effect.fnUntraced(function* (
+  client: Client,
+  names: ReadonlyArray<string>,
+  report: Report
+) {
+  yield* report({ _tag: "Step", step: "removeSlots" })
+  const outcome = yield* untilKnown(client, client.removeSlots(names))
+  yield* report({ _tag: "Step", step: "awaitRemoval" })
+  const waitsFor = yield* awaitMembers(client, outcome.index, report)
+  const { keys } = yield* client.encryptionStatus
+  // An earlier release does not renew the key of the cluster.
+  const renewal = outcome.fingerprint
+    ? { clients: (yield* client.accesses).map(({ name }) => name) }
+    : {}
+  const exposedKeys = keys.filter(({ isExposed }) => isExposed).map(({ id }) => id)
+  const removal: Removal = { ...outcome, ...renewal, waitsFor, exposedKeys }
+  return removal
+})
+
+const pollMillis = 200
+const waitMillisMax = 30_000
+/** Running members apply a change within this time, so a shorter wait is not reported. */
+const quietMillis = 2_000
+
+/** Waits until every member has applied the entry at `index`. Returns the members that have not in time. */
+export const awaitMembers = Effect.fnUntraced(function* (
+  client: Client,
+  index: number,
+  report: Report
+) {
+  const nowMillis = yield* MonotonicClock.now
+  const fromMillis = nowMillis()
+  const hasWaited = (millis: number) => nowMillis() - fromMillis >= millis
+  let isReported = false
+  for (;;) {
+    const nodes = yield* client.encryptionSurvey
+    const nodeNames = waitsFor(nodes, index)
+    if (nodeNames.length === 0 || (isReported && hasWaited(waitMillisMax))) return nodeNames
+    const unreachable = nodes.flatMap(({ nodeName, status }) =>
+      status === undefined ? [nodeName] : []
+    )
+    if (!isReported && (unreachable.length > 0 || hasWaited(quietMillis))) {
+      isReported = true
+      yield* report({ _tag: "WaitingForMembers", nodeNames, unreachable, waitMillisMax })
+    }
+    yield* Effect.sleep(pollMillis)
+  }
+})
+
+/** As the member has them that has applied most. */
+export const newestOf = (nodes: ReadonlyArray<SurveyedNode>) =>
+  nodes
+    .flatMap(({ status }) => (status?.kek === undefined ? [] : [status.kek]))
+    .toSorted((a, b) => b.index - a.index)[0]
+
+/**
+ * Who may still need what was there before that change; the newest that these nodes know, if none is given.
+ */
+export const waitsFor = (
+  nodes: ReadonlyArray<SurveyedNode>,
+  index: number = newestOf(nodes)?.index ?? 0
+): ReadonlyArray<NodeName> =>
+  nodes
+    .filter(({ status }) => status === undefined || !isPast(status, index))
+    .map(({ nodeName }) => nodeName)
+
+/** A member that is behind knows of an earlier change, and is past that one. */
+export const isPast = ({ kek }: EncryptionStatus, index: number): boolean =>
+  kek !== undefined && kek.index >= index && kek.isPast

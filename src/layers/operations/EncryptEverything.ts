@@ -1,0 +1,158 @@
+/**
+ * Takes a running cluster from plaintext to an audit that finds no plaintext (SPEC §12, §18).
+ *
+ * Every step is idempotent, so the procedure can be interrupted at any point and run again. It never starts
+ * a cutover that the dry run has refused, and its result is clean only if the audit is. It asks for no
+ * confirmation and makes no backup: the caller does. Proof:
+ * `test/layers/operations/EncryptEverything.test.ts`, `test/e2e/EncryptionEnable.test.ts`.
+ */
+import * as Effect from "effect/Effect"
+import type { RewriteStatus } from "../../domain/api/AdminApi.ts"
+import type { ClusterAudit } from "../../domain/api/AuditApi.ts"
+import type { SuccessOf } from "../../domain/api/Operations.ts"
+import { CapabilityCheckFailed } from "../../domain/capability/Errors.ts"
+import * as Verdict from "../../domain/capability/Verdict.ts"
+import type { MemberId } from "../../domain/Ids.ts"
+import * as EncryptionAudit from "./EncryptionAudit.ts"
+import * as Procedure from "./Procedure.ts"
+import { type Client, untilKnown } from "./ProcedureClient.ts"
+import * as RollingScrub from "./RollingScrub.ts"
+
+/** The steps in their order. */
+export const steps = ["storageEnvelope", "dryRun", "cutover", "rewrite", "scrub", "audit"] as const
+export type StepName = (typeof steps)[number]
+
+/** What each step returns. A step that an earlier run has done returns its original indexes. */
+export type Outcomes = {
+  readonly storageEnvelope: SuccessOf<"EnableStorageEnvelope">
+  readonly dryRun: SuccessOf<"CutoverDryRun">
+  readonly cutover: SuccessOf<"EnableRaftEnvelope">
+  readonly rewrite: SuccessOf<"Rewrite"> & RewriteStatus
+  readonly scrub: RollingScrub.Result
+  readonly audit: ClusterAudit
+}
+
+export type Result = Outcomes & {
+  /** True only if every member has answered the last audit, and none holds plaintext. */
+  readonly isClean: boolean
+}
+
+export type StepDone = {
+  [Name in StepName]: {
+    readonly _tag: "StepDone"
+    readonly step: Name
+    readonly outcome: Outcomes[Name]
+  }
+}[StepName]
+
+export type RewriteProgress = { readonly _tag: "RewriteProgress"; readonly status: RewriteStatus }
+
+/** The steps `scrub` and `audit` run a second time if a member was scrubbed before the rewrite. */
+export type Event = Procedure.Step<StepName> | StepDone | RewriteProgress | RollingScrub.Event
+
+export type Failure = Effect.Error<ReturnType<typeof encrypt>>
+
+export const make = (client: Client): Procedure.Procedure<Result, Event, Failure> =>
+  Procedure.make((report: Procedure.Report<Event>) => encrypt(client, report))
+
+const encrypt = Effect.fnUntraced(function* (client: Client, report: Procedure.Report<Event>) {
+  const runStep = <Name extends StepName, E>(step: Name, work: Effect.Effect<Outcomes[Name], E>) =>
+    report({ _tag: "Step", step }).pipe(
+      Effect.andThen(work),
+      Effect.tap((outcome) => report({ _tag: "StepDone", step, outcome } as StepDone))
+    )
+  const storageEnvelope = yield* runStep(
+    "storageEnvelope",
+    untilKnown(client, client.enableStorageEnvelope)
+  )
+  const dryRun = yield* runStep("dryRun", rehearse(client))
+  const cutover = yield* runStep("cutover", untilKnown(client, client.enableRaftEnvelope))
+  const rewrite = yield* runStep("rewrite", rewriteOnce(client, report))
+  let scrub = yield* runStep("scrub", RollingScrub.run(client, { again: false }, report))
+  let audit = yield* runStep("audit", EncryptionAudit.run(client))
+  const only = scrubbedTooEarly(scrub, audit)
+  if (only.size > 0) {
+    const second = yield* runStep("scrub", RollingScrub.run(client, { again: true, only }, report))
+    const members = scrub.members.map(
+      (member) => second.members.find(({ memberId }) => memberId === member.memberId) ?? member
+    )
+    scrub = { ...second, members }
+    audit = yield* runStep("audit", EncryptionAudit.run(client))
+  }
+  const isClean = EncryptionAudit.isClean(audit)
+  const result: Result = { isClean, storageEnvelope, dryRun, cutover, rewrite, scrub, audit }
+  return result
+})
+
+/** Returns the steps that the cluster has completed, as far as the node that answers knows. */
+export const completedSteps = Effect.fnUntraced(function* (client: Client) {
+  const { cutoverIndex, rewrite, storageEnvelopeIndex } = yield* client.encryptionStatus
+  const completed = new Set<StepName>()
+  if (storageEnvelopeIndex !== 0) completed.add("storageEnvelope")
+  if (cutoverIndex !== 0) completed.add("dryRun").add("cutover")
+  if (hasEnded(rewrite)) completed.add("rewrite")
+  if (cutoverIndex === 0) return completed
+  // If a member prevents the scrub, the scrub step reports it.
+  const plan = yield* Effect.option(client.scrubPlan(false))
+  if (plan._tag === "Some" && plan.value.members.every(({ isClean }) => isClean)) {
+    completed.add("scrub")
+  }
+  return completed
+})
+
+/** Returns the error that the cutover would fail with after this dry run, if any. */
+export const refusalOf = ({ nodes }: Outcomes["dryRun"]): CapabilityCheckFailed | undefined => {
+  const refusals = Verdict.refused(nodes.map(({ nodeName, reason }) => ({ nodeName, reason })))
+  return refusals.length > 0 ? new CapabilityCheckFailed({ nodes: refusals }) : undefined
+}
+
+const rehearse = (client: Client) =>
+  Effect.tap(untilKnown(client, client.cutoverDryRun), (dryRun) => {
+    const refusal = refusalOf(dryRun)
+    return refusal === undefined ? Effect.void : Effect.fail(refusal)
+  })
+
+const hasEnded = (rewrite: RewriteStatus | undefined): rewrite is RewriteStatus =>
+  rewrite !== undefined && rewrite.endedIndex !== 0
+
+/** After any completed rewrite the state holds no plaintext, even if the key was rotated since. */
+const rewriteOnce = Effect.fnUntraced(function* (
+  client: Client,
+  report: Procedure.Report<RewriteProgress>
+) {
+  const { rewrite } = yield* client.encryptionStatus
+  if (hasEnded(rewrite)) return { ...rewrite, index: rewrite.begunIndex, wasAlreadyBegun: true }
+  const start = yield* untilKnown(client, client.rewrite)
+  return { ...start, ...(yield* awaitRewrite(client, report)) }
+})
+
+const pollMillis = 1_000
+
+/** Reports the progress of the cluster's rewrite until it ends, and returns its last status. */
+export const awaitRewrite = Effect.fnUntraced(function* (
+  client: Client,
+  report: Procedure.Report<RewriteProgress>
+) {
+  for (;;) {
+    const { rewrite: status } = yield* client.encryptionStatus
+    // The node that answers may not have applied the start of the rewrite yet.
+    if (status === undefined) continue
+    if (status.endedIndex !== 0) return status
+    yield* report({ _tag: "RewriteProgress", status })
+    yield* Effect.sleep(pollMillis)
+  }
+})
+
+/** Returns the skipped members whose earlier scrub does not count, because plaintext values remained then. */
+const scrubbedTooEarly = (
+  scrub: RollingScrub.Result,
+  { members }: ClusterAudit
+): ReadonlySet<MemberId> => {
+  const skipped = new Set(
+    scrub.members.filter(({ wasClean }) => wasClean).map(({ memberId }) => memberId)
+  )
+  const unproven = members.filter(
+    ({ audit }) => audit?.logMayKeep !== undefined || audit?.stateMayKeep !== undefined
+  )
+  return new Set(unproven.map(({ id }) => id).filter((id) => skipped.has(id)))
+}

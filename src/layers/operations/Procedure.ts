@@ -1,0 +1,76 @@
+/**
+ * A procedure is work of several steps, as a stream of progress events that ends with the result.
+ *
+ * Events are plain data. A procedure continues only when its consumer asks for the next event, so a consumer
+ * that stops at a `Step` event prevents that step. Proof: `test/layers/operations/Procedure.test.ts`.
+ */
+import type * as Cause from "effect/Cause"
+import * as Deferred from "effect/Deferred"
+import * as Effect from "effect/Effect"
+import * as Queue from "effect/Queue"
+import * as Stream from "effect/Stream"
+import { invariant } from "../../domain/Invariant.ts"
+
+/** The named step is about to begin. */
+export type Step<Name extends string> = { readonly _tag: "Step"; readonly step: Name }
+
+/** The last event of a procedure that has not failed. */
+export type Done<A> = { readonly _tag: "Done"; readonly result: A }
+
+type Tagged = { readonly _tag: string }
+
+/** Nothing happens until the stream is run. Interrupting the stream interrupts the work. */
+export type Procedure<A, Event, E, R = never> = Stream.Stream<Event | Done<A>, E, R>
+
+/** Passes an event to the consumer, and returns when the consumer has handled it. */
+export type Report<Event> = (event: Event) => Effect.Effect<void>
+
+interface Delivery<Event> {
+  readonly event: Event
+  readonly handled: Deferred.Deferred<void>
+}
+
+/** Turns work that reports its progress into a procedure. */
+export const make = <A, Event extends Tagged, E, R>(
+  work: (report: Report<Event>) => Effect.Effect<A, E, R>
+): Procedure<A, Event, E, R> =>
+  Stream.callback(
+    (queue: Queue.Queue<Delivery<Event | Done<A>>, E | Cause.Done>) => {
+      const report = Effect.fnUntraced(function* (event: Event | Done<A>) {
+        const handled = yield* Deferred.make<void>()
+        yield* Queue.offer(queue, { event, handled })
+        yield* Deferred.await(handled)
+      })
+      return Effect.suspend(() => work(report)).pipe(
+        Effect.flatMap((result) => report({ _tag: "Done", result })),
+        Effect.andThen(Queue.end(queue))
+      )
+    },
+    { bufferSize: 1, strategy: "suspend" }
+  ).pipe(
+    Stream.flatMap(({ event, handled }) =>
+      Stream.concat(
+        Stream.succeed(event),
+        Stream.fromEffectDrain(Deferred.succeed(handled, undefined))
+      )
+    )
+  )
+
+/** The result in the `Done` member of a union of events. */
+export type ResultOf<Event> = Event extends Done<infer A> ? A : never
+
+/** Runs a procedure and returns its result. `onEvent` receives every event except `Done`. */
+export const run = <Event extends Tagged, E, R, E2 = never, R2 = never>(
+  procedure: Stream.Stream<Event, E, R>,
+  onEvent: (event: Exclude<Event, Done<unknown>>) => Effect.Effect<void, E2, R2> = () => Effect.void
+): Effect.Effect<ResultOf<Event>, E | E2, R | R2> =>
+  Effect.gen(function* () {
+    let done: Done<ResultOf<Event>> | undefined
+    yield* Stream.runForEach(procedure, (event) => {
+      if (event._tag !== "Done") return onEvent(event as Exclude<Event, Done<unknown>>)
+      done = event as Tagged as Done<ResultOf<Event>>
+      return Effect.void
+    })
+    invariant(done !== undefined, "a procedure that does not fail ends with its result")
+    return done.result
+  })

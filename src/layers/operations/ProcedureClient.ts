@@ -1,0 +1,25 @@
+/** The client that a procedure sends its requests with, in a command or in a program. */
+import * as Effect from "effect/Effect"
+import * as Stream from "effect/Stream"
+import { ClientWay } from "../client/ClientWay.ts"
+import * as Idempotent from "../client/Idempotent.ts"
+import * as RpcClientSocket from "../client/RpcClientSocket.ts"
+
+/** `deadlineMillis` bounds the retries of each request, not the whole procedure. */
+export type Client = RpcClientSocket.Client & Idempotent.Options
+
+/** Retries an idempotent request until its outcome is known or the client's deadline has passed. */
+export const untilKnown = <A, E extends { readonly _tag: string }>(
+  client: Client,
+  request: Effect.Effect<A, E>
+): Effect.Effect<A, E> => Idempotent.ask(request, client)
+
+/** Runs a procedure on the connections of the program's `SealogClient` layer. */
+export const inProgram = <A, E>(
+  procedure: (client: Client) => Stream.Stream<A, E>
+): Stream.Stream<A, E, ClientWay> =>
+  Stream.unwrap(
+    Effect.map(ClientWay, ({ deadlineMillis, way }) =>
+      procedure({ ...RpcClientSocket.clientOf(way), deadlineMillis })
+    )
+  )

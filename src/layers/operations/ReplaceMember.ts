@@ -1,0 +1,61 @@
+/**
+ * Removes a member that has died, and invites another machine to take its name (SPEC §15).
+ *
+ * A member that answers is never removed, so the procedure is safe to run again: each run returns a new
+ * invitation. Proof: `test/layers/operations/ReplaceMember.test.ts`, `test/e2e/Replace.test.ts`.
+ */
+import * as Data from "effect/Data"
+import * as Effect from "effect/Effect"
+import type { MemberId, NodeName } from "../../domain/Ids.ts"
+import * as Procedure from "./Procedure.ts"
+import type { Client } from "./ProcedureClient.ts"
+
+/** The step `remove` is left out if no member has that name. */
+export type Event = Procedure.Step<"check" | "remove" | "invite">
+
+export type Result = {
+  /** The id of the member that this run removed, if any. */
+  readonly removed: MemberId | undefined
+  /** The value of `--join` for the new node. It is a secret. */
+  readonly join: string
+  /** How long the invitation is valid. */
+  readonly validMillis: number
+}
+
+/** It may be the new one already: given twice, the command must not take that out. */
+export class MemberIsThere extends Data.TaggedError("MemberIsThere")<{
+  readonly nodeName: NodeName
+}> {
+  override get message() {
+    return `${this.nodeName} is connected, so nothing was done; to take out a member that works, stop it first`
+  }
+}
+
+export type Failure = Effect.Error<ReturnType<typeof replace>>
+
+export const make = (
+  client: Client,
+  nodeName: NodeName
+): Procedure.Procedure<Result, Event, Failure> =>
+  Procedure.make((report: Procedure.Report<Event>) => replace(client, nodeName, report))
+
+const replace = Effect.fnUntraced(function* (
+  client: Client,
+  nodeName: NodeName,
+  report: Procedure.Report<Event>
+) {
+  yield* report({ _tag: "Step", step: "check" })
+  const member = (yield* client.members).find((member) => member.nodeName === nodeName)
+  // A node that has just started lists no connections yet, so every member is asked for its status too.
+  const statuses = [yield* client.status, ...(yield* client.statusSurvey)]
+  const isRunning = statuses.some((status) => status.nodeName === nodeName)
+  if (isRunning || member?.isConnected === true) return yield* new MemberIsThere({ nodeName })
+  if (member !== undefined) {
+    yield* report({ _tag: "Step", step: "remove" })
+    yield* client.removeMember(nodeName)
+  }
+  yield* report({ _tag: "Step", step: "invite" })
+  const { join, validMillis } = yield* client.inviteMember
+  const result: Result = { removed: member?.id, join, validMillis }
+  return result
+})

@@ -1,0 +1,99 @@
+/**
+ * Scrubs the files of every member, one member after the other (SPEC §18).
+ *
+ * Two members never scrub at once, and the scrub succeeds only when no member is left. Proof:
+ * `test/e2e/Scrub.test.ts`.
+ */
+import * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import type { LogIndex, MemberId, NodeName } from "../../domain/Ids.ts"
+import { ScrubHeldUp } from "../../domain/scrub/Errors.ts"
+import * as Pauses from "../client/Pauses.ts"
+import * as RpcConnection from "../wire/Connection.ts"
+import type { Report } from "./Procedure.ts"
+import { type Client, untilKnown } from "./ProcedureClient.ts"
+
+export interface Options {
+  /** Also scrubs members that were scrubbed since the cutover. */
+  readonly again: boolean
+  /** Scrubs only these members. Default: all. */
+  readonly only?: ReadonlySet<MemberId>
+}
+
+export type MemberResult = {
+  readonly memberId: MemberId
+  readonly nodeName: NodeName
+  /** The member was scrubbed before, and did nothing now. */
+  readonly wasClean: boolean
+  readonly logIndex: LogIndex
+  readonly stateIndex: LogIndex
+  readonly millis: number
+}
+
+export type Result = {
+  readonly cutoverIndex: LogIndex
+  readonly members: ReadonlyArray<MemberResult>
+}
+
+export type Event =
+  /** `savedAtMillis` is the time of the last snapshot file that a member knows of. */
+  | { readonly _tag: "ScrubPlanned"; readonly savedAtMillis: number | undefined }
+  | {
+      readonly _tag: "MemberScrubStarted"
+      readonly nodeName: NodeName
+      /** False if the member is expected to have nothing to do. */
+      readonly isNeeded: boolean
+      /** The most disk space that the scrub takes on that member. */
+      readonly neededBytes: number
+    }
+  | { readonly _tag: "MemberScrubbed"; readonly member: MemberResult }
+
+export const run = Effect.fnUntraced(function* (
+  client: Client,
+  { again, only }: Options,
+  report: Report<Event>
+) {
+  const plan = yield* fetchPlan(client, again)
+  yield* report({ _tag: "ScrubPlanned", savedAtMillis: plan.savedAtMillis })
+  const members: Array<MemberResult> = []
+  for (const { id: memberId, isClean, neededBytes, nodeName } of plan.members) {
+    if (only?.has(memberId) === false) continue
+    yield* report({
+      _tag: "MemberScrubStarted",
+      nodeName,
+      isNeeded: again || !isClean,
+      neededBytes
+    })
+    const startedAt = yield* Clock.currentTimeMillis
+    const outcome = yield* Effect.retry(untilKnown(client, client.scrubMember(memberId, again)), {
+      schedule: yield* Pauses.until(leftOverMillisMax),
+      while: isLeftOver
+    })
+    const millis = (yield* Clock.currentTimeMillis) - startedAt
+    const member = { memberId, nodeName, ...outcome, millis }
+    members.push(member)
+    yield* report({ _tag: "MemberScrubbed", member })
+  }
+  const result: Result = { cutoverIndex: plan.cutoverIndex, members }
+  return result
+})
+
+/** A caller that was killed may have left a member scrubbing. That member gives up within this time. */
+const leftOverMillisMax = 60_000
+const isLeftOver = (failure: { readonly _tag: string; readonly reason?: unknown }) =>
+  failure._tag === "ScrubNotDone" && failure.reason === "inProgress"
+
+/** A node of an earlier release does not know the request, and is reported as outdated. */
+const fetchPlan = (client: Client, again: boolean) =>
+  Effect.catchTag(untilKnown(client, client.scrubPlan(again)), "RequestDied", (failure) =>
+    RpcConnection.isUnknownRequest(failure)
+      ? Effect.flatMap(client.status, ({ nodeName }) =>
+          Effect.fail(
+            new ScrubHeldUp({
+              cutoverIndex: 0 as LogIndex,
+              nodes: [{ nodeName, reason: "outdated" }]
+            })
+          )
+        )
+      : Effect.fail(failure)
+  )

@@ -1,0 +1,75 @@
+/** `changeKek`, as a program calls it. */
+import { assert, describe, expect, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Stream from "effect/Stream"
+import {
+  ClusterOperations,
+  changeKek,
+  KeyEncryptionKey,
+  runProcedure
+} from "../../../src/client.ts"
+import { KekProvider } from "../../../src/index.ts"
+import { servedNode, servedNodeAt } from "../../support/ServedNode.ts"
+import { clientAt, nameOf, stopAt } from "./Program.ts"
+
+const kek = new KeyEncryptionKey(new Uint8Array(32).fill(99))
+const change = changeKek({ name: "next", kek })
+const enable = Effect.flatMap(ClusterOperations, (cluster) => cluster.enableStorageEnvelope())
+const slots = Effect.flatMap(ClusterOperations, (cluster) =>
+  Effect.map(cluster.encryptionStatus(), (status) => status.kek?.slots ?? [])
+)
+
+/** Serves an encrypted node. `install` puts the new KEK where the node reads its KEK. */
+const setUp = Effect.gen(function* () {
+  let current = new KeyEncryptionKey(new Uint8Array(32).fill(98))
+  const provider = Layer.succeed(KekProvider, {
+    source: "the test",
+    load: Effect.sync(() => current)
+  })
+  const run = yield* clientAt((yield* servedNodeAt({ kek: provider })).address)
+  yield* run(enable)
+  const install = Effect.sync(() => {
+    current = kek
+  })
+  return { install, run }
+})
+
+describe("changeKek", () => {
+  it.live("reports its steps in order, and leaves only the new KEK", () =>
+    Effect.gen(function* () {
+      const { install, run } = yield* setUp
+      yield* install
+      const events = yield* run(Stream.runCollect(change))
+      const names = events.map(nameOf).filter((name) => name !== "WaitingForMembers")
+      expect(names).toEqual(["addSlot", "awaitSlot", "removeSlots", "awaitRemoval", "Done"])
+      const last = events.at(-1)
+      assert(last?._tag === "Done")
+      expect(last.result).toMatchObject({ name: "next", waitsFor: [] })
+      expect(yield* run(slots)).toEqual([{ name: "next", kind: "node", publicKey: kek.slotKey }])
+    })
+  )
+
+  it.live(
+    "keeps both KEKs if it is interrupted before the removal, and finishes when run again",
+    () =>
+      Effect.gen(function* () {
+        const { install, run } = yield* setUp
+        yield* run(stopAt(change, "removeSlots"))
+        expect(yield* run(slots)).toHaveLength(2)
+        expect((yield* run(Effect.flip(runProcedure(change))))._tag).toBe("SlotNeeded")
+        yield* install
+        expect((yield* run(runProcedure(change))).removed).toHaveLength(1)
+        expect(yield* run(slots)).toMatchObject([{ name: "next" }])
+      })
+  )
+
+  it.live("fails with a typed error for a plaintext cluster, and for an invalid name", () =>
+    Effect.gen(function* () {
+      const run = yield* clientAt((yield* servedNode).address)
+      const early = yield* run(Effect.flip(runProcedure(change)))
+      const invalid = yield* run(Effect.flip(runProcedure(changeKek({ name: "a b", kek }))))
+      expect([early._tag, invalid._tag]).toEqual(["EncryptionNotBootstrapped", "SlotNameInvalid"])
+    })
+  )
+})

@@ -1,0 +1,69 @@
+/** `importKeys`, as a program calls it. */
+import { writeFileSync } from "node:fs"
+import { join } from "node:path"
+import { describe, expect, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Stream from "effect/Stream"
+import { importKeys, KvStore, runProcedure } from "../../../src/client.ts"
+import * as Span from "../../../src/domain/kv/Span.ts"
+import { temporaryDirectory } from "../../support/ProcessSealog.ts"
+import { servedNode } from "../../support/ServedNode.ts"
+import { clientAt, nameOf, stopAt } from "./Program.ts"
+
+const lines = Array.from({ length: 300 }, (_, at) => `{"key":"k${at}","value":"${at}"}\n`).join("")
+const fileOf = Effect.fnUntraced(function* (text: string) {
+  const path = join(yield* temporaryDirectory, "lines")
+  writeFileSync(path, text)
+  return path
+})
+const keyCount = Effect.flatMap(KvStore, (store) =>
+  Effect.map(store.range({ span: Span.all, limit: 1_000 }), ({ entries }) => entries.length)
+)
+
+describe("importKeys", () => {
+  it.live("checks a file, then writes it, and reports how far it is", () =>
+    Effect.gen(function* () {
+      const run = yield* clientAt((yield* servedNode).address)
+      const from = yield* fileOf(lines)
+      const events = yield* run(Stream.runCollect(importKeys({ from, format: "jsonl" })))
+      const reads = [0, lines.length].map((readBytes) => ({
+        _tag: "Read",
+        readBytes,
+        totalBytes: lines.length
+      }))
+      expect(events).toEqual([
+        ...[{ _tag: "Step", step: "check" }, ...reads, { _tag: "Step", step: "write" }, ...reads],
+        ...[128, 256, 300].map((count) => ({ _tag: "Written", count })),
+        { _tag: "Done", result: { count: 300, revision: 3 } }
+      ])
+    })
+  )
+
+  it.live("keeps what it wrote if it is interrupted, and writes the rest when run again", () =>
+    Effect.gen(function* () {
+      const { address, node } = yield* servedNode
+      const run = yield* clientAt(address)
+      const procedure = importKeys({ from: Stream.make(Buffer.from(lines)), format: "jsonl" })
+      expect((yield* run(stopAt(procedure, "Written"))).map(nameOf)).not.toContain("check")
+      expect(yield* run(keyCount)).toBe(128)
+      // The store of an embedded node serves as well as the client's.
+      expect((yield* Effect.provideContext(runProcedure(procedure), node)).count).toBe(300)
+      expect(yield* run(keyCount)).toBe(300)
+    })
+  )
+
+  it.live("fails with a typed error and writes nothing if the file is invalid or missing", () =>
+    Effect.gen(function* () {
+      const run = yield* clientAt((yield* servedNode).address)
+      const path = yield* fileOf(`${lines}{}`)
+      const tagOf = (from: string) =>
+        Effect.map(
+          run(Effect.flip(runProcedure(importKeys({ from, format: "jsonl" })))),
+          ({ _tag }) => _tag
+        )
+      expect(yield* tagOf(path)).toBe("KeyValueLineInvalid")
+      expect(yield* tagOf(`${path}.missing`)).toBe("ImportReadFailure")
+      expect(yield* run(keyCount)).toBe(0)
+    })
+  )
+})

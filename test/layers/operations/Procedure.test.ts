@@ -1,0 +1,66 @@
+/** The shape that all procedures share. */
+import { describe, expect, it } from "@effect/vitest"
+import * as Deferred from "effect/Deferred"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as Stream from "effect/Stream"
+import * as Procedure from "../../../src/layers/operations/Procedure.ts"
+
+type Event = Procedure.Step<"first" | "second">
+
+const twoSteps = <E>(log: Array<string>, end: Effect.Effect<number, E>) =>
+  Procedure.make((report: Procedure.Report<Event>) =>
+    Effect.gen(function* () {
+      for (const step of ["first", "second"] as const) {
+        yield* report({ _tag: "Step", step })
+        log.push(`did ${step}`)
+      }
+      return yield* end
+    }).pipe(Effect.onInterrupt(() => Effect.sync(() => log.push("interrupted"))))
+  )
+
+describe("a procedure", () => {
+  it.live("does a step only after a slow consumer has handled its event", () =>
+    Effect.gen(function* () {
+      const log: Array<string> = []
+      const procedure = twoSteps(log, Effect.succeed(7))
+      expect(log).toEqual([])
+      const result = yield* Procedure.run(procedure, ({ step }) =>
+        Effect.map(Effect.sleep(5), () => void log.push(`saw ${step}`))
+      )
+      expect(log).toEqual(["saw first", "did first", "saw second", "did second"])
+      expect(result).toBe(7)
+    })
+  )
+
+  it.live("does not do the step at which its consumer stops", () =>
+    Effect.gen(function* () {
+      const log: Array<string> = []
+      yield* Stream.runDrain(Stream.take(twoSteps(log, Effect.succeed(7)), 2))
+      expect(log).toEqual(["did first", "interrupted"])
+    })
+  )
+
+  it.live("is interrupted in the middle of a step with its consumer", () =>
+    Effect.gen(function* () {
+      const log: Array<string> = []
+      const started = yield* Deferred.make<void>()
+      const end = Effect.andThen(Deferred.succeed(started, undefined), Effect.never)
+      const fiber = yield* Effect.forkChild(Procedure.run(twoSteps(log, end)))
+      yield* Deferred.await(started)
+      yield* Fiber.interrupt(fiber)
+      expect(log).toEqual(["did first", "did second", "interrupted"])
+    })
+  )
+
+  it.live("delivers every event before its failure, and no result", () =>
+    Effect.gen(function* () {
+      const tags: Array<string> = []
+      const failure = yield* twoSteps([], Effect.fail("refused")).pipe(
+        Stream.runForEach(({ _tag }) => Effect.sync(() => tags.push(_tag))),
+        Effect.flip
+      )
+      expect([tags, failure]).toEqual([["Step", "Step"], "refused"])
+    })
+  )
+})

@@ -1,0 +1,82 @@
+/** `restoreSnapshot`, as a program calls it. */
+import { readdirSync, writeFileSync } from "node:fs"
+import { join } from "node:path"
+import { assert, describe, expect, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Stream from "effect/Stream"
+import { ClusterOperations } from "../../../src/client.ts"
+import {
+  KekProviderMemory,
+  KekProviderNone,
+  KvStore,
+  NodeName,
+  Replica,
+  restoreSnapshot,
+  runProcedure,
+  Sealog
+} from "../../../src/index.ts"
+import { kekValue } from "../../support/MemoryNode.ts"
+import { temporaryDirectory } from "../../support/ProcessSealog.ts"
+import { servedNode } from "../../support/ServedNode.ts"
+import { clientAt, nameOf, stopAt } from "./Program.ts"
+
+const bytes = Buffer.from("kept")
+const nodeName = NodeName.make("restored")
+const kek = KekProviderMemory.layer({ bytes: new Uint8Array(32).fill(kekValue) })
+
+/** Returns the snapshot stream of an encrypted cluster with one key, and a place to restore it. */
+const setUp = Effect.gen(function* () {
+  const run = yield* clientAt((yield* servedNode).address)
+  const cluster = yield* run(Effect.service(ClusterOperations))
+  yield* cluster.enableStorageEnvelope()
+  yield* run(Effect.flatMap(KvStore, (store) => store.put(bytes, bytes)))
+  const parent = yield* temporaryDirectory
+  const options = { from: cluster.snapshotSave, directory: join(parent, "data"), nodeName }
+  return { parent, options }
+})
+
+describe("restoreSnapshot", () => {
+  it.live("reports its steps in order, and makes a directory that a node starts on", () =>
+    Effect.gen(function* () {
+      const { options } = yield* setUp
+      const from = join(yield* temporaryDirectory, "snapshot")
+      writeFileSync(from, Buffer.concat(yield* Stream.runCollect(options.from)))
+      const events = yield* Stream.runCollect(restoreSnapshot({ ...options, from }))
+      expect(events.map(nameOf)).toEqual(["copy", "Read", "Read", "check", "install", "Done"])
+      const last = events.at(-1)
+      assert(last?._tag === "Done")
+      expect(last.result).toMatchObject({ keyCount: 1, isAuthenticated: true })
+      const stored = yield* Effect.gen(function* () {
+        yield* (yield* Replica).caughtUp
+        return yield* (yield* KvStore).get(bytes)
+      }).pipe(Effect.provide(Sealog.layerKv({ directory: options.directory, nodeName })))
+      expect(stored && Buffer.from(stored.value)).toEqual(bytes)
+    }).pipe(Effect.provide(kek))
+  )
+
+  it.live("leaves nothing behind if it is interrupted, and succeeds when run again", () =>
+    Effect.gen(function* () {
+      const { options, parent } = yield* setUp
+      for (const name of ["Read", "check", "install"]) {
+        yield* stopAt(restoreSnapshot(options), name)
+        expect(readdirSync(parent), name).toEqual([])
+      }
+      expect((yield* runProcedure(restoreSnapshot(options))).keyCount).toBe(1)
+      expect(readdirSync(parent)).toEqual(["data"])
+    }).pipe(Effect.provide(kek))
+  )
+
+  it.live("fails with a typed error without the KEK, or with too few digits of a fingerprint", () =>
+    Effect.gen(function* () {
+      const { options, parent } = yield* setUp
+      const withoutKek = Effect.provide(
+        runProcedure(restoreSnapshot(options)),
+        KekProviderNone.layer
+      )
+      expect((yield* Effect.flip(withoutKek))._tag).toBe("SnapshotKeyMissing")
+      const anySigner = runProcedure(restoreSnapshot({ ...options, fingerprint: "" }))
+      expect((yield* Effect.flip(anySigner))._tag).toBe("SnapshotNotAuthenticated")
+      expect(readdirSync(parent)).toEqual([])
+    }).pipe(Effect.provide(kek))
+  )
+})
