@@ -10,6 +10,7 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type * as Endpoint from "../../src/domain/Endpoint.ts"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
+import * as EncryptionAudit from "../../src/layers/operations/EncryptionAudit.ts"
 import * as BuiltPrograms from "../processes/BuiltPrograms.ts"
 import { keptPorts } from "../processes/KeptPort.ts"
 import * as Browser from "../support/Browser.ts"
@@ -129,6 +130,29 @@ describe("sealog ui", () => {
         await page.getByText("sealog encryption scrub").waitFor()
       })
       assert.deepStrictEqual(faults, [])
+    }).pipe(Effect.scoped)
+  )
+
+  it.live("encrypts everything with one button, and reports what the audit found", (context) =>
+    Effect.gen(function* () {
+      context.skip(Browser.missing !== undefined, Browser.missing)
+      const { address, connect } = yield* started({ SEALOG_BEGIN_IN_PLAINTEXT: "true" })
+      const page = yield* Browser.open({ width: 1_100, height: 880 })
+      const url = yield* address
+      const client = yield* connect
+      yield* client.put("greeting", "written in plaintext")
+      yield* Effect.promise(async () => {
+        await page.goto(url)
+        await page.getByRole("button", { name: "Encrypt everything…" }).click()
+        await page.getByRole("button", { name: "I have a backup: encrypt" }).click()
+        await page.locator("#run-result:not(:empty)").waitFor()
+        assert.match(
+          await page.locator("#run").innerText(),
+          /found no plaintext on n\d, n\d, n\d\./
+        )
+        await page.getByText("All is well").waitFor()
+      })
+      assert.isTrue(EncryptionAudit.isClean(yield* client.clusterAudit))
     }).pipe(Effect.scoped)
   )
 

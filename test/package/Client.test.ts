@@ -68,6 +68,10 @@ describe("the client", () => {
     expect(packagesOf("src/index.ts")).toContain("lmdb")
   })
 
+  it("shares its procedures with the page, which imports no LMDB either", () => {
+    expect(packagesOf("src/layers/http/UiServer.ts")).toEqual(["@effect/platform-node", "effect"])
+  })
+
   it("runs where LMDB and native code are refused, which a node does not", () => {
     const { status, stderr, stdout } = imported("src/client.ts")
     expect([status, stdout], stderr).toEqual([0, "EndpointUnreachable"])

@@ -10,9 +10,11 @@ import { sentenceOf } from "../../domain/capability/Reason.ts"
 import { KeyId, NodeName } from "../../domain/Ids.ts"
 import * as RpcIdempotent from "../client/Idempotent.ts"
 import type * as RpcClientSocket from "../client/RpcClientSocket.ts"
+import type { UiEncryption } from "./UiEncryption.ts"
 
 export const Action = Schema.Union([
   Schema.TaggedStruct("Rehearse", {}),
+  Schema.TaggedStruct("EncryptEverything", {}),
   Schema.TaggedStruct("SealValues", {}),
   Schema.TaggedStruct("SealLog", {}),
   Schema.TaggedStruct("Rotate", {
@@ -49,10 +51,12 @@ const rehearsed = (client: RpcClientSocket.Client) =>
     }
   })
 
-export const run = (client: RpcClientSocket.Client, action: Action) => {
+export const run = (client: RpcClientSocket.Client, encryption: UiEncryption, action: Action) => {
   switch (action._tag) {
     case "Rehearse":
       return rehearsed(client)
+    case "EncryptEverything":
+      return Effect.as(encryption.start, { text: "Encryption has started" } satisfies Told)
     case "SealValues":
       return Effect.map(
         RpcIdempotent.ask(client.enableStorageEnvelope),

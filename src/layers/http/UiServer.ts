@@ -21,6 +21,7 @@ import * as HttpMethods from "../socket/HttpMethods.ts"
 import type * as ClusterWatch from "./ClusterWatch.ts"
 import * as LoopbackServer from "./LoopbackServer.ts"
 import * as UiActions from "./UiActions.ts"
+import * as UiEncryption from "./UiEncryption.ts"
 import * as UiSessions from "./UiSessions.ts"
 
 const bodyBytesMax = 64 * 1024
@@ -43,6 +44,7 @@ const files = {
   "/charts.js": ["charts.js", "text/javascript; charset=utf-8"],
   "/dialog.js": ["dialog.js", "text/javascript; charset=utf-8"],
   "/elements.js": ["elements.js", "text/javascript; charset=utf-8"],
+  "/encryption.js": ["encryption.js", "text/javascript; charset=utf-8"],
   "/session.js": ["session.js", "text/javascript; charset=utf-8"]
 } as const
 
@@ -73,21 +75,35 @@ export interface Options<E> {
 const json = (body: unknown, status = 200): Answer =>
   HttpServerResponse.jsonUnsafe(body, { status, headers })
 
-/** A line for each. */
-const statesOf = ({ states }: Watch, browser: UiSessions.Browser): Answer =>
+/** One line of JSON for each state of the cluster, and for each change of an encryption run. */
+const statesOf = (
+  { states }: Watch,
+  { runs }: UiEncryption.UiEncryption,
+  browser: UiSessions.Browser
+): Answer =>
   HttpServerResponse.stream(
-    UiSessions.shownTo(browser, states).pipe(
+    UiSessions.shownTo(
+      browser,
+      Stream.merge(
+        states,
+        Stream.map(runs, (run) => ({ run })),
+        { haltStrategy: "left" }
+      )
+    ).pipe(
       Stream.map((state) => `${JSON.stringify(state)}\n`),
       Stream.encodeText
     ),
     { contentType: "application/x-ndjson", headers }
   )
 
-const acted = ({ client, watch }: Pick<Options<never>, "client" | "watch">) =>
+const acted = (
+  { client, watch }: Pick<Options<never>, "client" | "watch">,
+  encryption: UiEncryption.UiEncryption
+) =>
   Effect.gen(function* () {
     const action = yield* HttpServerRequest.schemaBodyJson(UiActions.Action)
     yield* watch.hurry
-    return json(yield* UiActions.run(client, action))
+    return json(yield* UiActions.run(client, encryption, action))
   }).pipe(
     Effect.catch((failure) =>
       Effect.succeed(json({ error: failure._tag, message: failure.message }, 400))
@@ -110,6 +126,7 @@ const bearer = /^Bearer (\S+)$/
 /** Serves until the scope closes. */
 export const serve = Effect.fnUntraced(function* <E>(options: Options<E>) {
   const sessions = new UiSessions.UiSessions()
+  const encryption = yield* UiEncryption.make(options.client)
   const knownAs = <E, R>(answerTo: (browser: UiSessions.Browser) => Effect.Effect<Answer, E, R>) =>
     Effect.flatMap(HttpServerRequest.HttpServerRequest, ({ headers: { authorization = "" } }) => {
       const secret = bearer.exec(authorization)?.[1]
@@ -143,9 +160,9 @@ export const serve = Effect.fnUntraced(function* <E>(options: Options<E>) {
       HttpRouter.add(
         "GET",
         "/state",
-        knownAs((browser) => Effect.sync(() => statesOf(options.watch, browser)))
+        knownAs((browser) => Effect.sync(() => statesOf(options.watch, encryption, browser)))
       ),
-      HttpRouter.add("POST", "/do", ofThisPage(knownAs(() => acted(options)))),
+      HttpRouter.add("POST", "/do", ofThisPage(knownAs(() => acted(options, encryption)))),
       ...pages
     ),
     { bodyBytesMax }

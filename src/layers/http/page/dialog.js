@@ -3,7 +3,8 @@ import { at, focusAgain, made } from "./elements.js"
 import * as session from "./session.js"
 
 /** @typedef {import("../UiActions.ts").Told} Told */
-/** @typedef {{ title: string, text: string, go: string, action: object, rehearse?: boolean }} Plan */
+/** @typedef {{ title: string, text: string, go: string, action: object, rehearse?: boolean }} Proposal */
+/** @typedef {Proposal & { closesOnSuccess?: boolean }} Plan */
 
 const dialog = /** @type {HTMLDialogElement} */ (at("dialog"))
 const start = /** @type {HTMLButtonElement} */ (at("dialog-go"))
@@ -34,6 +35,7 @@ const go = async (plan) => {
   const told = await ask(plan.action)
   // Whoever has closed it meanwhile is told too, unless it is about something else by now.
   if (current !== plan) return
+  if (plan.closesOnSuccess === true && told.error === undefined) return dialog.close()
   if (!dialog.open) dialog.showModal()
   result.textContent = told.message ?? told.text
   start.hidden = told.error === undefined

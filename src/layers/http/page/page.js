@@ -5,6 +5,7 @@
 import { rounded, showRates } from "./charts.js"
 import { proposal } from "./dialog.js"
 import { at, made, shown } from "./elements.js"
+import { encryptButton, showRun } from "./encryption.js"
 import * as session from "./session.js"
 
 /** @typedef {import("../ClusterWatch.ts").State} State */
@@ -33,6 +34,8 @@ const sealed = ["nothing", "values", "values, log"]
 const samples = []
 let newsAt = performance.now()
 let areAllKeysShown = false
+/** @type {import("../UiEncryption.ts").Run | undefined} */
+let run
 
 /** @param {number} bytes */
 const gibibytes = (bytes) => `${(bytes / 2 ** 30).toFixed(1)} GiB`
@@ -94,12 +97,17 @@ const showPhase = ({ hasOldInClear, mayAdminister, phase }) => {
       })
     })
   )
-  shown("steps", [mayAdminister, phase], () => {
-    if (phase === undefined || phase > 1) return []
-    if (!mayAdminister) return [made("p", { text: "An administrator can seal it here." })]
-    return phase === 0
-      ? [proposal("Seal values…", sealValues, "main")]
-      : [proposal("Seal the log…", sealLog, "main")]
+  const isRunning = run !== undefined && run.result === undefined
+  shown("steps", [hasOldInClear, isRunning, mayAdminister, phase], () => {
+    if (phase === undefined || isRunning) return []
+    if (!mayAdminister) {
+      return phase > 1 ? [] : [made("p", { text: "An administrator can seal it here." })]
+    }
+    // In phase 2 the rewrite, the scrub and the audit may still be left.
+    if (phase > 1) return [encryptButton(hasOldInClear)]
+    const nextStep =
+      phase === 0 ? proposal("Seal values…", sealValues) : proposal("Seal the log…", sealLog)
+    return [encryptButton(true), nextStep]
   })
 }
 
@@ -257,6 +265,18 @@ at("keys-more").addEventListener("click", () => {
   if (latest !== undefined) showKeys(latest)
 })
 
+/** @param {State | { run: typeof run }} message */
+const receive = (message) => {
+  if ("run" in message) {
+    run = message.run
+    showRun(run)
+    if (latest !== undefined) showPhase(latest)
+  } else {
+    latest = message
+    show(message)
+  }
+}
+
 /** Shows each line of `/state` until it ends. Returns why nothing more will come, if so. */
 const follow = async () => {
   const answer = await session.get("/state")
@@ -264,16 +284,14 @@ const follow = async () => {
   const reader = answer.body?.pipeThrough(new TextDecoderStream()).getReader()
   // The first line tells everything again.
   samples.splice(0)
+  receive({ run: undefined })
   let text = ""
   for (;;) {
     const { done, value = "" } = (await reader?.read()) ?? { done: true }
     if (done) return undefined
     const lines = (text + value).split("\n")
     text = lines.pop() ?? ""
-    for (const line of lines) {
-      latest = JSON.parse(line)
-      if (latest !== undefined) show(latest)
-    }
+    for (const line of lines) receive(JSON.parse(line))
   }
 }
 

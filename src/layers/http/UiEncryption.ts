@@ -1,0 +1,125 @@
+/**
+ * Runs `EncryptEverything` for the page of `sealog ui`, and publishes its progress to every browser.
+ *
+ * At most one run is active. A run belongs to the server, so closing the browser does not stop it. Its result
+ * never claims more than the audit has found. Proof: `test/layers/http/UiEncryption.test.ts`,
+ * `test/e2e/Ui.test.ts`.
+ */
+import * as Cause from "effect/Cause"
+import * as Data from "effect/Data"
+import * as Effect from "effect/Effect"
+import * as PubSub from "effect/PubSub"
+import * as Stream from "effect/Stream"
+import * as EncryptEverything from "../operations/EncryptEverything.ts"
+import * as EncryptionAudit from "../operations/EncryptionAudit.ts"
+import * as Procedure from "../operations/Procedure.ts"
+import type { Client } from "../operations/ProcedureClient.ts"
+
+export interface Step {
+  readonly name: EncryptEverything.StepName
+  readonly state: "waiting" | "running" | "done" | "failed"
+  /** How far a running step is. */
+  readonly detail?: string
+}
+
+export interface Run {
+  readonly steps: ReadonlyArray<Step>
+  /** Absent while the run is active. */
+  readonly result?: {
+    readonly isClean: boolean
+    readonly text: string
+    readonly notes: ReadonlyArray<string>
+  }
+}
+
+export class EncryptionInProgress extends Data.TaggedError("EncryptionInProgress") {
+  override get message() {
+    return "The cluster is already being encrypted. Close this dialog to see the progress."
+  }
+}
+
+export type UiEncryption = Effect.Success<ReturnType<typeof make>>
+
+/** Closing the scope interrupts an active run. */
+export const make = Effect.fnUntraced(function* (client: Client) {
+  const scope = yield* Effect.scope
+  const runs = yield* PubSub.sliding<Run>({ capacity: 1, replay: 1 })
+  let current: Run | undefined
+  const update = (change: (run: Run) => Run) =>
+    Effect.suspend(() => {
+      current = change(current ?? initial)
+      return Effect.asVoid(PubSub.publish(runs, current))
+    })
+  const encrypt = Procedure.run(EncryptEverything.make(client), (event) =>
+    update((run) => afterEvent(run, event))
+  ).pipe(
+    Effect.matchCauseEffect({
+      onSuccess: (result) => update((run) => ({ ...run, result: verdictOf(result) })),
+      onFailure: (cause) => update((run) => afterFailure(run, Cause.squash(cause)))
+    })
+  )
+  const start = Effect.gen(function* () {
+    if (current !== undefined && current.result === undefined)
+      return yield* new EncryptionInProgress()
+    // Set in the same turn as the check, so that two requests cannot both pass it.
+    current = initial
+    yield* PubSub.publish(runs, initial)
+    yield* Effect.forkIn(encrypt, scope)
+  })
+  return {
+    /** Returns as soon as the run has started. */
+    start: Effect.uninterruptible(start),
+    /** The latest run, if there is one, and then every change. */
+    runs: Stream.fromPubSub(runs)
+  }
+})
+
+const initial: Run = { steps: EncryptEverything.steps.map((name) => ({ name, state: "waiting" })) }
+
+const withStep = ({ steps }: Run, step: Step): Run => ({
+  steps: steps.map((other) => (other.name === step.name ? step : other))
+})
+
+const afterEvent = (run: Run, event: EncryptEverything.Event): Run => {
+  switch (event._tag) {
+    case "Step": {
+      // The audit is repeated after a repeated scrub.
+      const reset = withStep(run, { name: "audit", state: "waiting" })
+      return withStep(reset, { name: event.step, state: "running" })
+    }
+    case "StepDone":
+      return withStep(run, { name: event.step, state: "done" })
+    case "RewriteProgress": {
+      const detail = `${event.status.seenCount} of about ${event.status.rowCount}`
+      return withStep(run, { name: "rewrite", state: "running", detail })
+    }
+    case "MemberScrubStarted":
+      return withStep(run, { name: "scrub", state: "running", detail: event.nodeName })
+    default:
+      return run
+  }
+}
+
+const afterFailure = ({ steps }: Run, error: unknown): Run => ({
+  steps: steps.map((step) => (step.state === "running" ? { ...step, state: "failed" } : step)),
+  result: {
+    isClean: false,
+    text: "Encryption stopped before the end.",
+    notes: [
+      error instanceof Error ? error.message : String(error),
+      "Fix the cause and start again. Completed steps are skipped."
+    ]
+  }
+})
+
+const verdictOf = ({ audit, isClean }: EncryptEverything.Result): NonNullable<Run["result"]> => ({
+  isClean,
+  text: isClean
+    ? `The audit found no plaintext on ${audit.members.map(({ nodeName }) => nodeName).join(", ")}.`
+    : "The audit could not prove that everything is encrypted.",
+  notes: [
+    ...EncryptionAudit.reasonsOf(audit),
+    `Never encrypted: ${EncryptionAudit.notes.clearByDesign}.`,
+    `Not covered by the audit: ${EncryptionAudit.notes.outOfReach}.`
+  ]
+})

@@ -1,0 +1,104 @@
+/** The button that encrypts everything, in a browser, in front of a node whose answers a test can hold up. */
+import { assert, beforeEach, describe, it } from "@effect/vitest"
+import * as Deferred from "effect/Deferred"
+import * as Effect from "effect/Effect"
+import { AccessDenied } from "../../../src/domain/grants/Errors.ts"
+import * as RpcClientSocket from "../../../src/layers/client/RpcClientSocket.ts"
+import * as ClusterWatch from "../../../src/layers/http/ClusterWatch.ts"
+import * as UiServer from "../../../src/layers/http/UiServer.ts"
+import * as Browser from "../../support/Browser.ts"
+import { servedNode } from "../../support/ServedNode.ts"
+
+type Client = RpcClientSocket.Client
+
+const openPage = Effect.fnUntraced(function* (override: (client: Client) => Partial<Client>) {
+  const real = yield* RpcClientSocket.connect((yield* servedNode).endpoint)
+  const client = { ...real, ...override(real) }
+  const watch = yield* ClusterWatch.make({ client, connectTo: () => Effect.succeed(real) })
+  const urls: Array<string> = []
+  const tell = (url: string) => Effect.sync(() => urls.push(url))
+  yield* UiServer.serve({ listen: { host: "127.0.0.1", port: 0 }, client, watch, tell })
+  const page = yield* Browser.open({ width: 360, height: 740 })
+  yield* Effect.promise(() => page.goto(urls[0]!))
+  const press = (name: string) => page.getByRole("button", { name, exact: true }).click()
+  const start = async () => {
+    await press("Encrypt everything…")
+    await page.getByText(/It cannot be undone.*Back up first/).waitFor()
+    await press("I have a backup: encrypt")
+  }
+  const states = () => page.locator("#run-steps span").allTextContents()
+  return { page, start, states, origin: new URL(urls[0]!).origin }
+})
+
+describe("the button that encrypts everything", () => {
+  beforeEach((context) => context.skip(Browser.missing !== undefined, Browser.missing))
+
+  it.live("runs once at a time, survives a reload, and claims no more than the audit", () =>
+    Effect.gen(function* () {
+      const gate = yield* Deferred.make<void>()
+      const { origin, page, start, states } = yield* openPage((client) => ({
+        enableRaftEnvelope: Effect.andThen(Deferred.await(gate), client.enableRaftEnvelope),
+        clusterAudit: Effect.map(client.clusterAudit, (audit) => ({ ...audit, isConfirmed: false }))
+      }))
+      yield* Effect.promise(async () => {
+        const cutover = page.locator("#run-steps .running", { hasText: "Seal the log" })
+        await start()
+        await cutover.waitFor()
+        await page.reload()
+        await cutover.waitFor()
+        assert.deepStrictEqual(await states(), [
+          "done",
+          "done",
+          "running",
+          "waiting",
+          "waiting",
+          "waiting"
+        ])
+        assert.strictEqual(await page.locator("#steps button").count(), 0)
+        const secret = await page.evaluate<string>("localStorage.getItem('sealog')")
+        const post = (headers: Record<string, string>) =>
+          fetch(`${origin}/do`, {
+            method: "POST",
+            headers: { "content-type": "application/json", ...headers },
+            body: JSON.stringify({ _tag: "EncryptEverything" })
+          })
+        const authorization = `Bearer ${secret}`
+        assert.strictEqual((await post({ origin })).status, 403)
+        assert.strictEqual((await post({ authorization })).status, 403)
+        assert.include(await (await post({ authorization, origin })).text(), "EncryptionInProgress")
+      })
+      yield* Deferred.succeed(gate, undefined)
+      yield* Effect.promise(async () => {
+        await page.locator("#run-result.bad", { hasText: "could not prove" }).waitFor()
+        await page.getByText(/no leader has confirmed/).waitFor()
+        assert.isAtMost(await page.evaluate<number>("document.documentElement.scrollWidth"), 360)
+      })
+    }).pipe(Effect.scoped)
+  )
+
+  it.live("shows which step failed and why, and can be pressed again", () =>
+    Effect.gen(function* () {
+      const refusal = new AccessDenied({ reason: "role" })
+      let attemptCount = 0
+      const { page, start, states } = yield* openPage((client) => ({
+        rewrite: Effect.suspend(() =>
+          attemptCount++ === 0 ? Effect.fail(refusal) : client.rewrite
+        )
+      }))
+      yield* Effect.promise(async () => {
+        await start()
+        await page.locator("#run-notes").getByText(refusal.message).waitFor()
+        assert.deepStrictEqual(await states(), [
+          "done",
+          "done",
+          "done",
+          "failed",
+          "waiting",
+          "waiting"
+        ])
+        await start()
+        await page.locator("#run-result.good", { hasText: "found no plaintext" }).waitFor()
+      })
+    }).pipe(Effect.scoped)
+  )
+})
