@@ -1,6 +1,6 @@
 /**
- * What a client asks for, and how its answer is noted: of each key what was done or seen, and what
- * revision the whole took.
+ * The calls that clients make. Each call turns its result into an `Answer`: what it read or wrote for
+ * each key, and the revision that it created or observed.
  */
 import * as Effect from "effect/Effect"
 import type { Revision } from "../../src/domain/Ids.ts"
@@ -22,13 +22,11 @@ interface Failure {
   readonly message: string
 }
 
-/** What it takes to read. */
 export interface Reading {
   readonly get: (key: string) => Effect.Effect<Stored | undefined, Failure>
   readonly range: (options: RangeOptions) => Effect.Effect<RangePage, Failure>
 }
 
-/** What it takes to write. */
 export interface Writing {
   readonly put: (
     key: string,
@@ -42,7 +40,7 @@ export interface Writing {
 
 type TxnDone = Effect.Success<ReturnType<Client["txn"]>>
 
-/** A store with text for keys and values. */
+/** Wraps a store so that it takes keys and values as strings. */
 export const ofStore = (store: KvStore["Service"], session?: SessionSequence) => ({
   get: (key: string | Uint8Array) => store.get(Buffer.from(key)),
   range: store.range,
@@ -54,13 +52,13 @@ export const ofStore = (store: KvStore["Service"], session?: SessionSequence) =>
 const bytesOf = (text: string): Uint8Array => new TextEncoder().encode(text)
 const textOf = (bytes: Uint8Array): string => new TextDecoder().decode(bytes)
 
-/** Only what the answer of a get tells. */
+/** The fields of a get result that the history needs. */
 interface Stored {
   readonly value: Uint8Array
   readonly revision: number
 }
 
-const found = (key: string, stored: Stored | undefined): Part => ({
+const readPart = (key: string, stored: Stored | undefined): Part => ({
   input: { _tag: "Get", key },
   output:
     stored === undefined
@@ -68,7 +66,7 @@ const found = (key: string, stored: Stored | undefined): Part => ({
       : { _tag: "Found", value: textOf(stored.value), revision: stored.revision }
 })
 
-const written = (key: string, value: string, revision: number): Part => ({
+const writePart = (key: string, value: string, revision: number): Part => ({
   input: { _tag: "Put", key, value },
   output: { _tag: "Written", revision }
 })
@@ -76,7 +74,7 @@ const written = (key: string, value: string, revision: number): Part => ({
 export const put = (writing: Pick<Writing, "put">, key: string, value: string) =>
   Effect.map(
     writing.put(key, value),
-    ({ revision }): Answer => ({ parts: [written(key, value, revision)], taken: revision })
+    ({ revision }): Answer => ({ parts: [writePart(key, value, revision)], taken: revision })
   )
 
 export const remove = (writing: Pick<Writing, "delete">, key: string) =>
@@ -89,20 +87,20 @@ export const remove = (writing: Pick<Writing, "delete">, key: string) =>
 export const get = (client: Pick<Reading, "get">, key: string) =>
   Effect.map(
     client.get(key),
-    (stored): Answer => ({ parts: [found(key, stored)], seen: stored?.revision })
+    (stored): Answer => ({ parts: [readPart(key, stored)], seen: stored?.revision })
   )
 
-/** All of these keys in one page; they have a prefix that no others have. */
+/** Reads all of `keys` in one page. No other key may start with `prefix`. */
 export const scan = (client: Pick<Reading, "range">, prefix: string, keys: ReadonlyArray<string>) =>
   Effect.map(
     client.range({ span: { _tag: "Prefix", prefix: bytesOf(prefix) }, limit: 1_000 }),
     ({ entries, revision }): Answer => {
       const byKey = new Map(entries.map((entry) => [textOf(entry.key), entry]))
-      return { parts: keys.map((key) => found(key, byKey.get(key))), seen: revision }
+      return { parts: keys.map((key) => readPart(key, byKey.get(key))), seen: revision }
     }
   )
 
-/** Puts several keys at once. */
+/** Puts several keys in one transaction. */
 export const putAll = (
   writing: Pick<Writing, "txn">,
   pairs: ReadonlyArray<{ readonly key: string; readonly value: string }>
@@ -110,12 +108,12 @@ export const putAll = (
   Effect.map(
     writing.txn({ compares: [], onSuccess: pairs.map(putOf), onFailure: [] }),
     ({ revision }): Answer => ({
-      parts: pairs.map(({ key, value }) => written(key, value, revision)),
+      parts: pairs.map(({ key, value }) => writePart(key, value, revision)),
       taken: revision
     })
   )
 
-/** Puts the key if it is not there (revision 0), or as it was read at that revision; else reads it. */
+/** Puts the key if it has the given revision (0: if it does not exist). Otherwise reads the key. */
 export const putIf = (writing: Pick<Writing, "txn">, input: Omit<PutIf, "_tag">) => {
   const { revision } = input
   const key = bytesOf(input.key)
@@ -128,20 +126,20 @@ export const putIf = (writing: Pick<Writing, "txn">, input: Omit<PutIf, "_tag">)
     onSuccess: [putOf(input)],
     onFailure: [getOf(input.key)]
   }
-  return Effect.map(writing.txn(txn), (done): Answer => {
-    const asked: PutIf = { ...input, _tag: "PutIf" }
-    if (done.succeeded) {
-      const output: KvModel.Output = { _tag: "Written", revision: done.revision }
-      return { parts: [{ input: asked, output }], taken: done.revision }
+  return Effect.map(writing.txn(txn), (result): Answer => {
+    const request: PutIf = { ...input, _tag: "PutIf" }
+    if (result.succeeded) {
+      const output: KvModel.Output = { _tag: "Written", revision: result.revision }
+      return { parts: [{ input: request, output }], taken: result.revision }
     }
-    const { output } = foundIn(done, input.key)
-    return { parts: [{ input: asked, output }], seen: done.revision }
+    const { output } = readPartIn(result, input.key)
+    return { parts: [{ input: request, output }], seen: result.revision }
   })
 }
 
 /**
- * Replaces what this client alone has written there. If the write was done before, by an attempt of the
- * same call, what it replaces is not there any more: so this answer tells exactly once from twice.
+ * Replaces the value of a key that only this client writes. If an earlier attempt of the same call was
+ * already applied, `from` is gone and the compare fails. This exposes a write that is executed twice.
  */
 export const advance = (
   writing: Pick<Writing, "txn">,
@@ -157,14 +155,14 @@ export const advance = (
     onSuccess: [putOf({ key, value: to })],
     onFailure: [getOf(key)]
   }
-  return Effect.map(writing.txn(txn), (done): Answer => {
-    if (done.succeeded) {
-      return { parts: [written(key, to, done.revision)], taken: done.revision }
+  return Effect.map(writing.txn(txn), (result): Answer => {
+    if (result.succeeded) {
+      return { parts: [writePart(key, to, result.revision)], taken: result.revision }
     }
-    const part = foundIn(done, key)
-    const there = part.output._tag === "Found" ? part.output.value : "nothing"
-    const wrong = `only this client writes ${key}, where ${from ?? "nothing"} must have been; it was ${there} when ${to} was to follow`
-    return { parts: [part], seen: done.revision, wrong }
+    const part = readPartIn(result, key)
+    const actual = part.output._tag === "Found" ? part.output.value : "nothing"
+    const wrong = `only this client writes ${key}, where ${from ?? "nothing"} must have been; it was ${actual} when ${to} was to follow`
+    return { parts: [part], seen: result.revision, wrong }
   })
 }
 
@@ -172,5 +170,5 @@ const putOf = ({ key, value }: { readonly key: string; readonly value: string })
   ({ _tag: "Put", key: bytesOf(key), value: bytesOf(value) }) as const
 const getOf = (key: string) => ({ _tag: "Get", key: bytesOf(key) }) as const
 
-const foundIn = ({ results: [result] }: TxnDone, key: string): Part =>
-  found(key, result?._tag === "Found" ? result.found : undefined)
+const readPartIn = ({ results: [result] }: TxnDone, key: string): Part =>
+  readPart(key, result?._tag === "Found" ? result.found : undefined)

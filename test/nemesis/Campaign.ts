@@ -1,4 +1,4 @@
-/** Episodes one after the other, each with the next seed, and what they have shown together. */
+/** Runs episodes with consecutive seeds, one at a time, and summarizes their outcomes. */
 import * as Effect from "effect/Effect"
 import * as CutoverEpisode from "./CutoverEpisode.ts"
 import * as CutoverPlan from "./CutoverPlan.ts"
@@ -9,14 +9,14 @@ import * as Report from "./Report.ts"
 
 const say = (line: string) => Effect.sync(() => console.error(line))
 
-/** Which episodes, and how. */
+/** The options of a campaign. */
 export interface Asked {
   readonly episodes: number
   readonly seed: number
   readonly nodes: 3 | 5 | undefined
   readonly planted: Planted | undefined
   readonly keep: boolean
-  /** How long bytes take from one node to another. */
+  /** The one-way latency between nodes, in milliseconds. */
   readonly apart: number
 }
 
@@ -25,25 +25,25 @@ export type Planted = PlantedLie | PlantedCutoverLie
 export const isOfCutover = (planted: Planted | undefined): planted is PlantedCutoverLie =>
   cutoverLies.some((lie) => lie === planted)
 
-const lineOfEpisode = (line: string) => console.error(`  ${line}`)
+const printEpisodeLine = (line: string) => console.error(`  ${line}`)
 
 const seedsOf = ({ episodes, seed }: Asked) =>
   Array.from({ length: episodes }, (_, at) => seed + at)
 
-/** Faults of nodes and links, whenever they come. */
-export const ordinary = (asked: Asked) =>
+/** Runs episodes with node and network faults at random times. */
+export const ordinary = (campaign: Asked) =>
   Effect.gen(function* () {
-    const planted = isOfCutover(asked.planted) ? undefined : asked.planted
-    const outcomes = yield* Effect.forEach(seedsOf(asked), (seed) =>
+    const planted = isOfCutover(campaign.planted) ? undefined : campaign.planted
+    const outcomes = yield* Effect.forEach(seedsOf(campaign), (seed) =>
       Effect.gen(function* () {
-        const plan = Plan.make(seed, asked.nodes)
+        const plan = Plan.make(seed, campaign.nodes)
         yield* say(Plan.describe(plan))
         const options = {
           plan,
-          say: lineOfEpisode,
+          say: printEpisodeLine,
           planted,
-          isKept: asked.keep,
-          apartMillis: asked.apart
+          isKept: campaign.keep,
+          apartMillis: campaign.apart
         }
         return yield* Effect.tap(Episode.run(options), (outcome) => say(Report.episode(outcome)))
       })
@@ -51,20 +51,20 @@ export const ordinary = (asked: Asked) =>
     return { text: Report.text(outcomes), isGood: Report.isGood(outcomes) }
   })
 
-/** The cutover in the middle of each, with a fault at one of its steps. */
-export const withCutover = (asked: Asked) =>
+/** Runs episodes that each perform the cutover, with a fault at one of its steps. */
+export const withCutover = (campaign: Asked) =>
   Effect.gen(function* () {
-    const planted = isOfCutover(asked.planted) ? asked.planted : undefined
-    const outcomes = yield* Effect.forEach(seedsOf(asked), (seed) =>
+    const planted = isOfCutover(campaign.planted) ? campaign.planted : undefined
+    const outcomes = yield* Effect.forEach(seedsOf(campaign), (seed) =>
       Effect.gen(function* () {
-        const plan = CutoverPlan.make(seed, asked.nodes)
+        const plan = CutoverPlan.make(seed, campaign.nodes)
         yield* say(CutoverPlan.describe(plan))
         const options = {
           plan,
-          say: lineOfEpisode,
+          say: printEpisodeLine,
           planted,
-          isKept: asked.keep,
-          apartMillis: asked.apart
+          isKept: campaign.keep,
+          apartMillis: campaign.apart
         }
         return yield* Effect.tap(CutoverEpisode.run(options), (outcome) =>
           say(Report.cutoverEpisode(outcome))

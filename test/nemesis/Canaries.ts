@@ -1,9 +1,10 @@
 /**
- * What clients write so that it can be searched for in the files of the nodes (SPEC §19, I12).
+ * Marks that clients put in keys and values, so that the nodes' files can be searched for them
+ * (SPEC §19, I12).
  *
- * Values of phase 0 begin with one mark; once the cutover is answered, values begin with a second and
- * keys with a third. What must never happen: a search that finds nothing because it looks for nothing;
- * so what must be there is searched for as well. Proof: `test/nemesis/CutoverFindings.test.ts`.
+ * Values written in phase 0 start with one mark. After the cutover is acknowledged, values start with a
+ * second mark and keys with a third. The search also looks for marks that must be present, so a broken
+ * search cannot pass by finding nothing. Proof: `test/nemesis/CutoverFindings.test.ts`.
  */
 import { randomBytes } from "node:crypto"
 import * as DiskScan from "../processes/DiskScan.ts"
@@ -12,7 +13,7 @@ import type { Place } from "./Nodes.ts"
 
 export type Time = "phase 0" | "phase 1" | "after the cutover"
 
-/** Of one node: in which files of its directory each mark is, and whether its own words have one. */
+/** Where each mark occurs in one node's directory. `isTold` is true if its stderr contains a mark. */
 export interface Search {
   readonly nodeName: string
   readonly plainValue: DiskScan.Found
@@ -21,17 +22,17 @@ export interface Search {
   readonly isTold: boolean
 }
 
-const drawn = (name: string): string => `${name}${randomBytes(8).toString("hex")}.`
+const randomMark = (name: string): string => `${name}${randomBytes(8).toString("hex")}.`
 
-/** Mutable: what time it is. */
+/** Mutable: the episode advances `time`, which selects the marks. */
 export class Canaries {
   time: Time = "phase 0"
-  readonly plainValue = drawn("plain")
-  readonly sealedValue = drawn("value")
-  readonly sealedKey = drawn("key")
+  readonly plainValue = randomMark("plain")
+  readonly sealedValue = randomMark("value")
+  readonly sealedKey = randomMark("key")
   private readonly isEarly: boolean
 
-  /** `isEarly` is a planted lie: what is to be sealed is written in phase 1 already. */
+  /** `isEarly` plants a bug: clients use the marks that must be encrypted as early as phase 1. */
   constructor(isEarly: boolean) {
     this.isEarly = isEarly
   }
@@ -45,13 +46,13 @@ export class Canaries {
   async search({ directory, log, nodeName }: Place): Promise<Search> {
     const needles = [this.plainValue, this.sealedValue, this.sealedKey]
     const [plainValue, sealedValue, sealedKey] = await DiskScan.scan(directory, needles)
-    const told = await DiskScan.scanFile(log, needles)
+    const stderrHits = await DiskScan.scanFile(log, needles)
     return {
       nodeName,
       plainValue: plainValue!,
       sealedValue: sealedValue!,
       sealedKey: sealedKey!,
-      isTold: told.includes(true)
+      isTold: stderrHits.includes(true)
     }
   }
 }

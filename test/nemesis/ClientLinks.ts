@@ -1,8 +1,8 @@
 /**
- * What lies between the clients and each node: one proxy in front of each client endpoint.
+ * The network between the clients and the nodes: one proxy in front of each client endpoint.
  *
- * Knows nothing of who asks: what is wrong with the way to a node is so for all clients. Proof:
- * `test/nemesis/Plan.test.ts`.
+ * The proxies do not distinguish clients, so a fault on the link to a node affects all of them.
+ * Proof: `test/nemesis/Plan.test.ts`.
  */
 import * as Link from "./Link.ts"
 import { Links } from "./Links.ts"
@@ -22,10 +22,10 @@ export class ClientLinks extends Links<Trouble> {
   }
 }
 
-/** What a draw in [0, 1) makes of the way between clients and nodes. */
+/** Maps a random number in [0, 1) to a faulty link. */
 export const linkOf = (draw: number): Link.Link => links[Math.floor(draw * links.length)]!
 
-/** Answers that get lost are of requests that were done. */
+/** A link that loses only responses still delivers the requests, so the node executes them. */
 const links: ReadonlyArray<Link.Link> = [
   Link.cut,
   Link.blackHole(Link.hold),

@@ -1,9 +1,9 @@
 /**
- * The clients of an episode: each asks one thing after the other, and has it recorded.
+ * The clients of an episode. Each makes one call at a time and records it.
  *
- * Every value is written once in an episode, so a read tells which write it saw. Every second client is a
- * `SealogClient`, which writes with sessions and repeats a call until it is answered. The others ask a random
- * node once, and may not know what became of a write.
+ * Every value is unique within an episode, so a read identifies the write that it saw. Half of the clients
+ * are `SealogClient`s, which write in sessions and retry a call until it is answered. The others send each
+ * call once to a random node, so the outcome of their writes can be unknown.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -22,7 +22,7 @@ export interface Options {
   readonly numbers: SeededNumbers
   readonly endpoints: () => ReadonlyArray<Endpoint>
   readonly isOver: () => boolean
-  /** What keys and values begin with from now on; nothing if left out. */
+  /** Returns the current prefixes for keys and values. Default: no prefixes. */
   readonly marks?: (() => Marks) | undefined
 }
 
@@ -35,31 +35,31 @@ const unmarked: Marks = { key: "", value: "" }
 
 export const clientCount = 8
 export const keys: ReadonlyArray<string> = Array.from({ length: 16 }, (_, at) => `key-${at}`)
-/** Between two calls of a client: 8 of them are enough for any machine. */
+/** The pause between two calls of a client. Eight clients at this rate load any machine enough. */
 const pauseMillis = 4
-/** After a refusal: where nothing works, nothing is gained by haste. */
+/** The pause after a failed call: fast retries gain nothing while the cluster is down. */
 const refusedPauseMillis = 30
-/** How long a client with sessions repeats one call. */
+/** How long a client with a session retries one call. */
 const sessionMillis = 12_000
-/** Then the program begins again, with the nodes that there are by then. */
+/** After this many calls the client is recreated with the current list of nodes. */
 const callsPerClient = 200
 
 const puts = (...pairs: ReadonlyArray<{ readonly key: string; readonly value: string }>) =>
   pairs.map(({ key, value }): KvModel.Input => ({ _tag: "Put", key, value }))
 
 /**
- * Returns when the client has had the answer, or its time was over, of the last thing it asked for: all
- * keys that it may have written.
+ * Runs one client until `isOver` is true and its last call has been answered or has timed out. Returns
+ * every key that the client may have written.
  */
 export const run = Effect.fnUntraced(function* (id: number, options: Options) {
   const { isOver, recorder } = options
   const isInSession = id % 2 === 1
   const name = `${isInSession ? "session" : "plain"}-${id}`
-  const asker = new Asker(name, isInSession, options)
+  const workload = new Workload(name, isInSession, options)
   const program = Effect.gen(function* () {
-    const store = yield* isInSession ? repeating(options) : askingOnce(options)
+    const store = yield* isInSession ? retryingStore(options) : singleAttemptStore(options)
     for (let count = 0; count < callsPerClient && !isOver(); count++) {
-      const { answer } = yield* asker.next(store)
+      const { answer } = yield* workload.next(store)
       yield* Effect.sleep(answer === undefined ? refusedPauseMillis : pauseMillis)
     }
   }).pipe(
@@ -69,13 +69,13 @@ export const run = Effect.fnUntraced(function* (id: number, options: Options) {
     Effect.catch(() => Effect.sleep(refusedPauseMillis))
   )
   while (!isOver()) yield* program
-  return asker.keys
+  return workload.keys
 })
 
 interface Store extends Calls.Reading, Calls.Writing {}
 
-/** One attempt at a random node for each call. */
-const askingOnce = ({ endpoints, numbers }: Options) =>
+/** Returns a store that sends each call once, to a random node. */
+const singleAttemptStore = ({ endpoints, numbers }: Options) =>
   Effect.map(
     NodeWay.make({ endpoints, below: numbers.below }),
     ({ call }): Store => ({
@@ -87,16 +87,16 @@ const askingOnce = ({ endpoints, numbers }: Options) =>
     })
   )
 
-/** As programs do it, of all nodes that there are now; it begins with any of them. */
-const repeating = ({ endpoints, numbers }: Options) => {
+/** Returns a `SealogClient` store for all current nodes, starting with a random node. */
+const retryingStore = ({ endpoints, numbers }: Options) => {
   const all = endpoints()
   const first = numbers.below(all.length)
   const client = ServiceClient.make([...all.slice(first), ...all.slice(0, first)], sessionMillis)
   return Effect.map(client, (services): Store => Calls.ofStore(Context.get(services, KvStore)))
 }
 
-/** Mutable: what one client asks for, one call after the other. */
-class Asker {
+/** Mutable: chooses and runs the calls of one client. */
+class Workload {
   private readonly name: string
   private readonly isInSession: boolean
   private readonly options: Options
@@ -111,7 +111,7 @@ class Asker {
     this.chain = new Chain(name)
   }
 
-  /** All that it may have written. */
+  /** Every key that this client may have written. */
   get keys(): ReadonlyArray<string> {
     const shared = [...this.usedMarks].flatMap((mark) => keys.map((key) => mark + key))
     return [...shared, ...this.chain.keys]
@@ -122,12 +122,12 @@ class Asker {
     this.callCount += 1
     const mark = marks()
     const value = `${mark.value}${this.name}.${this.callCount}`
-    const own = keys.map((key) => mark.key + key)
-    const key = own[numbers.below(own.length)]!
+    const markedKeys = keys.map((key) => mark.key + key)
+    const key = markedKeys[numbers.below(markedKeys.length)]!
     this.usedMarks.add(mark.key)
     const choice = numbers.below(100)
     if (choice < 40) return this.run([], Calls.get(store, key))
-    if (choice < 45) return this.run([], Calls.scan(store, `${mark.key}key-`, own))
+    if (choice < 45) return this.run([], Calls.scan(store, `${mark.key}key-`, markedKeys))
     if (choice < 72) return this.run(puts({ key, value }), Calls.put(store, key, value))
     if (choice < 80) return this.run([{ _tag: "Delete", key }], Calls.remove(store, key))
     if (choice < 86) {
@@ -135,7 +135,10 @@ class Asker {
       return this.run([create], Calls.putIf(store, create))
     }
     if (choice < 92 || !this.isInSession) {
-      const other = own[(own.indexOf(key) + 1 + numbers.below(own.length - 1)) % own.length]!
+      const other =
+        markedKeys[
+          (markedKeys.indexOf(key) + 1 + numbers.below(markedKeys.length - 1)) % markedKeys.length
+        ]!
       const pairs = [
         { key, value },
         { key: other, value: `${value}+` }
@@ -156,9 +159,9 @@ class Asker {
   }
 }
 
-/** Mutable: a key that one client alone writes; another one once it does not know what is there. */
+/** Mutable: a key that only one client writes. After an unknown outcome the client takes a new key. */
 class Chain {
-  /** The last one is in use. */
+  /** The last key is the current one. */
   readonly keys: Array<string> = []
   private mark: string | undefined
   private last: string | undefined

@@ -1,8 +1,8 @@
 /**
- * SPEC §12, §20: real clusters survive the cutover whatever happens to the leader at a step of it.
+ * SPEC §12, §20: a real cluster completes the cutover even if its leader fails at one of the steps.
  *
- * `NEMESIS_CUTOVER_SEEDS=1,2,3` runs the episodes of these seeds. The default: the marker in the log of the
- * leader alone, committed and applied nowhere, and applied with the barrier still closed.
+ * `NEMESIS_CUTOVER_SEEDS=1,2,3` selects the episodes. The default seeds cover three cases: the marker is
+ * only in the leader's log; it is committed but not applied; it is applied and the barrier is still closed.
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"

@@ -1,10 +1,10 @@
 /**
- * One episode with the cutover in its middle, in which the leader is killed, paused or cut off exactly at
- * one step of the program (SPEC §12, §20).
+ * An episode that performs the cutover under load. The leader is killed, paused or partitioned at one exact
+ * step of the cutover program (SPEC §12, §20).
  *
- * What must never happen: a verdict from a run in which that step was not reached, or too little was asked
- * for before or after. What else makes an episode is in `Episode`, what must be so in the end in
- * `CutoverFindings`. Proof: `test/nemesis/Cutover.test.ts`.
+ * The episode is undecided if the step was not reached, or if too few operations ran before or after the
+ * cutover. `Episode` has the parts common to all episodes, and `CutoverFindings` has the final checks.
+ * Proof: `test/nemesis/Cutover.test.ts`.
  */
 import { join } from "node:path"
 import * as Effect from "effect/Effect"
@@ -41,7 +41,7 @@ export interface Options {
 
 export interface Outcome extends Episode.Judged {
   readonly plan: CutoverPlan
-  /** From the fault until a write was taken again; `undefined` if there was no fault. */
+  /** The time from the fault to the next acknowledged write; `undefined` if there was no fault. */
   readonly flowMillis: number | undefined
   readonly clientErrors: ReadonlyArray<string>
 }
@@ -57,7 +57,7 @@ export const run = Effect.fnUntraced(function* ({
 }: Options) {
   const { finished, judged, recorder } = yield* Episode.judgedOf(
     { say, apartMillis, seed: plan.seed, ...(isKept === undefined ? {} : { isKept }) },
-    (stage) => course(plan, stage, planted)
+    (stage) => scenario(plan, stage, planted)
   )
   const outcome: Outcome = {
     ...{ ...judged, plan },
@@ -67,7 +67,7 @@ export const run = Effect.fnUntraced(function* ({
   return outcome
 })
 
-const course = Effect.fnUntraced(function* (
+const scenario = Effect.fnUntraced(function* (
   plan: CutoverPlan,
   stage: Episode.Stage,
   planted: PlantedCutoverLie | undefined
@@ -76,7 +76,7 @@ const course = Effect.fnUntraced(function* (
   const failpoints = join(directory, "failpoints")
   yield* Failpoints.prepare(failpoints)
   const { nodeCount, seed } = plan
-  // All but one keep their log, so that in the end the marker is still there.
+  // All nodes but one keep their whole log, so that the marker is still in it at the end.
   const keepsLog = (nodeName: string) => nodeName !== `n${nodeCount}`
   const isImpatient = planted === "impatient-node"
   const founding = { directory, nodeCount, seed, apartMillis, failpoints, keepsLog, isImpatient }
@@ -94,19 +94,19 @@ const course = Effect.fnUntraced(function* (
   const before = recorder.answered
   say(`${before} operations before the cutover`)
 
-  // The rewrite seals them where they are: that the search finds them is shown before.
-  yield* until(Effect.map(searched(canaries, places), Findings.hasTeeth)).pipe(
+  // Show that the search finds plaintext values now, before the rewrite encrypts them in place.
+  yield* until(Effect.map(searchNodes(canaries, places), Findings.hasTeeth)).pipe(
     Healing.within("a value of phase 0 is not found in every state")
   )
   yield* operator
-    .order((to) => to.enableStorageEnvelope)
+    .order((client) => client.enableStorageEnvelope)
     .pipe(Healing.within("no answer to the storage envelope"))
-  // It goes on by itself, through the cutover and whatever befalls it.
-  yield* operator.order((to) => to.rewrite).pipe(Healing.within("no answer to the rewrite"))
+  // The rewrite continues in the background, through the cutover and the fault.
+  yield* operator.order((client) => client.rewrite).pipe(Healing.within("no answer to the rewrite"))
   canaries.time = "phase 1"
-  const cut = yield* cutOver(plan, { nodes, operator, failpoints }, stage)
+  const cutover = yield* cutOver(plan, { nodes, operator, failpoints }, stage)
   canaries.time = "after the cutover"
-  say(`the cutover index is ${cut.cutoverIndex}`)
+  say(`the cutover index is ${cutover.cutoverIndex}`)
   yield* Healing.heal(nodes, operator, recorder)
   say("healed")
   yield* witnesses.healed
@@ -114,52 +114,52 @@ const course = Effect.fnUntraced(function* (
   yield* load.answered(atCutover + operationsAfter, hangMillis)
   const after = recorder.answered - atCutover
   const keys = yield* load.end
-  const healed = ["anybody", ...nodes.names()].map((name) => `healed-${name}`)
-  yield* Healing.readAll(nodes, operator, recorder, [...keys, ...healed, keptKey])
-  yield* rewritten(operator)
+  const healedKeys = ["anybody", ...nodes.names()].map((name) => `healed-${name}`)
+  yield* Healing.readAll(nodes, operator, recorder, [...keys, ...healedKeys, keptKey])
+  yield* awaitRewrite(operator)
   yield* witnesses.settled
   const { differing, lastRevision } = yield* Healing.replicas(nodes, operator)
   yield* witnesses.ended(lastRevision)
   say(Witnessed.summary(stage.witnessed))
   const views = yield* viewsOf(nodes, operator, planted)
   const raftKeyId = yield* raftKeyOf(operator)
-  const alone = nodes.endedByThemselves()
-  const stopped = lyingOf(yield* Stopped.stop(nodes, operator), planted)
-  const searches = yield* searched(canaries, places)
+  const unexpectedExits = nodes.endedByThemselves()
+  const stopped = withPlantedState(yield* Stopped.stop(nodes, operator), planted)
+  const searches = yield* searchNodes(canaries, places)
   const marker = {
     raftKeyId,
-    cutoverIndex: cut.cutoverIndex - (planted === "other-marker" ? 1 : 0)
+    cutoverIndex: cutover.cutoverIndex - (planted === "other-marker" ? 1 : 0)
   }
   const logs = yield* Effect.forEach(places, (place) => LogSides.read(place, marker))
   const errors = Findings.clientErrors(recorder.calls, recorder.failedAttempts)
   say(
     `${recorder.calls.length} calls, revision ${lastRevision}, ${errors.length} client errors; ${JSON.stringify(Object.fromEntries(recorder.failures))}`
   )
-  const found = { cutoverIndex: cut.cutoverIndex, views, searches }
+  const observations = { cutoverIndex: cutover.cutoverIndex, views, searches }
   return {
-    ...{ lastRevision, flowMillis: cut.flowMillis, isToBeKept: errors.length > 0 },
+    ...{ lastRevision, flowMillis: cutover.flowMillis, isToBeKept: errors.length > 0 },
     complaints: [
-      ...[...differing, ...alone, ...Findings.findings(found)],
+      ...[...differing, ...unexpectedExits, ...Findings.findings(observations)],
       ...[...Stopped.findings(stopped), ...LogSides.findings(logs)]
     ],
     undecided: [
       ...Episode.tooFew(before),
       ...[...Stopped.undecided(stopped), ...LogSides.undecided(logs)],
-      ...(cut.flowMillis === undefined ? [`the step ${plan.step} was not reached`] : []),
+      ...(cutover.flowMillis === undefined ? [`the step ${plan.step} was not reached`] : []),
       ...(after < operationsAfter ? [`only ${after} operations after the cutover`] : [])
     ]
   }
 })
 
-/** What is searched for to prove that the search finds. */
+/** Writes a plaintext value that the search must find. */
 const putCanary = (canaries: Canaries, { way }: Operator, { recorder }: Episode.Stage) => {
   const value = `${canaries.plainValue}canary`
-  const asked = {
+  const request = {
     ...{ client: "canary", isInSession: false },
     writes: [{ _tag: "Put", key: keptKey, value } as const]
   }
-  const put = way.call((to) => Calls.put(to, keptKey, value))
-  const isPut = Effect.map(recorder.run(asked, put), ({ answer }) => answer !== undefined)
+  const put = way.call((client) => Calls.put(client, keptKey, value))
+  const isPut = Effect.map(recorder.run(request, put), ({ answer }) => answer !== undefined)
   return until(isPut).pipe(Healing.within("no canary"))
 }
 
@@ -169,7 +169,7 @@ interface Cluster {
   readonly failpoints: string
 }
 
-/** Ordered until it is answered, by one node after another; meanwhile the leader is held at the step. */
+/** Requests the cutover from random nodes until one answers, and injects the fault at the planned step. */
 const cutOver = Effect.fnUntraced(function* (
   plan: CutoverPlan,
   cluster: Cluster,
@@ -177,19 +177,21 @@ const cutOver = Effect.fnUntraced(function* (
 ) {
   const { failpoints, nodes, operator } = cluster
   yield* Failpoints.arm(failpoints, plan.step)
-  const ordered = yield* Effect.forkChild(operator.order((to) => to.enableRaftEnvelope))
-  const held = yield* Effect.timeoutOption(
+  const cutoverFiber = yield* Effect.forkChild(
+    operator.order((client) => client.enableRaftEnvelope)
+  )
+  const heldNode = yield* Effect.timeoutOption(
     Failpoints.reached(failpoints, plan.step, nodes),
     hangMillis
   )
   const flowMillis =
-    held._tag === "Some" ? yield* inflicted(plan, held.value, nodes, stage) : undefined
-  const done = yield* Fiber.join(ordered).pipe(Healing.within("no answer to the cutover"))
-  return { cutoverIndex: done?.cutoverIndex ?? 0, flowMillis }
+    heldNode._tag === "Some" ? yield* injectFault(plan, heldNode.value, nodes, stage) : undefined
+  const result = yield* Fiber.join(cutoverFiber).pipe(Healing.within("no answer to the cutover"))
+  return { cutoverIndex: result?.cutoverIndex ?? 0, flowMillis }
 })
 
-/** The process is stopped. Returns how long no write was taken. */
-const inflicted = Effect.fnUntraced(function* (
+/** Injects the fault into `target`, which is stopped. Returns how long no write was acknowledged. */
+const injectFault = Effect.fnUntraced(function* (
   { fault, isLost, millis, step }: CutoverPlan,
   target: string,
   nodes: Nodes,
@@ -204,66 +206,70 @@ const inflicted = Effect.fnUntraced(function* (
     yield* Effect.sleep(millis)
     return at - heldAt
   })
-  const goOn = nodes.signal(target, "SIGCONT")
+  const resume = nodes.signal(target, "SIGCONT")
   switch (fault) {
     case "kill":
       yield* nodes.kill(target)
       return yield* Effect.tap(flow, () => nodes.restart(target))
     case "pause":
-      return yield* Effect.ensuring(flow, goOn)
+      return yield* Effect.ensuring(flow, resume)
     case "partition": {
       const traffic = isLost ? Link.drop : Link.hold
       const trouble = { pairs: PeerLinks.between([target], others), traffic }
       nodes.links.begin(trouble)
-      yield* goOn
+      yield* resume
       const heal = Effect.sync(() => nodes.links.end(trouble))
       return yield* Effect.ensuring(flow, heal)
     }
   }
 })
 
-/** What each node says to the order once more, and then of itself. */
+/** Requests the cutover again from each node, and then reads the node's encryption status. */
 const viewsOf = (nodes: Nodes, operator: Operator, planted: PlantedCutoverLie | undefined) =>
   Effect.forEach(nodes.names(), (nodeName, at) =>
     Effect.gen(function* () {
       const endpoint = nodes.endpointOf(nodeName)
       const { call } = operator.way
-      const told = Healing.within(`${nodeName} says nothing of its cutover`)
-      const again = yield* told(answered(call((to) => to.enableRaftEnvelope, endpoint)))
-      const status = yield* told(answered(call((to) => to.encryptionStatus, endpoint)))
+      const withDeadline = Healing.within(`${nodeName} says nothing of its cutover`)
+      const secondAnswer = yield* withDeadline(
+        answered(call((client) => client.enableRaftEnvelope, endpoint))
+      )
+      const status = yield* withDeadline(
+        answered(call((client) => client.encryptionStatus, endpoint))
+      )
       const lie = planted === "other-index" && at === 0 ? 1 : 0
       const view: Findings.View = {
         ...{ ...status, nodeName, cutoverIndex: status.cutoverIndex + lie },
-        answeredIndex: again.cutoverIndex
+        answeredIndex: secondAnswer.cutoverIndex
       }
       return view
     })
   )
 
-/** The key that entries above the marker are sealed under; it is not rotated. */
+/** Returns the id of the key that encrypts the entries after the marker. No episode rotates it. */
 const raftKeyOf = ({ way }: Operator) => {
   const active = way
-    .call((to) => to.encryptionStatus)
+    .call((client) => client.encryptionStatus)
     .pipe(
       Effect.map(({ keys }) => keys.find(({ isActive, purpose }) => isActive && purpose === "raft"))
     )
   return answered(Effect.map(active, (key) => key?.id)).pipe(Healing.within("no raft key"))
 }
 
-/** Whoever led when it began need not lead any more. */
-const rewritten = ({ way }: Operator) => {
-  const status = way.call((to) => to.encryptionStatus)
+/** Waits for the rewrite to end. Polls any node, since the leader may have changed. */
+const awaitRewrite = ({ way }: Operator) => {
+  const status = way.call((client) => client.encryptionStatus)
   const hasEnded = Effect.map(status, ({ rewrite }) => (rewrite?.endedIndex ?? 0) !== 0)
   return until(Effect.orElseSucceed(hasEnded, () => false)).pipe(
     Healing.within("the rewrite does not end")
   )
 }
 
-const lyingOf = (stopped: Stopped.Stopped, planted: PlantedCutoverLie | undefined) => {
+const withPlantedState = (stopped: Stopped.Stopped, planted: PlantedCutoverLie | undefined) => {
   const digestOf = ({ digest }: Stopped.State, at: number) => (at === 0 ? "another" : digest)
   const states = stopped.states.map((state, at) => ({ ...state, digest: digestOf(state, at) }))
   return planted === "other-state" ? { ...stopped, states } : stopped
 }
 
-const searched = (canaries: Canaries, places: ReadonlyArray<Place>) =>
+const searchNodes = (canaries: Canaries, places: ReadonlyArray<Place>) =>
   Effect.promise(() => Promise.all(places.map((place) => canaries.search(place))))

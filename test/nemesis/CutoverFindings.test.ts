@@ -1,4 +1,4 @@
-/** What the nemesis says of a cutover that is not as it must be, on nodes and files made by hand. */
+/** Tests the checks that follow a cutover, on fabricated node statuses and files. */
 import { mkdir, mkdtemp, rm, writeFile } from "node:fs/promises"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
@@ -71,9 +71,15 @@ describe("of what clients are told", () => {
     ...{ client: "c", writes: [], isInSession, invokedAt: 0 },
     end: { _tag: "Unknown", reason }
   })
-  const rightly = ["ConnectionLost", "EndpointUnreachable", "LeaderLost", "ProposalSuperseded"]
-  const wrongly = ["CutoverInFlight", "LeaderNotReady", "NotLeader", "ProposalTimedOut", "Anything"]
-  const errorsOf = (...given: ReadonlyArray<Call>) => Findings.clientErrors(given, [])
+  const allowedTags = ["ConnectionLost", "EndpointUnreachable", "LeaderLost", "ProposalSuperseded"]
+  const forbiddenTags = [
+    "CutoverInFlight",
+    "LeaderNotReady",
+    "NotLeader",
+    "ProposalTimedOut",
+    "Anything"
+  ]
+  const errorsOf = (...calls: ReadonlyArray<Call>) => Findings.clientErrors(calls, [])
 
   it("a session's write that failed is a client error; of one that was cut off nobody knows", () => {
     expect(errorsOf(call(true, "ConnectionLost: x"), call(true, "in flight"))).toEqual([
@@ -81,30 +87,30 @@ describe("of what clients are told", () => {
     ])
   })
 
-  it.each(wrongly)("%s is one, to whomever", (tag) => {
+  it.each(forbiddenTags)("%s is one, to whomever", (tag) => {
     expect(errorsOf(call(false, `${tag}: x`))).toEqual([`c: ${tag}: x`])
     const attempts = [{ client: "c", reason: `${tag}: x` }]
     expect(Findings.clientErrors([], attempts)).toEqual([`an attempt of c: ${tag}: x`])
   })
 
-  it.each(rightly)("%s is none to who asks once", (tag) => {
+  it.each(allowedTags)("%s is none to who asks once", (tag) => {
     expect(errorsOf(call(false, `${tag}: x`), call(false, "in flight"))).toEqual([])
     expect(Findings.clientErrors([], [{ client: "c", reason: `${tag}: x` }])).toEqual([])
   })
 
   it("that a lease has ended is one, unless the key was to have it", () => {
-    const told = call(false, "LeaseUnknown: x")
-    expect(errorsOf(told)).toEqual(["c: LeaseUnknown: x"])
+    const leaseCall = call(false, "LeaseUnknown: x")
+    expect(errorsOf(leaseCall)).toEqual(["c: LeaseUnknown: x"])
     const key = `${leasePrefix}1`
-    expect(errorsOf({ ...told, writes: [{ _tag: "Put", key, value: "v" }] })).toEqual([])
+    expect(errorsOf({ ...leaseCall, writes: [{ _tag: "Put", key, value: "v" }] })).toEqual([])
   })
 
   it.each(["put", "delete", "txn", "openSession", "get", "range"] as const)(
     "what a client rides out is noted: %s",
-    async (refused) => {
+    async (refusedKind) => {
       const recorder = new Recorder()
-      const written = Effect.gen(function* () {
-        const client = Layer.provide(KvStoreClient.layer, refusingOnce(refused))
+      const workload = Effect.gen(function* () {
+        const client = Layer.provide(KvStoreClient.layer, refusingOnce(refusedKind))
         const store = Calls.ofStore(Context.get(yield* Layer.build(client), KvStore))
         yield* store.put("k", "v")
         yield* store.delete("k")
@@ -112,8 +118,8 @@ describe("of what clients are told", () => {
         yield* store.get("k")
         yield* store.range({ span: Span.all, limit: 1 })
       })
-      const noted = ServiceClient.ridingOut((failure) => recorder.rodeOut("s", failure))
-      await Effect.runPromise(noted(Effect.scoped(written)))
+      const recordRetries = ServiceClient.ridingOut((failure) => recorder.rodeOut("s", failure))
+      await Effect.runPromise(recordRetries(Effect.scoped(workload)))
       expect(Findings.clientErrors(recorder.calls, recorder.failedAttempts)).toEqual([
         expect.stringContaining("an attempt of s: CutoverInFlight")
       ])
@@ -140,12 +146,12 @@ const results = {
   Txn: { _tag: "TxnDone", revision, succeeded: true, results: [] }
 } as const
 
-/** A node that refuses the first request of that kind because of a cutover. */
-const refusingOnce = (refused: string) => {
+/** A fake node that rejects the first request of the given kind with `CutoverInFlight`. */
+const refusingOnce = (refusedKind: string) => {
   let refusals = 1
   const answer = <A>(kind: string, value: A) =>
     Effect.suspend(() =>
-      kind.toLowerCase() === refused.toLowerCase() && refusals-- > 0
+      kind.toLowerCase() === refusedKind.toLowerCase() && refusals-- > 0
         ? Effect.fail(new CutoverInFlight({}))
         : Effect.succeed(value)
     )
@@ -198,8 +204,8 @@ describe("the canaries", () => {
   })
   afterAll(() => rm(join(directory, ".."), { recursive: true, force: true }))
 
-  /** A directory as it must be, but for what these files hold. */
-  const found = async (files: Readonly<Record<string, string>>) => {
+  /** Writes a correct node directory, overwrites the given files, and returns the findings. */
+  const findingsWith = async (files: Readonly<Record<string, string>>) => {
     await write("state/data.mdb", `..${canaries.plainValue}..${canaries.sealedKey}`)
     await write("log/data.mdb", `..${canaries.plainValue}..`)
     await write("../n1.log", "it serves")
@@ -209,7 +215,7 @@ describe("the canaries", () => {
   }
 
   it("where they belong are no finding", async () => {
-    expect(await found({})).toEqual([])
+    expect(await findingsWith({})).toEqual([])
   })
 
   it.each([
@@ -218,14 +224,14 @@ describe("the canaries", () => {
     ["BALLAST", () => canaries.sealedValue, "a value written after the cutover"],
     ["../n1.log", () => canaries.sealedKey, "n1 has told a key or a value"]
   ])("found in clear in %s are reported", async (file, canary, finding) => {
-    expect(await found({ [file]: `..${canary()}client` })).toEqual(
+    expect(await findingsWith({ [file]: `..${canary()}client` })).toEqual(
       expect.arrayContaining([expect.stringContaining(finding)])
     )
     await write("BALLAST", "")
   })
 
   it("not found where they must be show that the search has no teeth", async () => {
-    expect(await found({ "state/data.mdb": "" })).toEqual([
+    expect(await findingsWith({ "state/data.mdb": "" })).toEqual([
       expect.stringContaining("a key is not found")
     ])
     const searches = [await canaries.search(place())]

@@ -1,16 +1,15 @@
 /**
- * What must be so at the end of an episode with a cutover, beside what clients saw (SPEC §11, §19: I7,
- * I12).
+ * The checks at the end of a cutover episode, in addition to the check of the history
+ * (SPEC §11, §19: I7, I12).
  *
- * Knows no processes. What must never happen: a node that is not looked at. Proof:
- * `test/nemesis/CutoverFindings.test.ts`.
+ * The functions are pure, and they check every node. Proof: `test/nemesis/CutoverFindings.test.ts`.
  */
 import type { Search } from "./Canaries.ts"
 import type { Call } from "./History.ts"
 import { type FailedAttempt, inFlight } from "./Recorder.ts"
 import { leasePrefix } from "./Witnessed.ts"
 
-/** What a node says of itself in the end, and what it answers to the same order once more. */
+/** A node's final status, and its answer to a repeated cutover request. */
 export interface View {
   readonly nodeName: string
   readonly phase: number
@@ -20,21 +19,24 @@ export interface View {
   readonly answeredIndex: number
 }
 
-/** One sentence for each thing that is wrong. `cutoverIndex`: as the operator was told. */
-export function findings(found: {
+/** Returns one sentence for each violation. `cutoverIndex` is the index that the operator received. */
+export function findings(observations: {
   readonly cutoverIndex: number
   readonly views: ReadonlyArray<View>
   readonly searches: ReadonlyArray<Search>
 }): ReadonlyArray<string> {
-  const { cutoverIndex, searches, views } = found
-  return [...views.flatMap((view) => ofView(view, cutoverIndex)), ...searches.flatMap(ofSearch)]
+  const { cutoverIndex, searches, views } = observations
+  return [
+    ...views.flatMap((view) => viewFindings(view, cutoverIndex)),
+    ...searches.flatMap(searchFindings)
+  ]
 }
 
-/** While there is a value in clear in every state: is it found? */
+/** Returns whether the search finds the phase 0 value in every state. Call it before the rewrite. */
 export const hasTeeth = (searches: ReadonlyArray<Search>): boolean =>
   searches.every(({ plainValue }) => plainValue.inState)
 
-function ofView(view: View, cutoverIndex: number): ReadonlyArray<string> {
+function viewFindings(view: View, cutoverIndex: number): ReadonlyArray<string> {
   const { nodeName } = view
   return [
     ...(view.phase === 2 ? [] : [`${nodeName} is in phase ${view.phase} after the cutover`]),
@@ -51,7 +53,7 @@ function ofView(view: View, cutoverIndex: number): ReadonlyArray<string> {
   ]
 }
 
-function ofSearch(search: Search): ReadonlyArray<string> {
+function searchFindings(search: Search): ReadonlyArray<string> {
   const { nodeName, sealedKey, sealedValue } = search
   return [
     ...(sealedKey.inState
@@ -71,31 +73,31 @@ function ofSearch(search: Search): ReadonlyArray<string> {
 }
 
 /**
- * What a client may be told that asks one node once: that its node is gone or does not answer in time,
- * that the leader is gone with the request, or that another leader's entry took the place of a write.
+ * The errors that a single attempt may return: the node is down or too slow, the leader was lost with the
+ * request, or another leader's entry replaced the write.
  *
- * Nothing else: a node waits for what passes, as an election or a cutover does, until its patience is over.
+ * No other error is allowed, because a node waits out an election or a cutover until its time-out.
  */
-const rightlyTold: ReadonlySet<string> = new Set([
+const allowedErrors: ReadonlySet<string> = new Set([
   ...["ConnectionLost", "EndpointUnreachable", "LeaderLost", "ProposalSuperseded"]
 ])
 
-/** What clients were told that they must not be, and writes of sessions that failed all the same. */
+/** Returns the errors that clients must not receive, and the session writes that failed despite retries. */
 export function clientErrors(
   calls: ReadonlyArray<Call>,
   failedAttempts: ReadonlyArray<FailedAttempt>
 ): ReadonlyArray<string> {
-  const wronglyTold = ({ reason }: { readonly reason: string }) =>
-    !rightlyTold.has(reason.split(":", 1)[0]!)
-  const ofCalls = calls.flatMap(({ client, end, isInSession, writes }) => {
+  const isForbidden = ({ reason }: { readonly reason: string }) =>
+    !allowedErrors.has(reason.split(":", 1)[0]!)
+  const callErrors = calls.flatMap(({ client, end, isInSession, writes }) => {
     if (end._tag === "Answered" || end.reason === inFlight) return []
-    // Only who puts a key under a lease may hear that this has ended.
+    // `LeaseUnknown` is allowed only for a put under a lease.
     const isUnderLease = writes.some(({ key }) => key.startsWith(leasePrefix))
     if (isUnderLease && end.reason.startsWith("LeaseUnknown:")) return []
-    return isInSession || wronglyTold(end) ? [`${client}: ${end.reason}`] : []
+    return isInSession || isForbidden(end) ? [`${client}: ${end.reason}`] : []
   })
-  const ofAttempts = failedAttempts
-    .filter(wronglyTold)
+  const attemptErrors = failedAttempts
+    .filter(isForbidden)
     .map(({ client, reason }) => `an attempt of ${client}: ${reason}`)
-  return [...ofCalls, ...ofAttempts]
+  return [...callErrors, ...attemptErrors]
 }

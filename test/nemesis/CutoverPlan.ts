@@ -1,15 +1,15 @@
 /**
- * What happens to the leader at which step of the cutover: every pair in turn, by the seed.
+ * Derives from a seed which fault hits the leader at which step of the cutover.
  *
- * 27 seeds that follow each other have each step with each fault once, and 9 of them every step and every
+ * Any 27 consecutive seeds cover each pair of step and fault once. Nine seeds cover every step and every
  * fault. Proof: `test/nemesis/Plan.test.ts`.
  */
 import { seededNumbers } from "../support/SeededNumbers.ts"
 import { type Step, steps } from "./Failpoint.ts"
 
 /**
- * SIGKILL; SIGSTOP until another node leads, then SIGCONT; or what it sends to other nodes and they to it
- * is held or lost, from that step on.
+ * `kill`: SIGKILL. `pause`: SIGSTOP until another node leads, then SIGCONT. `partition`: from that step on,
+ * traffic between the leader and the other nodes is held or dropped.
  */
 export const faults = ["kill", "pause", "partition"] as const
 export type Fault = (typeof faults)[number]
@@ -21,9 +21,9 @@ export interface CutoverPlan {
   readonly nodeCount: 3 | 5
   readonly step: Step
   readonly fault: Fault
-  /** How long it goes on after the others take writes again. */
+  /** How long the fault lasts after the other nodes accept writes again. */
   readonly millis: number
-  /** Of a partition. */
+  /** Whether a partition drops traffic instead of holding it. */
   readonly isLost: boolean
 }
 

@@ -1,9 +1,10 @@
 /**
- * One episode: a cluster of processes, clients, the faults of a plan, healing, and the judgement.
+ * One episode: starts a cluster of processes and clients, injects the faults of a plan, heals the cluster,
+ * and judges the history.
  *
- * What must never happen: a verdict from a run that was none. Fewer than 300 operations before the first
- * fault, and it is undecided; a cluster that does not go on in time, or a node that ends by itself, is a
- * violation. Of an episode that is not as it must be the directory is kept, with the logs and the history.
+ * An episode with fewer than 300 operations before the first fault is undecided. A cluster that does not
+ * recover in time, or a node that exits on its own, is a violation. A failed or undecided episode keeps its
+ * directory, with the logs and the history.
  */
 import { mkdtemp, rm, writeFile } from "node:fs/promises"
 import { tmpdir } from "node:os"
@@ -33,22 +34,22 @@ export interface Options {
   readonly say: (line: string) => void
   readonly planted?: PlantedLie | undefined
   readonly isKept?: boolean
-  /** How long bytes take from one node to another. */
+  /** The one-way latency between nodes. */
   readonly apartMillis?: number | undefined
-  /** Episodes that share it have their clients and faults one after the other, whatever else overlaps. */
+  /** Episodes that share this semaphore run their load and faults one at a time. The rest may overlap. */
   readonly turn?: Semaphore.Semaphore
 }
 
-/** Of every kind of episode. */
+/** The result fields common to all kinds of episode. */
 export interface Judged {
   readonly seed: number
-  /** That were answered. */
+  /** The number of answered operations. */
   readonly operations: number
   readonly unknown: number
   readonly violations: ReadonlyArray<string>
-  /** Why nothing can be said. */
+  /** The reasons why the episode is inconclusive. */
   readonly undecided: ReadonlyArray<string>
-  /** Kept, if something is not as it must be. */
+  /** Set only if the directory was kept. */
   readonly directory: string | undefined
   readonly millis: number
 }
@@ -58,7 +59,7 @@ export interface Outcome extends Judged {
   readonly snapshots: number
 }
 
-/** What a course has to work with. */
+/** What the scenario of an episode is given to work with. */
 export interface Stage {
   readonly directory: string
   readonly recorder: Recorder
@@ -67,29 +68,29 @@ export interface Stage {
   readonly apartMillis: number | undefined
 }
 
-/** What a course has found, beside the history. */
+/** The results of a scenario, in addition to the history. */
 export interface Finished {
-  /** Of the store in the end. */
+  /** The final revision of the store. */
   readonly lastRevision: number
   readonly complaints: ReadonlyArray<string>
   readonly undecided: ReadonlyArray<string>
-  /** Although nothing of all that is wrong. */
+  /** Keeps the directory even if there is no violation and the episode is decided. */
   readonly isToBeKept?: boolean
 }
 
 export const operationsBeforeFaults = 300
-/** From the first fault on. */
+/** The longest time that the load runs, counted from the first fault. */
 const loadMillisMax = 14_000
-/** Of it, after the last fault. */
+/** The part of `loadMillisMax` that is reserved for the time after the last fault. */
 const healingMillisMin = 3_000
-/** So much is answered after the healing before the clients stop, if there is time. */
+/** The clients stop after this many answered operations on the healed cluster, or when time runs out. */
 const operationsAfter = 200
 
 export const run = Effect.fnUntraced(function* (options: Options) {
   const { plan } = options
   const turn = options.turn ?? (yield* Semaphore.make(1))
   const { finished, judged } = yield* judgedOf({ ...options, seed: plan.seed }, (stage) =>
-    course(plan, stage, { turn, planted: options.planted })
+    scenario(plan, stage, { turn, planted: options.planted })
   )
   const outcome: Outcome = {
     ...judged,
@@ -99,23 +100,25 @@ export const run = Effect.fnUntraced(function* (options: Options) {
   return outcome
 })
 
-/** Runs a course in a directory of its own, and judges what clients saw in it. */
+/** Runs a scenario in a new directory, and judges the history that its clients recorded. */
 export const judgedOf = Effect.fnUntraced(function* <A extends Finished, E>(
   options: Omit<Options, "plan" | "turn"> & { readonly seed: number },
-  course: (stage: Stage) => Effect.Effect<A, E, Scope.Scope>
+  scenario: (stage: Stage) => Effect.Effect<A, E, Scope.Scope>
 ) {
-  const began = performance.now()
+  const startedAt = performance.now()
   const directory = yield* Effect.promise(() => mkdtemp(join(tmpdir(), "sealog-nemesis-")))
   const lines: Array<string> = []
   const say = (line: string) => {
-    const at = ((performance.now() - began) / 1_000).toFixed(2).padStart(6)
+    const at = ((performance.now() - startedAt) / 1_000).toFixed(2).padStart(6)
     lines.push(`${at} ${line}`)
     options.say(`${at} ${line}`)
   }
   const recorder = new Recorder(options.planted)
   const witnessed = Witnessed.begin()
   const exit = yield* Effect.exit(
-    Effect.scoped(course({ directory, recorder, say, witnessed, apartMillis: options.apartMillis }))
+    Effect.scoped(
+      scenario({ directory, recorder, say, witnessed, apartMillis: options.apartMillis })
+    )
   )
   const finished = Exit.isSuccess(exit) ? exit.value : undefined
   const stuck = Exit.isFailure(exit)
@@ -147,13 +150,13 @@ export const judgedOf = Effect.fnUntraced(function* <A extends Finished, E>(
     unknown: recorder.calls.filter(({ end }) => end._tag === "Unknown").length,
     ...{ violations, undecided },
     directory: isKept ? directory : undefined,
-    millis: performance.now() - began
+    millis: performance.now() - startedAt
   }
   return { judged, finished, recorder }
 })
 
-/** From the first process to the last read. */
-const course = Effect.fnUntraced(function* (
+/** The scenario of an ordinary episode, from starting the nodes to stopping them. */
+const scenario = Effect.fnUntraced(function* (
   plan: Plan,
   stage: Stage,
   { planted, turn }: Pick<Options, "planted"> & Pick<Required<Options>, "turn">
@@ -167,16 +170,16 @@ const course = Effect.fnUntraced(function* (
   say("the cluster has a leader")
   const witnesses = yield* Witnesses.begin({ ...cluster, ...stage, seed: plan.seed })
   const { before, faults, keys } = yield* turn.withPermits(1)(
-    troubled(plan, { ...cluster, witnesses }, stage)
+    runFaultsUnderLoad(plan, { ...cluster, witnesses }, stage)
   )
   const { nodes, operator, places } = cluster
-  const healed = ["anybody", ...nodes.names()].map((name) => `healed-${name}`)
-  yield* Healing.readAll(nodes, operator, recorder, [...keys, ...healed])
+  const healedKeys = ["anybody", ...nodes.names()].map((name) => `healed-${name}`)
+  yield* Healing.readAll(nodes, operator, recorder, [...keys, ...healedKeys])
   yield* witnesses.settled
   const { differing, lastRevision } = yield* Healing.replicas(nodes, operator)
   yield* witnesses.ended(lastRevision)
   say(Witnessed.summary(stage.witnessed))
-  const alone = nodes.endedByThemselves()
+  const unexpectedExits = nodes.endedByThemselves()
   const stopped = yield* Stopped.stop(nodes, operator)
   const snapshots = Nodes.told(places, "a snapshot has replaced log and state")
   say(
@@ -185,19 +188,19 @@ const course = Effect.fnUntraced(function* (
   return {
     lastRevision,
     ...{ snapshots, faults },
-    complaints: [...differing, ...alone, ...Stopped.findings(stopped)],
+    complaints: [...differing, ...unexpectedExits, ...Stopped.findings(stopped)],
     undecided: [...tooFew(before), ...Stopped.undecided(stopped)]
   }
 })
 
-interface Watched extends Cluster {
+interface WitnessedCluster extends Cluster {
   readonly witnesses: Witnesses.Witnesses
 }
 
-/** Clients, and in the midst of what they do the faults, until all is healed and they have gone on. */
-const troubled = Effect.fnUntraced(function* (
+/** Starts the load, injects the faults, heals the cluster, and lets the load run a little longer. */
+const runFaultsUnderLoad = Effect.fnUntraced(function* (
   plan: Plan,
-  { nodes, operator, places, witnesses }: Watched,
+  { nodes, operator, places, witnesses }: WitnessedCluster,
   { recorder, say }: Stage
 ) {
   const load = yield* Load.begin({
@@ -225,13 +228,13 @@ const troubled = Effect.fnUntraced(function* (
   return { before, faults: faults.done, keys: yield* load.end }
 })
 
-/** Of operations before the first fault: then nothing was tried. */
+/** Returns a reason to be undecided if too few operations ran before the first fault. */
 export const tooFew = (before: number): ReadonlyArray<string> =>
   before >= operationsBeforeFaults
     ? []
     : [`only ${before} operations before the first fault, not ${operationsBeforeFaults}`]
 
-/** `s1`, `s2`, …: a name is not used twice. */
+/** Allocates the names `s1`, `s2`, … for new nodes. A name is never reused. */
 const nextPlaceOf = (nodes: Nodes.Nodes, places: Array<Nodes.Place>) => {
   let count = 0
   return Effect.suspend(() => {

@@ -1,17 +1,21 @@
 /**
- * The steps of the cutover program (SPEC §12) at which a real process can be held, and how it tells so.
+ * The steps of the cutover program (SPEC §12) at which a real process can be held.
  *
- * Both sides speak through one directory: the nemesis makes the file of a step, and the leader that comes
- * to that step first renames it to say who it is, and stops itself (SIGSTOP). So it is held exactly there,
- * until somebody kills it or lets it go on (`NodeFailpoints`, `Failpoints`).
+ * The nemesis and the nodes communicate through a directory. The nemesis arms a step by creating its file.
+ * The first leader to reach the step adds its own name to the file name and stops itself with SIGSTOP. It
+ * stays at that step until the nemesis kills or resumes it (`NodeFailpoints`, `Failpoints`).
  */
 import { join } from "node:path"
 
 /**
- * `gate` and `registration`: before each of these is asked. `draining`: the barrier is closed. `appending`:
- * the marker is handed to the engine. `appended`: it is durable in the leader's log. `committed`: the
- * leader is about to apply it. `applied`: it has. `flag`: the wrap flag is set and the barrier not yet
- * open. `opened`: now it is.
+ * - `gate`, `registration`: just before the capability gate or the writer's registration is checked.
+ * - `draining`: the barrier is closed.
+ * - `appending`: the marker is about to be proposed to the engine.
+ * - `appended`: the marker is durable in the leader's log.
+ * - `committed`: the leader is about to apply the marker.
+ * - `applied`: the leader has applied the marker.
+ * - `flag`: the wrap flag is set, and the barrier is still closed.
+ * - `opened`: the barrier is open.
  */
 export const steps = [
   ...["gate", "registration", "draining", "appending", "appended"],
@@ -29,7 +33,7 @@ export type Step =
   | "flag"
   | "opened"
 
-/** `DIRECTORY` and the name of the node, in the environment of a process. */
+/** The environment variables that pass the directory and the node's name to a process. */
 export const directoryVariable = "SEALOG_TEST_NEMESIS_FAILPOINTS"
 export const nameVariable = "SEALOG_TEST_NEMESIS_NAME"
 
@@ -40,7 +44,7 @@ const reachedInfix = ".reached-by."
 export const reachedFile = (directory: string, step: Step, nodeName: string): string =>
   join(directory, `${step}${reachedInfix}${nodeName}`)
 
-/** The node that a file in the directory tells of. */
+/** Returns the name of the node that reached `step`, if `fileName` records that. */
 export const nodeOf = (fileName: string, step: Step): string | undefined =>
   fileName.startsWith(step + reachedInfix)
     ? fileName.slice((step + reachedInfix).length)

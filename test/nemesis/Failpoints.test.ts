@@ -1,4 +1,4 @@
-/** The failpoints of the nemesis: a real process is held at every step of the cutover, once, and goes on. */
+/** Tests that the failpoints hold a real process once at each step of the cutover, and that it resumes. */
 import { mkdtemp, readdir, rm, writeFile } from "node:fs/promises"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
@@ -11,8 +11,8 @@ import * as Failpoints from "./Failpoints.ts"
 import * as Nodes from "./Nodes.ts"
 import * as Operator from "./Operator.ts"
 
-/** One node, alone in its cluster and in phase 1. */
-const started = Effect.gen(function* () {
+/** Starts a single-node cluster in phase 1. */
+const startNode = Effect.gen(function* () {
   const directory = yield* Effect.acquireRelease(
     Effect.promise(() => mkdtemp(join(tmpdir(), "sealog-failpoints-"))),
     (path) => Effect.promise(() => rm(path, { recursive: true, force: true }))
@@ -26,7 +26,7 @@ const started = Effect.gen(function* () {
   yield* nodes.start(yield* nodes.place("n1"), [])
   yield* nodes.ready("n1")
   const operator = yield* Operator.make(nodes, numbers)
-  yield* operator.order((to) => to.enableStorageEnvelope)
+  yield* operator.order((client) => client.enableStorageEnvelope)
   return { failpoints, nodes, operator }
 })
 
@@ -42,22 +42,24 @@ const reachedSteps = (directory: string) =>
 describe("a node with failpoints", () => {
   it.live("is held at each step in turn, and the cutover ends as it would without", () =>
     Effect.gen(function* () {
-      const { failpoints, nodes, operator } = yield* started
+      const { failpoints, nodes, operator } = yield* startNode
       yield* Effect.forEach(Failpoint.steps, (step) => Failpoints.arm(failpoints, step))
-      const ordered = yield* Effect.forkChild(operator.order((to) => to.enableRaftEnvelope))
+      const cutoverFiber = yield* Effect.forkChild(
+        operator.order((client) => client.enableRaftEnvelope)
+      )
       for (const [at, step] of Failpoint.steps.entries()) {
         assert.strictEqual(yield* Failpoints.reached(failpoints, step, nodes), "n1")
         assert.deepStrictEqual(yield* reachedSteps(failpoints), Failpoint.steps.slice(0, at + 1))
         yield* nodes.signal("n1", "SIGCONT")
       }
-      assert.isDefined(yield* Fiber.join(ordered))
+      assert.isDefined(yield* Fiber.join(cutoverFiber))
     })
   )
 
   it.live("is held at no step that is not armed", () =>
     Effect.gen(function* () {
-      const { failpoints, operator } = yield* started
-      assert.isDefined(yield* operator.order((to) => to.enableRaftEnvelope))
+      const { failpoints, operator } = yield* startNode
+      assert.isDefined(yield* operator.order((client) => client.enableRaftEnvelope))
       assert.deepStrictEqual(yield* reachedSteps(failpoints), [])
     })
   )

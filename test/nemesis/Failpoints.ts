@@ -1,16 +1,16 @@
 /**
- * The nemesis' side of the failpoints: arms a step, and waits until a leader is held there.
+ * The nemesis side of the failpoints: arms a step, and waits until a leader is held there.
  *
- * Knows that it is held, not only that it came there: a process that is told to go on before it has stopped
- * would stop for good. Linux only, as it reads `/proc`. What must never happen: a wait without a bound;
- * its bound is the caller's.
+ * `reached` waits until the process has actually stopped, because a SIGCONT that arrives before the SIGSTOP
+ * would leave it stopped forever. It reads `/proc`, so it works only on Linux. It has no time-out: the
+ * caller must set one.
  */
 import { mkdir, readdir, readFile, writeFile } from "node:fs/promises"
 import * as Effect from "effect/Effect"
 import * as Failpoint from "./Failpoint.ts"
 import type { Nodes } from "./Nodes.ts"
 
-const lookMillis = 2
+const pollMillis = 2
 
 export const prepare = (directory: string) =>
   Effect.promise(() => mkdir(directory, { recursive: true }))
@@ -28,11 +28,11 @@ export const reached = Effect.fnUntraced(function* (
     const files = yield* Effect.promise(() => readdir(directory))
     const [name] = files.flatMap((file) => Failpoint.nodeOf(file, step) ?? [])
     if (name !== undefined && (yield* isStopped(nodes.pidOf(name)))) return name
-    yield* Effect.sleep(lookMillis)
+    yield* Effect.sleep(pollMillis)
   }
 })
 
-/** The state is what follows the name of the program, which is in brackets. */
+/** In `stat`, the process state follows the program name, which is in parentheses. */
 const isStopped = (pid: number) =>
   Effect.promise(() => readFile(`/proc/${pid}/stat`, "utf8").catch(() => "")).pipe(
     Effect.map((stat) => /\) T /.test(stat))

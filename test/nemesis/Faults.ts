@@ -1,9 +1,8 @@
 /**
- * Does what the plan says to the nodes and to what lies between them.
+ * Injects the faults of a plan into the nodes and the network.
  *
- * Each fault undoes itself, also when it is cut short; what it cannot undo in time (a node on its way
- * in or out, a dead one) is for the healing. What must never happen: two faults that act on one process
- * at a time.
+ * Each fault undoes itself, even when it is interrupted. `Healing` deals with what cannot be undone in time:
+ * a killed node, or a node that is joining or leaving. At most one fault acts on a process at a time.
  */
 import * as Effect from "effect/Effect"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
@@ -18,27 +17,27 @@ import type { Fault, Kind } from "./Plan.ts"
 export interface Context {
   readonly nodes: Nodes
   readonly operator: Operator
-  /** Of the nodes that are on their way in. */
+  /** Allocates the name, directory and ports of a joining node. */
   readonly nextPlace: Effect.Effect<Place, unknown>
   readonly say: (line: string) => void
 }
 
-/** A log this much longer has forgotten what a node lacks that is away. */
+/** After this many new entries, compaction has removed entries that an absent node needs. */
 const forgottenEntries = 400
 const awayMillisMax = 4_000
-/** What a cluster refuses for so long is left to the healing. */
+/** A removal that the cluster rejects for this long is left to `Healing`. */
 const removalMillisMax = 4_000
 
-/** Mutable: the processes that a fault is acting on. */
+/** Mutable: tracks the processes that faults are acting on. */
 export class Faults {
   private readonly busy = new Set<string>()
-  /** Who lets a node in, once for each: it knows no other address, so they must not leave meanwhile. */
+  /** The `--join` target of each joining node. It is the only address that node knows, so it must stay. */
   private readonly hosts: Array<string> = []
   private readonly context: Context
   readonly done = new Map<Kind, number>()
   /**
-   * Their removal was ordered, and they are not ended. It may be done at any time later, so nothing else
-   * is done to them, and the healing sees it through.
+   * Nodes whose removal was requested and whose process has not been ended. The removal can take effect at
+   * any later time, so no other fault targets them, and `Healing` completes it.
    */
   readonly leaving = new Set<Place["nodeName"]>()
 
@@ -46,12 +45,12 @@ export class Faults {
     this.context = context
   }
 
-  /** Returns when it is over and undone. */
+  /** Returns when the fault is over and undone. */
   run(fault: Fault): Effect.Effect<void> {
     return Effect.gen({ self: this }, function* () {
       yield* Effect.sleep(fault.pauseMillis)
       const { say } = this.context
-      // While nobody is free for it, it waits; all faults together have an end.
+      // Waits for a free target. The episode's time-out for all faults bounds this wait.
       const target = yield* answered(this.target(fault))
       this.done.set(fault.kind, (this.done.get(fault.kind) ?? 0) + 1)
       say(`${fault.kind} of ${target}${fault.isOfLeader ? ", the leader if there is one" : ""}`)
@@ -66,32 +65,32 @@ export class Faults {
 
   private target({ draw, isOfLeader, kind }: Fault): Effect.Effect<string | undefined> {
     return Effect.map(this.context.operator.leader, (leader) => {
-      // A transfer is always from the leader, to somebody else.
-      const able = this.free().filter((name) =>
+      // A transfer targets the new leader, so the current leader is not a candidate.
+      const candidates = this.free().filter((name) =>
         kind === "transfer" ? name !== leader : kind !== "replace" || !this.hosts.includes(name)
       )
-      if (isOfLeader && leader !== undefined && able.includes(leader)) return leader
-      return able[Math.floor(draw * able.length)]
+      if (isOfLeader && leader !== undefined && candidates.includes(leader)) return leader
+      return candidates[Math.floor(draw * candidates.length)]
     })
   }
 
   private free(): ReadonlyArray<string> {
     const { nodes } = this.context
-    const isLeft = (name: string) =>
+    const isAvailable = (name: string) =>
       nodes.isRunning(name) && !this.busy.has(name) && !this.leaving.has(name as Place["nodeName"])
-    return nodes.names().filter(isLeft)
+    return nodes.names().filter(isAvailable)
   }
 
   private inflict(fault: Fault, target: string): Effect.Effect<void, unknown> {
     const { nodes, operator } = this.context
-    const lasting = Effect.sleep(fault.millis)
+    const faultDuration = Effect.sleep(fault.millis)
     const others = nodes.names().filter((name) => name !== target)
     const traffic = fault.draw < 0.5 ? Link.hold : Link.drop
     switch (fault.kind) {
       case "kill":
-        return this.killed([target], lasting)
+        return this.killed([target], faultDuration)
       case "kill all":
-        return this.killed(this.free(), lasting)
+        return this.killed(this.free(), faultDuration)
       case "away":
         return this.killed([target], this.forgotten())
       case "stop":
@@ -99,27 +98,30 @@ export class Faults {
           [target],
           Effect.acquireUseRelease(
             nodes.signal(target, "SIGSTOP"),
-            () => lasting,
+            () => faultDuration,
             () => nodes.signal(target, "SIGCONT")
           )
         )
       case "partition":
-        return this.troubled({ pairs: PeerLinks.between([target], others), traffic }, lasting)
+        return this.troubled({ pairs: PeerLinks.between([target], others), traffic }, faultDuration)
       case "one way": {
         const isOutgoing = Math.floor(fault.draw * 4) % 2 === 0
         const pairs = isOutgoing
           ? PeerLinks.oneWay([target], others)
           : PeerLinks.oneWay(others, [target])
-        return this.troubled({ pairs, traffic }, lasting)
+        return this.troubled({ pairs, traffic }, faultDuration)
       }
       case "slow": {
         const pairs = PeerLinks.between([target], others)
-        return this.troubled({ pairs, traffic: Link.slow(5_000 + 100_000 * fault.draw) }, lasting)
+        return this.troubled(
+          { pairs, traffic: Link.slow(5_000 + 100_000 * fault.draw) },
+          faultDuration
+        )
       }
       case "delay": {
         const pairs = PeerLinks.between(nodes.names(), nodes.names())
         const traffic = Link.delay(5 + 60 * fault.draw, 40)
-        return this.troubled({ pairs, traffic }, lasting)
+        return this.troubled({ pairs, traffic }, faultDuration)
       }
       case "clients":
         return this.waysTroubled(fault, target)
@@ -167,7 +169,7 @@ export class Faults {
     )
   }
 
-  /** The others have written so much that they have a snapshot for who comes back. */
+  /** Waits until the others have committed so many entries that a returning node needs a snapshot. */
   private forgotten(): Effect.Effect<void> {
     const commit = Effect.map(this.context.operator.statuses, (all) =>
       Math.max(0, ...all.map(({ commitIndex }) => commitIndex))
@@ -187,7 +189,7 @@ export class Faults {
     )
   }
 
-  /** Requests that are under way are cut off, late or lost as well. */
+  /** Also affects requests that are already in flight. */
   private waysTroubled({ draw, isOfAll, millis }: Fault, target: string) {
     const { clientLinks, names } = this.context.nodes
     const nodeNames = isOfAll ? names() : [target]
@@ -199,7 +201,7 @@ export class Faults {
     )
   }
 
-  /** A new node, which `by` lets in, becomes a learner and then a voter. */
+  /** Adds a new node that joins through the member `by`, first as a learner and then as a voter. */
   private letIn(by: string): Effect.Effect<Place["nodeName"], unknown> {
     return Effect.acquireUseRelease(
       Effect.sync(() => void this.hosts.push(by)),
@@ -217,8 +219,11 @@ export class Faults {
       yield* Effect.uninterruptible(
         nodes.start(place, [...join, "--peer-listen", Endpoint.format(address)])
       )
-      const isThere = ({ _tag }: { readonly _tag: string }) => _tag === "MemberNameTaken"
-      yield* operator.order((to) => to.addMember({ nodeName, address, learner: true }), isThere)
+      const isAlreadyMember = ({ _tag }: { readonly _tag: string }) => _tag === "MemberNameTaken"
+      yield* operator.order(
+        (to) => to.addMember({ nodeName, address, learner: true }),
+        isAlreadyMember
+      )
       yield* nodes.ready(nodeName)
       say(`${nodeName} is a learner`)
       this.busy.delete(nodeName)
@@ -229,7 +234,7 @@ export class Faults {
     })
   }
 
-  /** Ordered until it is so: as long as too few of the others are there, the cluster refuses. */
+  /** Retries until the node is removed. The cluster rejects a removal while too few other nodes are up. */
   private removed(nodeName: Place["nodeName"]): Effect.Effect<void> {
     const { operator, say } = this.context
     return Effect.gen({ self: this }, function* () {
@@ -239,13 +244,15 @@ export class Faults {
     })
   }
 
-  /** Its process ends, and it is no part of the cluster any more. */
+  /** Kills the node's process and drops the node from the episode. */
   private ended(nodeName: Place["nodeName"]): Effect.Effect<void, unknown> {
-    const gone = Effect.sync(() => void this.leaving.delete(nodeName))
-    return Effect.uninterruptible(Effect.andThen(this.context.nodes.dismiss(nodeName), gone))
+    const clearLeaving = Effect.sync(() => void this.leaving.delete(nodeName))
+    return Effect.uninterruptible(
+      Effect.andThen(this.context.nodes.dismiss(nodeName), clearLeaving)
+    )
   }
 
-  /** Becomes a learner and a voter, and mostly leaves again. */
+  /** Adds a node as a learner, promotes it, and in 70% of cases removes it again. */
   private joined(by: string, fault: Fault): Effect.Effect<void, unknown> {
     return Effect.gen({ self: this }, function* () {
       const nodeName = yield* this.letIn(by)
@@ -258,23 +265,23 @@ export class Faults {
   }
 
   /**
-   * The member leaves for good; while clients still ask it, it must not answer. Then a new node is let in
-   * by another member.
+   * Removes a member permanently. Its process runs a little longer, and must not serve the clients that
+   * still call it. Then a new node joins through another member.
    */
   private replaced(
     target: Place["nodeName"],
     { draw, millis }: Fault
   ): Effect.Effect<void, unknown> {
     return Effect.gen({ self: this }, function* () {
-      const removed = Effect.timeout(this.removed(target), removalMillisMax)
-      const asked = Effect.sleep(millis / 4)
-      const left = Effect.andThen(Effect.andThen(removed, asked), this.ended(target))
-      yield* this.holding([target], left)
-      const another = Effect.sync(() => {
+      const removal = Effect.timeout(this.removed(target), removalMillisMax)
+      const linger = Effect.sleep(millis / 4)
+      const departure = Effect.andThen(Effect.andThen(removal, linger), this.ended(target))
+      yield* this.holding([target], departure)
+      const pickHost = Effect.sync(() => {
         const free = this.free()
         return free[Math.floor(draw * free.length)]
       })
-      yield* this.letIn(yield* answered(another))
+      yield* this.letIn(yield* answered(pickHost))
     })
   }
 }

@@ -1,4 +1,4 @@
-/** One direction of the nemesis' proxy, without sockets and with a clock that is a number. */
+/** Tests one direction of the proxy, without sockets and with time passed in as a number. */
 import { describe, expect, it } from "vitest"
 import { seededNumbers } from "../support/SeededNumbers.ts"
 import { Flow, type Step, type Traffic } from "./Flow.ts"
@@ -9,16 +9,16 @@ const end = { _tag: "Close", how: "end" } as const
 const reset = { _tag: "Close", how: "reset" } as const
 const at = (now: number, jitter = 0) => ({ now, jitter })
 
-/** Everything that may leave now, and what then remains to be said. */
-const taken = (flow: Flow, traffic: Traffic, now: number) => {
-  const told: Array<string> = []
+/** Drains the flow at time `now`. Returns its steps as text, including a final wait if there is one. */
+const drain = (flow: Flow, traffic: Traffic, now: number) => {
+  const steps: Array<string> = []
   for (;;) {
     const step: Step = flow.next(traffic, now)
     if (step._tag === "Idle" || step._tag === "Wait") {
-      return step._tag === "Idle" ? told : [...told, `wait ${step.millis}`]
+      return step._tag === "Idle" ? steps : [...steps, `wait ${step.millis}`]
     }
-    if (step._tag === "Send") told.push(Buffer.from(step.bytes).toString())
-    else told.push(step._tag === "Open" ? "open" : step.how)
+    if (step._tag === "Send") steps.push(Buffer.from(step.bytes).toString())
+    else steps.push(step._tag === "Open" ? "open" : step.how)
   }
 }
 
@@ -30,44 +30,44 @@ describe("a flow", () => {
     flow.push(send("c"), at(1))
     flow.push(end, at(1))
     expect(flow.bytes).toBe(3)
-    expect(taken(flow, pass, 1)).toEqual(["open", "ab", "c", "end"])
+    expect(drain(flow, pass, 1)).toEqual(["open", "ab", "c", "end"])
     expect(flow.bytes).toBe(0)
-    expect(taken(flow, pass, 2)).toEqual([])
+    expect(drain(flow, pass, 2)).toEqual([])
   })
 
   it("lets a reset follow an end, and nothing a reset", () => {
     const flow = new Flow()
     for (const content of [end, reset, send("a")]) flow.push(content, at(0))
-    expect(taken(flow, pass, 0)).toEqual(["end", "reset"])
+    expect(drain(flow, pass, 0)).toEqual(["end", "reset"])
     flow.push(send("b"), at(0))
-    expect(taken(flow, pass, 0)).toEqual([])
+    expect(drain(flow, pass, 0)).toEqual([])
   })
 
   it("holds everything, the end as well, and gives it when it may", () => {
     const flow = new Flow()
     flow.push(send("a"), at(0))
     flow.push(end, at(0))
-    expect(taken(flow, hold, 1_000)).toEqual([])
+    expect(drain(flow, hold, 1_000)).toEqual([])
     expect(flow.bytes).toBe(1)
-    expect(taken(flow, pass, 1_000)).toEqual(["a", "end"])
+    expect(drain(flow, pass, 1_000)).toEqual(["a", "end"])
   })
 
   it.each([end, reset, { _tag: "Open" } as const])("holds $_tag alone as well", (content) => {
     const flow = new Flow()
     flow.push(content, at(0))
-    expect(taken(flow, hold, 1_000)).toEqual([])
-    expect(taken(flow, pass, 1_000)).toHaveLength(1)
+    expect(drain(flow, hold, 1_000)).toEqual([])
+    expect(drain(flow, pass, 1_000)).toHaveLength(1)
   })
 
   it("that lost something is reset, never continued", () => {
     const flow = new Flow()
     flow.push(send("a"), at(0))
-    expect(taken(flow, drop, 0)).toEqual([])
+    expect(drain(flow, drop, 0)).toEqual([])
     expect(flow.bytes).toBe(0)
-    expect(taken(flow, hold, 0)).toEqual([])
+    expect(drain(flow, hold, 0)).toEqual([])
     flow.push(send("b"), at(0))
-    expect(taken(flow, pass, 0)).toEqual(["reset"])
-    expect(taken(flow, pass, 0)).toEqual([])
+    expect(drain(flow, pass, 0)).toEqual(["reset"])
+    expect(drain(flow, pass, 0)).toEqual([])
   })
 
   it.each([
@@ -76,15 +76,15 @@ describe("a flow", () => {
   ])("that lost %s is reset as well", (_name, content) => {
     const flow = new Flow()
     flow.push(content, at(0))
-    expect(taken(flow, drop, 0)).toEqual([])
-    expect(taken(flow, pass, 0)).toEqual(["reset"])
+    expect(drain(flow, drop, 0)).toEqual([])
+    expect(drain(flow, pass, 0)).toEqual(["reset"])
   })
 
   it("that had nothing to lose goes on", () => {
     const flow = new Flow()
-    expect(taken(flow, drop, 0)).toEqual([])
+    expect(drain(flow, drop, 0)).toEqual([])
     flow.push(send("a"), at(0))
-    expect(taken(flow, pass, 0)).toEqual(["a"])
+    expect(drain(flow, pass, 0)).toEqual(["a"])
   })
 
   it("delays each piece from its arrival, never overtaken by one with less jitter", () => {
@@ -92,16 +92,16 @@ describe("a flow", () => {
     flow.push(send("a"), at(100, 0.5))
     flow.push(send("b"), at(110, 0))
     const traffic = delay(50, 40)
-    expect(taken(flow, traffic, 100)).toEqual(["wait 70"])
-    expect(taken(flow, traffic, 165)).toEqual(["wait 5"])
-    expect(taken(flow, traffic, 170)).toEqual(["a", "b"])
+    expect(drain(flow, traffic, 100)).toEqual(["wait 70"])
+    expect(drain(flow, traffic, 165)).toEqual(["wait 5"])
+    expect(drain(flow, traffic, 170)).toEqual(["a", "b"])
   })
 
   it("gives at once what was delayed when it passes again", () => {
     const flow = new Flow()
     flow.push(send("a"), at(0))
-    expect(taken(flow, delay(1_000), 0)).toEqual(["wait 1000"])
-    expect(taken(flow, pass, 1)).toEqual(["a"])
+    expect(drain(flow, delay(1_000), 0)).toEqual(["wait 1000"])
+    expect(drain(flow, pass, 1)).toEqual(["a"])
   })
 
   it("is as slow as it is told: portions, and the wait that each costs", () => {
@@ -122,8 +122,8 @@ describe("a flow", () => {
   it("moves on at less than a byte a portion", () => {
     const flow = new Flow()
     flow.push(send("ab"), at(0))
-    expect(taken(flow, slow(1), 0)).toEqual(["a", "wait 1000"])
-    expect(taken(flow, slow(1), 1_000)).toEqual(["b"])
+    expect(drain(flow, slow(1), 0)).toEqual(["a", "wait 1000"])
+    expect(drain(flow, slow(1), 1_000)).toEqual(["b"])
   })
 
   it("keeps every byte in order, whatever the traffic becomes", () => {
@@ -141,13 +141,13 @@ describe("a flow", () => {
           sent += text
           flow.push(send(text), at(now, numbers.next()))
         }
-        arrived += taken(flow, traffic, now)
-          .filter((told) => !told.startsWith("wait"))
+        arrived += drain(flow, traffic, now)
+          .filter((step) => !step.startsWith("wait"))
           .join("")
         expect(sent.startsWith(arrived), `seed ${seed}`).toBe(true)
         expect(flow.bytes, `seed ${seed}`).toBe(sent.length - arrived.length)
       }
-      arrived += taken(flow, pass, 200).join("")
+      arrived += drain(flow, pass, 200).join("")
       expect(arrived, `seed ${seed}`).toBe(sent)
     }
   })

@@ -1,22 +1,22 @@
 /**
- * One direction of a proxied connection: what has arrived and not left, and when it may.
+ * One direction of a proxied connection: buffers what has arrived, and decides when it may be forwarded.
  *
- * Knows no socket and no clock: times are inputs, in milliseconds. What must never happen: bytes out
- * of order, or a stream that goes on behind bytes that were lost. Proof: `test/nemesis/Flow.test.ts`.
+ * It uses no socket and no clock: times are inputs, in milliseconds. Bytes are never reordered, and a stream
+ * never continues after lost bytes. Proof: `test/nemesis/Flow.test.ts`.
  */
 
-/** What a direction does to what is sent in it. */
+/** How one direction of a link treats its traffic. */
 export type Traffic =
   | { readonly _tag: "Pass" }
-  /** A black hole that keeps: everything waits, also that the sender has closed. */
+  /** A black hole that buffers everything, including the sender's close. */
   | { readonly _tag: "Hold" }
-  /** A black hole that loses. A connection that lost something is reset once the hole is closed. */
+  /** A black hole that discards. A connection that lost anything is reset when the black hole ends. */
   | { readonly _tag: "Drop" }
-  /** Each piece waits this long, and up to the jitter longer. */
+  /** Each chunk waits for `millis`, plus up to `jitterMillis`. */
   | { readonly _tag: "Delay"; readonly millis: number; readonly jitterMillis: number }
   | { readonly _tag: "Slow"; readonly bytesPerSecond: number }
 
-/** What to do now. */
+/** The next action for the connection to perform. */
 export type Step =
   | { readonly _tag: "Open" }
   | { readonly _tag: "Send"; readonly bytes: Uint8Array }
@@ -27,25 +27,25 @@ export type Step =
 interface Item {
   readonly content: Exclude<Step, { readonly _tag: "Wait" | "Idle" }>
   readonly arrivedAt: number
-  /** Its share of the jitter, in [0, 1). */
+  /** The fraction of the jitter that applies to this item, in [0, 1). */
   readonly jitter: number
 }
 
 const idle: Step = { _tag: "Idle" }
-/** A slow link sends portions of this much time. */
+/** A slow link sends this many milliseconds' worth of bytes at a time. */
 const portionMillis = 20
 
 /** Mutable. */
 export class Flow {
-  /** Bytes that wait here. */
+  /** The number of buffered bytes. */
   bytes = 0
-  /** Bytes that a black hole has lost. */
+  /** The number of bytes that a black hole has discarded. */
   bytesLost = 0
-  /** It lost something, so what comes behind that must not arrive. */
+  /** Something was discarded, so nothing after it may be delivered. */
   private isTorn = false
   private isOver = false
   private items: Array<Item> = []
-  /** When the slow link has sent what it was given before. */
+  /** The time at which a slow link finishes sending the previous portion. */
   private freeAt = 0
 
   push(content: Item["content"], at: { readonly now: number; readonly jitter: number }): void {
@@ -54,13 +54,13 @@ export class Flow {
     this.items.push({ content, arrivedAt: at.now, jitter: at.jitter })
   }
 
-  /** Nothing more will be taken or given. */
+  /** Discards the buffer. The flow accepts and delivers nothing after this. */
   finish(): void {
     this.isOver = true
     this.discard()
   }
 
-  /** Takes out what may leave now. */
+  /** Returns the next step, and removes from the buffer whatever that step delivers. */
   next(traffic: Traffic, now: number): Step {
     if (this.isOver || traffic._tag === "Hold") return idle
     if (traffic._tag === "Drop") {

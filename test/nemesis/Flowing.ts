@@ -1,8 +1,8 @@
 /**
- * How long no write is accepted: the measure of a fault (SPEC §19, I11).
+ * Measures how long a fault keeps the cluster from accepting writes (SPEC §19, I11).
  *
- * Asks every so often, whatever became of the question before: so one that waits for a node that is gone
- * delays no other. What must never happen: more questions than a node can have in hand; each has an end.
+ * Probe writes are sent at a fixed interval, so a probe that waits for a dead node does not delay the next.
+ * Each probe has a time-out, which bounds the number in flight at a node.
  */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -11,17 +11,17 @@ import * as Calls from "./Calls.ts"
 import type { Nodes } from "./Nodes.ts"
 import type { Recorder } from "./Recorder.ts"
 
-const askMillis = 50
-/** So at most 30 questions are in hand at one node. */
+const probeMillis = 50
+/** With this time-out, at most 30 probes are in flight at one node. */
 const answerMillisMax = 1_500
 
-/** Returns, once one of these nodes has taken a write that it was asked for from now on, the moment. */
+/** Sends writes to the named nodes, and returns the time at which the first one is acknowledged. */
 export const again = Effect.fnUntraced(function* (
   nodes: Nodes,
   names: ReadonlyArray<string>,
   recorder: Recorder
 ) {
-  const taken = yield* Deferred.make<number>()
+  const acknowledgedAt = yield* Deferred.make<number>()
   const put = (client: RpcClientSocket.Client, key: string) =>
     Effect.flatMap(
       recorder.run(
@@ -32,16 +32,16 @@ export const again = Effect.fnUntraced(function* (
         Calls.put(client, key, key)
       ),
       ({ answer }) =>
-        answer === undefined ? Effect.void : Deferred.succeed(taken, performance.now())
+        answer === undefined ? Effect.void : Deferred.succeed(acknowledgedAt, performance.now())
     )
-  const asking = Effect.fnUntraced(function* (name: string) {
+  const probe = Effect.fnUntraced(function* (name: string) {
     const client = yield* RpcClientSocket.connect(nodes.endpointOf(name))
     for (let at = 1; ; at++) {
       const attempt = put(client, `flow-${name}-${at}`)
       yield* Effect.forkScoped(Effect.timeoutOption(attempt, answerMillisMax))
-      yield* Effect.sleep(askMillis)
+      yield* Effect.sleep(probeMillis)
     }
   })
-  yield* Effect.forEach(names, (name) => Effect.forkScoped(asking(name)), { discard: true })
-  return yield* Deferred.await(taken)
+  yield* Effect.forEach(names, (name) => Effect.forkScoped(probe(name)), { discard: true })
+  return yield* Deferred.await(acknowledgedAt)
 }, Effect.scoped)

@@ -1,4 +1,4 @@
-/** How an episode begins: real processes that found a cluster and have a leader. */
+/** Starts the node processes of an episode, bootstraps the cluster, and waits for a leader. */
 import { randomBytes } from "node:crypto"
 import { writeFile } from "node:fs/promises"
 import { join } from "node:path"
@@ -22,11 +22,11 @@ export interface Options {
 export type Cluster = Effect.Success<ReturnType<typeof founded>>
 
 export const founded = Effect.fnUntraced(function* (options: Options) {
-  const { directory, nodeCount, seed, ...ofNodes } = options
+  const { directory, nodeCount, seed, ...nodeOptions } = options
   const kekFile = join(directory, "kek")
   yield* Effect.promise(() => writeFile(kekFile, randomBytes(32), { mode: 0o600 }))
   const random = seededNumbers(seed + 2_000_000).next
-  const nodes = yield* Nodes.make({ ...ofNodes, directory, kekFile, random })
+  const nodes = yield* Nodes.make({ ...nodeOptions, directory, kekFile, random })
   const names = Array.from({ length: nodeCount }, (_, at) => `n${at + 1}`)
   const places = yield* Effect.forEach(names, nodes.place)
   const list = places.map(({ nodeName, peer }) => `${nodeName}=${Endpoint.format(peer)}`).join(",")
@@ -35,8 +35,8 @@ export const founded = Effect.fnUntraced(function* (options: Options) {
   yield* Effect.forEach(names, nodes.ready, all)
   const operator = yield* Operator.make(nodes, seededNumbers(seed + 1_000_000))
   yield* Operator.until(Effect.map(operator.leader, (name) => name !== undefined))
-  // Members talk over TLS from then on, and changes can be watched: in two episodes of three.
+  // Two episodes in three finish the upgrade, which enables TLS between members and watches.
   const isUpgraded = seed % 3 !== 0
-  if (isUpgraded) yield* operator.order((to) => to.finishUpgrade)
+  if (isUpgraded) yield* operator.order((client) => client.finishUpgrade)
   return { nodes, places, operator, isUpgraded }
 })

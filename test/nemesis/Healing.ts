@@ -1,6 +1,5 @@
 /**
- * After the faults: everything works again, the cluster must go on within a bound, and every key is read
- * on every node.
+ * Ends all faults, checks that the cluster recovers within a time limit, and reads every key on every node.
  */
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
@@ -13,17 +12,17 @@ import type { Nodes } from "./Nodes.ts"
 import { type Operator, until } from "./Operator.ts"
 import type { Recorder } from "./Recorder.ts"
 
-/** It does not do what it must. */
+/** The cluster did not recover. */
 export class NotHealed extends Data.TaggedError("NotHealed")<{ readonly message: string }> {}
 
-/** Else the cluster does not go on, which it must. */
+/** Fails with `NotHealed` if the effect takes longer than `hangMillis`. */
 export const within = (what: string) =>
   Effect.timeoutOrElse({
     duration: hangMillis,
     orElse: () => Effect.fail(new NotHealed({ message: `${what} within ${hangMillis} ms` }))
   })
 
-/** Returns when each member has taken a write; `leaving` are members no more then. */
+/** Returns once each member has acknowledged a write and the nodes in `leaving` have been removed. */
 export const heal = Effect.fnUntraced(function* (
   nodes: Nodes,
   operator: Operator,
@@ -32,28 +31,31 @@ export const heal = Effect.fnUntraced(function* (
 ) {
   nodes.links.heal()
   nodes.clientLinks.heal()
-  const each = { concurrency: "unbounded", discard: true } as const
-  yield* Effect.forEach(nodes.names(), (name) => nodes.signal(name, "SIGCONT"), each)
-  yield* Effect.forEach(nodes.names().filter(nodes.isKilled), nodes.restart, each)
-  yield* accepted(nodes, operator, recorder, "anybody", undefined).pipe(
+  const concurrently = { concurrency: "unbounded", discard: true } as const
+  yield* Effect.forEach(nodes.names(), (name) => nodes.signal(name, "SIGCONT"), concurrently)
+  yield* Effect.forEach(nodes.names().filter(nodes.isKilled), nodes.restart, concurrently)
+  yield* writeUntilAcknowledged(nodes, operator, recorder, "anybody", undefined).pipe(
     within("no node takes a write")
   )
-  yield* Effect.forEach(leaving, (name) => left(nodes, operator, name), { discard: true })
-  yield* dismissed(nodes, operator)
-  const [ended] = nodes.endedByThemselves()
-  if (ended !== undefined) return yield* new NotHealed({ message: ended })
+  yield* Effect.forEach(leaving, (name) => completeRemoval(nodes, operator, name), {
+    discard: true
+  })
+  yield* dismissNonMembers(nodes, operator)
+  const [unexpectedExit] = nodes.endedByThemselves()
+  if (unexpectedExit !== undefined) return yield* new NotHealed({ message: unexpectedExit })
   yield* Effect.forEach(
     nodes.names(),
     (name) =>
-      Effect.andThen(nodes.ready(name), accepted(nodes, operator, recorder, name, name)).pipe(
-        within(`${name} takes no write`)
-      ),
-    each
+      Effect.andThen(
+        nodes.ready(name),
+        writeUntilAcknowledged(nodes, operator, recorder, name, name)
+      ).pipe(within(`${name} takes no write`)),
+    concurrently
   )
 })
 
-/** Writes at one node, or at any, until a write is acknowledged. */
-const accepted = (
+/** Retries a write until it is acknowledged, at the named node or else at random nodes. */
+const writeUntilAcknowledged = (
   nodes: Nodes,
   { way }: Operator,
   recorder: Recorder,
@@ -66,21 +68,21 @@ const accepted = (
     Effect.suspend(() => {
       attempts += 1
       const [key, value] = [`healed-${client}`, `healed-${client}.${attempts}`]
-      const asked = {
+      const request = {
         ...{ client, isInSession: false },
         writes: [{ _tag: "Put", key, value } as const]
       }
       const put = way.call((to) => Calls.put(to, key, value), at)
-      return Effect.map(recorder.run(asked, put), ({ answer }) => answer !== undefined)
+      return Effect.map(recorder.run(request, put), ({ answer }) => answer !== undefined)
     })
   )
 }
 
 /**
- * Whether a removal that was given up is done nobody knows, nor when: so it is ordered until it is. What
- * a node that was away still has in hand of it finds nothing to remove.
+ * An abandoned removal may still take effect at any time, so this retries it until it is confirmed. If a
+ * node later delivers the earlier request, that request finds nothing to remove.
  */
-const left = (nodes: Nodes, operator: Operator, name: NodeName) =>
+const completeRemoval = (nodes: Nodes, operator: Operator, name: NodeName) =>
   operator
     .removed(name)
     .pipe(
@@ -88,9 +90,9 @@ const left = (nodes: Nodes, operator: Operator, name: NodeName) =>
       Effect.andThen(nodes.names().includes(name) ? nodes.dismiss(name) : Effect.void)
     )
 
-/** Nodes that are no members, because they were not let in in time, are ended. */
-const dismissed = Effect.fnUntraced(function* (nodes: Nodes, operator: Operator) {
-  const leader = yield* named(operator)
+/** Kills the nodes that did not become members in time. */
+const dismissNonMembers = Effect.fnUntraced(function* (nodes: Nodes, operator: Operator) {
+  const leader = yield* awaitLeader(operator)
   const rows = yield* operator.way.call(({ members }) => members, nodes.endpointOf(leader))
   const members = new Set<string>(rows.map(({ nodeName }) => nodeName))
   for (const name of nodes.names().filter((name) => !members.has(name))) {
@@ -98,9 +100,9 @@ const dismissed = Effect.fnUntraced(function* (nodes: Nodes, operator: Operator)
   }
 })
 
-const named = (operator: Operator) => answered(operator.leader).pipe(within("no node leads"))
+const awaitLeader = (operator: Operator) => answered(operator.leader).pipe(within("no node leads"))
 
-/** Each key on each node, linearizable; every read is part of the history. */
+/** Makes a linearizable read of each key on each node, and records every read in the history. */
 export const readAll = (
   nodes: Nodes,
   { way }: Operator,
@@ -113,9 +115,9 @@ export const readAll = (
       Effect.forEach(
         keys,
         (key) => {
-          const asked = { client: `reader of ${nodeName}`, writes: [], isInSession: false }
+          const request = { client: `reader of ${nodeName}`, writes: [], isInSession: false }
           const get = way.call((to) => Calls.get(to, key), nodes.endpointOf(nodeName))
-          return until(Effect.map(recorder.run(asked, get), ({ answer }) => answer !== undefined))
+          return until(Effect.map(recorder.run(request, get), ({ answer }) => answer !== undefined))
         },
         { concurrency: 8, discard: true }
       ).pipe(within(`${nodeName} does not answer every read`)),
@@ -123,11 +125,11 @@ export const readAll = (
   )
 
 /**
- * What each node holds itself, without asking the others; nothing changes it any more. Returns the
- * revision, once it is that of all, and what differs then.
+ * Compares the local contents of all nodes, using stale reads. Call it after all writes have stopped. Waits
+ * until all nodes are at the same revision, and returns that revision and the differences.
  */
 export const replicas = Effect.fnUntraced(function* (nodes: Nodes, { way }: Operator) {
-  const heldOf = Effect.fnUntraced(function* (nodeName: string) {
+  const readContents = Effect.fnUntraced(function* (nodeName: string) {
     const page = (continuation: Uint8Array | undefined) =>
       way.call(
         (to) => to.range({ span: everything, limit: pageEntries, continuation, stale: true }),
@@ -135,12 +137,12 @@ export const replicas = Effect.fnUntraced(function* (nodes: Nodes, { way }: Oper
       )
     return { nodeName, ...(yield* allPages(page)) }
   })
-  const held = yield* answered(
-    Effect.map(Effect.forEach(nodes.names(), heldOf), (all) =>
+  const contents = yield* answered(
+    Effect.map(Effect.forEach(nodes.names(), readContents), (all) =>
       new Set(all.flatMap(({ revisions }) => revisions)).size === 1 ? all : undefined
     )
   ).pipe(within("the members are not of one revision"))
-  const [first, ...others] = held
+  const [first, ...others] = contents
   const lastRevision = first!.revisions[0]!
   return {
     lastRevision,
@@ -155,7 +157,7 @@ export const replicas = Effect.fnUntraced(function* (nodes: Nodes, { way }: Oper
 /** Small enough that most episodes need several pages. */
 const pageEntries = 50
 
-/** All that is held, and the revision of each page. */
+/** Reads all pages. Returns their entries as text, and the revision of each page. */
 export const allPages = Effect.fnUntraced(function* <E>(
   page: (continuation: Uint8Array | undefined) => Effect.Effect<RangePage, E>
 ) {

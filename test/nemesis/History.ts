@@ -1,8 +1,8 @@
 /**
- * What the clients of an episode asked for and were answered, and what of it the checkers look at.
+ * The history of an episode: the clients' calls and their results, and their form for the checker.
  *
- * A call may touch several keys, as a transaction does; each key sees its own part of it, with the times
- * of the whole. That allows more than is right, never less: no verdict against a right history.
+ * A call can touch several keys, as a transaction does. Each key gets its own part of the call, with the
+ * times of the whole call. This can miss a violation, but it never rejects a correct history.
  */
 import type { Operation } from "../linearizability/History.ts"
 import type * as KvModel from "../linearizability/KvModel.ts"
@@ -14,7 +14,7 @@ export interface Asked {
   readonly isInSession: boolean
 }
 
-/** Of one key, with what came of it. */
+/** The input and output of a call for one key. */
 export interface Part {
   readonly input: KvModel.Input
   readonly output: KvModel.Output
@@ -22,31 +22,31 @@ export interface Part {
 
 export interface Answer {
   readonly parts: ReadonlyArray<Part>
-  /** The revision that this call has taken, if it changed anything. */
+  /** The revision that this call created, if it changed anything. */
   readonly taken?: number | undefined
   /** The store had this revision or a later one when it answered. */
   readonly seen?: number | undefined
-  /** Why this answer alone is wrong, if it is. */
+  /** Set if the answer is wrong regardless of the rest of the history. Holds the reason. */
   readonly wrong?: string | undefined
 }
 
 export type End =
   | { readonly _tag: "Answered"; readonly at: number; readonly answer: Answer }
-  /** It may have been applied, or may be later. */
+  /** The write may have been applied, or may be applied later. */
   | { readonly _tag: "Unknown"; readonly reason: string }
-  /** It is not applied and never will be; or it was a read. */
+  /** The write was not applied and never will be, or the call was a read that failed. */
   | { readonly _tag: "Refused"; readonly reason: string }
 
 export interface Call {
   readonly client: string
-  /** What it may change. */
+  /** The writes that the call may perform. */
   readonly writes: ReadonlyArray<KvModel.Input>
   readonly isInSession: boolean
   readonly invokedAt: number
   readonly end: End
 }
 
-/** For the checker of single keys. */
+/** Splits calls into single-key operations for the linearizability checker. */
 export function operationsOf(
   calls: ReadonlyArray<Call>
 ): ReadonlyArray<Operation<KvModel.Input, KvModel.Output>> {

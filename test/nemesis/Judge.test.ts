@@ -1,4 +1,4 @@
-/** The judge of the nemesis on histories made by hand and by a store of its own, with lies in them. */
+/** Tests the judge on hand-written histories, and on histories of an in-memory store with planted bugs. */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { describe, expect, it } from "vitest"
@@ -8,7 +8,7 @@ import * as Judge from "./Judge.ts"
 import type { PlantedLie } from "./Planted.ts"
 import { Recorder } from "./Recorder.ts"
 
-/** A put of its own key; `at` is when it began and ended. */
+/** An acknowledged put. `at` holds its start and end times. */
 const put = (key: string, revision: number, at: readonly [from: number, to: number]): Call => {
   const input = { _tag: "Put", key, value: `${key} at ${at[0]}` } as const
   const parts = [{ input, output: { _tag: "Written", revision } as const }]
@@ -18,7 +18,7 @@ const put = (key: string, revision: number, at: readonly [from: number, to: numb
   }
 }
 
-const unknown = (key: string, invokedAt: number): Call => ({
+const unknownPut = (key: string, invokedAt: number): Call => ({
   ...{ client: "c", isInSession: false, invokedAt },
   writes: [{ _tag: "Put", key, value: `${key} at ${invokedAt}` }],
   end: { _tag: "Unknown", reason: "ConnectionLost" }
@@ -48,7 +48,7 @@ describe("the revisions of the whole store", () => {
 
   it("are accounted for in the end: one more is a write that was applied twice", () => {
     expect(findings(both, 3)).toEqual([expect.stringContaining("so 1 changes more were made")])
-    expect(findings([...both, unknown("c", 4)], 3)).toEqual([])
+    expect(findings([...both, unknownPut("c", 4)], 3)).toEqual([])
     expect(findings(both, 1)).toEqual([expect.stringContaining("the store ended at 1")])
   })
 })
@@ -57,8 +57,8 @@ describe("a write of a session", () => {
   it("that finds its own earlier attempt is reported", () => {
     const [call] = [put("a", 1, [0, 1])]
     const wrong = { parts: [], wrong: "only this client writes chain" }
-    const again: Call = { ...call!, invokedAt: 2, end: { _tag: "Answered", at: 3, answer: wrong } }
-    expect(findings([call!, again], 1)).toEqual([expect.stringContaining("only this client")])
+    const retry: Call = { ...call!, invokedAt: 2, end: { _tag: "Answered", at: 3, answer: wrong } }
+    expect(findings([call!, retry], 1)).toEqual([expect.stringContaining("only this client")])
   })
 })
 
@@ -69,8 +69,8 @@ describe("a history that is too much work", () => {
   })
 })
 
-/** A store of one moment, written and read by one client through the recorder. */
-const recorded = (lie: PlantedLie | undefined) =>
+/** Runs one client against an in-memory store through the recorder, and judges the history. */
+const recordAndJudge = (lie: PlantedLie | undefined) =>
   Effect.gen(function* () {
     const recorder = new Recorder(lie)
     const numbers = seededNumbers(1)
@@ -88,11 +88,11 @@ const recorded = (lie: PlantedLie | undefined) =>
         yield* recorder.run({ client: "c", writes: [input], isInSession: false }, write)
       } else {
         const read = Effect.sync((): Answer => {
-          const found = store.get(key)
-          const output = found ? ({ _tag: "Found", ...found } as const) : undefined
+          const entry = store.get(key)
+          const output = entry ? ({ _tag: "Found", ...entry } as const) : undefined
           return {
             parts: [{ input: { _tag: "Get", key }, output: output ?? { _tag: "NotFound" } }],
-            seen: found?.revision
+            seen: entry?.revision
           }
         })
         yield* recorder.run({ client: "c", writes: [], isInSession: false }, read)
@@ -104,10 +104,10 @@ const recorded = (lie: PlantedLie | undefined) =>
 describe("a recorder", () => {
   it("knows of a write whose client was interrupted", async () => {
     const recorder = new Recorder()
-    const asked = { client: "c", writes: unknown("a", 0).writes, isInSession: false }
-    const client = Effect.runFork(recorder.run(asked, Effect.never))
+    const request = { client: "c", writes: unknownPut("a", 0).writes, isInSession: false }
+    const client = Effect.runFork(recorder.run(request, Effect.never))
     await Effect.runPromise(Fiber.interrupt(client))
-    expect(recorder.calls).toMatchObject([{ ...asked, end: { _tag: "Unknown" } }])
+    expect(recorder.calls).toMatchObject([{ ...request, end: { _tag: "Unknown" } }])
   })
 
   it("leaves a write open unless it is certain that it was not applied", async () => {
@@ -117,7 +117,7 @@ describe("a recorder", () => {
       await Effect.runPromise(recorder.run({ client: "c", writes, isInSession: false }, failure))
       return recorder.calls.at(-1)?.end._tag
     }
-    const { writes } = unknown("a", 0)
+    const { writes } = unknownPut("a", 0)
     expect(await endOf("NotLeader", writes)).toBe("Refused")
     for (const tag of ["ConnectionLost", "LeaderLost", "WriteOutcomeUnknown", "Anything"]) {
       expect(await endOf(tag, writes)).toBe("Unknown")
@@ -126,11 +126,11 @@ describe("a recorder", () => {
   })
 
   it("that tells the truth is believed", async () => {
-    expect(await recorded(undefined)).toEqual({ violations: [], isUndecided: false })
+    expect(await recordAndJudge(undefined)).toEqual({ violations: [], isUndecided: false })
   })
 
   it.each(["stale-read", "lost-write"] as const)("that tells a %s is found out", async (lie) => {
-    const { violations } = await recorded(lie)
+    const { violations } = await recordAndJudge(lie)
     expect(violations[0]).toContain("no order explains the answer of")
   })
 })

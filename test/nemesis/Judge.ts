@@ -1,9 +1,9 @@
 /**
- * What a history is worth: linearizable key by key, its revisions those of one store, and every write of
- * a session applied once (SPEC §7, §19: I10); and what was witnessed beside it (§22, §23).
+ * Checks a history: each key is linearizable, the revisions form one sequence, and each session write is
+ * applied once (SPEC §7, §19: I10). Also checks the recorded watches, leases and locks (§22, §23).
  *
- * Knows no processes. What must never happen: a verdict that is a guess; what is too much work is
- * undecided. Proof: `test/nemesis/Judge.test.ts`.
+ * The judge is pure and never guesses: a history that exceeds the work limit is undecided.
+ * Proof: `test/nemesis/Judge.test.ts`.
  */
 import * as Checker from "../linearizability/Checker.ts"
 import * as Explanation from "../linearizability/Explanation.ts"
@@ -16,14 +16,14 @@ import * as WatchJudge from "./WatchJudge.ts"
 import * as Witnessed from "./Witnessed.ts"
 
 export interface Verdict {
-  /** Each with its explanation. */
+  /** One explanation for each violation. */
   readonly violations: ReadonlyArray<string>
   readonly isUndecided: boolean
 }
 
 const findingsShownMax = 10
 
-/** `lastRevision`: of the store when all clients were gone; `undefined` if it was not found out. */
+/** `lastRevision` is the store's revision after all clients stopped, or `undefined` if it is unknown. */
 export function judge(
   calls: ReadonlyArray<Call>,
   lastRevision: number | undefined,
@@ -38,24 +38,27 @@ export function judge(
     likenessOf: KvModel.likenessIn(operations),
     ...options
   })
-  const wrong = calls.flatMap(({ client, end }) => {
-    const why = end._tag === "Answered" ? end.answer.wrong : undefined
-    return why === undefined ? [] : [`client ${client}: ${why}`]
+  const wrongAnswers = calls.flatMap(({ client, end }) => {
+    const reason = end._tag === "Answered" ? end.answer.wrong : undefined
+    return reason === undefined ? [] : [`client ${client}: ${reason}`]
   })
-  const beside = Witnessed.revisionsBeside(witnessed)
+  const revisionsWithoutCall = Witnessed.revisionsBeside(witnessed)
   return {
     violations: [
       ...(verdict._tag === "Violation" ? [Explanation.text(KvModel.model, verdict.violation)] : []),
-      ...shown([...wrong, ...Revisions.findings(calls, lastRevision, beside)]),
-      ...shown(WatchJudge.findings(calls, witnessed.watched)),
-      ...shown(LeaseJudge.findings(calls, witnessed)),
-      ...shown(LockJudge.findings(witnessed))
+      ...truncate([
+        ...wrongAnswers,
+        ...Revisions.findings(calls, lastRevision, revisionsWithoutCall)
+      ]),
+      ...truncate(WatchJudge.findings(calls, witnessed.watched)),
+      ...truncate(LeaseJudge.findings(calls, witnessed)),
+      ...truncate(LockJudge.findings(witnessed))
     ],
     isUndecided: verdict._tag === "Undecided"
   }
 }
 
-const shown = (findings: ReadonlyArray<string>): ReadonlyArray<string> => {
+const truncate = (findings: ReadonlyArray<string>): ReadonlyArray<string> => {
   const more = findings.length - findingsShownMax
   return [
     ...findings.slice(0, findingsShownMax),

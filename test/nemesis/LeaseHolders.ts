@@ -1,8 +1,8 @@
 /**
- * Those who hold leases in an episode: each has one with a key under it, keeps it alive for a while, and
- * gives it up, mostly without a word; then it takes the next one.
+ * The lease holders of an episode. Each takes a lease, puts a key under it and renews it for a while. It
+ * then revokes the lease or, more often, lets it expire, and takes the next one.
  *
- * What must never happen: a lease noted as kept alive that nobody was answered for.
+ * A renewal is recorded only if it was acknowledged.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -25,54 +25,54 @@ export interface Options {
 }
 
 export const holderCount = 3
-/** And up to twice as long. */
+/** A lease's TTL is between this and twice this. */
 const ttlMillisMin = 1_000
-/** How often it is kept alive in its time. */
-const timesPerLife = 3
-/** Of ten, how many tell the cluster that they need it no more. */
+/** The number of renewals per TTL. */
+const renewalsPerTtl = 3
+/** How many leases in ten are revoked instead of left to expire. */
 const revokedOfTen = 2
 const refusedPauseMillis = 50
-/** How long the key of a lease is asked for: as long as a write of a session. */
+/** How long the put of a lease's key is retried: as long as a session write. */
 const putMillisMax = 12_000
 
-/** Mutable: as it is filled in. */
-type Noted = { -readonly [Field in keyof Leased]: Leased[Field] } & { keptAt: Array<number> }
+/** Mutable: a `Leased` record that its holder fills in. */
+type LeaseRecord = { -readonly [Field in keyof Leased]: Leased[Field] } & { keptAt: Array<number> }
 
-/** Goes on until it is interrupted; then it leaves what it has without a word. */
+/** Runs until it is interrupted, and then leaves its current lease to expire. */
 export const run = (id: number, options: Options, leased: Array<Leased>) => {
   let count = 0
   const next = Effect.suspend(() => {
     count += 1
-    return Effect.scoped(held(`holder-${id}`, count, options, leased))
+    return Effect.scoped(holdLease(`holder-${id}`, count, options, leased))
   })
   return Effect.forever(Effect.catch(next, () => Effect.sleep(refusedPauseMillis)))
 }
 
-/** One lease, from its grant to its end. Fails if it could not be had. */
-const held = Effect.fnUntraced(function* (
+/** Holds one lease, from its grant until it is given up. Fails if the grant fails. */
+const holdLease = Effect.fnUntraced(function* (
   holder: string,
   count: number,
   { endpoints, numbers, recorder }: Options,
   leased: Array<Leased>
 ) {
   const ttlMillis = ttlMillisMin + numbers.below(ttlMillisMin)
-  const times = 1 + numbers.below(3 * timesPerLife)
+  const renewalCount = 1 + numbers.below(3 * renewalsPerTtl)
   const isRevoked = numbers.below(10) < revokedOfTen
   const client = yield* ServiceClient.make(endpoints(), putMillisMax)
   const leases = Context.get(client, Leases)
-  const askedAt = performance.now()
-  const drawn = HeldLease.drawId()
-  const { leaseId } = yield* leases.grant({ leaseId: drawn, ttlMillis })
+  const sentAt = performance.now()
+  const newId = HeldLease.drawId()
+  const { leaseId } = yield* leases.grant({ leaseId: newId, ttlMillis })
   const key = `${leasePrefix}${holder}.${count}`
-  const lease: Noted = { holder, key, ttlMillis, keptAt: [askedAt] }
+  const lease: LeaseRecord = { holder, key, ttlMillis, keptAt: [sentAt] }
   leased.push(lease)
   yield* Effect.gen(function* () {
     yield* putUnder(leaseId, { key, holder, recorder }, Context.get(client, KvStore))
-    for (let time = 0; time < times; time++) {
-      yield* Effect.sleep(ttlMillis / timesPerLife)
-      const askedAt = performance.now()
+    for (let renewal = 0; renewal < renewalCount; renewal++) {
+      yield* Effect.sleep(ttlMillis / renewalsPerTtl)
+      const sentAt = performance.now()
       const answer = yield* Effect.result(Effect.timeout(leases.keepAlive(leaseId), ttlMillis))
-      if (answer._tag === "Success") lease.keptAt.push(askedAt)
+      if (answer._tag === "Success") lease.keptAt.push(sentAt)
       else if (answer.failure instanceof LeaseUnknown) {
         lease.unknownAt = performance.now()
         return

@@ -1,4 +1,4 @@
-/** What became of keys with leases, by hand, with lies in it. */
+/** Tests the lease judge on hand-written records, both correct and faulty. */
 import { describe, expect, it } from "vitest"
 import type { Call } from "./History.ts"
 import * as LeaseJudge from "./LeaseJudge.ts"
@@ -7,20 +7,24 @@ import { type Leased, leasePrefix, type Told, type Watched } from "./Witnessed.t
 const key = `${leasePrefix}1`
 const put: Told = { revision: 1, at: 10, changes: [{ key, value: "v", createRevision: 1 }] }
 const removedAt = (at: number): Told => ({ revision: 2, at, changes: [{ key }] })
-const watched = (...told: ReadonlyArray<Told>): Watched => ({ watcher: "w", askedAt: 0, told })
-/** Promised until 3,500, and given up at 3,000. */
+const watched = (...events: ReadonlyArray<Told>): Watched => ({
+  watcher: "w",
+  askedAt: 0,
+  told: events
+})
+/** The lease is guaranteed until 3,500 ms, and its holder gives it up at 3,000 ms. */
 const lease: Leased = {
   ...{ holder: "h", key, ttlMillis: 2_000, keptAt: [0, 1_000, 1_500] },
   givenUpAt: 3_000
 }
 const healed = { at: 5_000, elections: 0 }
 const findings = (
-  one: Leased,
-  told: ReadonlyArray<Told>,
+  record: Leased,
+  events: ReadonlyArray<Told>,
   { calls = [], elections = 0 }: { calls?: ReadonlyArray<Call>; elections?: number } = {}
 ) =>
   LeaseJudge.findings(calls, {
-    ...{ leased: [one], watched: [watched(...told)] },
+    ...{ leased: [record], watched: [watched(...events)] },
     healed: { ...healed, elections }
   })
 

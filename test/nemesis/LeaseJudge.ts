@@ -1,25 +1,25 @@
 /**
- * How long the keys of leases must be there, and when they must be gone (SPEC §23).
+ * Checks that a leased key is removed neither too early nor too late (SPEC §23).
  *
- * A lease has its time from when its holder has last asked, if that was answered. Once it is given up it ends
- * after that time, but each new leader gives it all of it again: so its end is judged from when all was
- * healed, by the elections since then. Proof: `test/nemesis/LeaseJudge.test.ts`.
+ * A lease lasts at least one TTL from the time that the last acknowledged renewal was sent. An abandoned
+ * lease must expire, but each new leader restarts its TTL. So the deadline counts from the time of healing,
+ * and grows with each election since then. Proof: `test/nemesis/LeaseJudge.test.ts`.
  */
 import { electionMillis } from "../processes/ElectionTimeouts.ts"
 import type { Call } from "./History.ts"
 import type { Leased, Watched, Witnessed } from "./Witnessed.ts"
 
-/** The leader looks four times a second, and has to write the end. */
-const lookMillis = 500
-/** By as much as a leader may be paused that has no processor to itself. */
+/** The leader checks for expired leases four times a second, and then has to commit the expiry. */
+const expiryCheckMillis = 500
+/** How long a leader on a busy machine may go without being scheduled. */
 const pauseMillisMax = 2 * electionMillis
 
-/** One sentence for each thing that is wrong. */
+/** Returns one sentence for each violation. */
 export function findings(
   calls: ReadonlyArray<Call>,
   { healed, leased, watched }: Pick<Witnessed, "healed" | "leased" | "watched">
 ): ReadonlyArray<string> {
-  const knownAt = knownAtOf(calls, watched)
+  const firstSeenAt = firstSeenTimes(calls, watched)
   const [put, removed] = [new Set<string>(), new Map<string, number>()]
   for (const { changes, revision } of watched.flatMap(({ told }) => told)) {
     for (const { key, value } of changes) {
@@ -30,12 +30,12 @@ export function findings(
   return leased.flatMap((lease) => {
     const revision = removed.get(lease.key)
     const goneAt = Math.min(
-      revision === undefined ? Number.POSITIVE_INFINITY : knownAt(revision),
+      revision === undefined ? Number.POSITIVE_INFINITY : firstSeenAt(revision),
       lease.unknownAt ?? Number.POSITIVE_INFINITY
     )
     return [
-      ...goneEarly(lease, goneAt),
-      ...(healed === undefined ? [] : thereLate(lease, healed)),
+      ...removedEarly(lease, goneAt),
+      ...(healed === undefined ? [] : removedLate(lease, healed)),
       ...(put.has(lease.key) && revision === undefined
         ? [`${lease.key} was never removed, though its lease was given up`]
         : [])
@@ -43,7 +43,7 @@ export function findings(
   })
 }
 
-function goneEarly(lease: Leased, goneAt: number): ReadonlyArray<string> {
+function removedEarly(lease: Leased, goneAt: number): ReadonlyArray<string> {
   const { key, keptAt, revokedAt = Number.POSITIVE_INFINITY, ttlMillis } = lease
   const promisedUntil = Math.min(Math.max(...keptAt) + ttlMillis, revokedAt)
   return goneAt >= promisedUntil
@@ -53,12 +53,12 @@ function goneEarly(lease: Leased, goneAt: number): ReadonlyArray<string> {
       ]
 }
 
-function thereLate(
+function removedLate(
   { givenUpAt = 0, key, thereAt = 0, ttlMillis }: Leased,
   { at, elections }: NonNullable<Witnessed["healed"]>
 ): ReadonlyArray<string> {
-  const leaders = (elections + 1) * ttlMillis + elections * 2 * electionMillis
-  const goneBy = Math.max(givenUpAt, at) + leaders + lookMillis + pauseMillisMax
+  const leadersMillis = (elections + 1) * ttlMillis + elections * 2 * electionMillis
+  const goneBy = Math.max(givenUpAt, at) + leadersMillis + expiryCheckMillis + pauseMillisMax
   return thereAt <= goneBy
     ? []
     : [
@@ -66,9 +66,9 @@ function thereLate(
       ]
 }
 
-/** The first moment at which somebody knew of that revision, or of a later one. */
-function knownAtOf(calls: ReadonlyArray<Call>, watched: ReadonlyArray<Watched>) {
-  const known = [
+/** Returns a function that gives the first time at which any client saw a revision or a later one. */
+function firstSeenTimes(calls: ReadonlyArray<Call>, watched: ReadonlyArray<Watched>) {
+  const observations = [
     ...calls.flatMap(({ end }) =>
       end._tag === "Answered"
         ? [{ at: end.at, revision: Math.max(end.answer.taken ?? 0, end.answer.seen ?? 0) }]
@@ -76,9 +76,10 @@ function knownAtOf(calls: ReadonlyArray<Call>, watched: ReadonlyArray<Watched>) 
     ),
     ...watched.flatMap(({ told }) => told)
   ].sort((a, b) => a.at - b.at)
-  // Only who knew more than all before him.
-  const firsts: Array<(typeof known)[number]> = []
-  for (const one of known) if (one.revision > (firsts.at(-1)?.revision ?? -1)) firsts.push(one)
+  // Keep only the observations that raise the highest revision seen so far.
+  const firsts: Array<(typeof observations)[number]> = []
+  for (const observation of observations)
+    if (observation.revision > (firsts.at(-1)?.revision ?? -1)) firsts.push(observation)
   return (revision: number): number =>
     firsts.find((first) => first.revision >= revision)?.at ?? Number.POSITIVE_INFINITY
 }

@@ -1,10 +1,10 @@
-/** What lies between a client and a target: nothing at all, or a direction each way. */
+/** The state of the link between a client and a target: cut, or joined with a `Traffic` each way. */
 import type { Traffic } from "./Flow.ts"
 
 export type Link =
   /**
-   * Connections are reset, and new ones as soon as they are made: the proxy keeps its port, which another
-   * process might take.
+   * Existing connections are reset, and new ones are reset as soon as they are accepted. The proxy keeps
+   * listening, because otherwise another process might take its port.
    */
   | { readonly _tag: "Cut" }
   | { readonly _tag: "Joined"; readonly toTarget: Traffic; readonly toClient: Traffic }
@@ -23,7 +23,7 @@ export const slow = (bytesPerSecond: number): Traffic => ({ _tag: "Slow", bytesP
 
 export const cut: Link = { _tag: "Cut" }
 
-/** What is not named passes. */
+/** A direction that is omitted passes all traffic. */
 export const joined = ({
   toClient = pass,
   toTarget = pass
@@ -33,8 +33,8 @@ export const joined = ({
 } = {}): Link => ({ _tag: "Joined", toTarget, toClient })
 
 /**
- * Nothing comes through either way, and nobody is told: no close, nor that a connection was opened. Who
- * gives up before it gets through never arrives.
+ * Silently blocks both directions, including opens and closes. A client that gives up before its connection
+ * gets through never reaches the target.
  */
 export const blackHole = (traffic: Traffic = hold): Link =>
   joined({ toTarget: traffic, toClient: traffic })

@@ -1,9 +1,9 @@
 /**
- * Proxies in front of nodes and what is wrong with them at the moment: troubles may overlap, and where they
- * do the newest counts.
+ * The proxies in front of the nodes, and the network faults that are active on them. Where faults overlap,
+ * the newest wins.
  *
- * What must never happen: a trouble that stays after its end, a node whose proxy is not told. Proof:
- * `test/nemesis/Plan.test.ts`.
+ * Every change is applied to every proxy, so a fault has no effect after it ends.
+ * Proof: `test/nemesis/Plan.test.ts`.
  */
 import type { Proxy } from "./Proxy.ts"
 
@@ -12,7 +12,7 @@ export abstract class Links<Trouble> {
   protected readonly proxies = new Map<string, Pick<Proxy, "set">>()
   private readonly troubles: Array<Trouble> = []
 
-  /** `proxy` is in front of this node. */
+  /** Registers the proxy in front of a node. */
   add(nodeName: string, proxy: Pick<Proxy, "set">): void {
     this.proxies.set(nodeName, proxy)
     this.tell()
@@ -29,7 +29,7 @@ export abstract class Links<Trouble> {
     this.tell()
   }
 
-  /** Everything passes again. */
+  /** Ends all faults. */
   heal(): void {
     this.troubles.length = 0
     this.tell()
@@ -39,6 +39,6 @@ export abstract class Links<Trouble> {
     return this.troubles.findLast(concerns)
   }
 
-  /** Every proxy, after every change. */
+  /** Applies the active faults to every proxy. Called after each change. */
   protected abstract tell(): void
 }

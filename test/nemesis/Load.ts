@@ -1,4 +1,4 @@
-/** The clients of an episode together: from their first question until they are told to stop. */
+/** Runs all the clients of an episode concurrently, until the episode stops them. */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { seededNumbers } from "../support/SeededNumbers.ts"
@@ -23,18 +23,18 @@ export const begin = Effect.fnUntraced(function* ({ seed, ...options }: Options)
   )
   const { recorder } = options
   return {
-    /** From now on; then the clients ask for nothing more, whatever else. */
+    /** Sets a deadline, `millis` from now, after which the clients start no new call. */
     endIn: (millis: number) => {
       endsAt = performance.now() + millis
     },
     millisLeft: () => Math.max(0, endsAt - performance.now()),
-    /** Returns once so many calls were answered in all, or the time is over. */
+    /** Waits until `count` calls have been answered in total, or until the time-out. */
     answered: (count: number, withinMillis: number) =>
       Effect.timeoutOption(
         Operator.until(Effect.sync(() => recorder.answered >= count)),
         withinMillis
       ),
-    /** Returns every key of the clients, when the last of them has its answer. */
+    /** Stops the clients, waits for their last calls, and returns every key that they may have written. */
     end: Effect.suspend(() => {
       endsAt = Number.NEGATIVE_INFINITY
       return Effect.map(Fiber.join(clients), (keys) => [...new Set(keys.flat())])

@@ -1,8 +1,8 @@
 /**
- * Those who take one lock in turn in an episode, as programs do it, and note when they had it.
+ * The clients that compete for one lock through `Locks.withLock`, and record when they held it.
  *
- * All are in this process, which nobody pauses: so whoever has lost the lock knows it in time. What must
- * never happen: a turn whose end is not noted.
+ * They all run in this process, which is never paused, so a holder learns in time that it has lost the lock.
+ * The end of every turn is recorded, even if the turn is interrupted.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -21,17 +21,17 @@ export interface Options {
 }
 
 export const holderCount = 3
-/** So long a lock is kept for who is not heard of: many faults are longer. */
+/** How long a silent holder keeps the lock. Many faults last longer. */
 const ttlMillis = 1_000
-/** Then it is another program. */
+/** After this many turns the client is recreated. */
 const turnsPerClient = 8
 const useMillisMax = 60
-/** This turn of each program is long enough to meet with a fault; those before it are over sooner. */
+/** This turn of each client is long enough to overlap a fault. The other turns are short. */
 const longTurn = 6
 const longUseMillis = 1_500
 const refusedPauseMillis = 50
 
-/** Goes on until it is interrupted. */
+/** Runs until it is interrupted. */
 export const run = (id: number, options: Options, turns: Array<Turn>) =>
   Effect.scoped(program(`taker-${id}`, options, turns)).pipe(
     Effect.catch(() => Effect.sleep(refusedPauseMillis)),
@@ -49,23 +49,23 @@ const program = Effect.fnUntraced(function* (
   let count = 0
   const turn = Effect.suspend(() => {
     count += 1
-    let noted: Turn | undefined
-    const used = (fencing: number) => {
+    let record: Turn | undefined
+    const useLock = (fencing: number) => {
       const beganAt = performance.now()
       const millis = count === longTurn ? longUseMillis : numbers.below(useMillisMax)
       return Effect.ensuring(
         Effect.sleep(millis),
         Effect.sync(() => {
-          noted = { holder, fencing, beganAt, endedAt: performance.now(), isLost: false }
-          turns.push(noted)
+          record = { holder, fencing, beganAt, endedAt: performance.now(), isLost: false }
+          turns.push(record)
         })
       )
     }
-    const had = withLock(lockName, ({ fencing }) => Effect.suspend(() => used(fencing)))
-    return Effect.tapError(had, (failure) =>
+    const attempt = withLock(lockName, ({ fencing }) => Effect.suspend(() => useLock(fencing)))
+    return Effect.tapError(attempt, (failure) =>
       Effect.sync(() => {
-        if (noted === undefined || !(failure instanceof LockLost)) return
-        turns[turns.indexOf(noted)] = { ...noted, isLost: true }
+        if (record === undefined || !(failure instanceof LockLost)) return
+        turns[turns.indexOf(record)] = { ...record, isLost: true }
       })
     )
   })

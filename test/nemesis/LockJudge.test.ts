@@ -1,4 +1,4 @@
-/** Turns at a lock, by hand, with lies in them. */
+/** Tests the lock judge on hand-written turns, both correct and faulty. */
 import { describe, expect, it } from "vitest"
 import * as LockJudge from "./LockJudge.ts"
 import { lockName, type Turn, type Watched } from "./Witnessed.ts"
@@ -33,9 +33,11 @@ describe("a lock", () => {
     const key = `${lockName}/1`
     const changes = [{ key, value: "", createRevision: 4 }]
     const watched: Watched = { watcher: "w", askedAt: 0, told: [{ revision: 4, at: 0, changes }] }
-    const of = (fencing: number) =>
+    const findingsFor = (fencing: number) =>
       LockJudge.findings({ turns: [turn("a", fencing, [0, 1])], watched: [watched] })
-    expect(of(4)).toEqual([])
-    expect(of(5)).toEqual([expect.stringContaining("nobody came into the line with that revision")])
+    expect(findingsFor(4)).toEqual([])
+    expect(findingsFor(5)).toEqual([
+      expect.stringContaining("nobody came into the line with that revision")
+    ])
   })
 })

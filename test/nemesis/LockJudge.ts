@@ -1,20 +1,20 @@
 /**
- * What a lock must be, whatever happens to the cluster: of one at a time, with a fencing number above that of
- * everybody before (SPEC §23).
+ * Checks that a lock has one holder at a time, and that each holder's fencing number is greater than all
+ * earlier ones (SPEC §23).
  *
  * Proof: `test/nemesis/LockJudge.test.ts`.
  */
 import { lockName, type Turn, type Witnessed } from "./Witnessed.ts"
 
-/** One sentence for each thing that is wrong. */
+/** Returns one sentence for each violation. */
 export function findings({
   turns,
   watched
 }: Pick<Witnessed, "turns" | "watched">): ReadonlyArray<string> {
-  const entered = new Set(
+  const queueRevisions = new Set(
     watched.flatMap(({ told }) =>
       told.flatMap(({ changes, revision }) =>
-        changes.some(({ createRevision, key }) => isPlace(key) && createRevision === revision)
+        changes.some(({ createRevision, key }) => isQueueKey(key) && createRevision === revision)
           ? [revision]
           : []
       )
@@ -22,21 +22,21 @@ export function findings({
   )
   const inOrder = turns.toSorted((a, b) => a.beganAt - b.beganAt)
   return [
-    ...inOrder.flatMap((turn, at) => (at === 0 ? [] : between(inOrder.slice(0, at), turn))),
+    ...inOrder.flatMap((turn, at) => (at === 0 ? [] : conflicts(inOrder.slice(0, at), turn))),
     ...inOrder.flatMap((turn) =>
-      watched.length === 0 || entered.has(turn.fencing)
+      watched.length === 0 || queueRevisions.has(turn.fencing)
         ? []
         : [`${describe(turn)}, and nobody came into the line with that revision`]
     )
   ]
 }
 
-const isPlace = (key: string): boolean => key.startsWith(`${lockName}/`)
+const isQueueKey = (key: string): boolean => key.startsWith(`${lockName}/`)
 
-/** Of all before it, the one with the greatest number and the one that ended last. */
-function between(before: ReadonlyArray<Turn>, turn: Turn): ReadonlyArray<string> {
-  const highest = before.reduce((most, one) => (one.fencing > most.fencing ? one : most))
-  const longest = before.reduce((last, one) => (one.endedAt > last.endedAt ? one : last))
+/** Compares a turn with two earlier turns: the one with the highest fencing number, and the last to end. */
+function conflicts(before: ReadonlyArray<Turn>, turn: Turn): ReadonlyArray<string> {
+  const highest = before.reduce((most, other) => (other.fencing > most.fencing ? other : most))
+  const longest = before.reduce((last, other) => (other.endedAt > last.endedAt ? other : last))
   return [
     ...(turn.fencing > highest.fencing ? [] : [`${describe(turn)}, after ${describe(highest)}`]),
     ...(turn.beganAt >= longest.endedAt

@@ -1,9 +1,8 @@
 /**
- * SPEC §19, I10: what clients of real clusters see while nodes and network fail is linearizable.
+ * SPEC §19, I10: the history of a real cluster is linearizable while its nodes and network fail.
  *
- * While one episode is in trouble the next one founds its cluster, and the last one is read and judged.
- * Their seeds are drawn from the commit; `NEMESIS_SEED=17` begins with that one, `NEMESIS_EPISODES=50` runs
- * so many.
+ * Episodes overlap: while one injects faults, the next starts its cluster or the previous one is judged. The
+ * seeds derive from the commit. `NEMESIS_SEED=17` sets the first seed, and `NEMESIS_EPISODES=50` the count.
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -16,7 +15,7 @@ import * as Report from "./Report.ts"
 
 const first = Number(process.env.NEMESIS_SEED ?? firstSeed())
 const episodes = Number(process.env.NEMESIS_EPISODES ?? "5")
-/** Every fifth episode has five nodes, which cost a machine of two cores more than they find. */
+/** Only every fifth episode has five nodes: on two cores they cost much and find little more. */
 const nodeCountOf = (seed: number) => (seed % 5 === 0 ? 5 : 3)
 
 vi.setConfig({ maxConcurrency: 2 })

@@ -1,10 +1,9 @@
 /**
  * Makes a node stop itself at a step of the cutover program, if that step is armed (`Failpoint`).
  *
- * The product knows nothing of it: the services that the program works with are wrapped where they are made
- * (the `of` of their contract), and the applier at its `apply`. Only who loads this file can do that. What
- * must never happen: a step told by a node that does not run the program, or a process that is held at a
- * step that nobody has armed. Proof: `test/nemesis/Failpoints.test.ts`.
+ * Production code has no failpoints. This module wraps the `of` constructor of each service that the program
+ * uses, and the applier's `apply`, so it affects only processes that load it. A node stops only at an armed
+ * step, and only if it is running the cutover program. Proof: `test/nemesis/Failpoints.test.ts`.
  */
 import { renameSync } from "node:fs"
 import * as Effect from "effect/Effect"
@@ -17,7 +16,7 @@ import { CapabilityGate } from "../../src/services/encryption/CapabilityGate.ts"
 import { RaftEngine } from "../../src/services/engine/RaftEngine.ts"
 import * as Failpoint from "./Failpoint.ts"
 
-/** Mutable: what this process knows of the program that it runs. */
+/** Mutable: the progress of the cutover program in this process. */
 class Program {
   isLeading: () => boolean = () => false
   isBarrierClosed = false
@@ -30,7 +29,7 @@ class Program {
     this.nodeName = nodeName
   }
 
-  /** Returns when the process was let go on, at once if the step is not armed. */
+  /** If the step is armed, stops the process and returns after SIGCONT. Otherwise returns at once. */
   reach(step: Failpoint.Step): void {
     const { directory, nodeName } = this
     try {
@@ -109,7 +108,7 @@ function wrapBarrier(program: Program): void {
   Object.assign(QuiescenceBarrier, { of })
 }
 
-/** Of a follower, or a leader that has lost its term, the barrier is open. */
+/** The barrier is open on a follower and on a deposed leader, so neither stops here. */
 function wrapApplier(program: Program): void {
   const { apply } = Applier.prototype
   Applier.prototype.apply = function (this: Applier, entries) {
@@ -125,7 +124,7 @@ function wrapApplier(program: Program): void {
   }
 }
 
-/** While the barrier is closed the marker is plain, as is all below it. */
+/** While the barrier is closed, the marker and all entries before it are plaintext. */
 function isMarker({ data, kind }: Entry): boolean {
   const body = kind === "normal" ? ProposalEnvelope.bodyOf(data) : undefined
   return body !== undefined && Command.isEnableRaftEnvelope(body)

@@ -1,16 +1,16 @@
 /**
- * Bugs that a node of the nemesis has when a test asks for them, so that the judge shows its teeth: they
- * replace parts of the product in that process alone.
+ * Bugs that a test can plant in a node, to show that the judge detects them. They patch production code in
+ * that process only.
  */
 import { LeaseTimes } from "../../src/domain/lease/LeaseTimes.ts"
 import { ChangeFeed } from "../../src/domain/watch/ChangeFeed.ts"
 
-/** Of so many changes one is not told. */
+/** Watchers miss one revision in this many. */
 const everyRevisions = 50
-/** What is left of the time of a lease: less than what passes between two questions of its holder. */
-const timeLeft = 0.25
+/** The fraction of the TTL that a lease gets. It is shorter than the interval between two renewals. */
+const ttlFraction = 0.25
 
-/** Others are not of nodes. */
+/** Ignores the names of bugs that are not planted in nodes. */
 export function install(planted: string): void {
   if (planted === "untold-change") {
     const { from } = ChangeFeed.prototype
@@ -23,7 +23,7 @@ export function install(planted: string): void {
   if (planted === "short-lease") {
     const { keep } = LeaseTimes.prototype
     LeaseTimes.prototype.keep = function (lease, fromMillis) {
-      return keep.call(this, { ...lease, ttlMillis: lease.ttlMillis * timeLeft }, fromMillis)
+      return keep.call(this, { ...lease, ttlMillis: lease.ttlMillis * ttlFraction }, fromMillis)
     }
   }
 }

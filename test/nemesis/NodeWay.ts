@@ -1,9 +1,8 @@
 /**
- * The way of one client to the cluster: a random node for each call, over a connection that is kept.
+ * Sends each call of one client to a random node, and reuses the connections.
  *
- * Unlike `client/Endpoints` it repeats nothing and looks for no leader, so that every node is asked,
- * whatever is the matter with it. Who does not answer in time is left alone for a while. What must never
- * happen: a call without an end.
+ * Unlike `client/Endpoints`, it does not retry and does not look for the leader, so unhealthy nodes get calls
+ * too. A node that does not answer in time is avoided for a while. Every call has a time-out.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -15,20 +14,20 @@ import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 
 export interface Options {
   readonly endpoints: () => ReadonlyArray<Endpoint.Endpoint>
-  /** An integer in [0, limit). */
+  /** Returns a random integer in [0, limit). */
   readonly below: (limit: number) => number
 }
 
-interface Kept {
+interface Connection {
   readonly client: RpcClientSocket.Client
   readonly scope: Scope.Closeable
 }
 
-/** Longer than an election; a call that waits longer is of unknown outcome. */
+/** Longer than an election. A call that takes longer has an unknown outcome. */
 const answerMillisMax = 3_000
 const avoidMillis = 1_500
 
-/** Another node may do better. */
+/** Returns whether the call might succeed at another node. */
 const isNodesFault = (failure: { readonly _tag: string }): boolean => {
   const { passes, write } = FailureMeaning.of(failure)
   return write === "open" || passes === "election" || passes === "node"
@@ -37,39 +36,39 @@ const isNodesFault = (failure: { readonly _tag: string }): boolean => {
 export type NodeWay = Effect.Success<ReturnType<typeof make>>
 
 export const make = Effect.fnUntraced(function* ({ below, endpoints }: Options) {
-  const own = yield* Effect.scope
-  const kept = new Map<string, Kept>()
+  const parentScope = yield* Effect.scope
+  const connections = new Map<string, Connection>()
   const avoidedUntil = new Map<string, number>()
 
   const pick = (): Endpoint.Endpoint => {
     const all = endpoints()
     const now = performance.now()
-    const good = all.filter((at) => (avoidedUntil.get(Endpoint.format(at)) ?? 0) <= now)
-    const choice = good.length > 0 ? good : all
+    const healthy = all.filter((at) => (avoidedUntil.get(Endpoint.format(at)) ?? 0) <= now)
+    const choice = healthy.length > 0 ? healthy : all
     return choice[below(choice.length)]!
   }
-  const leave = (name: string) =>
+  const avoid = (name: string) =>
     Effect.suspend(() => {
-      const connection = kept.get(name)
-      kept.delete(name)
+      const connection = connections.get(name)
+      connections.delete(name)
       avoidedUntil.set(name, performance.now() + avoidMillis)
       return connection === undefined ? Effect.void : Scope.close(connection.scope, Exit.void)
     })
-  const connected = Effect.fnUntraced(function* (endpoint: Endpoint.Endpoint) {
+  const clientFor = Effect.fnUntraced(function* (endpoint: Endpoint.Endpoint) {
     const name = Endpoint.format(endpoint)
-    const known = kept.get(name)
-    if (known !== undefined) return known.client
-    const scope = yield* Scope.fork(own)
+    const existing = connections.get(name)
+    if (existing !== undefined) return existing.client
+    const scope = yield* Scope.fork(parentScope)
     const client = yield* RpcClientSocket.connect(endpoint).pipe(
       Scope.provide(scope),
       Effect.onError((cause) => Scope.close(scope, Exit.failCause(cause)))
     )
-    kept.set(name, { client, scope })
+    connections.set(name, { client, scope })
     return client
   })
 
   return {
-    /** One attempt at one node; of a call that was sent and not answered, `ConnectionLost`. */
+    /** Makes one attempt at one node. Fails with `ConnectionLost` if the request gets no answer. */
     call: <A, E extends { readonly _tag: string }>(
       use: (client: RpcClientSocket.Client) => Effect.Effect<A, E>,
       at?: Endpoint.Endpoint
@@ -77,7 +76,7 @@ export const make = Effect.fnUntraced(function* ({ below, endpoints }: Options) 
       Effect.suspend(() => {
         const endpoint = at ?? pick()
         const name = Endpoint.format(endpoint)
-        const attempt = Effect.flatMap(connected(endpoint), (client) =>
+        const attempt = Effect.flatMap(clientFor(endpoint), (client) =>
           Effect.timeoutOrElse(use(client), {
             duration: answerMillisMax,
             orElse: () =>
@@ -85,7 +84,7 @@ export const make = Effect.fnUntraced(function* ({ below, endpoints }: Options) 
           })
         )
         return Effect.tapError(attempt, (failure) =>
-          isNodesFault(failure) ? leave(name) : Effect.void
+          isNodesFault(failure) ? avoid(name) : Effect.void
         )
       })
   }

@@ -1,11 +1,10 @@
 /**
- * The nodes of an episode: real `sealog serve` processes, each with a proxy in front of its peer
- * address and another one in front of its client endpoint; killed, stopped and started as the plan wants
- * it.
+ * The nodes of an episode: real `sealog serve` processes that faults can kill, stop and restart. Each has a
+ * proxy in front of its peer address, and another in front of its client endpoint.
  *
- * The members know the addresses of the proxies, and so do the clients. Operators, and nodes that forward,
- * reach a node at its own client endpoint. What must never happen: a process or a stopped
- * one that outlives the scope, a node that ends by itself unnoticed. Its stderr is in `NAME.log`.
+ * Members and clients use the proxies. The operator, and nodes that forward requests, use a node's client
+ * endpoint directly. No process outlives the scope, even if it is stopped, and `endedByThemselves` reports
+ * every unexpected exit. A node's stderr goes to `NAME.log`.
  */
 import { existsSync, readFileSync } from "node:fs"
 import { join } from "node:path"
@@ -27,11 +26,11 @@ export interface Place {
   readonly nodeName: NodeName
   readonly directory: string
   readonly log: string
-  /** Its own client endpoint. */
+  /** The endpoint on which the node itself listens for clients. */
   readonly client: Endpoint.Endpoint
-  /** Where clients find it: a proxy. */
+  /** The proxy to which clients connect. */
   readonly clientProxy: Endpoint.Endpoint
-  /** As the members know it: its proxy. */
+  /** The peer address that the members know, which is that of a proxy. */
   readonly peer: Endpoint.Endpoint
   readonly boundPort: number
 }
@@ -40,15 +39,15 @@ export interface Options {
   readonly directory: string
   readonly kekFile: string
   readonly random: () => number
-  /** How long bytes take from one node to another. */
+  /** The one-way latency between nodes. */
   readonly apartMillis?: number | undefined
-  /** Where failpoints are armed, if they may be. */
+  /** The directory in which failpoints are armed. Without it the nodes have no failpoints. */
   readonly failpoints?: string | undefined
-  /** Whose log is compacted as in production, which no episode is long enough for; nobody's if left out. */
+  /** Selects the nodes that keep the production compaction limit, which no episode reaches. Default: none. */
   readonly keepsLog?: ((nodeName: string) => boolean) | undefined
-  /** A planted bug: what passes in a moment is told to clients (`NodePreload`). */
+  /** Plants a bug: nodes time out too soon, so transient errors reach clients (`NodePreload`). */
   readonly isImpatient?: boolean
-  /** Another one (`NodePlanted`). */
+  /** The name of another bug to plant (`NodePlanted`). */
   readonly planted?: string | undefined
 }
 
@@ -61,7 +60,7 @@ interface Member {
   process: Running | undefined
 }
 
-/** A log of more entries is compacted, to this tail: a few hundred writes are a snapshot's worth. */
+/** Compact at 300 entries and keep the last 50, so that a few hundred writes force a snapshot. */
 const compaction = "300,50"
 const intoFile = ["sh", "-c", 'log="$1"; shift; exec "$@" 2>>"$log"', "sh"]
 
@@ -81,8 +80,8 @@ export const make = Effect.fnUntraced(function* (options: Options) {
       return made
     }).pipe(Scope.provide(scope))
 
-  /** The process is there at once; it may wait for a long time before it serves. */
-  const begin = (member: Member) => {
+  /** Spawns the process. It may take a long time to start serving. */
+  const spawn = (member: Member) => {
     const { client, directory, nodeName } = member.place
     const serveArguments = NodeProcess.serveArguments({
       ...{ directory, nodeName, kekFile, flags: member.flags },
@@ -98,12 +97,12 @@ export const make = Effect.fnUntraced(function* (options: Options) {
     )
   }
 
-  const of = (nodeName: string): Member => members.get(nodeName)!
-  /** With SIGKILL; returns when it is gone. */
+  const memberOf = (nodeName: string): Member => members.get(nodeName)!
+  /** Sends SIGKILL and waits for the process to exit. */
   const kill = (nodeName: string) =>
     Effect.suspend(() => {
-      const { process } = of(nodeName)
-      of(nodeName).process = undefined
+      const { process } = memberOf(nodeName)
+      memberOf(nodeName).process = undefined
       if (process === undefined) return Effect.void
       process.kill("SIGKILL")
       return Effect.asVoid(process.end)
@@ -112,29 +111,29 @@ export const make = Effect.fnUntraced(function* (options: Options) {
     links,
     clientLinks,
     place,
-    /** The first start of a node. */
+    /** Starts a node for the first time. */
     start: (at: Place, flags: ReadonlyArray<string>) => {
       const member: Member = { place: at, flags, process: undefined }
       members.set(at.nodeName, member)
-      return begin(member)
+      return spawn(member)
     },
-    restart: (nodeName: string) => Effect.suspend(() => begin(of(nodeName))),
-    /** Returns when it serves. */
+    restart: (nodeName: string) => Effect.suspend(() => spawn(memberOf(nodeName))),
+    /** Waits until the node is serving. */
     ready: (nodeName: string) =>
-      Effect.suspend(() => of(nodeName).process?.firstLine ?? Effect.succeed("")),
+      Effect.suspend(() => memberOf(nodeName).process?.firstLine ?? Effect.succeed("")),
     kill,
-    /** With SIGTERM, as an operator does. */
+    /** Sends SIGTERM, as an operator would, and returns the exit code. */
     stop: (nodeName: string) =>
       Effect.gen(function* () {
-        const { process } = of(nodeName)
-        of(nodeName).process = undefined
+        const { process } = memberOf(nodeName)
+        memberOf(nodeName).process = undefined
         process?.kill("SIGTERM")
         const code = process === undefined ? null : (yield* process.end).code
         return { nodeName, code }
       }),
     signal: (nodeName: string, signal: "SIGSTOP" | "SIGCONT") =>
-      Effect.sync(() => void of(nodeName).process?.kill(signal)),
-    /** Killed, and no part of the cluster any more. */
+      Effect.sync(() => void memberOf(nodeName).process?.kill(signal)),
+    /** Kills the node and drops it from the episode. */
     dismiss: (nodeName: string) =>
       Effect.andThen(
         kill(nodeName),
@@ -144,33 +143,33 @@ export const make = Effect.fnUntraced(function* (options: Options) {
   }
 })
 
-/** What is known of them without asking. */
+/** Queries about the nodes that need no request to them. */
 const viewOf = (members: ReadonlyMap<string, Member>) => {
-  const of = (nodeName: string): Member => members.get(nodeName)!
+  const memberOf = (nodeName: string): Member => members.get(nodeName)!
   return {
-    /** All that belong to the cluster, whether they run or not. */
+    /** The names of all nodes of the episode, running or not. */
     names: () => [...members.keys()],
     isRunning: (nodeName: string) => {
       const process = members.get(nodeName)?.process
       return process !== undefined && process.ended() === undefined
     },
     isKilled: (nodeName: string) => members.get(nodeName)?.process === undefined,
-    /** Of its process; 0 if it has none. */
+    /** Returns 0 if the node has no process. */
     pidOf: (nodeName: string) => members.get(nodeName)?.process?.pid ?? 0,
-    directoryOf: (nodeName: string) => of(nodeName).place.directory,
-    endpointOf: (nodeName: string) => of(nodeName).place.client,
-    peerOf: (nodeName: string) => of(nodeName).place.peer,
-    /** Nodes that have ended although nobody killed them, one sentence each. */
+    directoryOf: (nodeName: string) => memberOf(nodeName).place.directory,
+    endpointOf: (nodeName: string) => memberOf(nodeName).place.client,
+    peerOf: (nodeName: string) => memberOf(nodeName).place.peer,
+    /** Returns one sentence for each node that exited without being killed. */
     endedByThemselves: () =>
       [...members.values()].flatMap(({ place: { nodeName }, process }) => {
-        const how = process?.ended()
-        return how === undefined
+        const exit = process?.ended()
+        return exit === undefined
           ? []
-          : [`${nodeName} ended by itself (${how.signal ?? `exit code ${how.code}`})`]
+          : [`${nodeName} ended by itself (${exit.signal ?? `exit code ${exit.code}`})`]
       }),
-    /** Where operators may try their luck, whatever is the matter there. */
+    /** The direct client endpoints of all nodes, healthy or not, for the operator. */
     endpoints: () => [...members.values()].map(({ place: { client } }) => client),
-    /** The same for clients, whose way may be in trouble too. */
+    /** The proxied client endpoints of all nodes, which network faults can affect. */
     clientEndpoints: () => [...members.values()].map(({ place: { clientProxy } }) => clientProxy)
   }
 }
@@ -217,7 +216,7 @@ const launchOf = (
   }
 })
 
-/** How often the logs of all nodes tell of this. */
+/** Counts the occurrences of `what` in the stderr of all nodes. */
 export const told = (places: ReadonlyArray<Place>, what: string): number =>
   places
     .filter(({ log }) => existsSync(log))

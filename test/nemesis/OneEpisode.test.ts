@@ -7,7 +7,7 @@ import * as Episode from "./Episode.ts"
 import * as Plan from "./Plan.ts"
 import * as Report from "./Report.ts"
 
-/** Not one of those of `Nemesis.test.ts`, which begin at the same one. */
+/** The offset keeps this seed apart from those of `Nemesis.test.ts`, which start at `firstSeed()`. */
 const plan = Plan.make(Number(process.env.NEMESIS_SEED ?? firstSeed() + 1_000), 3)
 
 it.live(Plan.describe(plan), () =>

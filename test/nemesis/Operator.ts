@@ -1,7 +1,7 @@
 /**
- * Who looks after the cluster of an episode: asks who leads and who is a member, and orders changes.
+ * The operator of an episode's cluster: reads node statuses, finds the leader, and sends admin commands.
  *
- * What must never happen: a question without an end; whoever does not answer in time is passed over.
+ * Every request has a time-out, and a node that does not answer in time is skipped.
  */
 import * as Effect from "effect/Effect"
 import type { NodeStatus } from "../../src/domain/api/AdminApi.ts"
@@ -13,7 +13,7 @@ import type { Nodes } from "./Nodes.ts"
 import * as NodeWay from "./NodeWay.ts"
 
 const answerMillisMax = 700
-const askMillis = 50
+const retryMillis = 50
 
 export type Operator = Effect.Success<ReturnType<typeof make>>
 
@@ -25,19 +25,19 @@ export const make = Effect.fnUntraced(function* (nodes: Nodes, numbers: SeededNu
       .call(({ status }) => status, nodes.endpointOf(nodeName))
       .pipe(Effect.timeout(answerMillisMax), Effect.option)
 
-  /** Of the nodes that answer. */
+  /** The statuses of the nodes that answer. */
   const statuses: Effect.Effect<ReadonlyArray<NodeStatus>> = Effect.suspend(() =>
     Effect.forEach(nodes.names().filter(nodes.isRunning), statusOf, { concurrency: "unbounded" })
   ).pipe(
     Effect.map((all) => all.flatMap((status) => (status._tag === "Some" ? [status.value] : [])))
   )
-  /** Who says so itself, in the newest term. */
+  /** The node that reports itself as leader in the highest term. */
   const leader = Effect.map(
     statuses,
     (all) =>
       all.filter(({ role }) => role === "Leader").toSorted((a, b) => b.term - a.term)[0]?.nodeName
   )
-  /** Tries at one node after another, until one has done it; `undefined` if it was done before. */
+  /** Retries a command at random nodes until it succeeds. Returns `undefined` if it was already done. */
   const order = <A, E extends { readonly _tag: string }>(
     command: (client: Client) => Effect.Effect<A, E>,
     isDone: (failure: E) => boolean = () => false
@@ -47,20 +47,22 @@ export const make = Effect.fnUntraced(function* (nodes: Nodes, numbers: SeededNu
         const result = yield* Effect.result(way.call(command))
         if (result._tag === "Success") return result.success
         if (isDone(result.failure as E)) return undefined
-        yield* Effect.sleep(askMillis)
+        yield* Effect.sleep(retryMillis)
       }
     })
   return {
     ...{ way, statuses, leader, order },
-    /** Returns once it is no member, as the leader says. */
+    /** Retries until the leader confirms that the node is not a member. */
     removed: (nodeName: NodeName) =>
       order(
-        (to) => to.removeMember(nodeName),
+        (client) => client.removeMember(nodeName),
         ({ _tag }) => _tag === "MemberUnknown"
       )
   }
 })
 
-/** Asks again and again until it is so. */
-export const until = <R>(ask: Effect.Effect<boolean, never, R>): Effect.Effect<void, never, R> =>
-  Effect.asVoid(answered(Effect.map(ask, (isSo) => (isSo ? true : undefined))))
+/** Polls until the condition is true. */
+export const until = <R>(
+  condition: Effect.Effect<boolean, never, R>
+): Effect.Effect<void, never, R> =>
+  Effect.asVoid(answered(Effect.map(condition, (isTrue) => (isTrue ? true : undefined))))

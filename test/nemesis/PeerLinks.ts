@@ -1,5 +1,5 @@
 /**
- * What lies between the nodes: for each ordered pair, what becomes of bytes that one sends the other.
+ * The network between the nodes: a `Traffic` for each ordered pair of nodes.
  *
  * Proof: `test/nemesis/Plan.test.ts`.
  */
@@ -7,7 +7,7 @@ import type { Traffic } from "./Flow.ts"
 import * as Link from "./Link.ts"
 import { Links } from "./Links.ts"
 
-/** From one node to another. */
+/** One direction of the link between two nodes. */
 export type Pair = readonly [from: string, to: string]
 
 export interface Trouble {
@@ -17,7 +17,7 @@ export interface Trouble {
 
 /** Mutable. */
 export class PeerLinks extends Links<Trouble> {
-  /** Where nothing is wrong. */
+  /** The traffic of a link that has no fault. */
   private readonly usual: Traffic
 
   constructor(apartMillis = 0) {
@@ -41,7 +41,7 @@ export class PeerLinks extends Links<Trouble> {
   }
 }
 
-/** Both ways between one part and the other. */
+/** Returns the pairs between two groups of nodes, in both directions. */
 export const between = (
   part: ReadonlyArray<string>,
   other: ReadonlyArray<string>
@@ -55,7 +55,7 @@ export const between = (
     )
   )
 
-/** From one part to the other, and not back. */
+/** Returns the pairs from the first group to the second only. */
 export const oneWay = (
   part: ReadonlyArray<string>,
   other: ReadonlyArray<string>

@@ -1,9 +1,8 @@
 /**
- * Which node has opened a connection between members: by the name in its first frame (SPEC §9), or, where
- * that is behind TLS, by the address that each node of the nemesis dials from.
+ * Identifies the node that opened a peer connection, by the name in its first frame (SPEC §9). With TLS the
+ * frame is unreadable, so the source address is used: each node of the nemesis dials from its own.
  *
- * For a proxy in front of a member's peer address, so that it can treat each peer by itself. Proof:
- * `test/nemesis/Proxy.test.ts`.
+ * This lets the proxy in front of a member treat each peer separately. Proof: `test/nemesis/Proxy.test.ts`.
  */
 import * as Result from "effect/Result"
 import * as Frame from "../../src/domain/peer/Frame.ts"
@@ -12,13 +11,13 @@ import * as Introduction from "../../src/domain/peer/Introduction.ts"
 import { stranger } from "./ProxyConnection.ts"
 
 const network = "127.0.1."
-/** With which TLS begins. */
+/** The first byte of a TLS handshake. */
 const handshakeByte = 0x16
 
-/** Where the node `n1`, `n2`, … dials from. */
+/** Returns the source address of the node `n1`, `n2`, … */
 export const addressOf = (nodeName: string): string => `${network}${nodeName.slice(1)}`
 
-/** `undefined`: the first frame is not whole yet. What is no greeting is a stranger's. */
+/** Returns `undefined` while the first frame is incomplete, and `stranger` if it is not a greeting. */
 export function originOf(head: Buffer, address?: string): string | undefined {
   if (head[0] === handshakeByte) {
     return address?.startsWith(network) === true ? `n${address.slice(network.length)}` : stranger

@@ -1,4 +1,4 @@
-/** What the nemesis draws from a seed, and what its troubles do to the links between nodes. */
+/** Tests the plans that seeds produce, and the effect of network faults on the links. */
 import { describe, expect, it } from "vitest"
 import * as ClientLinks from "./ClientLinks.ts"
 import * as CutoverPlan from "./CutoverPlan.ts"
@@ -19,9 +19,9 @@ describe("a plan", () => {
     const faults = plans.flatMap(({ lanes }) => lanes.flat())
     expect(new Set(faults.map(({ kind }) => kind))).toEqual(new Set(Plan.kinds))
     const many = Array.from({ length: 200 }, (_, seed) => Plan.make(seed).lanes.flat()).flat()
-    const ofLeader = many.filter(({ isOfLeader }) => isOfLeader).length / many.length
-    expect(ofLeader).toBeGreaterThan(0.4)
-    expect(ofLeader).toBeLessThan(0.6)
+    const leaderShare = many.filter(({ isOfLeader }) => isOfLeader).length / many.length
+    expect(leaderShare).toBeGreaterThan(0.4)
+    expect(leaderShare).toBeLessThan(0.6)
   })
 })
 
@@ -39,20 +39,20 @@ describe("a plan of a cutover", () => {
 })
 
 describe("the links between nodes", () => {
-  /** What the proxy of each node was last told, by origin. */
-  const three = () => {
+  /** Three fake proxies that remember the last link set for each origin. */
+  const threeNodes = () => {
     const links = new PeerLinks.PeerLinks()
-    const told = new Map<string, Map<string | undefined, Link.Link>>()
+    const linksByNode = new Map<string, Map<string | undefined, Link.Link>>()
     for (const name of ["a", "b", "c"]) {
-      const ofNode = new Map<string | undefined, Link.Link>()
-      told.set(name, ofNode)
-      links.add(name, { set: (link, origin) => void ofNode.set(origin, link) })
+      const linksByOrigin = new Map<string | undefined, Link.Link>()
+      linksByNode.set(name, linksByOrigin)
+      links.add(name, { set: (link, origin) => void linksByOrigin.set(origin, link) })
     }
-    return { links, linkAt: (node: string, origin: string) => told.get(node)?.get(origin) }
+    return { links, linkAt: (node: string, origin: string) => linksByNode.get(node)?.get(origin) }
   }
 
   it("lose one way what one node sends, whoever has opened the connection", () => {
-    const { linkAt, links } = three()
+    const { linkAt, links } = threeNodes()
     links.begin({ pairs: PeerLinks.oneWay(["a"], ["b", "c"]), traffic: Link.drop })
     expect(linkAt("b", "a")).toEqual(Link.joined({ toTarget: Link.drop }))
     expect(linkAt("a", "b")).toEqual(Link.joined({ toClient: Link.drop }))
@@ -60,7 +60,7 @@ describe("the links between nodes", () => {
   })
 
   it("show the newest of two troubles, and the other one again when that is over", () => {
-    const { linkAt, links } = three()
+    const { linkAt, links } = threeNodes()
     const older = { pairs: PeerLinks.between(["a"], ["b"]), traffic: Link.hold }
     const newer = { pairs: PeerLinks.between(["a"], ["b", "c"]), traffic: Link.slow(1_000) }
     links.begin(older)
@@ -77,8 +77,9 @@ describe("the links between nodes", () => {
 describe("the links between clients and nodes", () => {
   it("show the newest of two troubles of a node, and nothing once they are healed", () => {
     const links = new ClientLinks.ClientLinks()
-    const told = new Map<string, Link.Link>()
-    const add = (name: string) => links.add(name, { set: (link) => void told.set(name, link) })
+    const linksByNode = new Map<string, Link.Link>()
+    const add = (name: string) =>
+      links.add(name, { set: (link) => void linksByNode.set(name, link) })
     add("a")
     const older = { nodeNames: ["a", "b"], link: Link.cut }
     const newer = { nodeNames: ["a"], link: Link.blackHole() }
@@ -86,7 +87,7 @@ describe("the links between clients and nodes", () => {
     add("b")
     add("c")
     links.begin(newer)
-    const all = () => ["a", "b", "c"].map((name) => told.get(name))
+    const all = () => ["a", "b", "c"].map((name) => linksByNode.get(name))
     expect(all()).toEqual([Link.blackHole(), Link.cut, Link.joined()])
     links.end(newer)
     expect(all()).toEqual([Link.cut, Link.cut, Link.joined()])
@@ -95,8 +96,8 @@ describe("the links between clients and nodes", () => {
   })
 
   it("are each thing that can be wrong by some draw, and something by every one", () => {
-    const drawn = Array.from({ length: 100 }, (_, at) => ClientLinks.linkOf(at / 100))
-    expect(new Set(drawn).size).toBe(7)
-    expect(drawn).not.toContain(undefined)
+    const links = Array.from({ length: 100 }, (_, at) => ClientLinks.linkOf(at / 100))
+    expect(new Set(links).size).toBe(7)
+    expect(links).not.toContain(undefined)
   })
 })

@@ -1,15 +1,16 @@
 /**
- * The faults of an episode, drawn from its seed before anything starts.
+ * The faults of an episode, generated from its seed before anything starts.
  *
- * A plan says what, when and for how long; which node that is in the end also depends on who leads then,
- * as real processes decide that. Proof: `test/nemesis/Plan.test.ts`.
+ * A plan fixes each fault's kind, start and duration. The target also depends on which node leads at that
+ * time, which the seed cannot control. Proof: `test/nemesis/Plan.test.ts`.
  */
 import { seededNumbers } from "../support/SeededNumbers.ts"
 
 /**
- * `away`: killed until the log has forgotten what it lacks. `join`: learner, voter, removed again.
- * `replace`: a member leaves for good, and a new node takes its place. `clients`: what is wrong is the way
- * between clients and nodes.
+ * - `away`: a node stays killed until the entries that it lacks have been compacted.
+ * - `join`: a new node becomes a learner, then a voter, and is usually removed again.
+ * - `replace`: a member is removed permanently, and a new node joins.
+ * - `clients`: the links between clients and nodes fail.
  */
 export const kinds = [
   ...["kill", "stop", "partition", "one way", "join", "replace", "away"],
@@ -33,46 +34,46 @@ export type Kind =
 
 export interface Fault {
   readonly kind: Kind
-  /** From the end of the one before, or of the load's beginning. */
+  /** The delay after the previous fault of the lane ends, or after the lane starts. */
   readonly pauseMillis: number
   readonly millis: number
-  /** Of the leader, whoever that is then; else of whom the draw says. */
+  /** Targets the current leader. Otherwise `draw` selects the target. */
   readonly isOfLeader: boolean
-  /** In [0, 1): which node, how slow, lost or held. */
+  /** A random number in [0, 1) that selects the node, the speed, and whether traffic is dropped or held. */
   readonly draw: number
-  /** Of `clients`: the way to every node, or to one. */
+  /** Whether a `clients` fault affects the links to all nodes or to one node. */
   readonly isOfAll: boolean
 }
 
 export interface Plan {
   readonly seed: number
   readonly nodeCount: 3 | 5
-  /** Two things at a time may be wrong: each is a sequence of faults. */
+  /** Each lane is a sequence of faults. The two lanes run concurrently. */
   readonly lanes: ReadonlyArray<ReadonlyArray<Fault>>
 }
 
 const faultsPerLane = 3
-/** There is no way back from the phases, so once is enough. */
+/** Encryption cannot be turned off again, so a plan has at most one `encrypt`. */
 const repeatable = kinds.filter((kind) => kind !== "encrypt")
 
-/** `nodeCount`: 3 or 5 by the seed unless given. */
+/** If `nodeCount` is omitted, the seed chooses 3 or 5. */
 export function make(seed: number, nodeCount?: 3 | 5): Plan {
   const numbers = seededNumbers(seed)
   const fault = (kind: Kind): Fault => ({
     kind,
     pauseMillis: 100 + numbers.below(400),
-    // About the election time-out of 1 s and more: what is over sooner is hardly noticed.
+    // Around the election time-out of 1 s, or longer. A shorter fault would hardly be noticed.
     millis: 700 + numbers.below(1_300),
     isOfLeader: numbers.next() < 0.5,
     draw: numbers.next(),
     isOfAll: numbers.next() < 0.5
   })
-  const drawn = () => fault(repeatable[numbers.below(repeatable.length)]!)
+  const randomFault = () => fault(repeatable[numbers.below(repeatable.length)]!)
   const size = numbers.next() < 0.6 ? 3 : 5
-  // Episodes of seeds that follow each other begin with every kind in turn.
+  // Consecutive seeds start with each kind of fault in turn.
   const first = fault(kinds[seed % kinds.length]!)
-  const rest = Array.from({ length: faultsPerLane - 1 }, drawn)
-  const other = Array.from({ length: faultsPerLane }, drawn)
+  const rest = Array.from({ length: faultsPerLane - 1 }, randomFault)
+  const other = Array.from({ length: faultsPerLane }, randomFault)
   const isEncrypted = first.kind !== "encrypt" && numbers.next() < 0.4
   return {
     seed,

@@ -1,21 +1,23 @@
 /**
- * Lies that a recorder or a node tells when a test asks it to, so that the judge shows its teeth: nothing
- * of this is in the product, and none without `--planted`.
+ * Bugs that a test can plant in the recorder or in the nodes, to show that the judge detects them. They are
+ * not part of the product, and are active only with `--planted`.
  */
 import * as Effect from "effect/Effect"
 import type { Answer, Asked, Call } from "./History.ts"
 
 /**
- * A read that answers what was there before; a write that is acknowledged and never sent. And of nodes
- * (`NodePlanted`): some changes are not told to those who watch; leases end too early.
+ * In the recorder: a read returns an old value; a write is acknowledged but never sent. In the nodes
+ * (`NodePlanted`): watchers miss some changes; leases expire too early.
  */
 export const lies = ["stale-read", "lost-write", "untold-change", "short-lease"] as const
 export type PlantedLie = (typeof lies)[number]
 
 /**
- * What is to be sealed is written before it can be; one node says another cutover index; the logs are
- * judged by a marker one entry too early; one node holds another state; all nodes wait too short for
- * what passes.
+ * - `early-canary`: values that must be encrypted are written before the cutover.
+ * - `other-index`: one node reports a different cutover index.
+ * - `other-marker`: the logs are checked against a marker index that is one too low.
+ * - `other-state`: one node has a different state.
+ * - `impatient-node`: all nodes time out before a transient condition has passed.
  */
 export const cutoverLies = [
   "early-canary",
@@ -27,7 +29,7 @@ export const cutoverLies = [
 export type PlantedCutoverLie = (typeof cutoverLies)[number]
 
 export interface Lie {
-  /** What is done in place of the call, if it is. */
+  /** Returns an effect to run instead of the call, or `undefined` to run the call. */
   readonly insteadOf: (
     asked: Asked,
     calls: ReadonlyArray<Call>
@@ -35,7 +37,7 @@ export interface Lie {
   readonly told: (asked: Asked, answer: Answer, calls: ReadonlyArray<Call>) => Answer
 }
 
-/** Told when so many calls are over, and again after as many: what is overwritten unseen is no lie. */
+/** The bug repeats at this interval, because a lost write that is overwritten unread cannot be detected. */
 const everyCalls = 40
 
 export function lie(planted: PlantedLie | undefined): Lie {
@@ -51,7 +53,7 @@ export function lie(planted: PlantedLie | undefined): Lie {
       nextAt = calls.length + everyCalls
       return Effect.succeed({ parts: [{ input: first, output: { _tag: "Written" } }] })
     },
-    told: (_asked, answer, calls) => {
+    told: (_request, answer, calls) => {
       const [part] = answer.parts
       if (!isTime(calls, "stale-read") || part?.output._tag !== "Found") return answer
       const { key } = part.input

@@ -1,4 +1,4 @@
-/** The nemesis' proxy between real sockets. Waits for what happens; time is a test clock's. */
+/** Tests the proxy with real sockets. The tests wait for events, and use a test clock for delays. */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -216,10 +216,10 @@ describe("a link that takes its time", () => {
       const { client, server } = yield* join
       proxy.set(Link.joined({ toTarget: Link.slow(5_000) }))
       client.send("x".repeat(1_000))
-      const left = (bytes: number) => until(() => waiting()[0]?.toTarget === bytes)
-      yield* left(900)
+      const awaitBuffered = (bytes: number) => until(() => waiting()[0]?.toTarget === bytes)
+      yield* awaitBuffered(900)
       yield* TestClock.adjust(60)
-      yield* left(600)
+      yield* awaitBuffered(600)
       yield* until(() => server.text.length === 400)
       proxy.set(Link.joined())
       yield* until(() => server.text.length === 1_000)

@@ -1,10 +1,10 @@
 /**
- * A TCP proxy between loopback addresses that can do what networks do: cut, lose, hold, delay, be slow.
+ * A TCP proxy between loopback addresses that can cut, drop, hold, delay and throttle traffic.
  *
- * The link of a connection can be another one for each origin, if the first bytes tell who it is: so
- * one proxy in front of a member is a link to each of its peers. It may be changed at any time and
- * counts at once for connections that live. What must never happen: a socket or a timer that outlives
- * the scope, a connection to what is not this machine. Proof: `test/nemesis/Proxy.test.ts`.
+ * If the first bytes of a connection identify its origin, each origin can have its own link. So one proxy in
+ * front of a member provides a link to each of its peers. A change of link applies at once, also to open
+ * connections. No socket or timer outlives the scope, and the proxy never connects to another machine.
+ * Proof: `test/nemesis/Proxy.test.ts`.
  */
 import { connect, createServer, type Server, type Socket } from "node:net"
 import * as Clock from "effect/Clock"
@@ -21,23 +21,23 @@ export interface Options {
   readonly target: Endpoint.Endpoint
   /** Default: any free port of 127.0.0.1. */
   readonly listen?: Endpoint.Endpoint
-  /** In [0, 1): draws jitter. */
+  /** Returns a random number in [0, 1), for jitter. */
   readonly random: () => number
   /**
-   * Who has opened a connection, by the first bytes it sent, and from where; `undefined`: more are needed.
-   * Without it all have one origin, `""`, as has whoever does not say within 4 KiB.
+   * Identifies a connection's origin from its first bytes and source address. Returns `undefined` if it needs
+   * more bytes. The origin is `""` if this option is omitted, or if 4 KiB are not enough.
    */
   readonly originOf?: (head: Buffer, address: string | undefined) => string | undefined
-  /** Of one direction of one connection; beyond it the sender is not read. */
+  /** The buffer limit for each direction of a connection. At the limit, the proxy stops reading. */
   readonly bufferBytesMax?: number
-  /** More are reset. */
+  /** Connections beyond this number are reset. */
   readonly connectionsMax?: number
 }
 
 export interface Proxy {
   /** Where clients connect. */
   readonly address: Endpoint.Endpoint
-  /** The link of all, or of one origin; that of all ends what was said of single ones. */
+  /** Sets the link of one origin. Without `origin`, sets the link of all and clears the per-origin links. */
   readonly set: (link: Link.Link, origin?: string) => void
   readonly status: () => Status
 }
@@ -46,14 +46,14 @@ export interface Status {
   readonly connections: ReadonlyArray<
     Pick<ProxyConnection, "origin" | "bytesPassed" | "bytesWaiting" | "bytesLost">
   >
-  /** Since the proxy was opened. */
+  /** The number of connections accepted since the proxy was opened. */
   readonly accepted: number
 }
 
 const connectionsMaxDefault = 1_024
 const bufferBytesMaxDefault = 256 * 1_024
 
-/** Passes everything until told otherwise; ends with the scope. */
+/** Opens a proxy that passes all traffic until `set` is called. It closes with the scope. */
 export const open = Effect.fnUntraced(function* (
   options: Options
 ): Effect.fn.Return<Proxy, ListenFailure, Scope.Scope> {
@@ -99,7 +99,7 @@ export const open = Effect.fnUntraced(function* (
 
 const anyPort: Endpoint.Endpoint = { host: "127.0.0.1", port: 0 }
 
-/** Mutable: what each origin has to do with. */
+/** Mutable: the current link of each origin. */
 class Links {
   private ofAll: Link.Link = Link.joined()
   private readonly byOrigin = new Map<string, Link.Link>()
@@ -113,14 +113,14 @@ class Links {
     this.ofAll = link
   }
 
-  /** Who is not known yet may turn out to have a link of its own. */
+  /** An origin that is still unidentified may have its own link, so it counts as joined for now. */
   of(origin: string | undefined): Link.Link {
     if (origin !== undefined) return this.byOrigin.get(origin) ?? this.ofAll
     return this.byOrigin.size === 0 ? this.ofAll : Link.joined()
   }
 }
 
-/** Effect's clock, so that a test can hold it; timers end with the scope. */
+/** Uses Effect's clock, so that a test can control time. The timers end with the scope. */
 const makeTime = Effect.gen(function* () {
   const clock = yield* Clock.Clock
   const timers = yield* FiberSet.make<void>()
@@ -132,7 +132,7 @@ const makeTime = Effect.gen(function* () {
   return { now: () => Number(clock.monotonicTimeNanosUnsafe()) / 1e6, later }
 })
 
-/** Listens until the scope closes; then every socket is closed before it is over. */
+/** Listens until the scope closes. The finalizer waits until every socket is closed. */
 const listenAt = (
   { host, port }: Endpoint.Endpoint,
   accept: (client: Socket) => void,

@@ -1,40 +1,40 @@
 /**
- * One connection through the proxy: two sockets, and a flow each way.
+ * One connection through the proxy: two sockets, and a flow in each direction.
  *
- * What must never happen: memory that grows with what a sender sends (it is not read while the flow
- * is full, nor is a socket written to that has not taken what it got), a close that overtakes bytes or
- * passes a black hole, an error of a socket that nobody handles. Proof: `test/nemesis/Proxy.test.ts`.
+ * Memory is bounded: the source is paused while the flow is full, and the sink is not written to until it has
+ * drained. A close never overtakes bytes or passes a black hole. Every socket error is handled.
+ * Proof: `test/nemesis/Proxy.test.ts`.
  */
 import type { Socket } from "node:net"
 import { Flow, type Step, type Traffic } from "./Flow.ts"
 import type { Link } from "./Link.ts"
 
-/** What a connection needs of its proxy. */
+/** What a connection needs from its proxy. */
 export interface Surroundings {
   readonly now: () => number
-  /** Calls once, unless what it answers is called before. */
+  /** Runs `action` once after `millis`. Returns a function that cancels the timer. */
   readonly later: (millis: number, action: () => void) => () => void
-  /** In [0, 1). */
+  /** Returns a random number in [0, 1). */
   readonly random: () => number
   readonly dial: () => Socket
   readonly bufferBytesMax: number
-  /** Whose connection it is, by its first bytes; `undefined`: more are needed. */
+  /** Identifies the origin from the first bytes. Returns `undefined` if it needs more bytes. */
   readonly originOf: ((head: Buffer, address: string | undefined) => string | undefined) | undefined
-  /** `undefined` while the origin is not known. */
+  /** `origin` is `undefined` until the connection has been identified. */
   readonly linkOf: (origin: string | undefined) => Link
   readonly onClosed: (connection: ProxyConnection) => void
 }
 
-/** Whoever has not said by then who it is, is a stranger. */
+/** A connection that is still unidentified after this many bytes gets the origin `stranger`. */
 export const headBytesMax = 4_096
 export const stranger = ""
 
-/** Mutable: from one socket to another. */
+/** Mutable: copies bytes from one socket to another. */
 class Direction {
   readonly flow = new Flow()
   source: Socket | undefined
   sink: Socket | undefined
-  /** The sink is not there yet, or has not taken what it got. */
+  /** The sink is still connecting, or has not drained. */
   isBlocked = false
   bytesPassed = 0
   private cancel: () => void = () => {}
@@ -58,7 +58,7 @@ class Direction {
     this.pump()
   }
 
-  /** Moves what may be moved now, and sees to being called again. */
+  /** Forwards everything that is due, and sets a timer for the next item. */
   pump(): void {
     this.cancel()
     this.cancel = () => {}
@@ -80,7 +80,7 @@ class Direction {
     else if (this.source?.isPaused()) this.source.resume()
   }
 
-  /** The sink is gone: nothing can arrive any more. */
+  /** Called when the sink has closed, so that nothing more can be delivered. */
   finish(): void {
     this.cancel()
     this.flow.finish()
@@ -101,7 +101,7 @@ class Direction {
 
 /** Mutable: one per client. */
 export class ProxyConnection {
-  /** As the first bytes told it. */
+  /** `undefined` until the first bytes identify the origin. */
   origin: string | undefined
   private readonly surroundings: Surroundings
   private readonly client: Socket
@@ -138,7 +138,7 @@ export class ProxyConnection {
     return { toTarget: this.toTarget.flow.bytesLost, toClient: this.toClient.flow.bytesLost }
   }
 
-  /** The link may be another one now. */
+  /** Applies the current link to this connection. */
   linkChanged(): void {
     if (this.surroundings.linkOf(this.origin)._tag === "Cut") return this.cut()
     this.toTarget.pump()
@@ -213,10 +213,10 @@ export class ProxyConnection {
 }
 
 /**
- * Not a good-bye: the other side shall see that the connection broke.
+ * Resets a socket, so that the other side sees a broken connection and not an orderly close.
  *
- * While its end is on the way a socket refuses to be reset (`EINVAL`), and Node then keeps its handle for
- * good: the process spins when it comes to its end.
+ * A reset fails with `EINVAL` while the socket's shutdown is in progress. Node then leaks the handle, and the
+ * process spins on exit. So in that case the reset waits for `finish`.
  */
 function reset(socket: Socket): void {
   const isEnding = socket.writableEnded && socket.writableLength === 0 && !socket.writableFinished

@@ -1,8 +1,8 @@
 /**
- * Keeps what the clients of an episode asked for and were answered, by one clock.
+ * Records the calls of an episode's clients and their results, with times from one clock.
  *
- * What must never happen: a write noted as refused that may be applied, or as answered before it was. Who
- * reads nothing has read nothing: a read without an answer is left out.
+ * A write that may still be applied is never recorded as refused, and an answer is never recorded with too
+ * early a time. A failed read counts as refused, so the checker ignores it.
  */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
@@ -12,9 +12,9 @@ import * as NodeConfigLive from "../../src/layers/node/NodeConfigLive.ts"
 import type { Answer, Asked, Call, End } from "./History.ts"
 import * as Planted from "./Planted.ts"
 
-const { proposalTimeoutMillis: nodePatienceMillis } = NodeConfigLive.defaults
+const { proposalTimeoutMillis: nodeTimeoutMillis } = NodeConfigLive.defaults
 
-/** Of a call that nobody has heard the end of. */
+/** The `reason` of a call that has not ended. */
 export const inFlight = "in flight"
 
 interface Failure {
@@ -22,10 +22,10 @@ interface Failure {
   readonly message: string
 }
 
-/** What a client was told, and rode out. */
+/** A failure that a client received and then retried. */
 export interface FailedAttempt {
   readonly client: string
-  /** As in an `End`. */
+  /** Has the same format as the `reason` of an `End`. */
   readonly reason: string
 }
 
@@ -33,38 +33,38 @@ export interface FailedAttempt {
 export class Recorder {
   readonly calls: Array<Call> = []
   readonly failures = new Map<string, number>()
-  /** Of clients that repeat what has failed, so that their calls do not tell of it. */
+  /** The failures that retrying clients received, which do not appear in `calls`. */
   readonly failedAttempts: Array<FailedAttempt> = []
-  /** Answered so far. */
+  /** The number of calls answered so far. */
   answered = 0
   private readonly planted: Planted.Lie
   private readonly now: () => number
 
-  /** `now`: the clock that all of its clients share, in milliseconds. */
+  /** `now` is the clock that all clients share, in milliseconds. */
   constructor(planted?: Planted.PlantedLie, now = () => performance.now()) {
     this.planted = Planted.lie(planted)
     this.now = now
   }
 
-  /** Runs the call and notes how it ended; `undefined` if there was no answer. */
+  /** Runs the call and records how it ended. `answer` is `undefined` if the call failed. */
   run<E extends Failure>(
-    asked: Asked,
+    request: Asked,
     call: Effect.Effect<Answer, E>
   ): Effect.Effect<{ readonly answer: Answer | undefined; readonly isUnknown: boolean }> {
     return Effect.gen({ self: this }, function* () {
       const invokedAt = this.now()
-      // Of who is interrupted nobody hears any more: until then the outcome is open.
+      // Record the outcome as unknown first, so that it stays unknown if this fiber is interrupted.
       const at = this.calls.length
-      this.calls.push({ ...asked, invokedAt, end: { _tag: "Unknown", reason: inFlight } })
-      const exit = yield* Effect.exit(this.planted.insteadOf(asked, this.calls) ?? call)
+      this.calls.push({ ...request, invokedAt, end: { _tag: "Unknown", reason: inFlight } })
+      const exit = yield* Effect.exit(this.planted.insteadOf(request, this.calls) ?? call)
       const end: End = Exit.isSuccess(exit)
         ? {
             _tag: "Answered",
             at: this.now(),
-            answer: this.planted.told(asked, exit.value, this.calls)
+            answer: this.planted.told(request, exit.value, this.calls)
           }
-        : this.failed(asked, exit.cause)
-      this.calls[at] = { ...asked, invokedAt, end }
+        : this.failed(request, exit.cause)
+      this.calls[at] = { ...request, invokedAt, end }
       if (end._tag === "Answered") this.answered += 1
       return {
         answer: end._tag === "Answered" ? end.answer : undefined,
@@ -74,12 +74,12 @@ export class Recorder {
   }
 
   /**
-   * A client has ridden out this failure, in the last call that it made. Once the patience of a node is over
-   * it may refuse anything.
+   * Records a failure that the client retried during its latest call. Ignores it if the call has outlasted
+   * the node's proposal time-out, after which the node may return any error.
    */
   rodeOut(client: string, { _tag, message }: Failure): void {
-    const askedAt = this.calls.findLast((call) => call.client === client)?.invokedAt
-    if (askedAt !== undefined && this.now() - askedAt >= nodePatienceMillis) return
+    const invokedAt = this.calls.findLast((call) => call.client === client)?.invokedAt
+    if (invokedAt !== undefined && this.now() - invokedAt >= nodeTimeoutMillis) return
     this.failedAttempts.push({ client, reason: `${_tag}: ${message}` })
   }
 

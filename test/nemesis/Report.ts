@@ -1,4 +1,4 @@
-/** What episodes came to, in words. */
+/** Formats the outcomes of episodes as text, and decides whether they pass. */
 
 import { electionMillis, inTimeouts } from "../processes/ElectionTimeouts.ts"
 import { summaryOf } from "../support/Summary.ts"
@@ -10,11 +10,11 @@ import * as Plan from "./Plan.ts"
 export const isGood = (outcomes: ReadonlyArray<Judged>): boolean =>
   outcomes.every(({ undecided, violations }) => violations.length + undecided.length === 0)
 
-/** The same, and no client had an error. */
+/** Like `isGood`, and also requires that there were no client errors. */
 export const isGoodCutover = (outcomes: ReadonlyArray<CutoverEpisode.Outcome>): boolean =>
   isGood(outcomes) && outcomes.every(({ clientErrors }) => clientErrors.length === 0)
 
-/** One episode; of one that is not as it must be also why, and how to run it again. */
+/** Describes one episode. For a failed episode, adds the reasons and the flags that repeat its plan. */
 export const episode = (outcome: Outcome): string =>
   withReasons(outcome, `${outcome.snapshots} snapshots`, [])
 
@@ -24,9 +24,9 @@ export const cutoverEpisode = (outcome: CutoverEpisode.Outcome): string => {
   const { clientErrors, flowMillis, plan } = outcome
   const flow =
     flowMillis === undefined ? "no fault" : `writes flow after ${flowMillis.toFixed(0)} ms`
-  const shown = clientErrors.slice(0, errorsShownMax)
-  const more = clientErrors.length - shown.length
-  const errors = [...shown, ...(more > 0 ? [`… and ${more} more`] : [])].map(
+  const firstErrors = clientErrors.slice(0, errorsShownMax)
+  const more = clientErrors.length - firstErrors.length
+  const errors = [...firstErrors, ...(more > 0 ? [`… and ${more} more`] : [])].map(
     (text) => `CLIENT ERROR (seed ${plan.seed}): ${text}`
   )
   return withReasons(outcome, `${plan.fault} at ${plan.step}: ${flow}`, errors)
@@ -35,20 +35,20 @@ export const cutoverEpisode = (outcome: CutoverEpisode.Outcome): string => {
 function withReasons(outcome: Judged, what: string, more: ReadonlyArray<string>): string {
   const { directory, millis, operations, seed, undecided, unknown, violations } = outcome
   const first = `seed ${seed}: ${operations} operations answered, ${unknown} of unknown outcome, ${what}, ${(millis / 1_000).toFixed(1)} s`
-  const isAsItMust = violations.length + undecided.length + more.length === 0
+  const hasPassed = violations.length + undecided.length + more.length === 0
   return [
     first,
     ...violations.map((text) => `VIOLATION (seed ${seed}): ${text}`),
     ...undecided.map((text) => `UNDECIDED (seed ${seed}): ${text}`),
     ...more,
     ...(directory === undefined ? [] : [`logs and history: ${directory}`]),
-    ...(isAsItMust ? [] : [`the same plan: --episodes 1 --seed ${seed}`])
+    ...(hasPassed ? [] : [`the same plan: --episodes 1 --seed ${seed}`])
   ].join("\n")
 }
 
 export function text(outcomes: ReadonlyArray<Outcome>): string {
   const faults = Plan.kinds.map(
-    (kind) => `${kind} ${sum(outcomes, (one) => one.faults.get(kind) ?? 0)}`
+    (kind) => `${kind} ${sum(outcomes, (outcome) => outcome.faults.get(kind) ?? 0)}`
   )
   return [
     ...outcomes.filter((outcome) => !isGood([outcome])).map(episode),
@@ -58,13 +58,13 @@ export function text(outcomes: ReadonlyArray<Outcome>): string {
   ].join("\n")
 }
 
-/** Fewer kills are no median to go by. */
+/** The median of fewer kills than this is not reliable. */
 export const killsMin = 9
 const timeoutsMax = 2
 
 type Measured = Pick<CutoverEpisode.Outcome, "flowMillis" | "plan">
 
-/** Why writes flowed again too late after a leader was killed, by the median over all steps. */
+/** Reports a failure if the median time from a leader kill to the next write is too long. */
 export function tooSlow(outcomes: ReadonlyArray<Measured>): ReadonlyArray<string> {
   const kills = flowsOf(outcomes, ({ fault }) => fault === "kill")
   const { median } = summaryOf(kills)
@@ -77,33 +77,34 @@ export function tooSlow(outcomes: ReadonlyArray<Measured>): ReadonlyArray<string
 
 const flowsOf = (
   outcomes: ReadonlyArray<Measured>,
-  isMeant: (plan: CutoverPlan.CutoverPlan) => boolean
+  isSelected: (plan: CutoverPlan.CutoverPlan) => boolean
 ): ReadonlyArray<number> =>
   outcomes.flatMap(({ flowMillis, plan }) =>
-    flowMillis !== undefined && isMeant(plan) ? [flowMillis] : []
+    flowMillis !== undefined && isSelected(plan) ? [flowMillis] : []
   )
 
 export function cutoverText(outcomes: ReadonlyArray<CutoverEpisode.Outcome>): string {
   const all = summaryOf(flowsOf(outcomes, () => true))
   const medians = CutoverPlan.faults.map(
     (fault) =>
-      `${fault} ${told(summaryOf(flowsOf(outcomes, (plan) => plan.fault === fault)).median)}`
+      `${fault} ${formatTimeouts(summaryOf(flowsOf(outcomes, (plan) => plan.fault === fault)).median)}`
   )
   const cells = new Set(outcomes.map(({ plan: { fault, step } }) => `${step} ${fault}`))
   return [
     ...outcomes.filter((outcome) => !isGoodCutover([outcome])).map(cutoverEpisode),
     `${cells.size} of ${CutoverPlan.cellCount} pairs of step and fault`,
-    `writes flow again after, median in election time-outs: ${medians.join(", ")}, all ${told(all.median)}; slowest ${told(all.max)}`,
+    `writes flow again after, median in election time-outs: ${medians.join(", ")}, all ${formatTimeouts(all.median)}; slowest ${formatTimeouts(all.max)}`,
     ...tooSlow(outcomes),
     `${counts(outcomes)}, client errors ${sum(outcomes, ({ clientErrors }) => clientErrors.length)}`
   ].join("\n")
 }
 
-const sum = <A>(all: ReadonlyArray<A>, count: (one: A) => number) =>
-  all.reduce((total, one) => total + count(one), 0)
+const sum = <A>(all: ReadonlyArray<A>, count: (item: A) => number) =>
+  all.reduce((total, item) => total + count(item), 0)
 
 const counts = (outcomes: ReadonlyArray<Judged>): string =>
   `episodes ${outcomes.length}, operations ${sum(outcomes, ({ operations }) => operations)}, violations ${sum(outcomes, ({ violations }) => violations.length)}, undecided ${sum(outcomes, ({ undecided }) => undecided.length)}`
 
-/** Of no times at all there is none. */
-const told = (millis: number): string => (Number.isFinite(millis) ? inTimeouts(millis) : "none")
+/** The median or maximum of no samples is not finite, and prints as `none`. */
+const formatTimeouts = (millis: number): string =>
+  Number.isFinite(millis) ? inTimeouts(millis) : "none"

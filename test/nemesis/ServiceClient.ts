@@ -1,4 +1,4 @@
-/** A client as programs have it, to the nodes that there are at the moment; it closes with its scope. */
+/** Creates a `SealogClient` for the given endpoints, as a program would. It closes with its scope. */
 import type * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -16,7 +16,7 @@ interface Failure {
   readonly message: string
 }
 
-/** Reads in the log of the clients that are made and used in there which failures they ride out. */
+/** Calls `note` for each failure that a client inside `use` retries. It reads them from the debug log. */
 export const ridingOut =
   (note: (failure: Failure) => void) =>
   <A, E, R>(use: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> => {

@@ -1,4 +1,4 @@
-/** What the nemesis says of what nodes hold, when they have stopped and before. */
+/** Tests how the nemesis compares the contents of nodes, both running and stopped. */
 import * as Effect from "effect/Effect"
 import { describe, expect, it } from "vitest"
 import type { Revision } from "../../src/domain/Ids.ts"
@@ -53,18 +53,22 @@ describe("what a node holds is read", () => {
     const at = continuation?.[0] ?? 0
     const revision = (7 + at) as Revision
     const entries = [{ key: bytes(`k${at}`), value: bytes(values[at]!), revision }]
-    const page = { entries: entries.map((one) => ({ ...one, createRevision: revision })), revision }
+    const page = {
+      entries: entries.map((entry) => ({ ...entry, createRevision: revision })),
+      revision
+    }
     const isLast = at === values.length - 1
     return Effect.succeed(isLast ? page : { ...page, continuation: Uint8Array.of(at + 1) })
   }
-  const heldOf = (values: ReadonlyArray<string>) => Effect.runSync(Healing.allPages(pageOf(values)))
+  const contentsOf = (values: ReadonlyArray<string>) =>
+    Effect.runSync(Healing.allPages(pageOf(values)))
 
   it("page by page to its end, with the revision of each", () => {
-    expect(heldOf(["a", "b", "c"]).revisions).toEqual([7, 8, 9])
-    expect(heldOf(["a", "b", "c"])).toEqual(heldOf(["a", "b", "c"]))
+    expect(contentsOf(["a", "b", "c"]).revisions).toEqual([7, 8, 9])
+    expect(contentsOf(["a", "b", "c"])).toEqual(contentsOf(["a", "b", "c"]))
   })
 
   it("so that a difference on the last page is one", () => {
-    expect(heldOf(["a", "b", "c"]).text).not.toBe(heldOf(["a", "b", "d"]).text)
+    expect(contentsOf(["a", "b", "c"]).text).not.toBe(contentsOf(["a", "b", "d"]).text)
   })
 })

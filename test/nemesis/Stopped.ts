@@ -1,10 +1,10 @@
 /**
- * The nodes of an episode when they have stopped: how they ended, and whether all hold the same state to
- * the last byte (SPEC §19: I2).
+ * Stops the nodes of an episode, and checks their exit codes and that their states are identical byte for
+ * byte (SPEC §19: I2).
  *
- * They are brought to one applied index first, and the leader is stopped last, with nobody to hand over
- * to: so none applies anything more. What must never happen: states of different indexes that are told
- * to differ. Proof: `test/nemesis/Stopped.test.ts`.
+ * The nodes first reach the same applied index. The leader stops last, so it cannot transfer leadership, and
+ * no node applies another entry. States at different applied indexes are never reported as different.
+ * Proof: `test/nemesis/Stopped.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import { answered } from "../processes/Asking.ts"
@@ -13,13 +13,13 @@ import * as Healing from "./Healing.ts"
 import type { Nodes } from "./Nodes.ts"
 import type { Operator } from "./Operator.ts"
 
-/** How a node ended that was asked to. */
+/** How a node exited after SIGTERM. */
 export interface End {
   readonly nodeName: string
   readonly code: number | null
 }
 
-/** Every row of it, as a digest. */
+/** A node's state on disk. `digest` covers every row. */
 export interface State {
   readonly nodeName: string
   readonly appliedIndex: number
@@ -32,9 +32,9 @@ export interface Stopped {
   readonly states: ReadonlyArray<State>
 }
 
-/** Stops all nodes, of which none has anything to do any more, and reads what they hold. */
+/** Waits until the nodes are idle, stops them, and reads their states from disk. */
 export const stop = Effect.fnUntraced(function* (nodes: Nodes, operator: Operator) {
-  const leader = yield* settled(nodes, operator).pipe(
+  const leader = yield* awaitAllApplied(nodes, operator).pipe(
     Healing.within("the members are not at one applied index")
   )
   const names = nodes.names()
@@ -53,8 +53,8 @@ export const stop = Effect.fnUntraced(function* (nodes: Nodes, operator: Operato
   return stopped
 })
 
-/** Returns the leader, once all have applied everything that it has. */
-const settled = (nodes: Nodes, operator: Operator) =>
+/** Waits until every node has applied the leader's whole log, and returns the leader. */
+const awaitAllApplied = (nodes: Nodes, operator: Operator) =>
   answered(
     Effect.map(operator.statuses, (statuses) => {
       const [leader, ...others] = statuses.filter(({ role }) => role === "Leader")
@@ -67,7 +67,7 @@ const settled = (nodes: Nodes, operator: Operator) =>
     })
   )
 
-/** One sentence for each thing that is wrong. */
+/** Returns one sentence for each violation. */
 export const findings = ({ ends, states }: Stopped): ReadonlyArray<string> => [
   ...ends.flatMap(({ code, nodeName }) =>
     code === 0 ? [] : [`${nodeName} was asked to end and did so with code ${code}`]
@@ -81,7 +81,7 @@ export const findings = ({ ends, states }: Stopped): ReadonlyArray<string> => [
   })
 ]
 
-/** Why nothing is said of states, if not all are of one index. */
+/** Returns a reason to be undecided unless all states have the same applied index. */
 export const undecided = ({ states }: Stopped): ReadonlyArray<string> => {
   const indexes = new Set(states.map(({ appliedIndex }) => appliedIndex))
   return indexes.size === 1

@@ -1,10 +1,10 @@
-/** What watchers were told, by hand, with lies in it. */
+/** Tests the watch judge on hand-written events, both correct and faulty. */
 import { describe, expect, it } from "vitest"
 import type { Call } from "./History.ts"
 import * as WatchJudge from "./WatchJudge.ts"
 import { type Change, leasePrefix, type Told, type Watched } from "./Witnessed.ts"
 
-/** Takes that revision, between these times. */
+/** An acknowledged put that creates `revision`. `at` holds its start and end times. */
 const put = (key: string, revision: number, at: readonly [from: number, to: number]): Call => {
   const input = { _tag: "Put", key, value: `${revision}` } as const
   const parts = [{ input, output: { _tag: "Written", revision } as const }]
@@ -14,30 +14,33 @@ const put = (key: string, revision: number, at: readonly [from: number, to: numb
   }
 }
 const calls = [put("a", 1, [0, 1]), put("b", 2, [2, 3]), put("a", 3, [4, 5])]
-const unheard: Call = { ...put("c", 4, [6, 7]), end: { _tag: "Unknown", reason: "ConnectionLost" } }
+const unknownPut: Call = {
+  ...put("c", 4, [6, 7]),
+  end: { _tag: "Unknown", reason: "ConnectionLost" }
+}
 
 const change = (key: string, value: number, createRevision = value): Change => ({
   ...{ key, value: `${value}` },
   createRevision
 })
-const told = (revision: number, ...changes: ReadonlyArray<Change>): Told => ({
+const event = (revision: number, ...changes: ReadonlyArray<Change>): Told => ({
   ...{ revision, changes },
   at: 2 * revision
 })
-const start = told(0)
+const start = event(0)
 const [first, second, third] = [
-  told(1, change("a", 1)),
-  told(2, change("b", 2)),
-  told(3, change("a", 3, 1))
+  event(1, change("a", 1)),
+  event(2, change("b", 2)),
+  event(3, change("a", 3, 1))
 ]
 const watched = (...all: ReadonlyArray<Told>): Watched => ({ watcher: "w", askedAt: 0, told: all })
-const findings = (of: ReadonlyArray<Call>, ...all: ReadonlyArray<Told>) =>
-  WatchJudge.findings(of, [watched(...all)])
+const findings = (history: ReadonlyArray<Call>, ...all: ReadonlyArray<Told>) =>
+  WatchJudge.findings(history, [watched(...all)])
 
 describe("a watcher", () => {
   it("is told of everything once, from where it began", () => {
-    expect(findings(calls, start, first, second, told(2), third)).toEqual([])
-    expect(findings(calls, told(1), second)).toEqual([])
+    expect(findings(calls, start, first, second, event(2), third)).toEqual([])
+    expect(findings(calls, event(1), second)).toEqual([])
   })
 
   it("is told without a gap, and nothing twice", () => {
@@ -48,13 +51,13 @@ describe("a watcher", () => {
     expect(findings(calls, start, first, second, second, third)).toEqual([
       "w was told revision 2 after all up to 2"
     ])
-    expect(findings(calls, start, first, told(2), third)).toContain(
+    expect(findings(calls, start, first, event(2), third)).toContain(
       "w was told a mark of revision 2 after all up to 1"
     )
   })
 
   it("begins where it has asked to, or with what was not answered before", () => {
-    const from = { ...watched(told(1), second), from: 1 }
+    const from = { ...watched(event(1), second), from: 1 }
     expect(WatchJudge.findings(calls, [from])).toEqual([
       "w was told a mark of revision 1 after all up to 0"
     ])
@@ -65,9 +68,9 @@ describe("a watcher", () => {
   })
 
   it("is told what was written, and who has created it", () => {
-    const [wrong] = findings(calls, start, first, told(2, change("b", 9, 2)), third)
+    const [wrong] = findings(calls, start, first, event(2, change("b", 9, 2)), third)
     expect(wrong).toBe("w was told put b = 9 of revision 2, with which c put b = 2")
-    expect(findings(calls, start, first, second, told(3, change("a", 3)))).toEqual([
+    expect(findings(calls, start, first, second, event(3, change("a", 3)))).toEqual([
       "w was told at revision 3 that a was created by 3, not 1"
     ])
     expect(findings(calls, start, first, { ...second, at: 1 }, third)).toEqual([
@@ -76,19 +79,19 @@ describe("a watcher", () => {
   })
 
   it("is told what another one is told", () => {
-    const other = { ...watched(told(2), told(3, change("a", 3, 2))), watcher: "v" }
+    const other = { ...watched(event(2), event(3, change("a", 3, 2))), watcher: "v" }
     expect(WatchJudge.findings(calls, [watched(start, first, second, third), other])).toEqual([
       "v and w were told of revision 3: put a = 3 (created by 2), and put a = 3 (created by 1)"
     ])
   })
 
   it("may be told once of a write that nobody has heard of again", () => {
-    const all = [start, first, second, third, told(4, change("c", 4))]
-    expect(findings([...calls, unheard], ...all)).toEqual([])
-    expect(findings([...calls, unheard], ...all, told(5, change("c", 4)))).toContain(
+    const all = [start, first, second, third, event(4, change("c", 4))]
+    expect(findings([...calls, unknownPut], ...all)).toEqual([])
+    expect(findings([...calls, unknownPut], ...all, event(5, change("c", 4)))).toContain(
       "revision 5 was told, put c = 4, which nobody has written so"
     )
-    const refused: Call = { ...unheard, end: { _tag: "Refused", reason: "NotLeader" } }
+    const refused: Call = { ...unknownPut, end: { _tag: "Refused", reason: "NotLeader" } }
     expect(findings([...calls, refused], ...all)).toEqual([
       "revision 4 was told, put c = 4, which nobody has written so"
     ])
@@ -96,7 +99,7 @@ describe("a watcher", () => {
 
   it("is told of the end of a lease, which no call tells of, and of no write to its key", () => {
     const key = `${leasePrefix}1`
-    expect(findings(calls, start, first, second, third, told(4, { key }))).toEqual([])
-    expect(findings(calls, start, first, second, third, told(4, change(key, 4)))).toHaveLength(1)
+    expect(findings(calls, start, first, second, third, event(4, { key }))).toEqual([])
+    expect(findings(calls, start, first, second, third, event(4, change(key, 4)))).toHaveLength(1)
   })
 })

@@ -1,45 +1,45 @@
 /**
- * What watchers of the whole store must have been told: every revision once, in order, with what was
+ * Checks that watchers of the whole store received every revision once, in order, with the changes that were
  * written (SPEC §22).
  *
- * Knows no processes. A write of unknown outcome may have been told, once; one that was refused may not.
+ * The functions are pure. A write of unknown outcome may appear once; a refused write must not appear.
  * Proof: `test/nemesis/WatchJudge.test.ts`.
  */
 import type * as KvModel from "../linearizability/KvModel.ts"
 import type { Call } from "./History.ts"
 import { type Change, isBeside, type Told, type Watched } from "./Witnessed.ts"
 
-/** One sentence for each thing that is wrong. */
+/** Returns one sentence for each violation. */
 export const findings = (
   calls: ReadonlyArray<Call>,
   watched: ReadonlyArray<Watched>
 ): ReadonlyArray<string> => [
   ...watched.flatMap(outOfOrder),
-  ...watched.flatMap((one) => begunLate(one, calls)),
-  ...watched.flatMap(wronglyCreated),
-  ...watched.flatMap((one) => unlikeAnswers(one, calls)),
-  ...differing(watched),
-  ...unwritten(calls, watched)
+  ...watched.flatMap((watch) => staleStart(watch, calls)),
+  ...watched.flatMap(wrongCreateRevisions),
+  ...watched.flatMap((watch) => mismatchesWithAnswers(watch, calls)),
+  ...mismatchesBetweenWatchers(watched),
+  ...unexplainedChanges(calls, watched)
 ]
 
-/** Each set follows the one before it, and a mark says no more than was told. */
-function outOfOrder({ from, told, watcher }: Watched): ReadonlyArray<string> {
-  const found: Array<string> = []
+/** Each change set must have the next revision, and a mark must repeat the last revision received. */
+function outOfOrder({ from, told: events, watcher }: Watched): ReadonlyArray<string> {
+  const violations: Array<string> = []
   let last = from === undefined ? undefined : from - 1
-  for (const { changes, revision } of told) {
+  for (const { changes, revision } of events) {
     const isMark = changes.length === 0
     const next = last === undefined || isMark ? (last ?? revision) : last + 1
     if (last !== undefined && revision !== next) {
       const what = isMark ? "a mark of revision" : "revision"
-      found.push(`${watcher} was told ${what} ${revision} after all up to ${last}`)
+      violations.push(`${watcher} was told ${what} ${revision} after all up to ${last}`)
     }
     last = revision
   }
-  return found
+  return violations
 }
 
-/** Without a revision to begin from, what was answered before it asked is not new. */
-function begunLate(
+/** A watch without `from` must not deliver a revision that was acknowledged before the watch began. */
+function staleStart(
   { askedAt, from, told: [first], watcher }: Watched,
   calls: ReadonlyArray<Call>
 ): ReadonlyArray<string> {
@@ -47,17 +47,19 @@ function begunLate(
   const before = calls.flatMap(({ end }) =>
     end._tag === "Answered" && end.at < askedAt ? [end.answer.taken ?? 0, end.answer.seen ?? 0] : []
   )
-  const known = before.reduce((most, revision) => Math.max(most, revision), 0)
-  const begun = first.changes.length === 0 ? first.revision : first.revision - 1
-  return begun >= known
+  const highestSeen = before.reduce((most, revision) => Math.max(most, revision), 0)
+  const startRevision = first.changes.length === 0 ? first.revision : first.revision - 1
+  return startRevision >= highestSeen
     ? []
-    : [`${watcher} was told what is new after revision ${begun}, though ${known} was known before`]
+    : [
+        `${watcher} was told what is new after revision ${startRevision}, though ${highestSeen} was known before`
+      ]
 }
 
-/** A key keeps the revision that has created it until it is removed. */
-function wronglyCreated({ told, watcher }: Watched): ReadonlyArray<string> {
+/** A key must keep its `createRevision` until it is removed. */
+function wrongCreateRevisions({ told: events, watcher }: Watched): ReadonlyArray<string> {
   const created = new Map<string, number | undefined>()
-  return told.flatMap(({ changes, revision }) =>
+  return events.flatMap(({ changes, revision }) =>
     changes.flatMap(({ createRevision, key, value }) => {
       const isKnown = created.has(key)
       const expected = created.get(key) ?? revision
@@ -71,20 +73,20 @@ function wronglyCreated({ told, watcher }: Watched): ReadonlyArray<string> {
   )
 }
 
-/** What was answered with a revision within the watch was told with it, and was asked for before. */
-function unlikeAnswers(
-  { told, watcher }: Watched,
+/** Each acknowledged write in the watched range must arrive with its revision, and not before it was sent. */
+function mismatchesWithAnswers(
+  { told: events, watcher }: Watched,
   calls: ReadonlyArray<Call>
 ): ReadonlyArray<string> {
-  const [first, last] = [told[0], told.at(-1)]
+  const [first, last] = [events[0], events.at(-1)]
   if (first === undefined || last === undefined) return []
-  const begun = first.changes.length === 0 ? first.revision : first.revision - 1
-  const byRevision = new Map(setsOf(told).map((set) => [set.revision, set]))
+  const startRevision = first.changes.length === 0 ? first.revision : first.revision - 1
+  const byRevision = new Map(setsOf(events).map((set) => [set.revision, set]))
   return calls.flatMap(({ client, end, invokedAt }) => {
     const revision = end._tag === "Answered" ? end.answer.taken : undefined
     if (end._tag !== "Answered" || revision === undefined) return []
-    if (revision <= begun || revision > last.revision) return []
-    const written = textOf(
+    if (revision <= startRevision || revision > last.revision) return []
+    const writtenText = textOf(
       end.answer.parts.flatMap(({ input, output }) =>
         output._tag === "Written" || (output._tag === "Deleted" && output.deleted)
           ? changesOf([input])
@@ -92,10 +94,10 @@ function unlikeAnswers(
       )
     )
     const set = byRevision.get(revision)
-    const heard = set === undefined ? "nothing" : textOf(set.changes)
-    if (heard !== written) {
+    const receivedText = set === undefined ? "nothing" : textOf(set.changes)
+    if (receivedText !== writtenText) {
       return [
-        `${watcher} was told ${heard} of revision ${revision}, with which ${client} ${written}`
+        `${watcher} was told ${receivedText} of revision ${revision}, with which ${client} ${writtenText}`
       ]
     }
     return set !== undefined && set.at < invokedAt
@@ -104,14 +106,14 @@ function unlikeAnswers(
   })
 }
 
-/** Of one revision all are told the same. */
-function differing(watched: ReadonlyArray<Watched>): ReadonlyArray<string> {
-  const known = new Map<number, { readonly text: string; readonly watcher: string }>()
-  return watched.flatMap(({ told, watcher }) =>
-    setsOf(told).flatMap(({ changes, revision }) => {
+/** All watchers must receive the same changes for a revision. */
+function mismatchesBetweenWatchers(watched: ReadonlyArray<Watched>): ReadonlyArray<string> {
+  const firstByRevision = new Map<number, { readonly text: string; readonly watcher: string }>()
+  return watched.flatMap(({ told: events, watcher }) =>
+    setsOf(events).flatMap(({ changes, revision }) => {
       const text = `${textOf(changes)} (created by ${createdIn(changes)})`
-      const other = known.get(revision)
-      if (other === undefined) known.set(revision, { text, watcher })
+      const other = firstByRevision.get(revision)
+      if (other === undefined) firstByRevision.set(revision, { text, watcher })
       return other === undefined || other.text === text
         ? []
         : [
@@ -121,33 +123,35 @@ function differing(watched: ReadonlyArray<Watched>): ReadonlyArray<string> {
   )
 }
 
-/** What no answer tells of is a write that somebody has asked for and not heard of again, each once. */
-function unwritten(
+/** A change set that matches no answer must match a write of unknown outcome. Each write matches once. */
+function unexplainedChanges(
   calls: ReadonlyArray<Call>,
   watched: ReadonlyArray<Watched>
 ): ReadonlyArray<string> {
-  const taken = new Set(
+  const answeredRevisions = new Set(
     calls.flatMap(({ end }) => (end._tag === "Answered" ? [end.answer.taken] : []))
   )
-  const open = new Map<string, number>()
+  const unknownWrites = new Map<string, number>()
   for (const { end, writes } of calls) {
     if (end._tag !== "Unknown" || writes.length === 0) continue
     const text = textOf(changesOf(writes))
-    open.set(text, (open.get(text) ?? 0) + 1)
+    unknownWrites.set(text, (unknownWrites.get(text) ?? 0) + 1)
   }
   const sets = new Map(
-    watched.flatMap(({ told }) => setsOf(told).map((set) => [set.revision, set] as const))
+    watched.flatMap(({ told: events }) => setsOf(events).map((set) => [set.revision, set] as const))
   )
   return [...sets.values()].flatMap(({ changes, revision }) => {
-    if (taken.has(revision) || changes.every(isBeside)) return []
+    if (answeredRevisions.has(revision) || changes.every(isBeside)) return []
     const text = textOf(changes)
-    const left = open.get(text) ?? 0
-    open.set(text, left - 1)
-    return left > 0 ? [] : [`revision ${revision} was told, ${text}, which nobody has written so`]
+    const remaining = unknownWrites.get(text) ?? 0
+    unknownWrites.set(text, remaining - 1)
+    return remaining > 0
+      ? []
+      : [`revision ${revision} was told, ${text}, which nobody has written so`]
   })
 }
 
-const setsOf = (told: ReadonlyArray<Told>) => told.filter(({ changes }) => changes.length > 0)
+const setsOf = (events: ReadonlyArray<Told>) => events.filter(({ changes }) => changes.length > 0)
 
 const changesOf = (writes: ReadonlyArray<KvModel.Input>): ReadonlyArray<Change> =>
   writes.flatMap((input): ReadonlyArray<Change> => {
@@ -155,7 +159,7 @@ const changesOf = (writes: ReadonlyArray<KvModel.Input>): ReadonlyArray<Change> 
     return [input._tag === "Delete" ? { key: input.key } : { key: input.key, value: input.value }]
   })
 
-/** Equal for equal changes, in whatever order. */
+/** Returns the same text for the same changes in any order. */
 const textOf = (changes: ReadonlyArray<Change>): string =>
   changes
     .map(({ key, value }) => (value === undefined ? `removed ${key}` : `put ${key} = ${value}`))

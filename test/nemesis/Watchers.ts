@@ -1,9 +1,8 @@
 /**
- * Those who watch the whole store in an episode, as programs do it: over `SealogClient`, through the same
- * proxies as all clients.
+ * The clients that watch the whole store. They use `SealogClient`, through the same proxies as other clients.
  *
- * What must never happen: a watcher that is over unnoticed. Only where all nodes that it knows have left the
- * cluster has it nobody to ask.
+ * `caughtUp` fails if a watch has ended. A watcher is excused only if every node that it knows has left the
+ * cluster.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -22,14 +21,14 @@ import type { Told, Watched } from "./Witnessed.ts"
 
 export interface Options {
   readonly watcher: string
-  /** All that it knows. */
+  /** The only endpoints that this watcher knows. */
   readonly endpoints: ReadonlyArray<Endpoint.Endpoint>
   readonly from?: number | undefined
 }
 
 const textOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString()
 
-const toldOf = ({ changes, revision }: ChangeSet): Told => ({
+const eventOf = ({ changes, revision }: ChangeSet): Told => ({
   revision,
   at: performance.now(),
   changes: changes.map((change) => ({
@@ -40,50 +39,50 @@ const toldOf = ({ changes, revision }: ChangeSet): Told => ({
   }))
 })
 
-/** Watches until its scope closes, and notes what it is told; returns once it has begun. */
+/** Starts a watch that records its events until the scope closes. Returns once it has begun or failed. */
 export const begin = Effect.fnUntraced(function* (
   { endpoints, from, watcher }: Options,
   watched: Array<Watched>
 ) {
-  // It goes on for as long as an episode may take.
+  // The deadline is long enough for the client to keep retrying through a whole episode.
   const client = yield* ServiceClient.make(endpoints, hangMillis)
-  const told: Array<Told> = []
-  const begun = yield* Latch.make(false)
-  watched.push({ watcher, from, askedAt: performance.now(), told })
-  let ended: string | undefined
+  const events: Array<Told> = []
+  const startLatch = yield* Latch.make(false)
+  watched.push({ watcher, from, askedAt: performance.now(), told: events })
+  let endReason: string | undefined
   yield* Context.get(client, Watch)
     .changes({ span: Span.all, marks: true, from: from as Revision | undefined })
     .pipe(
       Stream.runForEach((set) => {
-        told.push(toldOf(set))
-        return begun.open
+        events.push(eventOf(set))
+        return startLatch.open
       }),
       Effect.match({
         onFailure: ({ _tag, message }) => `${_tag}: ${message}`,
         onSuccess: () => "nothing more is told"
       }),
-      Effect.flatMap((why) => {
-        ended = why
-        return begun.open
+      Effect.flatMap((reason) => {
+        endReason = reason
+        return startLatch.open
       }),
       Effect.forkScoped
     )
-  yield* begun.await
-  const last = () => told.at(-1)?.revision ?? 0
+  yield* startLatch.await
+  const last = () => events.at(-1)?.revision ?? 0
   return {
-    /** What it was told of so far. */
+    /** Returns the last revision received. */
     last,
-    /** Returns once it was told of that revision, which the store has. */
+    /** Waits until the watcher has received `revision`. */
     caughtUp: (revision: number) =>
       Effect.gen(function* () {
-        const isDone = () => ended !== undefined || last() >= revision
+        const isDone = () => endReason !== undefined || last() >= revision
         yield* until(Effect.sync(isDone)).pipe(
           Healing.within(`${watcher} is told no more than revision ${last()} of ${revision}`)
         )
-        if (ended === undefined) return
-        yield* new Healing.NotHealed({ message: `${watcher} watches no more: ${ended}` })
+        if (endReason === undefined) return
+        yield* new Healing.NotHealed({ message: `${watcher} watches no more: ${endReason}` })
       }),
-    /** Does it know one of these? */
+    /** Returns whether the watcher knows at least one of these endpoints. */
     knows: (members: ReadonlyArray<Endpoint.Endpoint>) => {
       const all = new Set(members.map(Endpoint.format))
       return endpoints.some((endpoint) => all.has(Endpoint.format(endpoint)))
@@ -91,10 +90,10 @@ export const begin = Effect.fnUntraced(function* (
   }
 })
 
-/** So much is told to one who comes back, each time. */
+/** How many revisions the returning watcher waits for before it disconnects. */
 const revisionsPerVisit = 60
 
-/** Comes and goes until it is interrupted: each time it goes on behind what it was told the last time. */
+/** Connects and disconnects until it is interrupted. Each watch resumes after the last revision received. */
 export const returning = (
   watcher: string,
   endpoints: () => ReadonlyArray<Endpoint.Endpoint>,
@@ -106,7 +105,7 @@ export const returning = (
     yield* caughtUp(from + revisionsPerVisit)
     from = last() + 1
   })
-  // Where nobody answers it comes later.
+  // If no node is reachable, try again after a pause.
   return Effect.scoped(visit).pipe(
     Effect.catchTag("EndpointUnreachable", () => Effect.sleep(refusedPauseMillis)),
     Effect.forever

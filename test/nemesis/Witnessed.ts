@@ -1,57 +1,57 @@
 /**
- * What was seen beside the history of calls: by those who watch the store, hold leases and take locks. One
- * clock for all of it, that of the recorder.
+ * What watchers, lease holders and lock holders observed, in addition to the history of calls. All times
+ * come from the same clock as the recorder's.
  */
 
-/** What has become of one key; without a value it was removed. */
+/** A change to one key. A change without a value is a removal. */
 export interface Change {
   readonly key: string
   readonly value?: string | undefined
-  /** Of a put: that of the request which has created the key. */
+  /** For a put: the revision that created the key. */
   readonly createRevision?: number | undefined
 }
 
-/** No changes: a mark, everything up to that revision was told. */
+/** An event that a watcher received. An event without changes is a mark: nothing up to it is missing. */
 export interface Told {
   readonly revision: number
   readonly at: number
   readonly changes: ReadonlyArray<Change>
 }
 
-/** Of one watcher, from when it has asked until it was told no more. */
+/** One watch, from its request to its last event. */
 export interface Watched {
   readonly watcher: string
   readonly askedAt: number
-  /** The first revision that it has asked for; what is new if left out. */
+  /** The first revision requested. If it is omitted, the watch receives only new changes. */
   readonly from?: number | undefined
   readonly told: ReadonlyArray<Told>
 }
 
-/** One lease with one key, which nobody else writes. */
+/** One lease with one key, which only its holder writes. */
 export interface Leased {
   readonly holder: string
   readonly key: string
   readonly ttlMillis: number
-  /** When those questions were asked that were answered: its grant, and each time it was kept alive. */
+  /** The times at which the grant and each acknowledged renewal were sent. */
   readonly keptAt: ReadonlyArray<number>
-  /** Its holder was told that there is no such lease. */
+  /** When the holder received `LeaseUnknown`. */
   readonly unknownAt?: number | undefined
-  /** Its holder has asked for its end. */
+  /** When the holder sent the revocation. */
   readonly revokedAt?: number | undefined
-  /** From then on nobody asks for it. */
+  /** When the holder stopped renewing the lease. */
   readonly givenUpAt?: number | undefined
-  /** The key was still there when this was asked, the last time that it was. */
+  /** The start time of the last read that still found the key. */
   readonly thereAt?: number | undefined
 }
 
-/** One turn at a lock, as its holder's process has seen it. */
+/** One turn at a lock, as its holder observed it. */
 export interface Turn {
   readonly holder: string
   readonly fencing: number
   readonly beganAt: number
-  /** Or was interrupted. */
+  /** When the turn finished or was interrupted. */
   readonly endedAt: number
-  /** Its holder was told `LockLost`. */
+  /** Whether the holder received `LockLost`. */
   readonly isLost: boolean
 }
 
@@ -60,13 +60,13 @@ export interface Witnessed {
   readonly leased: ReadonlyArray<Leased>
   readonly turns: ReadonlyArray<Turn>
   /**
-   * Since when nothing is wrong any more, and how many elections there were until all leases had ended. Not
-   * there until every watcher was told of all that.
+   * When the cluster was healed, and the number of elections from then until all leases had ended. It is set
+   * only after every watcher has received the final revision.
    */
   readonly healed?: { readonly at: number; readonly elections: number } | undefined
 }
 
-/** Mutable: as it is noted, so that it is there whatever becomes of the episode. */
+/** Mutable: filled in as events happen, so that the records survive a failed episode. */
 export interface Notes extends Witnessed {
   readonly watched: Array<Watched>
   readonly leased: Array<Leased>
@@ -78,7 +78,7 @@ export const begin = (): Notes => ({ watched: [], leased: [], turns: [], healed:
 
 export const nothing: Witnessed = begin()
 
-/** Why it says nothing, if somebody was to see anything. */
+/** Returns a reason to be undecided if the witnesses ran but recorded too few leases or turns. */
 export const tooLittle = ({ healed, leased, turns }: Witnessed): ReadonlyArray<string> =>
   healed === undefined || (leased.length >= leasesMin && turns.length >= turnsMin)
     ? []
@@ -90,15 +90,15 @@ const turnsMin = 2
 export const summary = ({ leased, turns, watched }: Witnessed): string =>
   `${watched.length} watchers, ${leased.length} leases, ${turns.length} turns at the lock, ${turns.filter(({ isLost }) => isLost).length} lost`
 
-/** What the keys of leases begin with. */
+/** The prefix of all keys that have a lease. */
 export const leasePrefix = "leased-"
 export const lockName = "the-lock"
 
-/** Is no call of the history: the end of a lease, or what a lock does. */
+/** Returns whether a change comes from a lock or the end of a lease, which the history has no call for. */
 export const isBeside = ({ key, value }: Change): boolean =>
   key.startsWith(`${lockName}/`) || (key.startsWith(leasePrefix) && value === undefined)
 
-/** Revisions that no call has taken. */
+/** Returns the revisions that no call of the history created. */
 export const revisionsBeside = ({ watched }: Witnessed): ReadonlySet<number> =>
   new Set(
     watched.flatMap(({ told }) =>

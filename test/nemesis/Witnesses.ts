@@ -1,8 +1,7 @@
 /**
- * Who uses the cluster of an episode beside the clients that ask for keys: some watch the store, some hold
- * leases, some take a lock in turn.
+ * Runs the watchers, lease holders and lock holders of an episode, alongside the key-value clients.
  *
- * They need the newest level, which not every episode has (`Founding`).
+ * They need the newest cluster level, which only some episodes have (`Founding`).
  */
 import * as Cause from "effect/Cause"
 import * as Context from "effect/Context"
@@ -36,65 +35,69 @@ export interface Options extends Pick<Cluster, "nodes" | "operator" | "isUpgrade
 type Failure = Healing.NotHealed | SealogClient.StartFailure
 
 export interface Witnesses {
-  /** Leases and locks are left, now that nothing stands in the way of their end. */
+  /** Stops the lease and lock holders. Run it after healing, when nothing can delay the leases' expiry. */
   readonly healed: Effect.Effect<void, Failure, Scope.Scope>
-  /** Returns once no lease is left: nothing is written by itself any more. */
+  /** Waits until no lease is left. After that the cluster writes nothing on its own. */
   readonly settled: Effect.Effect<void, Healing.NotHealed>
-  /** The store stays at that revision. Every node tells the same, from the first revision on. */
+  /** Waits until the watchers, and a new watch from revision 1 at each node, reach the final revision. */
   readonly ended: (revision: number) => Effect.Effect<void, Failure, Scope.Scope>
 }
 
 const none: Witnesses = { healed: Effect.void, settled: Effect.void, ended: () => Effect.void }
 const all = { concurrency: "unbounded" } as const
 
-/** Nothing is written before the watchers have begun, so that all of it is told. */
+/** Returns once the watchers have begun. Call it before the first write, so that they see every change. */
 export const begin = (options: Options) =>
-  options.isUpgraded ? begun(options) : Effect.succeed(none)
+  options.isUpgraded ? start(options) : Effect.succeed(none)
 
-const begun = Effect.fnUntraced(function* (options: Options) {
+const start = Effect.fnUntraced(function* (options: Options) {
   const { nodes, witnessed } = options
-  const watchers = yield* watching(options)
-  const holders = yield* Effect.forkScoped(holding(options))
-  const hasEnded = yield* Deferred.make<NonNullable<Witnessed["healed"]>, Healing.NotHealed>()
+  const watchers = yield* startWatchers(options)
+  const holders = yield* Effect.forkScoped(runHolders(options))
+  const leasesEnd = yield* Deferred.make<NonNullable<Witnessed["healed"]>, Healing.NotHealed>()
   const witnesses: Witnesses = {
     healed: Effect.gen(function* () {
       const [at, term] = [performance.now(), yield* newestTerm(options)]
       yield* Fiber.interrupt(holders)
       const exit = yield* Fiber.await(holders)
       if (Exit.isFailure(exit) && !Cause.hasInterruptsOnly(exit.cause)) yield* exit
-      yield* leasesEnded(nodes.endpoints(), witnessed.leased).pipe(
+      yield* awaitLeaseExpiry(nodes.endpoints(), witnessed.leased).pipe(
         Healing.within("leases do not end"),
         Effect.andThen(newestTerm(options)),
         Effect.map((newest) => ({ at, elections: newest - term })),
-        Deferred.into(hasEnded),
+        Deferred.into(leasesEnd),
         Effect.forkScoped
       )
     }),
-    settled: Effect.asVoid(Deferred.await(hasEnded)),
+    settled: Effect.asVoid(Deferred.await(leasesEnd)),
     ended: Effect.fnUntraced(function* (revision) {
-      const watched = [...watchers, ...(yield* reading(options))]
+      const watched = [...watchers, ...(yield* watchEachNode(options))]
       yield* Effect.forEach(
         watched.filter(({ knows }) => knows(nodes.clientEndpoints())),
         ({ caughtUp }) => caughtUp(revision),
         { ...all, discard: true }
       )
-      witnessed.healed = yield* Deferred.await(hasEnded)
+      witnessed.healed = yield* Deferred.await(leasesEnd)
     })
   }
   return witnesses
 })
 
-/** Until it is interrupted. */
-const holding = ({ nodes, recorder, seed, witnessed: { leased, turns, watched } }: Options) => {
-  const ofHolder = (id: number) => ({
+/** Runs the returning watcher and the lease and lock holders until it is interrupted. */
+const runHolders = ({ nodes, recorder, seed, witnessed: { leased, turns, watched } }: Options) => {
+  const holderOptions = (id: number) => ({
     ...{ recorder, endpoints: nodes.clientEndpoints },
     numbers: seededNumbers(seed * 100 + 50 + id)
   })
   return Effect.all(
     [
       Watchers.returning("who comes back", nodes.clientEndpoints, watched),
-      ...numbered(LeaseHolders.holderCount, (id) => LeaseHolders.run(id, ofHolder(id), leased)),
-      ...numbered(LockHolders.holderCount, (id) => LockHolders.run(id, ofHolder(10 + id), turns))
+      ...numbered(LeaseHolders.holderCount, (id) =>
+        LeaseHolders.run(id, holderOptions(id), leased)
+      ),
+      ...numbered(LockHolders.holderCount, (id) =>
+        LockHolders.run(id, holderOptions(10 + id), turns)
+      )
     ],
     { ...all, discard: true }
   )
@@ -103,19 +106,19 @@ const holding = ({ nodes, recorder, seed, witnessed: { leased, turns, watched } 
 const numbered = <A>(count: number, make: (id: number) => A): ReadonlyArray<A> =>
   Array.from({ length: count }, (_, id) => make(id))
 
-const watching = ({ nodes, seed, witnessed: { watched } }: Options) => {
+const startWatchers = ({ nodes, seed, witnessed: { watched } }: Options) => {
   const endpoints = nodes.clientEndpoints()
-  const one = endpoints[seed % endpoints.length]!
+  const endpoint = endpoints[seed % endpoints.length]!
   return Effect.all(
     [
-      Watchers.begin({ watcher: "who watches one node", endpoints: [one] }, watched),
+      Watchers.begin({ watcher: "who watches one node", endpoints: [endpoint] }, watched),
       Watchers.begin({ watcher: "who watches all nodes", endpoints }, watched)
     ],
     all
   )
 }
 
-const reading = ({ nodes, witnessed: { watched } }: Options) =>
+const watchEachNode = ({ nodes, witnessed: { watched } }: Options) =>
   Effect.forEach(
     nodes.names(),
     (name, at) => {
@@ -126,7 +129,7 @@ const reading = ({ nodes, witnessed: { watched } }: Options) =>
     all
   )
 
-/** As every node says it. */
+/** Waits until every node reports its status, and returns the highest term. */
 const newestTerm = ({ nodes, operator }: Options) =>
   answered(
     Effect.map(operator.statuses, (all) =>
@@ -134,24 +137,27 @@ const newestTerm = ({ nodes, operator }: Options) =>
     )
   ).pipe(Healing.within("not every node tells its term"))
 
-/** Asks until there are none, and notes which keys were still there. */
-const leasesEnded = (endpoints: ReturnType<Options["nodes"]["endpoints"]>, leased: Array<Leased>) =>
+/** Polls until no lease is left, and records when each leased key was last seen. */
+const awaitLeaseExpiry = (
+  endpoints: ReturnType<Options["nodes"]["endpoints"]>,
+  leased: Array<Leased>
+) =>
   Effect.gen(function* () {
     const client = yield* ServiceClient.make(endpoints, hangMillis)
     const { range } = Context.get(client, KvStore)
     const { list } = Context.get(client, Leases)
     const prefix = new TextEncoder().encode(leasePrefix)
     const span = { _tag: "Prefix", prefix } as const
-    const left = Effect.gen(function* () {
-      const askedAt = performance.now()
+    const countLeases = Effect.gen(function* () {
+      const sentAt = performance.now()
       const { entries } = yield* range({ span, limit: Limits.rangeEntriesMax })
       const keys = new Set(entries.map(({ key }) => Buffer.from(key).toString()))
       for (const [at, lease] of leased.entries()) {
-        if (keys.has(lease.key)) leased[at] = { ...lease, thereAt: askedAt }
+        if (keys.has(lease.key)) leased[at] = { ...lease, thereAt: sentAt }
       }
       return (yield* list).length
     })
-    yield* Effect.repeat(Effect.delay(left, askMillis), { until: (count) => count === 0 })
+    yield* Effect.repeat(Effect.delay(countLeases, pollMillis), { until: (count) => count === 0 })
   }).pipe(Effect.scoped, Effect.orDie)
 
-const askMillis = 100
+const pollMillis = 100
