@@ -14,7 +14,7 @@ export interface Trouble {
 
 /** Mutable. */
 export class ClientLinks extends Links<Trouble> {
-  protected override tell(): void {
+  protected override updateProxies(): void {
     for (const [nodeName, proxy] of this.proxies) {
       const trouble = this.newest(({ nodeNames }) => nodeNames.includes(nodeName))
       proxy.set(trouble?.link ?? Link.joined())

@@ -88,13 +88,13 @@ export class Faults {
     const traffic = fault.draw < 0.5 ? Link.hold : Link.drop
     switch (fault.kind) {
       case "kill":
-        return this.killed([target], faultDuration)
+        return this.killAndRestart([target], faultDuration)
       case "kill all":
-        return this.killed(this.free(), faultDuration)
+        return this.killAndRestart(this.free(), faultDuration)
       case "away":
-        return this.killed([target], this.forgotten())
+        return this.killAndRestart([target], this.awaitCompaction())
       case "stop":
-        return this.holding(
+        return this.reserve(
           [target],
           Effect.acquireUseRelease(
             nodes.signal(target, "SIGSTOP"),
@@ -103,17 +103,20 @@ export class Faults {
           )
         )
       case "partition":
-        return this.troubled({ pairs: PeerLinks.between([target], others), traffic }, faultDuration)
+        return this.disturbPeerLinks(
+          { pairs: PeerLinks.between([target], others), traffic },
+          faultDuration
+        )
       case "one way": {
         const isOutgoing = Math.floor(fault.draw * 4) % 2 === 0
         const pairs = isOutgoing
           ? PeerLinks.oneWay([target], others)
           : PeerLinks.oneWay(others, [target])
-        return this.troubled({ pairs, traffic }, faultDuration)
+        return this.disturbPeerLinks({ pairs, traffic }, faultDuration)
       }
       case "slow": {
         const pairs = PeerLinks.between([target], others)
-        return this.troubled(
+        return this.disturbPeerLinks(
           { pairs, traffic: Link.slow(5_000 + 100_000 * fault.draw) },
           faultDuration
         )
@@ -121,16 +124,16 @@ export class Faults {
       case "delay": {
         const pairs = PeerLinks.between(nodes.names(), nodes.names())
         const traffic = Link.delay(5 + 60 * fault.draw, 40)
-        return this.troubled({ pairs, traffic }, faultDuration)
+        return this.disturbPeerLinks({ pairs, traffic }, faultDuration)
       }
       case "clients":
-        return this.waysTroubled(fault, target)
+        return this.disturbClientLinks(fault, target)
       case "transfer":
         return operator.way.call((client) => client.transferLeadership(target as Place["nodeName"]))
       case "join":
-        return this.joined(target, fault)
+        return this.joinNode(target, fault)
       case "replace":
-        return this.replaced(target as Place["nodeName"], fault)
+        return this.replaceMember(target as Place["nodeName"], fault)
       case "encrypt":
         return Effect.andThen(
           operator.order((client) => client.enableStorageEnvelope),
@@ -139,7 +142,7 @@ export class Faults {
     }
   }
 
-  private holding<A, E>(names: ReadonlyArray<string>, use: Effect.Effect<A, E>) {
+  private reserve<A, E>(names: ReadonlyArray<string>, use: Effect.Effect<A, E>) {
     return Effect.acquireUseRelease(
       Effect.sync(() => {
         for (const name of names) this.busy.add(name)
@@ -152,13 +155,13 @@ export class Faults {
     )
   }
 
-  private killed(
+  private killAndRestart(
     names: ReadonlyArray<string>,
     meanwhile: Effect.Effect<void>
   ): Effect.Effect<void, unknown> {
     const { nodes } = this.context
     const all = { concurrency: "unbounded", discard: true } as const
-    return this.holding(
+    return this.reserve(
       names,
       Effect.gen(function* () {
         yield* Effect.uninterruptible(Effect.forEach(names, nodes.kill, all))
@@ -170,7 +173,7 @@ export class Faults {
   }
 
   /** Waits until the others have committed so many entries that a returning node needs a snapshot. */
-  private forgotten(): Effect.Effect<void> {
+  private awaitCompaction(): Effect.Effect<void> {
     const commit = Effect.map(this.context.operator.statuses, (all) =>
       Math.max(0, ...all.map(({ commitIndex }) => commitIndex))
     )
@@ -180,7 +183,7 @@ export class Faults {
     }).pipe(Effect.timeoutOption(awayMillisMax), Effect.asVoid)
   }
 
-  private troubled(trouble: PeerLinks.Trouble, meanwhile: Effect.Effect<void>) {
+  private disturbPeerLinks(trouble: PeerLinks.Trouble, meanwhile: Effect.Effect<void>) {
     const { links } = this.context.nodes
     return Effect.acquireUseRelease(
       Effect.sync(() => links.begin(trouble)),
@@ -190,7 +193,7 @@ export class Faults {
   }
 
   /** Also affects requests that are already in flight. */
-  private waysTroubled({ draw, isOfAll, millis }: Fault, target: string) {
+  private disturbClientLinks({ draw, isOfAll, millis }: Fault, target: string) {
     const { clientLinks, names } = this.context.nodes
     const nodeNames = isOfAll ? names() : [target]
     const trouble: ClientLinks.Trouble = { nodeNames, link: ClientLinks.linkOf(draw) }
@@ -202,15 +205,15 @@ export class Faults {
   }
 
   /** Adds a new node that joins through the member `by`, first as a learner and then as a voter. */
-  private letIn(by: string): Effect.Effect<Place["nodeName"], unknown> {
+  private addNodeThrough(by: string): Effect.Effect<Place["nodeName"], unknown> {
     return Effect.acquireUseRelease(
       Effect.sync(() => void this.hosts.push(by)),
-      () => this.admitted(["--join", Endpoint.format(this.context.nodes.peerOf(by))]),
+      () => this.startAndPromote(["--join", Endpoint.format(this.context.nodes.peerOf(by))]),
       () => Effect.sync(() => void this.hosts.splice(this.hosts.indexOf(by), 1))
     )
   }
 
-  private admitted(join: ReadonlyArray<string>): Effect.Effect<Place["nodeName"], unknown> {
+  private startAndPromote(join: ReadonlyArray<string>): Effect.Effect<Place["nodeName"], unknown> {
     const { nextPlace, nodes, operator, say } = this.context
     return Effect.gen({ self: this }, function* () {
       const place = yield* nextPlace
@@ -235,7 +238,7 @@ export class Faults {
   }
 
   /** Retries until the node is removed. The cluster rejects a removal while too few other nodes are up. */
-  private removed(nodeName: Place["nodeName"]): Effect.Effect<void> {
+  private removeMember(nodeName: Place["nodeName"]): Effect.Effect<void> {
     const { operator, say } = this.context
     return Effect.gen({ self: this }, function* () {
       this.leaving.add(nodeName)
@@ -245,7 +248,7 @@ export class Faults {
   }
 
   /** Kills the node's process and drops the node from the episode. */
-  private ended(nodeName: Place["nodeName"]): Effect.Effect<void, unknown> {
+  private dismiss(nodeName: Place["nodeName"]): Effect.Effect<void, unknown> {
     const clearLeaving = Effect.sync(() => void this.leaving.delete(nodeName))
     return Effect.uninterruptible(
       Effect.andThen(this.context.nodes.dismiss(nodeName), clearLeaving)
@@ -253,14 +256,17 @@ export class Faults {
   }
 
   /** Adds a node as a learner, promotes it, and in 70% of cases removes it again. */
-  private joined(by: string, fault: Fault): Effect.Effect<void, unknown> {
+  private joinNode(by: string, fault: Fault): Effect.Effect<void, unknown> {
     return Effect.gen({ self: this }, function* () {
-      const nodeName = yield* this.letIn(by)
+      const nodeName = yield* this.addNodeThrough(by)
       yield* Effect.sleep(fault.millis)
       if (fault.draw > 0.7) return
       const isFree = () => this.free().includes(nodeName) && !this.hosts.includes(nodeName)
       yield* until(Effect.sync(isFree))
-      yield* this.holding([nodeName], Effect.andThen(this.removed(nodeName), this.ended(nodeName)))
+      yield* this.reserve(
+        [nodeName],
+        Effect.andThen(this.removeMember(nodeName), this.dismiss(nodeName))
+      )
     })
   }
 
@@ -268,20 +274,20 @@ export class Faults {
    * Removes a member permanently. Its process runs a little longer, and must not serve the clients that
    * still call it. Then a new node joins through another member.
    */
-  private replaced(
+  private replaceMember(
     target: Place["nodeName"],
     { draw, millis }: Fault
   ): Effect.Effect<void, unknown> {
     return Effect.gen({ self: this }, function* () {
-      const removal = Effect.timeout(this.removed(target), removalMillisMax)
+      const removal = Effect.timeout(this.removeMember(target), removalMillisMax)
       const linger = Effect.sleep(millis / 4)
-      const departure = Effect.andThen(Effect.andThen(removal, linger), this.ended(target))
-      yield* this.holding([target], departure)
+      const departure = Effect.andThen(Effect.andThen(removal, linger), this.dismiss(target))
+      yield* this.reserve([target], departure)
       const pickHost = Effect.sync(() => {
         const free = this.free()
         return free[Math.floor(draw * free.length)]
       })
-      yield* this.letIn(yield* answered(pickHost))
+      yield* this.addNodeThrough(yield* answered(pickHost))
     })
   }
 }

@@ -15,24 +15,24 @@ export abstract class Links<Trouble> {
   /** Registers the proxy in front of a node. */
   add(nodeName: string, proxy: Pick<Proxy, "set">): void {
     this.proxies.set(nodeName, proxy)
-    this.tell()
+    this.updateProxies()
   }
 
   begin(trouble: Trouble): void {
     this.troubles.push(trouble)
-    this.tell()
+    this.updateProxies()
   }
 
   end(trouble: Trouble): void {
     const at = this.troubles.indexOf(trouble)
     if (at >= 0) this.troubles.splice(at, 1)
-    this.tell()
+    this.updateProxies()
   }
 
   /** Ends all faults. */
   heal(): void {
     this.troubles.length = 0
-    this.tell()
+    this.updateProxies()
   }
 
   protected newest(concerns: (trouble: Trouble) => boolean): Trouble | undefined {
@@ -40,5 +40,5 @@ export abstract class Links<Trouble> {
   }
 
   /** Applies the active faults to every proxy. Called after each change. */
-  protected abstract tell(): void
+  protected abstract updateProxies(): void
 }

@@ -25,7 +25,7 @@ export class PeerLinks extends Links<Trouble> {
     this.usual = apartMillis === 0 ? Link.pass : Link.delay(apartMillis)
   }
 
-  protected override tell(): void {
+  protected override updateProxies(): void {
     for (const [target, proxy] of this.proxies) {
       for (const origin of this.proxies.keys()) {
         if (origin === target) continue

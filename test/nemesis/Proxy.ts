@@ -101,7 +101,7 @@ const anyPort: Endpoint.Endpoint = { host: "127.0.0.1", port: 0 }
 
 /** Mutable: the current link of each origin. */
 class Links {
-  private ofAll: Link.Link = Link.joined()
+  private defaultLink: Link.Link = Link.joined()
   private readonly byOrigin = new Map<string, Link.Link>()
 
   set(link: Link.Link, origin: string | undefined): void {
@@ -110,13 +110,13 @@ class Links {
       return
     }
     this.byOrigin.clear()
-    this.ofAll = link
+    this.defaultLink = link
   }
 
   /** An origin that is still unidentified may have its own link, so it counts as joined for now. */
   of(origin: string | undefined): Link.Link {
-    if (origin !== undefined) return this.byOrigin.get(origin) ?? this.ofAll
-    return this.byOrigin.size === 0 ? this.ofAll : Link.joined()
+    if (origin !== undefined) return this.byOrigin.get(origin) ?? this.defaultLink
+    return this.byOrigin.size === 0 ? this.defaultLink : Link.joined()
   }
 }
 

@@ -190,7 +190,7 @@ export class ProxyConnection {
     socket.on("close", (hadError) => {
       to.finish()
       if (hadError || !isEnded) from.push({ _tag: "Close", how: "reset" })
-      this.closed()
+      this.onSocketClosed()
     })
   }
 
@@ -205,7 +205,7 @@ export class ProxyConnection {
     if (linkOf(this.origin)._tag === "Cut") this.cut()
   }
 
-  private closed(): void {
+  private onSocketClosed(): void {
     const isGone = this.client.closed && (this.target === undefined || this.target.closed)
     if (this.client.closed && this.target === undefined) this.toTarget.finish()
     if (isGone) this.surroundings.onClosed(this)

@@ -63,7 +63,7 @@ export class Recorder {
             at: this.now(),
             answer: this.planted.told(request, exit.value, this.calls)
           }
-        : this.failed(request, exit.cause)
+        : this.recordFailure(request, exit.cause)
       this.calls[at] = { ...request, invokedAt, end }
       if (end._tag === "Answered") this.answered += 1
       return {
@@ -83,7 +83,7 @@ export class Recorder {
     this.failedAttempts.push({ client, reason: `${_tag}: ${message}` })
   }
 
-  private failed({ writes }: Asked, cause: Cause.Cause<Failure>): End {
+  private recordFailure({ writes }: Asked, cause: Cause.Cause<Failure>): End {
     const failure = Cause.squash(cause) as Partial<Failure>
     const tag = failure._tag ?? "Interrupted"
     this.failures.set(tag, (this.failures.get(tag) ?? 0) + 1)
