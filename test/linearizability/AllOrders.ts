@@ -1,7 +1,7 @@
 /**
- * The deliberately dumb oracle: tries every order of every choice of unknown operations.
+ * A brute-force oracle: tries every order of the operations, with every subset of the unknown ones.
  *
- * Shares nothing with the checker but the model: no events, no memory. For a handful of operations.
+ * It shares only the model with the checker: no events and no memoization. Use it for a few operations only.
  */
 import type { Operation } from "./History.ts"
 import { impossible, type Model, unknownOutcome } from "./Model.ts"
@@ -11,13 +11,13 @@ export function isLinearizable<State, Input, Output>(
   operations: ReadonlyArray<Operation<Input, Output>>
 ): boolean {
   const completed = operations.filter(({ returned }) => returned !== undefined)
-  const unknown = operations.filter(({ returned }) => returned === undefined)
-  return subsetsOf(unknown).some((happened) =>
-    ordersOf([...completed, ...happened]).some((order) => isExplained(model, order))
+  const unknownOperations = operations.filter(({ returned }) => returned === undefined)
+  return subsetsOf(unknownOperations).some((subset) =>
+    ordersOf([...completed, ...subset]).some((order) => isExplained(model, order))
   )
 }
 
-/** Does it keep to real time, and does the model answer what was answered? */
+/** Returns whether the order respects real time and the model produces the recorded outputs. */
 export function isExplained<State, Input, Output>(
   model: Model<State, Input, Output>,
   order: ReadonlyArray<Operation<Input, Output>>
@@ -28,9 +28,9 @@ export function isExplained<State, Input, Output>(
   if (!isInTime) return false
   let state = model.initial
   for (const { input, returned } of order) {
-    const stepped = model.step(state, input, returned ? returned.output : unknownOutcome)
-    if (stepped === impossible) return false
-    state = stepped
+    const nextState = model.step(state, input, returned ? returned.output : unknownOutcome)
+    if (nextState === impossible) return false
+    state = nextState
   }
   return true
 }

@@ -1,4 +1,4 @@
-/** One key of a store of texts: get, put, append. It begins with the empty text. */
+/** Models one key of a string store with get, put and append. The initial value is the empty string. */
 import { impossible, type Model, unknownOutcome } from "./Model.ts"
 
 export type Input =
@@ -24,15 +24,17 @@ export const model: Model<string, Input, Output> = {
   isOverwrite: ({ _tag }) => _tag === "Put",
   keyOf: (state) => state,
   describeInput: (input) =>
-    input._tag === "Get" ? "get" : `${input._tag.toLowerCase()} ${quoted(input.value)}`,
-  describeOutput: (output) => (output._tag === "Value" ? quoted(output.value) : "done"),
-  describeState: (state) => quoted(state)
+    input._tag === "Get" ? "get" : `${input._tag.toLowerCase()} ${quote(input.value)}`,
+  describeOutput: (output) => (output._tag === "Value" ? quote(output.value) : "done"),
+  describeState: (state) => quote(state)
 }
 
 export const keyOf = ({ key }: Input): string => key
 
-/** What was appended last tells two long texts apart. */
-function quoted(text: string): string {
-  const shown = 60
-  return text.length <= shown ? JSON.stringify(text) : `…${JSON.stringify(text.slice(-shown))}`
+/** Quotes the end of a long string, since the latest appends are what distinguishes two values. */
+function quote(text: string): string {
+  const lengthMax = 60
+  return text.length <= lengthMax
+    ? JSON.stringify(text)
+    : `…${JSON.stringify(text.slice(-lengthMax))}`
 }

@@ -1,4 +1,4 @@
-/** The checker on histories made by hand, its bound, and what it says of a violation. */
+/** Tests the checker on hand-written histories, its work limit, and its explanation of a violation. */
 import { describe, expect, it } from "vitest"
 import * as Checker from "./Checker.ts"
 import { examples } from "./Examples.ts"

@@ -1,15 +1,15 @@
 /**
- * Is a history linearizable? Wing and Gong's search, as Lowe made it: configurations instead of
- * orders, a memory of them, and operations put in order only when a return asks for it.
+ * Decides whether a history is linearizable, by Wing and Gong's search with Lowe's improvements: it searches
+ * configurations instead of orders, memoizes them, and orders an operation only when a return requires it.
  *
- * It goes through calls and returns as they were. Between two returns nothing is decided: an open
- * operation may take effect now or later. A return demands that its operation has: configurations
- * are extended by open operations until it is, and those where it cannot be are dropped. The first
- * return that leaves none ends the shortest prefix that no order explains. An operation of unknown
- * outcome has no return, so it may take effect at any time or never.
+ * The search walks through the calls and returns in time order. It decides nothing between two returns, since
+ * an open operation may take effect now or later. At a return, the returning operation must have taken
+ * effect. So each configuration is extended with open operations until it has, and is dropped if it cannot.
+ * The first return that leaves no configuration ends the shortest prefix that is not linearizable. An
+ * operation of unknown outcome has no return, so it may take effect at any time or never.
  *
- * What must never happen: a verdict that is a guess. The work is bounded, and beyond it the answer is
- * "undecided". Proof: `Checker.test.ts`, `Oracle.test.ts` against all orders, `HistoryFiles.test.ts`.
+ * The checker never guesses: when it reaches its work limit, the verdict is `Undecided`.
+ * Proof: `Checker.test.ts`, `Oracle.test.ts` (against all orders), `HistoryFiles.test.ts`.
  *
  * Source: J. M. Wing and C. Gong, "Testing and Verifying Concurrent Objects", 1993; G. Lowe, "Testing
  * for Linearizability", 2017.
@@ -21,20 +21,20 @@ import type { PlantedRule } from "./PlantedRule.ts"
 import type { Return } from "./Returns.ts"
 import * as Returns from "./Returns.ts"
 
-/** Steps of the model and comparisons of configurations: some seconds, and some hundred MB at most. */
+/** Counts model steps and comparisons of configurations. Allows a few seconds and a few hundred MB. */
 export const workMaxDefault = 20_000_000
 
 export interface Options<State, Input, Output> {
   readonly model: Model<State, Input, Output>
   readonly operations: ReadonlyArray<Operation<Input, Output>>
-  /** The key of an operation: each key is an object of its own. Without it, all are of one object. */
+  /** Returns an operation's key. Each key is checked as a separate object. Default: a single object. */
   readonly keyOf?: (input: Input) => string
   /**
-   * Operations of unknown outcome, one key and one likeness can stand for each other: no answer tells
-   * which of them took effect. Without it, those of one input.
+   * Operations of unknown outcome with the same key and likeness are interchangeable: no output reveals
+   * which of them took effect. By default, operations are alike if they have the same input.
    */
   readonly likenessOf?: (operation: Operation<Input, Output>) => string
-  /** For all keys together. */
+  /** The work limit for all keys together. */
   readonly workMax?: number
   readonly planted?: PlantedRule | undefined
 }
@@ -42,23 +42,23 @@ export interface Options<State, Input, Output> {
 export type Verdict<State, Input, Output> =
   | {
       readonly _tag: "Linearizable"
-      /** Of each key one order that explains it. Unknown operations that need no effect are not in it. */
+      /** A valid order for each key. It omits unknown operations that need not take effect. */
       readonly orders: ReadonlyMap<string, ReadonlyArray<Operation<Input, Output>>>
       readonly work: number
     }
   | { readonly _tag: "Violation"; readonly violation: Violation<State, Input, Output> }
   | { readonly _tag: "Undecided"; readonly work: number }
 
-/** Why there is no order: of all keys the one with the shortest prefix. */
+/** Why no order exists. If several keys fail, this describes the key that fails earliest. */
 export interface Violation<State, Input, Output> {
   readonly key: string
-  /** Its return ends the shortest prefix that no order explains. */
+  /** The operation whose return ends the shortest prefix that is not linearizable. */
   readonly stuck: Operation<Input, Output>
-  /** The others that were open when it returned: in whatever order, `stuck` fits nowhere. */
+  /** The other operations that were open when `stuck` returned. No order of them makes `stuck` valid. */
   readonly open: ReadonlyArray<Operation<Input, Output>>
-  /** What the state may have been when it had to take effect. */
+  /** The possible states at the time when `stuck` had to take effect. */
   readonly states: ReadonlyArray<State>
-  /** One order of the prefix without it. */
+  /** One valid order of the prefix without `stuck`. */
   readonly order: ReadonlyArray<Operation<Input, Output>>
 }
 
@@ -74,8 +74,8 @@ export function check<State, Input, Output>({
   let shortest: Violation<State, Input, Output> | undefined
   let isUndecided = false
   const work: Work = { count: 0 }
-  for (const [key, ofKey] of Map.groupBy(operations, ({ input }) => keyOf(input))) {
-    const answer = new Search({ model, likenessOf, work, planted }, ofKey).run(workMax)
+  for (const [key, keyOperations] of Map.groupBy(operations, ({ input }) => keyOf(input))) {
+    const answer = new Search({ model, likenessOf, work, planted }, keyOperations).run(workMax)
     if (answer._tag === "TooMuchWork") isUndecided = true
     else if (answer._tag === "Order") orders.set(key, answer.order)
     else if (shortest === undefined || endOf(answer.violation) < endOf(shortest)) {
@@ -90,8 +90,8 @@ export function check<State, Input, Output>({
 const endOf = ({ stuck }: { readonly stuck: Operation<unknown, unknown> }): number =>
   stuck.returned?.at ?? Infinity
 
-/** What all keys have in common. */
-interface Terms<State, Input, Output>
+/** What the searches of all keys share. */
+interface SearchContext<State, Input, Output>
   extends Required<Pick<Options<State, Input, Output>, "model" | "likenessOf">> {
   readonly work: Work
   readonly planted: PlantedRule | undefined
@@ -103,24 +103,25 @@ type Answer<State, Input, Output> =
   | { readonly _tag: "TooMuchWork" }
 
 /**
- * Mutable: one per key. From return to return depth first, for what is linearizable is so in many ways;
- * in front of one return breadth first, so that what needs fewer operations is met before.
+ * Mutable: the search for one key. It is depth-first from return to return, because a linearizable history
+ * usually has many valid orders. At a single return it is breadth-first, so that it tries the configurations
+ * with fewer operations first.
  */
 class Search<State, Input, Output> {
   private readonly model: Model<State, Input, Output>
   private readonly work: Work
   private readonly planted: PlantedRule | undefined
   private readonly returns: ReadonlyArray<Return<Input, Output>>
-  /** What has been met in front of each return. */
-  private readonly met: Array<Configurations<State, Input, Output>> = []
-  /** Of those, what is not extended yet. */
+  /** The configurations visited at each return. */
+  private readonly visited: Array<Configurations<State, Input, Output>> = []
+  /** The visited configurations that have not been extended yet. */
   private readonly waiting: ReadonlyArray<Array<Configuration<State, Input, Output>>>
   private deepest = 0
-  /** Behind the last return. */
-  private passed: Configuration<State, Input, Output> | undefined
+  /** A configuration that has passed the last return. */
+  private solution: Configuration<State, Input, Output> | undefined
 
   constructor(
-    { likenessOf, model, planted, work }: Terms<State, Input, Output>,
+    { likenessOf, model, planted, work }: SearchContext<State, Input, Output>,
     operations: ReadonlyArray<Operation<Input, Output>>
   ) {
     this.model = model
@@ -132,23 +133,23 @@ class Search<State, Input, Output> {
 
   run(workMax: number): Answer<State, Input, Output> {
     this.enter(0, { state: this.model.initial, done: 0n, used: 0n, order: undefined })
-    while (this.passed === undefined) {
+    while (this.solution === undefined) {
       const next = this.waiting[this.deepest]!.shift()
       if (next !== undefined) this.extend(this.deepest, next)
       else if (this.deepest > 0) this.deepest -= 1
       else return { _tag: "Stuck", violation: this.violation() }
       if (this.work.count > workMax) return { _tag: "TooMuchWork" }
     }
-    return { _tag: "Order", order: listed(this.passed.order) }
+    return { _tag: "Order", order: toArray(this.solution.order) }
   }
 
-  /** Goes past each return whose operation has taken effect, to the first whose has not. */
-  private enter(from: number, entering: Configuration<State, Input, Output>): void {
-    let configuration = entering
+  /** Advances past each return whose operation has taken effect, and queues the configuration at the next. */
+  private enter(from: number, initial: Configuration<State, Input, Output>): void {
+    let configuration = initial
     for (let at = from; ; at++) {
       const awaited = this.returns[at]
       if (awaited === undefined) {
-        this.passed = configuration
+        this.solution = configuration
         return
       }
       configuration = this.settle(awaited, configuration)
@@ -159,15 +160,15 @@ class Search<State, Input, Output> {
   }
 
   private wait(at: number, configuration: Configuration<State, Input, Output>): void {
-    this.met[at] ??= new Configurations(this.model, this.work, this.planted)
-    if (!this.met[at].add(configuration)) return
+    this.visited[at] ??= new Configurations(this.model, this.work, this.planted)
+    if (!this.visited[at].add(configuration)) return
     this.waiting[at]!.push(configuration)
     this.deepest = Math.max(this.deepest, at)
   }
 
   /**
-   * An open read that may answer what it did takes effect at once: to leave it for later allows
-   * nothing more. Not so a write that changes nothing now, for it may be needed later.
+   * Linearizes at once every open read that is valid in this state, since postponing it allows no new orders.
+   * This does not hold for a write that changes nothing now: it may be needed later.
    */
   private settle(
     { open }: Return<Input, Output>,
@@ -189,34 +190,34 @@ class Search<State, Input, Output> {
     return returned !== undefined && this.model.isRead(input, returned.output)
   }
 
-  /** Each way to let one more operation take effect, the awaited one first. */
+  /** Tries each operation that can take effect next, starting with the one that is returning. */
   private extend(at: number, configuration: Configuration<State, Input, Output>): void {
     const { bit: awaited, open, unknown } = this.returns[at]!
     const { done, order, state, used } = configuration
     const isAwaited = ({ bit }: { readonly bit: bigint }) => Number(bit === awaited)
     const ready = open.filter(({ bit }) => (done & bit) === 0n)
     for (const { bit, operation } of ready.sort((a, b) => isAwaited(b) - isAwaited(a))) {
-      if (this.isVain(order, operation)) continue
-      const stepped = this.step(state, operation)
-      if (stepped === impossible) continue
+      if (this.overwritesUnknown(order, operation)) continue
+      const nextState = this.step(state, operation)
+      if (nextState === impossible) continue
       const next = { last: operation, before: order }
-      this.enter(at, { state: stepped, done: done | bit, used, order: next })
+      this.enter(at, { state: nextState, done: done | bit, used, order: next })
     }
     for (const { bit, operation, twin } of unknown) {
-      // Of two that are alike the earlier one goes first: it could have.
+      // Of two interchangeable operations, use the earlier first: it can always stand in for the later.
       if ((used & bit) !== 0n || (used & twin) !== twin) continue
       if (twin !== 0n && this.planted === "the same unknown input once only") continue
-      if (this.isVain(order, operation)) continue
-      const stepped = this.step(state, operation)
-      // What changes nothing can as well never take effect.
-      if (stepped === impossible || stepped === state) continue
+      if (this.overwritesUnknown(order, operation)) continue
+      const nextState = this.step(state, operation)
+      // An unknown operation that changes nothing might as well never take effect.
+      if (nextState === impossible || nextState === state) continue
       const next = { last: operation, before: order }
-      this.enter(at, { state: stepped, done, used: used | bit, order: next })
+      this.enter(at, { state: nextState, done, used: used | bit, order: next })
     }
   }
 
-  /** An unknown operation whose effect is overwritten at once need not have taken effect. */
-  private isVain(
+  /** Returns whether this overwrites an unknown operation just before it, which could then be left out. */
+  private overwritesUnknown(
     order: Order<Input, Output> | undefined,
     { input, returned }: Operation<Input, Output>
   ): boolean {
@@ -230,15 +231,15 @@ class Search<State, Input, Output> {
     return this.model.step(state, input, returned === undefined ? unknownOutcome : returned.output)
   }
 
-  /** Everything was tried: the furthest return that was met could be passed in no way. */
+  /** Describes the furthest return that the search reached, which no configuration could pass. */
   private violation(): Omit<Violation<State, Input, Output>, "key"> {
-    const furthest = this.met.length - 1
+    const furthest = this.visited.length - 1
     const { bit, open, unknown } = this.returns[furthest]!
     const states = new Map<string, State>()
     let longest: ReadonlyArray<Operation<Input, Output>> = []
-    for (const { order, state } of this.met[furthest]!) {
+    for (const { order, state } of this.visited[furthest]!) {
       states.set(this.model.describeState(state), state)
-      const operations = listed(order)
+      const operations = toArray(order)
       if (operations.length > longest.length) longest = operations
     }
     const others = open.filter((other) => other.bit !== bit)
@@ -251,7 +252,7 @@ class Search<State, Input, Output> {
   }
 }
 
-function listed<Input, Output>(
+function toArray<Input, Output>(
   order: Order<Input, Output> | undefined
 ): ReadonlyArray<Operation<Input, Output>> {
   const operations: Array<Operation<Input, Output>> = []

@@ -1,10 +1,10 @@
 /**
- * The configurations that a search has met: what may be true of the object at one moment.
+ * The configurations that a search has visited. A configuration is a possible state of the object at one
+ * moment, together with the operations that have taken effect.
  *
- * A configuration is forgotten if another one allows whatever it allows: the same open operations
- * are done, its state covers the other's, and it has used no unknown operation that the other has
- * not (what is unused may still take effect, and need not). What must never happen: one forgotten
- * whose future no other has. Proof: `Oracle.test.ts`.
+ * A configuration is dropped only if another one allows every future that it allows. The other must have done
+ * the same open operations, have a state that covers this state, and have used a subset of the unknown
+ * operations (an unused one may still take effect, but need not). Proof: `Oracle.test.ts`.
  */
 import type { Operation } from "./History.ts"
 import type { Model } from "./Model.ts"
@@ -12,25 +12,25 @@ import type { PlantedRule } from "./PlantedRule.ts"
 
 export interface Configuration<State, Input, Output> {
   readonly state: State
-  /** Slots of the open operations that have taken effect. */
+  /** A bit set of the open operations that have taken effect, by slot. */
   readonly done: bigint
-  /** Numbers of the unknown operations that have taken effect. */
+  /** A bit set of the unknown operations that have taken effect, by number. */
   readonly used: bigint
   readonly order: Order<Input, Output> | undefined
 }
 
-/** An order of operations, told from its last one. */
+/** An order of operations, as a linked list that starts with the last operation. */
 export interface Order<Input, Output> {
   readonly last: Operation<Input, Output>
   readonly before: Order<Input, Output> | undefined
 }
 
-/** Mutable: steps of the model and comparisons of configurations, of a whole search. */
+/** Mutable: counts the model steps and comparisons of configurations in a whole check. */
 export interface Work {
   count: number
 }
 
-/** Mutable: a set without those that another one makes needless. */
+/** Mutable: a set of configurations in which none subsumes another. */
 export class Configurations<State, Input, Output> {
   private readonly model: Model<State, Input, Output>
   private readonly planted: PlantedRule | undefined
@@ -51,19 +51,19 @@ export class Configurations<State, Input, Output> {
     for (const group of this.groups.values()) yield* group
   }
 
-  /** False if one is there that allows as much. */
-  add(added: Configuration<State, Input, Output>): boolean {
-    const key = this.groupOf(added)
+  /** Adds a configuration. Returns false if an existing one subsumes it. */
+  add(candidate: Configuration<State, Input, Output>): boolean {
+    const key = this.groupOf(candidate)
     const group = this.groups.get(key)
     if (group === undefined) {
-      this.groups.set(key, [added])
+      this.groups.set(key, [candidate])
       return true
     }
     this.work.count += group.length
-    if (group.some((known) => this.allows(known, added))) return false
-    const kept = group.filter((known) => !this.allows(added, known))
-    kept.push(added)
-    this.groups.set(key, kept)
+    if (group.some((existing) => this.allows(existing, candidate))) return false
+    const remaining = group.filter((existing) => !this.allows(candidate, existing))
+    remaining.push(candidate)
+    this.groups.set(key, remaining)
     return true
   }
 

@@ -1,8 +1,8 @@
 /**
- * Histories of a store of texts, one event a line:
+ * Parses histories of a string store, with one event per line:
  * `{:process 0, :type :invoke, :f :append, :key "0", :value "x"}`.
  *
- * The time of an event is the number of its line.
+ * An event's time is its line number.
  */
 import type { Input, Output } from "./AppendModel.ts"
 import type { Operation } from "./History.ts"
@@ -11,7 +11,7 @@ import { RecordedCalls, Unreadable } from "./RecordedCalls.ts"
 const eventPattern =
   /^\{:process (\d+), :type :(\w+), :f :(\w+), :key ("(?:[^"\\]|\\["\\])*"), :value (nil|"(?:[^"\\]|\\["\\])*")\}$/
 
-/** Is it one, by its first line? */
+/** Returns whether the first line has this format. */
 export const isOne = (text: string): boolean => text.trimStart().startsWith("{:process ")
 
 export function parse(text: string): ReadonlyArray<Operation<Input, Output>> {
@@ -21,8 +21,8 @@ export function parse(text: string): ReadonlyArray<Operation<Input, Output>> {
     const at = index + 1
     const [, client, type, name, quotedKey, quotedValue] = eventPattern.exec(line.trimEnd()) ?? []
     if (client === undefined) throw new Unreadable(at, "is no event")
-    const key = unquoted(quotedKey!)
-    const value = quotedValue === "nil" ? undefined : unquoted(quotedValue!)
+    const key = unquote(quotedKey!)
+    const value = quotedValue === "nil" ? undefined : unquote(quotedValue!)
     if (type === "invoke") {
       calls.invoke(client, { name: name!, input: inputOf(name!, key, value, at), at })
       continue
@@ -44,7 +44,7 @@ function inputOf(name: string, key: string, value: string | undefined, at: numbe
   throw new Unreadable(at, "has an unknown operation")
 }
 
-/** A put and an append repeat what was asked. */
+/** The response to a put or an append must repeat the request's value. */
 function outputOf(input: Input, value: string | undefined, at: number): Output {
   if (input._tag !== "Get") {
     if (value !== input.value) throw new Unreadable(at, "answers another value than was given")
@@ -54,5 +54,5 @@ function outputOf(input: Input, value: string | undefined, at: number): Output {
   return { _tag: "Value", value }
 }
 
-/** In a string only quotes and backslashes are escaped. */
-const unquoted = (text: string): string => text.slice(1, -1).replaceAll(/\\(.)/g, "$1")
+/** Strings escape only quotes and backslashes. */
+const unquote = (text: string): string => text.slice(1, -1).replaceAll(/\\(.)/g, "$1")

@@ -1,4 +1,4 @@
-/** Small histories made by hand, each for one rule of the checker; the first failing answer is named. */
+/** Small hand-written histories with known verdicts. Each tests one rule of the checker. */
 import * as AppendModel from "./AppendModel.ts"
 import * as Checker from "./Checker.ts"
 import * as Explanation from "./Explanation.ts"
@@ -43,8 +43,8 @@ const example =
       isLinearizable: verdict === "right",
       check: (planted) => Checker.check({ ...options, planted })._tag,
       explain: () => {
-        const checked = Checker.check(options)
-        return checked._tag === "Violation" ? Explanation.text(model, checked.violation) : ""
+        const result = Checker.check(options)
+        return result._tag === "Violation" ? Explanation.text(model, result.violation) : ""
       }
     }
   }

@@ -1,4 +1,4 @@
-/** A violation for people: which operation fits nowhere, and what there was to fit it between. */
+/** Formats a violation: the operation that cannot be ordered, the open operations and the possible states. */
 import type { Violation } from "./Checker.ts"
 import type { Operation } from "./History.ts"
 import type { Model } from "./Model.ts"
@@ -18,9 +18,9 @@ export function text<State, Input, Output>(
     open.length === 0
       ? "Nothing else was open then."
       : "In whatever order those that were open with it take effect:",
-    ...shortened(open.map(describe), openShownMax),
+    ...truncate(open.map(describe), openShownMax),
     "By then the state can only have been",
-    ...shortened(
+    ...truncate(
       states.map((state) => `  ${model.describeState(state)}`),
       statesShownMax
     ),
@@ -34,11 +34,11 @@ function line<State, Input, Output>(
   model: Model<State, Input, Output>,
   { client, input, invokedAt, returned }: Operation<Input, Output>
 ): string {
-  const asked = `client ${client}: ${model.describeInput(input)}`
+  const request = `client ${client}: ${model.describeInput(input)}`
   return returned === undefined
-    ? `${asked} → unknown (from ${invokedAt} on)`
-    : `${asked} → ${model.describeOutput(returned.output)} (${invokedAt} to ${returned.at})`
+    ? `${request} → unknown (from ${invokedAt} on)`
+    : `${request} → ${model.describeOutput(returned.output)} (${invokedAt} to ${returned.at})`
 }
 
-const shortened = (lines: ReadonlyArray<string>, max: number): ReadonlyArray<string> =>
+const truncate = (lines: ReadonlyArray<string>, max: number): ReadonlyArray<string> =>
   lines.length <= max ? lines : [...lines.slice(0, max), `  … and ${lines.length - max} more`]

@@ -1,4 +1,4 @@
-/** `npm run histories`: its last line and its exit code. */
+/** Tests the last line and the exit code of `npm run histories`. */
 import { spawnSync } from "node:child_process"
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"

@@ -1,18 +1,18 @@
 /**
- * A history: what clients asked for and were answered, and when, by any clock that they share.
+ * A history: the clients' operations, with their call and return times from a clock that the clients share.
  *
- * What must never happen here: two operations put into an order that the clock did not see. So at
- * one time every call comes before every return: such operations are concurrent.
+ * Two operations are ordered only if the clock shows that order. So when times are equal, every call sorts
+ * before every return, and the operations count as concurrent.
  */
 import { invariant } from "../../src/domain/Invariant.ts"
 import type { PlantedRule } from "./PlantedRule.ts"
 
 export interface Operation<Input, Output> {
-  /** Only for who reads it: operations of one client may overlap. */
+  /** Used only in explanations. The operations of one client may overlap. */
   readonly client: string | number
   readonly input: Input
   readonly invokedAt: number
-  /** Absent: its outcome is unknown. It may take effect at any time after its invocation, or never. */
+  /** `undefined` if the outcome is unknown: it may take effect at any time after its call, or never. */
   readonly returned: Returned<Output> | undefined
 }
 
@@ -28,7 +28,7 @@ export interface Event<Input, Output> {
   readonly at: number
 }
 
-/** In the order of time. */
+/** Returns the calls and returns in time order. */
 export function eventsOf<Input, Output>(
   operations: ReadonlyArray<Operation<Input, Output>>,
   planted?: PlantedRule

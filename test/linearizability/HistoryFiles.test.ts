@@ -1,4 +1,4 @@
-/** Recorded histories: the reading of both formats, and all of a folder whose verdicts are known. */
+/** Tests the parsers of both history formats, and the checker on histories with known verdicts. */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { dirname, join } from "node:path"
@@ -120,7 +120,7 @@ describe("a history of event lines", () => {
   })
 })
 
-/** Of these files, until the test ends. */
+/** Creates a folder with these files, and removes it when the test ends. */
 const folderOf = (files: Record<string, string>): string => {
   const folder = mkdtempSync(join(tmpdir(), "sealog-histories-"))
   onTestFinished(() => rmSync(folder, { recursive: true }))
@@ -141,11 +141,11 @@ describe("a folder", () => {
       "b/four.log": rightLog,
       "b/verdicts.json": '{"three.log": false, "four.log": true}'
     })
-    const found = HistoryFiles.filesOf(folder).map((name) => [
+    const results = HistoryFiles.filesOf(folder).map((name) => [
       name,
       HistoryFiles.judge(folder, name)._tag
     ])
-    expect(found).toEqual([
+    expect(results).toEqual([
       ["a/one-ok.txt", "Right"],
       ["a/two-bad.txt", "Wrong"],
       ["b/four.log", "Right"],

@@ -1,9 +1,9 @@
 /**
- * A folder of histories whose verdicts are known, and what the checker says of them.
+ * Runs the checker on a folder of histories with known verdicts.
  *
- * A verdict is the file's in the `verdicts.json` beside it, or the end of its name: `-ok`, `-bad`.
- * What must never happen here: a file left out in silence. One that cannot be read, has no verdict or is
- * only named by one is a finding.
+ * A file's expected verdict comes from the `verdicts.json` in the same folder, or from the suffix `-ok` or
+ * `-bad` in its name. No file is skipped silently: a file that is unreadable, has no verdict, or is listed
+ * but missing is a finding.
  */
 import { existsSync, readdirSync, readFileSync } from "node:fs"
 import { basename, dirname, join, relative } from "node:path"
@@ -14,14 +14,14 @@ import * as Explanation from "./Explanation.ts"
 import * as JepsenLog from "./JepsenLog.ts"
 import * as RegisterModel from "./RegisterModel.ts"
 
-/** `HISTORIES` names the folder, else it is beside the checkout. */
+/** Returns `$HISTORIES`, or else `shared/histories` next to the checkout. */
 export const defaultFolder = (): string =>
   process.env.HISTORIES ?? join(import.meta.dirname, "../../../shared/histories")
 
 export interface Verdict {
   readonly _tag: "Linearizable" | "Violation" | "Undecided"
   readonly operations: number
-  /** Of a violation. */
+  /** Set only for a violation. */
   readonly explanation: string | undefined
 }
 
@@ -33,16 +33,16 @@ const verdictsName = "verdicts.json"
 const isDescription = (path: string): boolean =>
   /^(README|LICENSE|NOTICE|\.)/i.test(basename(path)) || basename(path) === verdictsName
 
-/** Relative to the folder, in alphabetical order: what is there, and what has a verdict. */
+/** Returns the histories that exist or are listed with a verdict, as sorted relative paths. */
 export function filesOf(folder: string): ReadonlyArray<string> {
   if (!existsSync(folder)) return []
   const paths = readdirSync(folder, { recursive: true, withFileTypes: true })
     .filter((entry) => !entry.isDirectory())
     .map((entry) => join(entry.parentPath, entry.name))
-  const judged = paths
+  const listedPaths = paths
     .filter((path) => basename(path) === verdictsName)
     .flatMap((path) => Object.keys(verdictsIn(path)).map((name) => join(dirname(path), name)))
-  return [...new Set([...paths.filter((path) => !isDescription(path)), ...judged])]
+  return [...new Set([...paths.filter((path) => !isDescription(path)), ...listedPaths])]
     .map((path) => relative(folder, path))
     .sort()
 }
@@ -60,7 +60,7 @@ export function judge(folder: string, name: string): Finding {
   }
 }
 
-/** Recognises the kind of history by its content. */
+/** Detects the format of the history from its content, and checks it. */
 function check(text: string): Verdict {
   if (JepsenLog.isOne(text)) {
     const operations = JepsenLog.parse(text)
@@ -85,11 +85,11 @@ function verdictOf<State, Input, Output>(options: Checker.Options<State, Input, 
 
 function expectedOf(path: string): boolean {
   const verdicts = join(dirname(path), verdictsName)
-  const listed = existsSync(verdicts) ? verdictsIn(verdicts)[basename(path)] : undefined
-  if (listed !== undefined) return listed
-  const [, ending] = /-(ok|bad)\.\w+$/.exec(path) ?? []
-  if (ending === undefined) throw new Error(`nobody says whether it is linearizable`)
-  return ending === "ok"
+  const listedVerdict = existsSync(verdicts) ? verdictsIn(verdicts)[basename(path)] : undefined
+  if (listedVerdict !== undefined) return listedVerdict
+  const [, suffix] = /-(ok|bad)\.\w+$/.exec(path) ?? []
+  if (suffix === undefined) throw new Error(`nobody says whether it is linearizable`)
+  return suffix === "ok"
 }
 
 function verdictsIn(path: string): Record<string, boolean> {

@@ -1,8 +1,8 @@
 /**
- * Histories of one register as Jepsen logs them: `INFO  jepsen.util - 3	:invoke	:cas	[1 2]`.
+ * Parses Jepsen's log of a single register: `INFO  jepsen.util - 3	:invoke	:cas	[1 2]`.
  *
- * `:ok` answers, `:fail` says that nothing was changed (of `:cas`: because the value was another),
- * `:info` that nobody knows. The time of an event is the number of its line.
+ * `:ok` is a success, and `:info` an unknown outcome. `:fail` means that nothing changed; for `:cas`, that
+ * the value did not match. An event's time is its line number.
  */
 import type { Operation } from "./History.ts"
 import { RecordedCalls, Unreadable } from "./RecordedCalls.ts"
@@ -10,7 +10,7 @@ import type { Input, Output } from "./RegisterModel.ts"
 
 const eventPattern = /^INFO\s+jepsen\.util\s+-\s+(\d+)\s+:(\w+)\s+:(\w+)\s+(.+)$/
 
-/** Is it one, by its first line? */
+/** Returns whether the first line has this format. */
 export const isOne = (text: string): boolean =>
   eventPattern.test(text.trimStart().split("\n", 1)[0]!)
 
@@ -48,13 +48,14 @@ function inputOf(name: string, value: string, at: number): Input {
   }
 }
 
-/** A write and a compare and set repeat what was asked. */
+/** The response to a write or a compare-and-set must repeat the request's arguments. */
 function outputOf(input: Input, value: string, at: number): Output {
   if (input._tag === "Read") {
     return { _tag: "Value", value: value === "nil" ? undefined : integer(value, at) }
   }
-  const asked = input._tag === "Write" ? `${input.value}` : `[${input.expected} ${input.value}]`
-  if (value !== asked) throw new Unreadable(at, `answers ${value} to ${asked}`)
+  const requestText =
+    input._tag === "Write" ? `${input.value}` : `[${input.expected} ${input.value}]`
+  if (value !== requestText) throw new Unreadable(at, `answers ${value} to ${requestText}`)
   return input._tag === "Write" ? { _tag: "Written" } : { _tag: "Compared", isSet: true }
 }
 

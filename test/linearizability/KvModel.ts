@@ -1,10 +1,10 @@
 /**
- * One key of Sealog's store: put, put if, delete, get, with the revisions that answers bring, if they
- * do (SPEC §7).
+ * Models one key of Sealog's store: put, conditional put, delete and get. It checks the revisions of the
+ * outputs that have one (SPEC §7).
  *
- * A revision counts the changes of the whole store, so those of one key go up and may leave some
- * out. A change whose answer is not known has taken a revision as well; which one, the first get that
- * finds its value tells. That different keys never share a revision is not looked at here.
+ * A revision counts the changes to the whole store, so one key's revisions increase but may have gaps. A
+ * change of unknown outcome also has a revision, which the first get that finds its value reveals. This model
+ * does not check that different keys never share a revision.
  */
 import type { Operation } from "./History.ts"
 import { impossible, type Model, unknownOutcome } from "./Model.ts"
@@ -12,7 +12,7 @@ import { impossible, type Model, unknownOutcome } from "./Model.ts"
 export type Input =
   | { readonly _tag: "Get"; readonly key: string }
   | { readonly _tag: "Put"; readonly key: string; readonly value: string }
-  /** If the key has this revision, else a get; 0: if it is not there. */
+  /** A put if the key has this revision (0: if it does not exist), and otherwise a get. */
   | {
       readonly _tag: "PutIf"
       readonly key: string
@@ -23,7 +23,7 @@ export type Input =
 
 export type Output =
   | { readonly _tag: "Written"; readonly revision?: number | undefined }
-  /** The revision is that of the store, unchanged if there was nothing to delete. */
+  /** `revision` is the store's revision, which is unchanged if there was nothing to delete. */
   | {
       readonly _tag: "Deleted"
       readonly deleted: boolean
@@ -33,9 +33,9 @@ export type Output =
   | { readonly _tag: "NotFound" }
 
 export interface State {
-  /** Absent if the key is. */
+  /** `undefined` if the key does not exist. */
   readonly value: string | undefined
-  /** The revision of the value is this one, or at least this one. Later changes take greater ones. */
+  /** The value's revision if `isExact`, and otherwise a lower bound. Later changes have greater revisions. */
   readonly revisionMin: number
   readonly isExact: boolean
 }
@@ -45,14 +45,14 @@ function step(state: State, input: Input, output: Output | typeof unknownOutcome
     case "Get":
       return output === unknownOutcome ? state : get(state, output)
     case "Put":
-      if (output === unknownOutcome) return changed(state, input.value, undefined)
+      if (output === unknownOutcome) return applyChange(state, input.value, undefined)
       if (output._tag !== "Written") return impossible
-      return changed(state, input.value, output.revision)
+      return applyChange(state, input.value, output.revision)
     case "PutIf":
       return output === unknownOutcome ? mayReplace(state, input) : replace(state, input, output)
     case "Delete":
       if (output === unknownOutcome) {
-        return state.value === undefined ? state : changed(state, undefined, undefined)
+        return state.value === undefined ? state : applyChange(state, undefined, undefined)
       }
       return remove(state, output)
   }
@@ -70,21 +70,25 @@ function get(state: State, output: Output) {
 
 type PutIf = Extract<Input, { readonly _tag: "PutIf" }>
 
-/** Unknown: if the condition cannot hold, it has changed nothing; if it may not, it is left out. */
+/** For an unknown outcome: applies the put if its condition can hold. The checker covers the other case. */
 function mayReplace(state: State, { revision, value }: PutIf) {
-  return mayHave(state, revision) ? changed(having(state, revision), value, undefined) : state
+  return mayHave(state, revision)
+    ? applyChange(withRevision(state, revision), value, undefined)
+    : state
 }
 
 function replace(state: State, { revision, value }: PutIf, output: Output) {
   if (output._tag === "Written") {
     if (!mayHave(state, revision)) return impossible
-    return changed(having(state, revision), value, output.revision)
+    return applyChange(withRevision(state, revision), value, output.revision)
   }
-  const seen = get(state, output)
-  if (seen === impossible) return impossible
+  const stateAfterRead = get(state, output)
+  if (stateAfterRead === impossible) return impossible
   const holds =
-    revision === 0 ? seen.value === undefined : seen.isExact && seen.revisionMin === revision
-  return holds ? impossible : seen
+    revision === 0
+      ? stateAfterRead.value === undefined
+      : stateAfterRead.isExact && stateAfterRead.revisionMin === revision
+  return holds ? impossible : stateAfterRead
 }
 
 function mayHave({ isExact, revisionMin, value }: State, revision: number): boolean {
@@ -92,7 +96,7 @@ function mayHave({ isExact, revisionMin, value }: State, revision: number): bool
   return isExact ? revisionMin === revision : revisionMin <= revision
 }
 
-const having = (state: State, revision: number): State =>
+const withRevision = (state: State, revision: number): State =>
   revision === 0 ? state : { ...state, revisionMin: revision }
 
 function remove(state: State, output: Output) {
@@ -100,13 +104,13 @@ function remove(state: State, output: Output) {
     return impossible
   }
   const { revision } = output
-  if (output.deleted) return changed(state, undefined, revision)
+  if (output.deleted) return applyChange(state, undefined, revision)
   if (revision === undefined || revision === state.revisionMin) return state
   return revision < state.revisionMin ? impossible : { ...state, revisionMin: revision }
 }
 
-/** Of a key that is absent nobody reads the revision, so it is never exact. */
-function changed(
+/** Returns the state after a change. A missing key's revision cannot be read, so it is never exact. */
+function applyChange(
   { revisionMin }: State,
   value: string | undefined,
   revision: number | undefined
@@ -148,18 +152,18 @@ export const model: Model<State, Input, Output> = {
 
 export const keyOf = ({ key }: Input): string => key
 
-/** For the checker: of puts whose values nobody has found, no answer tells one from the other. */
+/** Returns a `likenessOf` for the checker: puts whose values were never read are interchangeable. */
 export function likenessIn(
   operations: ReadonlyArray<Operation<Input, Output>>
 ): (operation: Operation<Input, Output>) => string {
-  const found = new Set(
+  const valuesRead = new Set(
     operations.flatMap(({ input, returned }) =>
       returned?.output._tag === "Found" ? [`${returned.output.value} of ${input.key}`] : []
     )
   )
   return ({ input }) => {
     if (input._tag === "Get" || input._tag === "Delete") return model.describeInput(input)
-    if (found.has(`${input.value} of ${input.key}`)) return model.describeInput(input)
+    if (valuesRead.has(`${input.value} of ${input.key}`)) return model.describeInput(input)
     const condition = input._tag === "Put" ? "" : ` if at revision ${input.revision}`
     return `a put of what nobody found${condition}`
   }

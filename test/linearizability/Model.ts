@@ -1,39 +1,38 @@
 /**
- * What an object does when its operations come one after the other: what a history is checked against.
+ * The sequential specification of an object, against which a history is checked.
  *
- * A model is of one key, or of one object. What must never happen in one: a step that depends on
- * anything but its arguments.
+ * A model describes one key or one object. Its `step` must depend only on its arguments.
  */
 
-/** Nobody knows what the operation answered, or whether it took effect at all. */
+/** The output of an operation whose result is unknown, and which may not have taken effect at all. */
 export const unknownOutcome: unique symbol = Symbol("unknown outcome")
 
-/** The operation cannot answer this in this state. */
+/** Returned by `step` if the operation cannot have this output in this state. */
 export const impossible: unique symbol = Symbol("impossible")
 
 export interface Model<State, Input, Output> {
   readonly initial: State
-  /** The state after the operation; the very same one (`===`) if nothing is different or known better. */
+  /** Returns the next state, which must be `state` itself if the operation changes and reveals nothing. */
   readonly step: (
     state: State,
     input: Input,
     output: Output | typeof unknownOutcome
   ) => State | typeof impossible
-  /** Does an operation with this answer leave the object as it is, whatever the state? */
+  /** Returns whether an operation with this output leaves the object unchanged in every state. */
   readonly isRead: (input: Input, output: Output) => boolean
   /**
-   * Does no state allow more after it for any change that came right before it? So it is for a write
-   * that asks nothing of what it replaces.
+   * Returns whether the operation hides the change just before it, so that this change allows no additional
+   * future. That is true of an unconditional write.
    */
   readonly isOverwrite: (input: Input, output: Output | typeof unknownOutcome) => boolean
-  /** States of different keys have nothing to do with each other. */
+  /** Groups states for memoization. States with different keys are never compared. */
   readonly keyOf: (state: State) => string
   /**
-   * Of two states of one key: is whatever can follow `other` possible after `state` as well?
-   * Reflexive and transitive. Without it, states of one key are equal.
+   * For two states with the same `keyOf`: returns whether everything that can follow `other` can also follow
+   * `state`. Must be reflexive and transitive. By default, states with the same key are equal.
    */
   readonly covers?: (state: State, other: State) => boolean
-  /** Two inputs with one description are the same input. */
+  /** Different inputs must have different descriptions. */
   readonly describeInput: (input: Input) => string
   readonly describeOutput: (output: Output) => string
   readonly describeState: (state: State) => string

@@ -1,6 +1,6 @@
 /**
- * The checker against all orders of small histories, and against itself on long ones; and that each
- * planted rule is noticed by that.
+ * Compares the checker with the brute-force oracle on small histories, and verifies the orders that it finds
+ * for long ones. Also shows that these tests, with the examples, detect each planted rule.
  */
 import { describe, expect, it } from "vitest"
 import { type SeededNumbers, seededNumbers } from "../support/SeededNumbers.ts"
@@ -25,26 +25,30 @@ interface Subject<State, Input, Output> {
   ) => (operation: Operation<Input, Output>) => string
 }
 
-/** Hides which model it is, so that one list holds all. */
+/** Hides the model's type parameters, so that one list can hold all subjects. */
 const subject =
   <State, Input, Output>({ keyOf, likenessIn, model, object }: Subject<State, Input, Output>) =>
   (shape: RandomHistory.Shape, numbers: SeededNumbers) => {
     const operations = RandomHistory.history(object, shape, numbers)
-    const more = {
+    const keyOptions = {
       ...(keyOf && { keyOf }),
       ...(likenessIn && { likenessOf: likenessIn(operations) })
     }
-    const check = (planted?: PlantedRule) => Checker.check({ model, operations, planted, ...more })
-    const ofKeys = [...Map.groupBy(operations, ({ input }) => keyOf?.(input) ?? "")]
+    const check = (planted?: PlantedRule) =>
+      Checker.check({ model, operations, planted, ...keyOptions })
+    const operationsByKey = [...Map.groupBy(operations, ({ input }) => keyOf?.(input) ?? "")]
     return {
       operations,
       check,
-      expected: () => ofKeys.every(([, ofKey]) => AllOrders.isLinearizable(model, ofKey)),
-      /** Does the verdict's own order explain each key, all that was answered in it? */
+      expected: () =>
+        operationsByKey.every(([, keyOperations]) =>
+          AllOrders.isLinearizable(model, keyOperations)
+        ),
+      /** Returns whether each key's order is valid and contains all of its completed operations. */
       isProven: (orders: ReadonlyMap<string, ReadonlyArray<Operation<Input, Output>>>) =>
-        ofKeys.every(([key, ofKey]) => {
+        operationsByKey.every(([key, keyOperations]) => {
           const order = orders.get(key) ?? []
-          const completed = ofKey.filter(({ returned }) => returned !== undefined)
+          const completed = keyOperations.filter(({ returned }) => returned !== undefined)
           const isWhole = completed.every((operation) => order.includes(operation))
           return isWhole && AllOrders.isExplained(model, order)
         })
@@ -59,7 +63,7 @@ const subjects = [
   ["keys", subject({ ...KvModel, object: RandomObjects.kv(["k", "l"]) })]
 ] as const
 
-/** Up to six operations: 720 orders for each choice of unknown ones. */
+/** At most six operations, so at most 720 orders for each subset of the unknown ones. */
 const smallShape = (numbers: SeededNumbers): RandomHistory.Shape => ({
   operations: 2 + numbers.below(5),
   clients: 1 + numbers.below(4),
@@ -74,16 +78,16 @@ describe("the checker agrees with all orders", () => {
     const counts = { Linearizable: 0, Violation: 0, Undecided: 0 }
     for (let seed = 1; seed <= histories; seed++) {
       const numbers = seededNumbers(seed)
-      const drawn = make(smallShape(numbers), numbers)
-      const verdict = drawn.check()
+      const sample = make(smallShape(numbers), numbers)
+      const verdict = sample.check()
       counts[verdict._tag] += 1
-      const text = `seed ${seed}: ${JSON.stringify(drawn.operations)}`
-      expect(verdict._tag, text).toBe(drawn.expected() ? "Linearizable" : "Violation")
+      const text = `seed ${seed}: ${JSON.stringify(sample.operations)}`
+      expect(verdict._tag, text).toBe(sample.expected() ? "Linearizable" : "Violation")
       if (verdict._tag === "Linearizable") {
-        expect(drawn.isProven(verdict.orders as never), text).toBe(true)
+        expect(sample.isProven(verdict.orders as never), text).toBe(true)
       }
     }
-    // A test that sees one verdict only proves nothing.
+    // Both verdicts must be common, or the agreement would prove nothing.
     expect(counts.Linearizable).toBeGreaterThan(histories / 5)
     expect(counts.Violation).toBeGreaterThan(histories / 20)
     expect(counts.Undecided).toBe(0)
@@ -94,11 +98,11 @@ describe("a long history of an object that works", () => {
   it.each(subjects)("of %s has an order, which explains it", (_name, make) => {
     for (let seed = 1; seed <= 5; seed++) {
       const shape = { operations: 300, clients: 6, lies: 0, losses: 0.08 }
-      const drawn = make(shape, seededNumbers(seed))
-      const verdict = drawn.check()
+      const sample = make(shape, seededNumbers(seed))
+      const verdict = sample.check()
       expect(verdict._tag).toBe("Linearizable")
       if (verdict._tag === "Linearizable") {
-        expect(drawn.isProven(verdict.orders as never)).toBe(true)
+        expect(sample.isProven(verdict.orders as never)).toBe(true)
       }
     }
   })
@@ -106,20 +110,20 @@ describe("a long history of an object that works", () => {
 
 describe("a hundred writes of unknown outcome on one key", () => {
   it("are no reason to be undecided", () => {
-    let written = 0
+    let inputCount = 0
     const [object, { model, keyOf }] = [RandomObjects.kv(["k"]), KvModel]
     const unique: typeof object = {
       ...object,
       input: (numbers) => {
         const input = object.input(numbers)
-        written += 1
-        return input._tag === "Put" ? { ...input, value: String(written) } : input
+        inputCount += 1
+        return input._tag === "Put" ? { ...input, value: String(inputCount) } : input
       }
     }
     const shape = { operations: 2_000, clients: 8, lies: 0, losses: 0.1 }
     const operations = RandomHistory.history(unique, shape, seededNumbers(1))
-    const unknown = operations.filter((operation) => operation.returned === undefined)
-    expect(unknown.filter(({ input }) => input._tag !== "Get").length).toBeGreaterThan(90)
+    const unknownOperations = operations.filter((operation) => operation.returned === undefined)
+    expect(unknownOperations.filter(({ input }) => input._tag !== "Get").length).toBeGreaterThan(90)
     const likenessOf = KvModel.likenessIn(operations)
     expect(Checker.check({ model, operations, keyOf, likenessOf })._tag).toBe("Linearizable")
   })
@@ -133,9 +137,9 @@ describe("a wrong rule is noticed", () => {
     for (const [, make] of subjects) {
       for (let seed = 1; seed <= histories && disagreements === 0; seed++) {
         const numbers = seededNumbers(seed)
-        const drawn = make(smallShape(numbers), numbers)
-        const isLinearizable = drawn.check(planted)._tag === "Linearizable"
-        if (isLinearizable !== drawn.expected()) disagreements += 1
+        const sample = make(smallShape(numbers), numbers)
+        const isLinearizable = sample.check(planted)._tag === "Linearizable"
+        if (isLinearizable !== sample.expected()) disagreements += 1
       }
     }
     expect(disagreements).toBeGreaterThan(0)

@@ -1,4 +1,4 @@
-/** Wrong rules that only tests can ask the checker for: each must be noticed (`Oracle.test.ts`). */
+/** Wrong rules that tests can plant in the checker. `Oracle.test.ts` must detect each of them. */
 export const plantedRules = [
   "real-time order ignored",
   "unknown must take effect soon",

@@ -1,34 +1,34 @@
 /**
- * Histories of clients of one object that takes one operation at a time, drawn from a seed.
+ * Generates from a seed the history of concurrent clients of an object that runs one operation at a time.
  *
- * As they come they are linearizable. With `lies`, some answers are drawn instead of given: most
- * such histories are not. With `losses`, some answers never arrive, and the operation takes effect
- * later or never. One time in three the clock is coarse, so that many things happen at one time.
+ * By default the history is linearizable. `lies` replaces some outputs with random ones, which usually breaks
+ * that. `losses` drops some responses; such an operation takes effect later or never. One history in three
+ * has a coarse clock, so that many events share a time.
  */
 import type { SeededNumbers } from "../support/SeededNumbers.ts"
 import type { Operation, Returned } from "./History.ts"
 
-/** The object, as it really behaves: not through the model that is checked. */
+/** An implementation of the object that is independent of the model under test. */
 export interface RandomObject<Input, Output> {
   readonly input: (numbers: SeededNumbers) => Input
-  /** Mutates the object and answers. */
+  /** Creates an object, as a function that applies an input and returns the output. */
   readonly make: () => (input: Input) => Output
-  /** An answer that such an input might get. */
+  /** Returns a random output of the right type for this input. */
   readonly lie: (numbers: SeededNumbers, input: Input) => Output
 }
 
 export interface Shape {
   readonly operations: number
   readonly clients: number
-  /** Of answers, 0 to 1. */
+  /** The fraction of outputs that are random, from 0 to 1. */
   readonly lies: number
   readonly losses: number
 }
 
-interface Underway<Input, Output> {
+interface PendingCall<Input, Output> {
   readonly index: number
   readonly input: Input
-  /** Nobody waits for it any more. */
+  /** The response is lost, so the client does not wait for it. */
   readonly isLost: boolean
   output: Output | undefined
 }
@@ -41,8 +41,8 @@ export function history<Input, Output>(
   const apply = object.make()
   const operations: Array<Operation<Input, Output> & { returned: Returned<Output> | undefined }> =
     []
-  const waiting = new Map<number, Underway<Input, Output>>()
-  const lost = new Set<Underway<Input, Output>>()
+  const pendingCalls = new Map<number, PendingCall<Input, Output>>()
+  const lostCalls = new Set<PendingCall<Input, Output>>()
   const isCoarse = numbers.below(3) === 0
   let step = 0
   const now = () => (isCoarse ? Math.floor(step / 4) : step)
@@ -52,29 +52,29 @@ export function history<Input, Output>(
     const isLost = numbers.next() < losses
     const call = { index: operations.length, input, isLost, output: undefined }
     operations.push({ client, input, invokedAt: now(), returned: undefined })
-    if (isLost) lost.add(call)
-    else waiting.set(client, call)
+    if (isLost) lostCalls.add(call)
+    else pendingCalls.set(client, call)
   }
-  const advance = (client: number, call: Underway<Input, Output>) => {
+  const advance = (client: number, call: PendingCall<Input, Output>) => {
     if (call.output === undefined) {
       call.output = apply(call.input)
       return
     }
     const output = numbers.next() < lies ? object.lie(numbers, call.input) : call.output
     operations[call.index]!.returned = { at: now(), output }
-    waiting.delete(client)
+    pendingCalls.delete(client)
   }
 
-  while (operations.length < count || waiting.size > 0) {
+  while (operations.length < count || pendingCalls.size > 0) {
     step += 1
     const client = numbers.below(clients)
-    const call = waiting.get(client)
+    const call = pendingCalls.get(client)
     if (call !== undefined) advance(client, call)
     else if (operations.length < count) invoke(client)
-    for (const late of lost) {
+    for (const lostCall of lostCalls) {
       if (numbers.below(6) !== 0) continue
-      apply(late.input)
-      lost.delete(late)
+      apply(lostCall.input)
+      lostCalls.delete(lostCall)
     }
   }
   return operations

@@ -1,17 +1,17 @@
-/** The objects of the three models as plain mutable things, for `RandomHistory`. */
+/** Plain mutable implementations of the three models' objects, for `RandomHistory`. */
 import type { SeededNumbers } from "../support/SeededNumbers.ts"
 import type * as AppendModel from "./AppendModel.ts"
 import type * as KvModel from "./KvModel.ts"
 import type { RandomObject } from "./RandomHistory.ts"
 import type * as RegisterModel from "./RegisterModel.ts"
 
-/** One of these, each as likely. */
-const one = <A>(numbers: SeededNumbers, choices: ReadonlyArray<() => A>): A =>
+/** Picks a choice uniformly at random. */
+const pick = <A>(numbers: SeededNumbers, choices: ReadonlyArray<() => A>): A =>
   choices[numbers.below(choices.length)]!()
 
 export const register: RandomObject<RegisterModel.Input, RegisterModel.Output> = {
   input: (numbers) =>
-    one<RegisterModel.Input>(numbers, [
+    pick<RegisterModel.Input>(numbers, [
       () => ({ _tag: "Read" }),
       () => ({ _tag: "Write", value: numbers.below(3) }),
       () => ({
@@ -36,7 +36,7 @@ export const register: RandomObject<RegisterModel.Input, RegisterModel.Output> =
   lie: (numbers, input) => {
     if (input._tag === "Write") return { _tag: "Written" }
     if (input._tag === "CompareAndSet") return { _tag: "Compared", isSet: numbers.below(2) === 0 }
-    return { _tag: "Value", value: one(numbers, [() => undefined, () => numbers.below(3)]) }
+    return { _tag: "Value", value: pick(numbers, [() => undefined, () => numbers.below(3)]) }
   }
 }
 
@@ -46,7 +46,7 @@ export const texts = (
   input: (numbers) => {
     const key = keys[numbers.below(keys.length)]!
     const value = "ab"[numbers.below(2)]!
-    return one<AppendModel.Input>(numbers, [
+    return pick<AppendModel.Input>(numbers, [
       () => ({ _tag: "Get", key }),
       () => ({ _tag: "Append", key, value }),
       () => ({ _tag: "Put", key, value })
@@ -63,15 +63,15 @@ export const texts = (
   },
   lie: (numbers, input) =>
     input._tag === "Get"
-      ? { _tag: "Value", value: one(numbers, [() => "", () => "a", () => "ba", () => "b"]) }
+      ? { _tag: "Value", value: pick(numbers, [() => "", () => "a", () => "ba", () => "b"]) }
       : { _tag: "Done" }
 })
 
-/** Some answers leave the revision out. Other keys take revisions between those of these. */
+/** Every fourth output omits its revision. All keys share one revision counter, so each key sees gaps. */
 export const kv = (keys: ReadonlyArray<string>): RandomObject<KvModel.Input, KvModel.Output> => ({
   input: (numbers) => {
     const key = keys[numbers.below(keys.length)]!
-    return one<KvModel.Input>(numbers, [
+    return pick<KvModel.Input>(numbers, [
       () => ({ _tag: "Get", key }),
       () => ({ _tag: "Get", key }),
       () => ({ _tag: "Put", key, value: "ab"[numbers.below(2)]! }),
@@ -85,31 +85,31 @@ export const kv = (keys: ReadonlyArray<string>): RandomObject<KvModel.Input, KvM
     let answers = 0
     return (input) => {
       answers += 1
-      const told = (value: number) => (answers % 4 === 0 ? undefined : value)
-      const found = store.get(input.key)
-      const isMet = input._tag === "PutIf" && input.revision === (found?.revision ?? 0)
+      const reportRevision = (value: number) => (answers % 4 === 0 ? undefined : value)
+      const entry = store.get(input.key)
+      const isMet = input._tag === "PutIf" && input.revision === (entry?.revision ?? 0)
       if (input._tag === "Get" || (input._tag === "PutIf" && !isMet)) {
-        if (found === undefined) return { _tag: "NotFound" }
-        return { _tag: "Found", value: found.value, revision: told(found.revision) }
+        if (entry === undefined) return { _tag: "NotFound" }
+        return { _tag: "Found", value: entry.value, revision: reportRevision(entry.revision) }
       }
       if (input._tag !== "Delete") {
         revision += 1
         store.set(input.key, { value: input.value, revision })
-        return { _tag: "Written", revision: told(revision) }
+        return { _tag: "Written", revision: reportRevision(revision) }
       }
       const deleted = store.delete(input.key)
       if (deleted) revision += 1
-      return { _tag: "Deleted", deleted, revision: told(revision) }
+      return { _tag: "Deleted", deleted, revision: reportRevision(revision) }
     }
   },
   lie: (numbers, input) => {
-    const revision = one(numbers, [() => undefined, () => numbers.below(5)])
+    const revision = pick(numbers, [() => undefined, () => numbers.below(5)])
     const isWritten = input._tag === "PutIf" && numbers.below(2) === 0
     if (input._tag === "Put" || isWritten) return { _tag: "Written", revision }
     if (input._tag === "Delete") {
       return { _tag: "Deleted", deleted: numbers.below(2) === 0, revision }
     }
-    return one<KvModel.Output>(numbers, [
+    return pick<KvModel.Output>(numbers, [
       () => ({ _tag: "NotFound" }),
       () => ({ _tag: "Found", value: "ab"[numbers.below(2)]!, revision })
     ])

@@ -1,7 +1,7 @@
 /**
- * Operations put together from the events of a file, in which a client does one thing at a time.
+ * Builds operations from the events of a file, in which each client makes one call at a time.
  *
- * What must never happen: a file read in part. Whatever is not understood is {@link Unreadable}.
+ * A file is never read partially: any event that does not fit throws {@link Unreadable}.
  */
 import type { Operation, Returned } from "./History.ts"
 
@@ -20,20 +20,20 @@ export interface Call<Input> {
 
 /** Mutable: one per file. */
 export class RecordedCalls<Input, Output> {
-  private readonly waiting = new Map<string, Call<Input>>()
-  private readonly ended: Array<Operation<Input, Output>> = []
+  private readonly pendingCalls = new Map<string, Call<Input>>()
+  private readonly endedOperations: Array<Operation<Input, Output>> = []
 
   invoke(client: string, call: Call<Input>): void {
-    const before = this.waiting.get(client)
-    if (before !== undefined) {
-      throw new Unreadable(call.at, `is a call of a client that waits since line ${before.at}`)
+    const pendingCall = this.pendingCalls.get(client)
+    if (pendingCall !== undefined) {
+      throw new Unreadable(call.at, `is a call of a client that waits since line ${pendingCall.at}`)
     }
-    this.waiting.set(client, call)
+    this.pendingCalls.set(client, call)
   }
 
-  /** What the client waits for, which must be of this name. */
+  /** Returns the input of the client's pending call, which must have this name. */
   inputOf(client: string, name: string, at: number): Input {
-    const call = this.waiting.get(client)
+    const call = this.pendingCalls.get(client)
     if (call === undefined) throw new Unreadable(at, "answers a client that does not wait")
     if (call.name !== name)
       throw new Unreadable(at, `answers ${name} to the ${call.name} of line ${call.at}`)
@@ -44,25 +44,25 @@ export class RecordedCalls<Input, Output> {
     this.end(client, returned)
   }
 
-  /** Nobody knows what became of it. */
+  /** Ends the client's call with an unknown outcome. */
   lose(client: string): void {
     this.end(client, undefined)
   }
 
-  /** It is known to have done nothing and to have told nothing. */
+  /** Drops the client's call, which is known to have had no effect and no output. */
   withdraw(client: string): void {
-    this.waiting.delete(client)
+    this.pendingCalls.delete(client)
   }
 
-  /** By their calls; who still waits at the end of the file has not been answered. */
+  /** The operations in call order. A call still pending at the end of the file has an unknown outcome. */
   get operations(): ReadonlyArray<Operation<Input, Output>> {
-    for (const client of [...this.waiting.keys()]) this.lose(client)
-    return this.ended.toSorted((a, b) => a.invokedAt - b.invokedAt)
+    for (const client of [...this.pendingCalls.keys()]) this.lose(client)
+    return this.endedOperations.toSorted((a, b) => a.invokedAt - b.invokedAt)
   }
 
   private end(client: string, returned: Returned<Output> | undefined): void {
-    const { at, input } = this.waiting.get(client)!
-    this.waiting.delete(client)
-    this.ended.push({ client, input, invokedAt: at, returned })
+    const { at, input } = this.pendingCalls.get(client)!
+    this.pendingCalls.delete(client)
+    this.endedOperations.push({ client, input, invokedAt: at, returned })
   }
 }

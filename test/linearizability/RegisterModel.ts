@@ -1,4 +1,4 @@
-/** One register: read, write, compare and set. It begins without a value. */
+/** Models one register with read, write and compare-and-set. It starts without a value. */
 import { impossible, type Model, unknownOutcome } from "./Model.ts"
 
 export type Value = number | undefined
@@ -11,7 +11,7 @@ export type Input =
 export type Output =
   | { readonly _tag: "Value"; readonly value: Value }
   | { readonly _tag: "Written" }
-  /** A compare and set that found another value has changed nothing. */
+  /** A compare-and-set that finds a different value changes nothing. */
   | { readonly _tag: "Compared"; readonly isSet: boolean }
 
 function step(state: Value, input: Input, output: Output | typeof unknownOutcome) {

@@ -1,30 +1,31 @@
 /**
- * The returns of a history, each with what was open when it came: a search goes from one to the next.
+ * The returns of a history, each with the operations that were open at that time. The search advances from
+ * one return to the next.
  *
- * An operation that returns has a slot while it is open, which is used again; one of unknown outcome
- * has a number for good. Both are told as bits.
+ * An operation that returns occupies a reusable slot while it is open. An operation of unknown outcome has a
+ * permanent number. Slots and numbers are both represented as bits.
  */
 import type { Event, Operation } from "./History.ts"
 
-/** One that returns, and has not yet. */
+/** An operation that has been called and will return later. */
 export interface OpenOperation<Input, Output> {
   readonly operation: Operation<Input, Output>
   readonly bit: bigint
 }
 
 export interface UnknownOperation<Input, Output> extends OpenOperation<Input, Output> {
-  /** The bit of the one before that it is like; 0 if there is none. */
+  /** The bit of the previous unknown operation with the same likeness, or 0 if there is none. */
   readonly twin: bigint
 }
 
 export interface Return<Input, Output> {
-  /** Of the operation that returns. */
+  /** The bit of the returning operation. */
   readonly bit: bigint
   readonly open: ReadonlyArray<OpenOperation<Input, Output>>
   readonly unknown: ReadonlyArray<UnknownOperation<Input, Output>>
 }
 
-/** Unknown operations of one likeness can stand for each other. */
+/** Lists the returns among `events`. Unknown operations with the same likeness are interchangeable. */
 export function of<Input, Output>(
   events: ReadonlyArray<Event<Input, Output>>,
   likenessOf: (operation: Operation<Input, Output>) => string
