@@ -1,9 +1,9 @@
 /**
- * Many power losses: recordings of a run, and of each so many images that are checked.
+ * Simulates many power losses: records runs of a node, and checks a number of disk images from each run.
  *
- * An image is drawn from its recording and a seed of its own, so it can be drawn again; a recording
- * cannot be repeated exactly (threads), so that of a finding is kept.
- * What must never happen here: a campaign that passes although its images are clean copies.
+ * An image is determined by its recording and its own seed, so it can be rebuilt. Thread scheduling makes a
+ * recording unrepeatable, so a recording with a finding is kept. A campaign fails unless most of its images
+ * differ from a clean copy.
  */
 import { mkdtempSync, rmSync } from "node:fs"
 import { join } from "node:path"
@@ -17,15 +17,15 @@ import * as Recording from "./Recording.ts"
 
 export interface Report {
   images: number
-  /** Images with an acknowledged write that is not in the log. */
+  /** Images whose log lacks an acknowledged write. */
   acknowledgedLost: number
-  /** Images whose state, answers or identity are not what the log says. */
+  /** Images whose state, reads or identity do not match the log. */
   stateMismatches: number
   /** Images on which a process died or hung, or that a node refused to start on. */
   aborted: number
-  /** Images that are not what the running process saw. */
+  /** Images that differ from what the running process saw. */
   differing: number
-  /** Images whose state was behind the log they came with. */
+  /** Images whose state was behind their log. */
   replayed: number
   readonly kinds: Record<CrashMoment.Kind, number>
 }
@@ -33,12 +33,12 @@ export interface Report {
 export interface Options {
   readonly images: number
   readonly seed: number
-  /** An existing directory for the recordings; those with a finding stay. */
+  /** An existing directory for the recordings. Recordings with a finding are kept there. */
   readonly parent: string
   readonly bug?: Recording.PlantedBug | undefined
-  /** Ends the campaign early; asked after each image. */
+  /** Called after each image. Returning true ends the campaign early. */
   readonly isEnough?: (report: Report) => boolean
-  /** Told of each finding, and of the command that makes its image again. */
+  /** Receives each finding, with the command that rebuilds its image. */
   readonly say: (line: string) => void
 }
 
@@ -55,12 +55,12 @@ const emptyReport = (): Report => ({
   kinds: Object.fromEntries(CrashMoment.kinds.map((kind) => [kind, 0])) as Report["kinds"]
 })
 
-/** The line that a campaign ends with. */
+/** Returns the last line of a campaign's output. */
 export const summary = (report: Report): string =>
   `images ${report.images}, acknowledged lost ${report.acknowledgedLost}, ` +
   `state mismatches ${report.stateMismatches}, aborted ${report.aborted}`
 
-/** What the images were like. */
+/** Returns statistics about the images. */
 export const details = (report: Report): string =>
   [
     `${report.differing} differ from a clean copy`,
@@ -68,7 +68,7 @@ export const details = (report: Report): string =>
     ...Object.entries(report.kinds).map(([kind, count]) => `${count} ${kind}`)
   ].join(", ")
 
-/** One sentence for each thing that is not as it must be. */
+/** Returns one sentence for each reason why the campaign fails. */
 export const shortcomings = (report: Report): ReadonlyArray<string> => {
   const { aborted, acknowledgedLost, differing, images, stateMismatches } = report
   const expectations: ReadonlyArray<readonly [holds: boolean, otherwise: string]> = [
@@ -80,27 +80,32 @@ export const shortcomings = (report: Report): ReadonlyArray<string> => {
   return expectations.filter(([holds]) => !holds).map(([, otherwise]) => otherwise)
 }
 
-/** Folders of recordings without a finding are removed. */
+/** Runs a campaign. Removes the recordings that have no finding. */
 export const run = Effect.fnUntraced(function* (options: Options) {
   const report = emptyReport()
   for (let first = 0; first < options.images; first += imagesPerRecording) {
     const seed = options.seed + first / imagesPerRecording
     const count = Math.min(imagesPerRecording, options.images - first)
     const folder = mkdtempSync(join(options.parent, "sealog-power-loss-"))
-    const recorded = yield* Effect.result(
+    const recordResult = yield* Effect.result(
       Recording.record({ folder, seed, writesPerClient, bug: options.bug })
     )
-    // A run has plain kills in it: a planted bug may end it there, and leaves no image to look at.
-    if (recorded._tag === "Failure" && options.bug !== undefined) continue
-    const recording = yield* Effect.fromResult(recorded)
-    const found = yield* checkImages(recording, numbersBelow(count), { ...options, seed }, report)
-    if (found === 0) rmSync(folder, { recursive: true })
+    // The run includes SIGKILLs, after which a planted bug may abort it. Then there is no image to check.
+    if (recordResult._tag === "Failure" && options.bug !== undefined) continue
+    const recording = yield* Effect.fromResult(recordResult)
+    const failedCount = yield* checkImages(
+      recording,
+      numbersBelow(count),
+      { ...options, seed },
+      report
+    )
+    if (failedCount === 0) rmSync(folder, { recursive: true })
     if (options.isEnough?.(report) === true) break
   }
   return report
 })
 
-/** The images of one recording that was kept, or one of them. */
+/** Checks a kept recording again: all of its images, or only the given image. */
 export const again = Effect.fnUntraced(function* (
   options: Pick<Options, "seed" | "say"> & {
     readonly folder: string
@@ -116,7 +121,7 @@ export const again = Effect.fnUntraced(function* (
 
 const numbersBelow = (count: number) => Array.from({ length: count }, (_, number) => number)
 
-/** Adds to the report; answers how many images have a finding. */
+/** Checks the images, updates the report, and returns how many images have a finding. */
 const checkImages = (
   recording: Recording.Recording,
   images: ReadonlyArray<number>,
@@ -125,30 +130,30 @@ const checkImages = (
 ) =>
   Effect.gen(function* () {
     const checker = yield* Checker.make(recording)
-    let found = 0
+    let failedCount = 0
     for (const image of images) {
       const findings = yield* checkImage({ recording, checker, seed, image }, report)
       if (findings.length > 0) {
-        found += 1
+        failedCount += 1
         const command = `npm run -s power-loss -- --recording ${recording.folder}`
         say(`${findings.join("; ")}\n  again: ${command} --seed ${seed} --image ${image}`)
       }
       if (isEnough?.(report) === true) break
     }
-    return found
+    return failedCount
   }).pipe(Effect.scoped)
 
-interface Drawing {
+interface ImageJob {
   readonly recording: Recording.Recording
   readonly checker: Checker.Checker
   readonly seed: number
   readonly image: number
 }
 
-const checkImage = Effect.fnUntraced(function* (drawing: Drawing, report: Report) {
-  const { checker, recording, seed } = drawing
+const checkImage = Effect.fnUntraced(function* (job: ImageJob, report: Report) {
+  const { checker, recording, seed } = job
   const { disk, folder } = recording
-  const numbers = seededNumbers(seed * 1_000_003 + drawing.image)
+  const numbers = seededNumbers(seed * 1_000_003 + job.image)
   const { kind, moment } = CrashMoment.draw(disk, numbers)
   const image = DiskImage.make(disk, moment, numbers)
   const parent = mkdtempSync(join(folder, "image-"))
@@ -166,7 +171,7 @@ const checkImage = Effect.fnUntraced(function* (drawing: Drawing, report: Report
   return [`the process that opened it ended: ${verdict.failure.how}`]
 })
 
-/** Adds one verdict to the report; answers what is wrong, if anything is. */
+/** Adds one verdict to the report, and returns its findings. */
 function count(verdict: Verdict, report: Report): ReadonlyArray<string> {
   const { acknowledgedLost, appliedIndex, lastIndex, mismatches, refused } = verdict
   const findings = [...new Set(mismatches)]

@@ -1,8 +1,8 @@
 /**
- * Checks images for a campaign, one at a time, as its parent asks: a process of its own, because an
- * image may make native code abort.
+ * Checks images for a campaign, one at a time, on request from its parent. It is a separate process because
+ * an image may make native code abort.
  *
- * `node CheckProcess.ts <directory that the run has left> <its file of marks>`
+ * `node CheckProcess.ts <data directory of the run> <marks file of the run>`
  */
 import { readFileSync } from "node:fs"
 import * as Effect from "effect/Effect"
@@ -15,7 +15,7 @@ const marks = readFileSync(marksFile!, "utf8").trimEnd().split("\n").map(Mark.de
 const history = await Effect.runPromise(RunHistory.read(runDirectory!))
 history.confirm(marks)
 
-/** The directory of an image, and how many lines of marks were written before the power was lost. */
+/** The directory of an image, and the number of marks written before the power loss. */
 export interface Request {
   readonly directory: string
   readonly markCount: number

@@ -1,6 +1,6 @@
 /**
- * The process that checks images, and another one when it is gone: an image that makes native code
- * abort is a finding, not the end of the campaign.
+ * Runs the process that checks images, and restarts it if it dies. An image that makes native code abort is
+ * then a finding, and the campaign continues.
  */
 import { type ChildProcess, fork, type StdioOptions } from "node:child_process"
 import * as Data from "effect/Data"
@@ -12,22 +12,22 @@ import type { Request } from "./CheckProcess.ts"
 import type { Verdict } from "./ImageCheck.ts"
 import type { Recording } from "./Recording.ts"
 
-/** The process ended, or did not answer, while it had an image open. */
+/** The process exited or timed out while it had an image open. */
 export class CheckerGone extends Data.TaggedError("CheckerGone")<{ readonly how: string }> {}
 
 const program = "test/power-loss/CheckProcess.ts"
-const saidLengthMax = 1_000
+const stderrLengthMax = 1_000
 
 export interface Checker {
   readonly check: (request: Request) => Effect.Effect<Verdict, CheckerGone>
 }
 
-/** Kept until the scope closes. One question at a time. */
+/** Creates a checker that lives until the scope closes. Send it one request at a time. */
 export const make = (recording: Recording): Effect.Effect<Checker, never, Scope.Scope> =>
   Effect.gen(function* () {
     let child: ChildProcess | undefined
-    /** What it said last: how LMDB explains itself before it ends a process. */
-    let said = ""
+    /** The end of the child's stderr, where LMDB prints its reason before it aborts. */
+    let stderrTail = ""
     const stop = Effect.sync(() => {
       child?.kill("SIGKILL")
       child = undefined
@@ -37,45 +37,47 @@ export const make = (recording: Recording): Effect.Effect<Checker, never, Scope.
       if (child !== undefined) return Effect.succeed(child)
       const { directory, marksFile } = recording
       const stdio: StdioOptions = ["ignore", "ignore", "pipe", "ipc"]
-      const started = fork(BuiltPrograms.pathOf(program), [directory, marksFile], { stdio })
-      said = ""
-      started.stderr?.setEncoding("utf8").on("data", (text) => {
-        said = `${said}${text}`.slice(-saidLengthMax)
+      const newChild = fork(BuiltPrograms.pathOf(program), [directory, marksFile], { stdio })
+      stderrTail = ""
+      newChild.stderr?.setEncoding("utf8").on("data", (text) => {
+        stderrTail = `${stderrTail}${text}`.slice(-stderrLengthMax)
       })
-      child = started
-      return Effect.as(answerOf<"ready">(started), started)
+      child = newChild
+      return Effect.as(answerOf<"ready">(newChild), newChild)
     })
     return {
       check: (request: Request) =>
         Effect.gen(function* () {
-          const checking = yield* start
-          // If it has died since its last answer, that is a finding: its end is the answer.
-          checking.send(request, () => {})
-          return yield* answerOf<Verdict>(checking)
+          const worker = yield* start
+          // If the child has died since its last answer, `answerOf` reports the exit as a finding.
+          worker.send(request, () => {})
+          return yield* answerOf<Verdict>(worker)
         }).pipe(
           Effect.tapError(() => stop),
-          Effect.mapError(({ how }) => new CheckerGone({ how: `${how} ${said.trim()}`.trim() }))
+          Effect.mapError(
+            ({ how }) => new CheckerGone({ how: `${how} ${stderrTail.trim()}`.trim() })
+          )
         )
     }
   })
 
-/** The next message of the child, or how it ended. */
+/** Waits for the child's next message. Fails if the child exits or times out first. */
 const answerOf = <A>(child: ChildProcess) =>
   Effect.callback<A, CheckerGone>((resume) => {
-    const detach = () => child.off("message", answered).off("exit", ended)
-    const answered = (message: unknown) => {
+    const detach = () => child.off("message", onMessage).off("exit", onExit)
+    const onMessage = (message: unknown) => {
       detach()
       resume(Effect.succeed(message as A))
     }
-    const ended = (code: number | null, signal: string | null) => {
+    const onExit = (code: number | null, signal: string | null) => {
       detach()
       resume(Effect.fail(new CheckerGone({ how: signal ?? `exit code ${code}` })))
     }
     if (child.exitCode !== null || child.signalCode !== null) {
-      return ended(child.exitCode, child.signalCode)
+      return onExit(child.exitCode, child.signalCode)
     }
-    child.once("message", answered)
-    child.once("exit", ended)
+    child.once("message", onMessage)
+    child.once("exit", onExit)
     return Effect.sync(detach)
   }).pipe(
     Effect.timeoutOrElse({

@@ -1,4 +1,4 @@
-/** When the power is lost: any moment of a recording, and more often the ones that look dangerous. */
+/** Chooses the moment of a power loss within a recording, with a bias towards the risky moments. */
 import type { SeededNumbers } from "../support/SeededNumbers.ts"
 import { type DiskHistory, filesIn } from "./DiskHistory.ts"
 import * as Mark from "./Mark.ts"
@@ -7,13 +7,13 @@ export const kinds = [
   "anywhere",
   /** Before anything was acknowledged. */
   "creation",
-  /** While a file that will be synced has been written to and has not. */
+  /** Between the first write to a file and its first sync. */
   "newFile",
-  /** While a node is being opened on what another opening has left. */
+  /** While a node opens a directory left by an earlier process. */
   "reopening",
   "inSync",
   "afterSync",
-  /** Just after somebody was told. */
+  /** Just after an acknowledgement. */
   "acknowledgement"
 ] as const
 
@@ -24,7 +24,7 @@ export interface CrashMoment {
   readonly moment: number
 }
 
-/** Each kind equally often, and within it each moment. */
+/** Picks a kind uniformly at random, and then a moment of that kind. */
 export function draw(history: DiskHistory, numbers: SeededNumbers): CrashMoment {
   const kind = kinds[numbers.below(kinds.length)]!
   const moments = momentsOf(kind, history)
@@ -33,26 +33,26 @@ export function draw(history: DiskHistory, numbers: SeededNumbers): CrashMoment 
 
 function momentsOf(kind: Kind, history: DiskHistory): ReadonlyArray<number> {
   const { marks, moments, syncs } = history
-  const marked = marks.map(({ beganAt, line }) => ({ beganAt, mark: Mark.decode(line) }))
-  const acknowledged = marked.filter(({ mark }) => Mark.isAcknowledgement(mark))
+  const timedMarks = marks.map(({ beganAt, line }) => ({ beganAt, mark: Mark.decode(line) }))
+  const acknowledgements = timedMarks.filter(({ mark }) => Mark.isAcknowledgement(mark))
   const next = (at: number) => moments.find((moment) => moment > at) ?? moments.at(-1)!
   switch (kind) {
     case "anywhere":
       return moments
     case "creation":
-      return moments.filter((moment) => moment < acknowledged[0]!.beganAt)
+      return moments.filter((moment) => moment < acknowledgements[0]!.beganAt)
     case "newFile":
       return filesIn(history.parent).flatMap(({ writes }) => {
         const from = writes[0]?.beganAt ?? Number.POSITIVE_INFINITY
         const until = Math.min(...writes.map(({ durableAt }) => durableAt))
-        // SQLite's journal never is; nothing depends on it.
+        // SQLite's journal is never synced, and nothing depends on it.
         if (until === Number.POSITIVE_INFINITY) return []
         return moments.filter((moment) => moment > from && moment < until)
       })
     case "reopening": {
-      const [, ...openings] = marked.filter(({ mark }) => mark._tag === "Opening")
+      const [, ...openings] = timedMarks.filter(({ mark }) => mark._tag === "Opening")
       const until = (from: number) =>
-        marked.find(({ beganAt, mark }) => beganAt > from && mark._tag === "Opened")!.beganAt
+        timedMarks.find(({ beganAt, mark }) => beganAt > from && mark._tag === "Opened")!.beganAt
       return openings.flatMap(({ beganAt }) =>
         moments.filter((moment) => moment > beganAt && moment < until(beganAt))
       )
@@ -62,6 +62,6 @@ function momentsOf(kind: Kind, history: DiskHistory): ReadonlyArray<number> {
     case "afterSync":
       return syncs.map(({ returnedAt }) => next(returnedAt))
     case "acknowledgement":
-      return acknowledged.map(({ beganAt }) => next(beganAt))
+      return acknowledgements.map(({ beganAt }) => next(beganAt))
   }
 }

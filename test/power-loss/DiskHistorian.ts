@@ -1,10 +1,9 @@
 /**
- * Makes a {@link DiskHistory} of the system calls of processes.
+ * Builds a {@link DiskHistory} from the system calls of traced processes.
  *
- * What must never happen here: a write the model does not see. Whatever it does not know (writing
- * through a map, cutting a file, renaming out of the directory) is an error, and whoever uses it
- * compares the model after the last call with the real files (`DiskImage.differences`).
- * Proof: `test/power-loss/DiskModel.test.ts`.
+ * The model must see every write. So an unsupported call (a write through a mapping, a truncation, a rename
+ * out of the directory) is an error. The caller also compares the final model with the real files
+ * (`DiskImage.differences`). Proof: `test/power-loss/DiskModel.test.ts`.
  */
 import { basename, dirname, relative } from "node:path"
 import type { Argument, Call } from "../support/StraceCalls.ts"
@@ -20,22 +19,22 @@ import type {
 } from "./DiskHistory.ts"
 
 export interface Options {
-  /** Absolute. Either it did not exist when the trace began, or nothing was in it. */
+  /** An absolute path. The directory must have been missing or empty when the trace began. */
   readonly directory: string
-  /** The process writes whole lines to it. */
+  /** The process must write whole lines to this file. */
   readonly marksFile: string
 }
 
 /**
- * The history of one process after another, each with a trace. Throws on a call that the model does
- * not know.
+ * Builds the history from the traces of processes that ran one after another. Throws on a call that the
+ * model does not support.
  */
 export const make = (
   processes: ReadonlyArray<ReadonlyArray<Call>>,
   options: Options
 ): DiskHistory => new Historian(options).read(processes)
 
-/** Later than everything that has happened at `moment`, earlier than anything else. */
+/** Moments are integers, so this offset falls after one event and before the next. */
 const justAfter = 0.5
 
 type Mutable<A> = { -readonly [K in keyof A]: A[K] }
@@ -55,7 +54,7 @@ class FileRecord implements File {
 class DirectoryRecord implements Directory {
   readonly _tag = "Directory"
   readonly namings: Array<Mutable<Naming>> = []
-  /** As the process sees it. */
+  /** The directory's entries as the process sees them. */
   readonly names = new Map<string, NodeRecord>()
 
   get changes(): ReadonlyArray<Mutable<Timed>> {
@@ -68,7 +67,7 @@ type NodeRecord = FileRecord | DirectoryRecord
 interface Open {
   readonly node: NodeRecord
   readonly isSynchronous: boolean
-  /** Of the next `write` or `writev`. */
+  /** The file offset of the next `write` or `writev`. */
   position: number
 }
 
@@ -87,9 +86,9 @@ class Historian {
   read(processes: ReadonlyArray<ReadonlyArray<Call>>): DiskHistory {
     let from = 0
     for (const calls of processes) {
-      const placed = placedAt(calls, from)
-      for (const call of placed.toSorted((a, b) => effectAt(a) - effectAt(b))) this.take(call)
-      from = Math.max(from, ...placed.map(({ returnedAt }) => returnedAt)) + 1
+      const shiftedCalls = shiftTo(calls, from)
+      for (const call of shiftedCalls.toSorted((a, b) => effectAt(a) - effectAt(b))) this.take(call)
+      from = Math.max(from, ...shiftedCalls.map(({ returnedAt }) => returnedAt)) + 1
       this.open.clear()
     }
     const { marks, nodes, parent, syncs } = this
@@ -115,7 +114,7 @@ class Historian {
       case "open":
       case "openat":
       case "creat":
-        return this.opened(call)
+        return this.recordOpen(call)
       case "close":
         this.open.delete(this.descriptorOf(call).number)
         return
@@ -129,33 +128,32 @@ class Historian {
       case "pwrite64":
       case "pwritev":
       case "pwritev2":
-        return this.wrote(call)
+        return this.recordWrite(call)
       case "ftruncate":
-        return this.resized(call)
+        return this.recordResize(call)
       case "fsync":
       case "fdatasync":
-        return this.synced(call)
+        return this.recordSync(call)
       case "mkdir":
-        return this.name(call, [[this.pathOf(call.arguments[0]), new DirectoryRecord()]])
+        return this.recordNaming(call, [[this.pathOf(call.arguments[0]), new DirectoryRecord()]])
       case "unlink":
       case "rmdir":
-        return this.name(call, [[this.pathOf(call.arguments[0]), undefined]])
+        return this.recordNaming(call, [[this.pathOf(call.arguments[0]), undefined]])
       case "rename":
-        return this.renamed(call)
+        return this.recordRename(call)
       case "mmap":
-        return this.mapped(call)
+        return this.recordMapping(call)
       case "fcntl":
         if (!/F_DUPFD/.test(wordOf(call.arguments[1]))) return
-        return this.unknownIfOurs(call)
+        return this.rejectIfOurs(call)
       default:
-        return this.unknownIfOurs(call)
+        return this.rejectIfOurs(call)
     }
   }
 
-  /** A failed sync or write makes everything uncertain; a failed opening changes nothing. */
+  /** A failed sync or write leaves the disk in an unknown state. A failed open changes nothing. */
   private takeFailed(call: Call): void {
-    if (/^(f?sync|fdatasync|p?writev?|pwrite64|ftruncate)$/.test(call.name))
-      this.unknownIfOurs(call)
+    if (/^(f?sync|fdatasync|p?writev?|pwrite64|ftruncate)$/.test(call.name)) this.rejectIfOurs(call)
   }
 
   private isOurs(path: string): boolean {
@@ -163,7 +161,7 @@ class Historian {
     return path === directory || path.startsWith(`${directory}/`)
   }
 
-  private unknownIfOurs(call: Call): void {
+  private rejectIfOurs(call: Call): void {
     const isOurs = pathsIn(call.arguments).some((path) => this.isOurs(path))
     const isBlind = /^(sync|syncfs)$/.test(call.name)
     if (isOurs || isBlind) throw new Error(`the model of the disk does not know ${call.name}`)
@@ -198,7 +196,7 @@ class Historian {
     return node
   }
 
-  private opened(call: Call): void {
+  private recordOpen(call: Call): void {
     if (call.result === undefined) return
     const at = call.name === "openat" ? 1 : 0
     const path = this.pathOf(call.arguments[at])
@@ -209,52 +207,52 @@ class Historian {
     if (node === undefined) {
       if (!/\bO_CREAT\b/.test(flags)) throw new Error(`${path} was there before the trace`)
       node = new FileRecord()
-      this.name(call, [[path, node]])
+      this.recordNaming(call, [[path, node]])
     }
-    const isCut = /\bO_TRUNC\b/.test(flags) && node._tag === "File" && node.size > 0
-    if (isCut || /\bO_(APPEND|TMPFILE)\b/.test(flags)) {
+    const isTruncated = /\bO_TRUNC\b/.test(flags) && node._tag === "File" && node.size > 0
+    if (isTruncated || /\bO_(APPEND|TMPFILE)\b/.test(flags)) {
       throw new Error(`the model of the disk does not know ${flags}`)
     }
     this.open.set(call.result, { node, isSynchronous: /\bO_D?SYNC\b/.test(flags), position: 0 })
   }
 
-  private renamed(call: Call): void {
+  private recordRename(call: Call): void {
     const [from, to] = [this.pathOf(call.arguments[0]), this.pathOf(call.arguments[1])]
     if (!this.isOurs(from) && !this.isOurs(to)) return
     const node = this.nodeAt(from)
     if (node === undefined || !this.isOurs(from) || !this.isOurs(to)) {
-      return this.unknownIfOurs(call)
+      return this.rejectIfOurs(call)
     }
     if (dirname(from) !== dirname(to)) {
-      this.name(call, [[to, node]])
-      return this.name(call, [[from, undefined]])
+      this.recordNaming(call, [[to, node]])
+      return this.recordNaming(call, [[from, undefined]])
     }
-    this.name(call, [
+    this.recordNaming(call, [
       [from, undefined],
       [to, node]
     ])
   }
 
-  /** Of one directory. */
-  private name(
+  /** Records an atomic change of names, which must all be in the same directory. */
+  private recordNaming(
     call: Call,
     meanings: ReadonlyArray<readonly [path: string, node: NodeRecord | undefined]>
   ): void {
     if (!meanings.every(([path]) => this.isOurs(path))) return
     const directory = this.directoryOf(meanings[0]![0])
-    const named = meanings.map(([path, node]) => ({ name: basename(path), node }))
-    for (const { name, node } of named) {
+    const entries = meanings.map(([path, node]) => ({ name: basename(path), node }))
+    for (const { name, node } of entries) {
       if (node === undefined) directory.names.delete(name)
       else directory.names.set(name, node)
       if (node !== undefined && !this.nodes.includes(node)) this.nodes.push(node)
     }
-    directory.namings.push({ meanings: named, ...timesOf(call) })
+    directory.namings.push({ meanings: entries, ...timesOf(call) })
   }
 
-  private wrote(call: Call): void {
-    const written = Buffer.concat(bytesIn(call.arguments[1]))
+  private recordWrite(call: Call): void {
+    const payload = Buffer.concat(bytesIn(call.arguments[1]))
     if (this.descriptorOf(call).path === this.options.marksFile) {
-      for (const line of written.toString().trimEnd().split("\n")) {
+      for (const line of payload.toString().trimEnd().split("\n")) {
         this.marks.push({ line, beganAt: call.beganAt })
       }
       return
@@ -264,7 +262,7 @@ class Historian {
     const file = fileOf(open)
     const isPositioned = call.name.startsWith("p")
     const offset = isPositioned ? Number(wordOf(call.arguments[3])) : open.position
-    const bytes = call.result === undefined ? written : written.subarray(0, call.result)
+    const bytes = call.result === undefined ? payload : payload.subarray(0, call.result)
     if (!isPositioned) open.position = offset + bytes.length
     file.size = Math.max(file.size, offset + bytes.length)
     const times = timesOf(call)
@@ -275,7 +273,7 @@ class Historian {
     file.writes.push({ offset, bytes, ...times })
   }
 
-  private resized(call: Call): void {
+  private recordResize(call: Call): void {
     const open = this.openOf(call)
     if (open === undefined) return
     const file = fileOf(open)
@@ -285,18 +283,18 @@ class Historian {
     file.growths.push({ size, ...timesOf(call) })
   }
 
-  private synced(call: Call): void {
+  private recordSync(call: Call): void {
     const open = this.openOf(call)
     if (open === undefined || call.result === undefined) return
     this.syncs.push(call)
-    // What had returned when it began.
+    // A sync covers only the changes that had returned when it began.
     for (const change of open.node.changes) {
       if (change.returnedAt >= call.beganAt) continue
       change.durableAt = Math.min(change.durableAt, call.returnedAt)
     }
   }
 
-  private mapped(call: Call): void {
+  private recordMapping(call: Call): void {
     const [, , protection, flags, descriptor] = call.arguments
     if (descriptor?._tag !== "Descriptor" || !this.isOurs(descriptor.path)) return
     const isWritable = /PROT_WRITE/.test(wordOf(protection)) && /MAP_SHARED/.test(wordOf(flags))
@@ -308,10 +306,10 @@ class Historian {
 }
 
 /**
- * The calls of one process behind those of another. One that was under way when its process was killed
- * is taken to have returned by then: whether it did, the comparison with the real files tells.
+ * Shifts the calls of a process so that they start at `from`. A call in progress when the process was killed
+ * is assumed to have completed. The comparison with the real files verifies that assumption.
  */
-function placedAt(calls: ReadonlyArray<Call>, from: number): ReadonlyArray<Call> {
+function shiftTo(calls: ReadonlyArray<Call>, from: number): ReadonlyArray<Call> {
   const until = calls.flatMap(({ beganAt, returnedAt }) => [beganAt, returnedAt])
   const end = Math.max(0, ...until.filter(Number.isFinite)) + 1
   return calls.map((call) => ({
@@ -321,7 +319,7 @@ function placedAt(calls: ReadonlyArray<Call>, from: number): ReadonlyArray<Call>
   }))
 }
 
-/** A descriptor means what it meant when the call began; an opening or a sync counts from its return. */
+/** An open or a sync takes effect when it returns. Other calls resolve their descriptor when they begin. */
 const effectAt = ({ beganAt, name, returnedAt }: Call): number =>
   /^(open|openat|creat|fsync|fdatasync)$/.test(name) ? returnedAt : beganAt
 
@@ -352,8 +350,8 @@ function bytesIn(argument: Argument | undefined): ReadonlyArray<Buffer> {
   }
 }
 
-const pathsIn = (given: ReadonlyArray<Argument>): ReadonlyArray<string> =>
-  given.flatMap((argument) => {
+const pathsIn = (callArguments: ReadonlyArray<Argument>): ReadonlyArray<string> =>
+  callArguments.flatMap((argument) => {
     if (argument._tag === "Descriptor") return [argument.path]
     return argument._tag === "Bytes" ? [argument.bytes.toString()] : []
   })

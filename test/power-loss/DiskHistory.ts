@@ -1,20 +1,19 @@
 /**
- * Everything a process did to one directory, and when each part of it became durable: the model of the
- * disk that power-loss images are made from.
+ * The disk model from which power-loss images are built: every change that a process made to one directory,
+ * and when that change became durable.
  *
- * The model, stricter than any one file system:
- * - bytes written are durable once an fsync or fdatasync of that file has *returned* that *began* after
- *   the write had returned, or once the write returns if its descriptor is O_SYNC or O_DSYNC; so is the
- *   length they gave the file. Until then any part of them may be on disk;
- * - a name (a file or directory made or removed) is durable once an fsync of the directory that holds
- *   it has returned that began afterwards. To sync a file does not make its name durable;
- * - what was there when the trace begins is durable;
- * - to rename within a directory is one change: both names or neither. Into another one below it is two, each
- *   of its directory.
+ * The model guarantees less than any single file system does:
+ * - A write is durable once an fsync or fdatasync of the file *returns* that *began* after the write
+ *   returned. With O_SYNC or O_DSYNC, it is durable when it returns. The same holds for the file length that
+ *   it sets. Until then, any part of the write may be on disk.
+ * - The creation or removal of a name is durable once an fsync of its directory returns that began after the
+ *   change. Syncing a file does not make its name durable.
+ * - Everything that exists when the trace begins is durable.
+ * - A rename within a directory is atomic. A rename between directories is two changes, one in each.
  *
  * Proof: `test/power-loss/DiskModel.test.ts`.
  */
-/** When it happened; moments are those of the trace. */
+/** The times of a change, as moments of the trace. */
 export interface Timed {
   readonly beganAt: number
   readonly returnedAt: number
@@ -22,57 +21,57 @@ export interface Timed {
   readonly durableAt: number
 }
 
-/** Bytes of one call. */
+/** The bytes written by one call. */
 export interface Write extends Timed {
   readonly offset: number
   readonly bytes: Buffer
 }
 
-/** The length a call gave a file, without writing bytes. */
+/** A call that extended a file without writing bytes. */
 export interface Growth extends Timed {
   readonly size: number
 }
 
 export interface File {
   readonly _tag: "File"
-  /** In the order in which they began. */
+  /** Ordered by `beganAt`. */
   readonly writes: ReadonlyArray<Write>
   readonly growths: ReadonlyArray<Growth>
-  /** Written through a shared map (the lock file of LMDB): no trace shows what is in it. */
+  /** The file is written through a shared mapping (LMDB's lock file), so the trace lacks its content. */
   readonly isMapped: boolean
 }
 
 export interface Directory {
   readonly _tag: "Directory"
-  /** In order. */
+  /** In time order. */
   readonly namings: ReadonlyArray<Naming>
 }
 
 export type Node = File | Directory
 
-/** Names in one directory begin to mean something else, all at once. */
+/** An atomic change of one or more names in a directory. */
 export interface Naming extends Timed {
   /** `undefined` if the name was removed. */
   readonly meanings: ReadonlyArray<{ readonly name: string; readonly node: Node | undefined }>
 }
 
-/** A line that the process wrote to its file of marks. */
+/** A line that the process wrote to its marks file. */
 export interface Mark {
   readonly line: string
   readonly beganAt: number
 }
 
 export interface DiskHistory {
-  /** The parent of the directory; of its names, those that are the process's. */
+  /** The parent of the data directory. It holds only the names that the process created. */
   readonly parent: Directory
   readonly marks: ReadonlyArray<Mark>
-  /** The calls that make durable: syncs, and writes through a synchronous descriptor. */
+  /** The calls that make changes durable: syncs, and writes through a synchronous descriptor. */
   readonly syncs: ReadonlyArray<Pick<Timed, "beganAt" | "returnedAt">>
-  /** Ascending: just after the beginning and just after the return of everything above. */
+  /** The moments just after each change, sync or mark began or returned, in ascending order. */
   readonly moments: ReadonlyArray<number>
 }
 
-/** Every file that ever had a name in the directory, or below it. */
+/** Returns every file that ever had a name in the directory or its subdirectories. */
 export const filesIn = ({ namings }: Directory): ReadonlyArray<File> => {
   const nodes = new Set(namings.flatMap(({ meanings }) => meanings.map(({ node }) => node)))
   return [...nodes].flatMap((node) => {

@@ -1,10 +1,9 @@
 /**
- * What a power loss at one moment may leave of a {@link DiskHistory}: what was durable, and of the rest
- * whatever chance leaves, whole or torn.
+ * Builds the directory that a power loss could leave at one moment of a {@link DiskHistory}. It contains all
+ * durable bytes and names, and a random selection of the other changes, whole or torn.
  *
- * A sector of 512 bytes is never torn, and holds what the page cache held after *some* write to it, not
- * older than what was durable. Which one is drawn by sector, block of 4 KiB, or whole write.
- * What must never happen here: durable bytes or names that are missing from an image.
+ * A 512-byte sector is never torn. It holds what the page cache held after *some* write to it, no older than
+ * the last durable write. The choice is made per sector, per 4 KiB block, or per write.
  * Proof: `test/power-loss/DiskModel.test.ts`.
  */
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs"
@@ -12,19 +11,19 @@ import { join } from "node:path"
 import type { SeededNumbers } from "../support/SeededNumbers.ts"
 import type { Directory, DiskHistory, File, Node, Timed, Write } from "./DiskHistory.ts"
 
-/** By path, parents first. */
+/** Maps paths to contents. A directory comes before its entries. */
 export type DiskImage = ReadonlyMap<string, Buffer | "directory">
 
 const sectorBytes = 512
 const blockBytes = 4096
 
-/** What survives of one write that is not durable yet: is this sector of the file on disk? */
+/** For one write that is not yet durable: returns whether the given sector of the file reached the disk. */
 type Survival = (sector: number) => boolean
 
 const all: Survival = () => true
 const none: Survival = () => false
 
-/** Draws what survives of the writes to one file that are not durable, in the order of the writes. */
+/** Chooses what survives of each of a file's non-durable writes, in write order. */
 type Policy = (count: number, numbers: SeededNumbers) => ReadonlyArray<Survival>
 
 const each =
@@ -32,23 +31,23 @@ const each =
   (count, numbers) =>
     Array.from({ length: count }, (_, at) => survival(numbers, at))
 
-/** Each part of `unitBytes` is on disk or not, by chance. */
+/** Each unit of `unitBytes` reaches the disk with probability `chance`. */
 const torn = (numbers: SeededNumbers, unitBytes: number, chance = numbers.next()): Survival => {
-  const kept = new Map<number, boolean>()
+  const survivalByUnit = new Map<number, boolean>()
   return (sector) => {
     const unit = Math.floor((sector * sectorBytes) / unitBytes)
-    const known = kept.get(unit) ?? numbers.next() < chance
-    kept.set(unit, known)
-    return known
+    const survives = survivalByUnit.get(unit) ?? numbers.next() < chance
+    survivalByUnit.set(unit, survives)
+    return survives
   }
 }
 
 const someUnit = (numbers: SeededNumbers) => (numbers.below(2) === 0 ? sectorBytes : blockBytes)
 
 const policies = {
-  /** The disk has done nothing since the last sync. */
+  /** Nothing reached the disk after the last sync. */
   nothing: each(() => none),
-  /** The process died, the machine went on. */
+  /** The process died, but the machine kept running. */
   everything: each(() => all),
   wholeWrites: (count, numbers) => {
     const chance = numbers.next()
@@ -58,7 +57,7 @@ const policies = {
     const unit = someUnit(numbers)
     return each(() => torn(numbers, unit))(count, numbers)
   },
-  /** In order, up to one that is torn. */
+  /** The writes reached the disk in order, and the last to arrive is torn. */
   oldest: (count, numbers) => {
     const last = numbers.below(count + 1)
     const unit = someUnit(numbers)
@@ -67,27 +66,27 @@ const policies = {
       numbers
     )
   },
-  /** The last ones overtook the first. */
+  /** The later writes reached the disk, and the earlier ones did not. */
   newest: (count, numbers) => {
     const first = numbers.below(count + 1)
     return each((_, at) => (at >= first ? all : none))(count, numbers)
   },
-  /** One is missing or torn, whatever came after it. */
+  /** One write is missing or torn, and all the others are complete. */
   allButOne: (count, numbers) => {
     const missing = numbers.below(Math.max(1, count))
     const survival = numbers.below(2) === 0 ? none : torn(numbers, someUnit(numbers))
     return each((_, at) => (at === missing ? survival : all))(count, numbers)
   },
   onlyOne: (count, numbers) => {
-    const kept = numbers.below(Math.max(1, count))
-    return each((_, at) => (at === kept ? all : none))(count, numbers)
+    const survivor = numbers.below(Math.max(1, count))
+    return each((_, at) => (at === survivor ? all : none))(count, numbers)
   }
 } satisfies Record<string, Policy>
 
 export type PolicyName = keyof typeof policies
 
-/** Drawn alike, but that most images are to differ from a clean copy. */
-const drawn: ReadonlyArray<PolicyName> = [
+/** Policies are picked uniformly from this list, which is weighted so that most images are not clean. */
+const weightedPolicies: ReadonlyArray<PolicyName> = [
   "nothing",
   "wholeWrites",
   "wholeWrites",
@@ -101,14 +100,14 @@ const drawn: ReadonlyArray<PolicyName> = [
   "everything"
 ]
 
-/** An image after a power loss just before `moment`; `policy` replaces the one drawn for each file. */
+/** Builds an image for a power loss just before `moment`. `policy` overrides the random choice per file. */
 export function make(
   history: DiskHistory,
   moment: number,
   numbers: SeededNumbers,
   policy?: PolicyName
 ): DiskImage {
-  const pick = () => policies[policy ?? drawn[numbers.below(drawn.length)]!]
+  const pick = () => policies[policy ?? weightedPolicies[numbers.below(weightedPolicies.length)]!]
   const image = new Map<string, Buffer | "directory">()
   const add = (node: Node, path: string) => {
     if (node._tag === "File") {
@@ -116,19 +115,19 @@ export function make(
       return
     }
     if (path !== "") image.set(path, "directory")
-    // A file whose name is lost shows nothing of its bytes: in every other directory all names stay.
+    // A lost name hides the file's bytes from the check, so half of the directories keep all their names.
     const names = numbers.below(2) === 0 ? policies.everything : pick()
-    for (const [name, named] of namesAt(node, moment, names, numbers)) add(named, join(path, name))
+    for (const [name, child] of namesAt(node, moment, names, numbers)) add(child, join(path, name))
   }
   add(history.parent, "")
   return image
 }
 
-/** The directory as the process saw it. */
+/** Returns the directory as the process saw it at `moment`. */
 export const cleanCopy = (history: DiskHistory, moment: number): DiskImage =>
   make(history, moment, { next: () => 0, below: () => 0 }, "everything")
 
-/** Paths that are in one of them only, or hold other bytes. */
+/** Returns the paths that exist in only one image, or whose contents differ. */
 export function differences(one: DiskImage, other: DiskImage): ReadonlyArray<string> {
   const isEqual = (path: string) => {
     const [a, b] = [one.get(path), other.get(path)]
@@ -145,7 +144,7 @@ export function writeTo(parent: string, image: DiskImage): void {
   }
 }
 
-/** The real files behind the paths of a model, read from under `parent`. */
+/** Reads the real files at the model's paths under `parent`. */
 export const readFrom = (parent: string, model: DiskImage): DiskImage =>
   new Map(
     [...model].map(([path, content]) => [
@@ -156,16 +155,18 @@ export const readFrom = (parent: string, model: DiskImage): DiskImage =>
 
 const hasBegun = (moment: number) => (change: Timed) => change.beganAt < moment
 
-/** The last change that surely is on disk stays; of the later ones one may have come after it. */
+/** Durable changes survive completely. The policy decides what survives of the others. */
 const survivalsOf = (
   changes: ReadonlyArray<Timed>,
   moment: number,
   policy: Policy,
   numbers: SeededNumbers
 ): ReadonlyArray<Survival> => {
-  const open = changes.filter(({ durableAt }) => durableAt >= moment)
-  const drawnFor = new Map(policy(open.length, numbers).map((survival, at) => [open[at], survival]))
-  return changes.map((change) => drawnFor.get(change) ?? all)
+  const pending = changes.filter(({ durableAt }) => durableAt >= moment)
+  const survivalByChange = new Map(
+    policy(pending.length, numbers).map((survival, at) => [pending[at], survival])
+  )
+  return changes.map((change) => survivalByChange.get(change) ?? all)
 }
 
 function namesAt(
@@ -174,10 +175,10 @@ function namesAt(
   policy: Policy,
   numbers: SeededNumbers
 ): ReadonlyMap<string, Node> {
-  const begun = directory.namings.filter(hasBegun(moment))
-  const survivals = survivalsOf(begun, moment, policy, numbers)
+  const namings = directory.namings.filter(hasBegun(moment))
+  const survivals = survivalsOf(namings, moment, policy, numbers)
   const names = new Map<string, Node>()
-  for (const [at, { meanings }] of begun.entries()) {
+  for (const [at, { meanings }] of namings.entries()) {
     if (!survivals[at]!(0)) continue
     for (const { name, node } of meanings) {
       if (node === undefined) names.delete(name)
@@ -192,7 +193,7 @@ function contentAt(file: File, moment: number, policy: Policy, numbers: SeededNu
   const survivals = survivalsOf(writes, moment, policy, numbers)
   const growths = file.growths.filter(hasBegun(moment))
   const fullSize = sizeOf(writes, growths)
-  // In whole sectors: the last one is cut off again below.
+  // Rounded up to whole sectors. The result is cut to the file's length below.
   const cache = Buffer.alloc(Math.ceil(fullSize / sectorBytes) * sectorBytes)
   const disk = Buffer.alloc(cache.length)
   let survivedSize = 0
@@ -216,7 +217,7 @@ function contentAt(file: File, moment: number, policy: Policy, numbers: SeededNu
   )
 }
 
-/** Length and bytes need not reach the disk together. */
+/** A file's length and its bytes can reach the disk independently. */
 function drawSize(
   sizes: Readonly<Record<"durableSize" | "covering" | "fullSize", number>>,
   numbers: SeededNumbers
@@ -236,7 +237,7 @@ const sizeOf = (
     ...growths.map(({ size }) => size)
   )
 
-/** Files whose bytes no trace shows, by their paths after the last call. */
+/** Returns every path that a mapped file has had. The trace lacks the contents of such files. */
 export function mappedPaths({ parent }: DiskHistory): ReadonlyArray<string> {
   const within = (directory: Directory, path: string): ReadonlyArray<string> =>
     directory.namings

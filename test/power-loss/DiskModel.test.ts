@@ -1,4 +1,4 @@
-/** The model of the disk: what is durable is in every image, and anything may become of the rest. */
+/** Tests the disk model: durable changes are in every image, and the others may be lost or torn. */
 import { describe, expect, it } from "@effect/vitest"
 import { seededNumbers } from "../support/SeededNumbers.ts"
 import * as StraceCalls from "../support/StraceCalls.ts"
@@ -25,7 +25,7 @@ const historyOf = (...lines: ReadonlyArray<string>) =>
     marksFile: "/t/marks"
   })
 
-/** What is found at a path in many images after all that has happened. */
+/** Returns the content of a path in 300 random images, by default after the last call. */
 const contents = (
   history: DiskHistory.DiskHistory,
   name: string,
@@ -36,7 +36,7 @@ const imageAt = (history: DiskHistory.DiskHistory, seed: number, moment: number)
   DiskImage.make(history, moment, seededNumbers(seed))
 
 const page = (value: number, size = 1024) => Buffer.alloc(size, value)
-/** In a directory and with a name that are durable. */
+/** Creates the file `d/f`, and makes its name and its directory's name durable. */
 const durableFile = [mkdir("d"), open(4, "d/f"), open(5, ""), sync(5), open(6, "d"), sync(6)]
 
 describe("the model of the disk", () => {
@@ -53,9 +53,9 @@ describe("the model of the disk", () => {
       write(4, 1024, page(1)),
       write(7, 0, page(2))
     )
-    const found = contents(history, "d/f") as ReadonlyArray<Buffer>
-    for (const content of found) expect(content.subarray(0, 1024)).toEqual(page(2))
-    expect(new Set(found.map((content) => content.length)).size).toBeGreaterThan(1)
+    const versions = contents(history, "d/f") as ReadonlyArray<Buffer>
+    for (const content of versions) expect(content.subarray(0, 1024)).toEqual(page(2))
+    expect(new Set(versions.map((content) => content.length)).size).toBeGreaterThan(1)
   })
 
   it("leaves of a write without a sync anything: nothing, all, some sectors, another length", () => {
@@ -65,11 +65,11 @@ describe("the model of the disk", () => {
       sync(4),
       write(4, 0, page(2, 8192))
     )
-    const found = contents(history, "d/f") as ReadonlyArray<Buffer>
-    expect(found.some((content) => content.equals(page(1, 8192)))).toBe(true)
-    expect(found.some((content) => content.equals(page(2, 8192)))).toBe(true)
-    expect(found.some((content) => content.includes(1) && content.includes(2))).toBe(true)
-    for (const content of found) {
+    const versions = contents(history, "d/f") as ReadonlyArray<Buffer>
+    expect(versions.some((content) => content.equals(page(1, 8192)))).toBe(true)
+    expect(versions.some((content) => content.equals(page(2, 8192)))).toBe(true)
+    expect(versions.some((content) => content.includes(1) && content.includes(2))).toBe(true)
+    for (const content of versions) {
       expect(content.length).toBe(8192)
       for (let at = 0; at < 8192; at += 512) {
         const sector = content.subarray(at, at + 512)
@@ -80,8 +80,8 @@ describe("the model of the disk", () => {
 
   it("lets a later write reach the disk without an earlier one", () => {
     const history = historyOf(...durableFile, write(4, 0, page(1)), write(4, 1024, page(2)))
-    const found = contents(history, "d/f") as ReadonlyArray<Buffer>
-    const overtaken = found.filter((content) => content.length === 2048 && content[0] === 0)
+    const versions = contents(history, "d/f") as ReadonlyArray<Buffer>
+    const overtaken = versions.filter((content) => content.length === 2048 && content[0] === 0)
     expect(overtaken.some((content) => content.subarray(1024).equals(page(2)))).toBe(true)
   })
 
@@ -101,10 +101,10 @@ describe("the model of the disk", () => {
   })
 
   it("forgets a name until its directory is synced, whatever happened to the file", () => {
-    const written = [write(4, 0, page(1)), sync(4)]
-    const forgotten = historyOf(mkdir("d"), open(5, ""), sync(5), open(4, "d/f"), ...written)
+    const syncedWrite = [write(4, 0, page(1)), sync(4)]
+    const forgotten = historyOf(mkdir("d"), open(5, ""), sync(5), open(4, "d/f"), ...syncedWrite)
     expect(contents(forgotten, "d/f")).toContain(undefined)
-    expect(contents(historyOf(...durableFile, ...written), "d/f")).not.toContain(undefined)
+    expect(contents(historyOf(...durableFile, ...syncedWrite), "d/f")).not.toContain(undefined)
   })
 
   it("loses what is in a directory whose own name is lost", () => {
@@ -118,10 +118,10 @@ describe("the model of the disk", () => {
   it("shows a removed name until the removal is durable", () => {
     const removed = [...durableFile, `1 unlink("${path("d/f")}") = 0`]
     expect(
-      new Set(contents(historyOf(...removed), "d/f").map((found) => found !== undefined)).size
+      new Set(contents(historyOf(...removed), "d/f").map((content) => content !== undefined)).size
     ).toBe(2)
     const durable = historyOf(...removed, sync(6))
-    expect(contents(durable, "d/f").every((found) => found === undefined)).toBe(true)
+    expect(contents(durable, "d/f").every((content) => content === undefined)).toBe(true)
   })
 
   it("renames wholly or not at all, with what is in it", () => {
@@ -146,9 +146,9 @@ describe("the model of the disk", () => {
     const successor = [mkdir("d/e"), open(7, "d/e/f"), write(7, 0, page(2)), sync(7)]
     const renamed = `1 rename("${path("d/e/f")}", "${path("d/f")}") = 0`
     const lines = [...durableFile, write(4, 0, page(1)), sync(4), ...successor, renamed]
-    const found = contents(historyOf(...lines), "d/f") as ReadonlyArray<Buffer>
-    expect(new Set(found.map((content) => content[0]))).toEqual(new Set([1, 2]))
-    for (const content of found) expect(content).toEqual(page(content[0]!))
+    const versions = contents(historyOf(...lines), "d/f") as ReadonlyArray<Buffer>
+    expect(new Set(versions.map((content) => content[0]))).toEqual(new Set([1, 2]))
+    for (const content of versions) expect(content).toEqual(page(content[0]!))
     const durable = contents(historyOf(...lines, sync(6)), "d/f")
     for (const content of durable) expect(content).toEqual(page(2))
   })

@@ -1,8 +1,8 @@
 /**
- * Is what a power loss has left a directory that a node may go on from?
+ * Checks that a node can recover from a power-loss image.
  *
- * Looks at the stores as they were left, starts the node twice, and holds what it finds against the
- * history of the run. Every opening is that of the product: nothing is repaired here.
+ * It inspects the stores as they are, starts the node twice, and compares the results with the history of the
+ * run. Only production code opens the stores: the check repairs nothing.
  * Proof: the planted bugs of `test/power-loss/PowerLoss.test.ts`.
  */
 import { existsSync } from "node:fs"
@@ -29,21 +29,21 @@ import * as PowerLossNode from "./Node.ts"
 import { type Expected, entriesOf, keysOf, type RunHistory } from "./RunHistory.ts"
 
 export interface Verdict {
-  /** Acknowledged writes and changes of phase whose entry is not in the log. */
+  /** The number of acknowledged writes and phase changes whose entry is not in the log. */
   readonly acknowledgedLost: number
-  /** One sentence for each thing that is not as the history says. */
+  /** One sentence for each mismatch with the history. */
   readonly mismatches: ReadonlyArray<string>
-  /** Why the directory could not be opened, or a node not be started on it. */
+  /** Why the directory could not be opened, or the node could not start. */
   readonly refused: string | undefined
-  /** Of the log, and of the state before it was replayed. */
+  /** The log's last index and the state's applied index, before any replay. */
   readonly lastIndex: number
   readonly appliedIndex: number
 }
 
 export interface Question {
-  /** Of the image. */
+  /** The data directory of the image. */
   readonly directory: string
-  /** What the process had said before the power was lost. */
+  /** The marks that the process wrote before the power loss. */
   readonly marks: ReadonlyArray<Mark.Mark>
 }
 
@@ -87,7 +87,7 @@ class ImageCheck {
   get run() {
     const { directory } = this.question
     return Effect.gen({ self: this }, function* () {
-      // A directory without a log is new to a node, and refused by whoever only looks.
+      // A node treats a directory without a log as new, but the offline tools refuse to open it.
       if (existsSync(join(directory, "log"))) {
         yield* this.inspect.pipe(Effect.provide(StoppedNode.stores({ directory })), Effect.scoped)
       }
@@ -95,7 +95,7 @@ class ImageCheck {
       const expected = this.history.at(this.findings.lastIndex)
       if (expected === undefined) return
       for (const start of ["first", "second"] as const) {
-        yield* this.started(start, expected).pipe(
+        yield* this.checkStartedNode(start, expected).pipe(
           Effect.timeout(hangMillis),
           Effect.provide(PowerLossNode.layer(directory)),
           Effect.scoped
@@ -104,7 +104,7 @@ class ImageCheck {
     })
   }
 
-  /** As the power loss left it, before anything is replayed. */
+  /** Checks the stores as the power loss left them, before any replay. */
   private get inspect() {
     return Effect.gen({ self: this }, function* () {
       const { findings, history } = this
@@ -151,14 +151,14 @@ class ImageCheck {
     findings.expect(rows.length === values.size, `${rows.length} values at applied index ${index}`)
     for (const row of rows) {
       const expected = values.get(Buffer.from(row.key).toString())
-      const found = Result.getOrThrow(Value.decode(row.value))
-      const value = found.isSealed
+      const stored = Result.getOrThrow(Value.decode(row.value))
+      const value = stored.isSealed
         ? Result.getOrThrow(
-            StorageEnvelope.open({ keys, groupId, storeKey: row.key, ...found }, found.bytes)
+            StorageEnvelope.open({ keys, groupId, storeKey: row.key, ...stored }, stored.bytes)
           )
-        : found.bytes
+        : stored.bytes
       findings.expect(
-        expected?.isSealed === found.isSealed && isSameValue({ ...found, value }, expected),
+        expected?.isSealed === stored.isSealed && isSameValue({ ...stored, value }, expected),
         `another value than at applied index ${index}`
       )
     }
@@ -166,16 +166,16 @@ class ImageCheck {
 
   private countLost(): void {
     const { findings, history, question } = this
-    const lost = question.marks.filter((mark) => history.indexOf(mark) > findings.lastIndex)
-    findings.acknowledgedLost = lost.length
+    const lostMarks = question.marks.filter((mark) => history.indexOf(mark) > findings.lastIndex)
+    findings.acknowledgedLost = lostMarks.length
     findings.expect(
       history.at(findings.lastIndex) !== undefined,
       `the log ends at ${findings.lastIndex}, above the run's own`
     )
   }
 
-  /** A node on the image: it serves what the log says, it is who it was, and it can write. */
-  private started(start: "first" | "second", expected: Expected) {
+  /** Checks a node started on the image: it serves what the log says, keeps its identity, and can write. */
+  private checkStartedNode(start: "first" | "second", expected: Expected) {
     return Effect.gen({ self: this }, function* () {
       yield* ready
       this.compareIdentity(yield* Opening)
@@ -198,44 +198,53 @@ class ImageCheck {
   }
 
   private compareIdentity({ bootCount, clusterId }: Opening["Service"]) {
-    const opened = this.question.marks.findLast(({ _tag }) => _tag === "Opened")
-    if (opened?._tag !== "Opened") return
-    this.findings.expect(clusterId === opened.clusterId, "the node is of another cluster")
-    this.findings.expect(bootCount > opened.bootCount, `boot count ${bootCount} has come back`)
+    const lastOpening = this.question.marks.findLast(({ _tag }) => _tag === "Opened")
+    if (lastOpening?._tag !== "Opened") return
+    this.findings.expect(clusterId === lastOpening.clusterId, "the node is of another cluster")
+    this.findings.expect(bootCount > lastOpening.bootCount, `boot count ${bootCount} has come back`)
   }
 
   private compareAnswers(start: "first" | "second", { values }: Expected) {
     return Effect.gen({ self: this }, function* () {
       const store = yield* KvStore
       for (const key of this.history.keys) {
-        const found = yield* store.get(text(key))
+        const stored = yield* store.get(text(key))
         this.findings.expect(
-          isSameValue(found, values.get(key)),
+          isSameValue(stored, values.get(key)),
           `another value than the log's is read back after the ${start} start`
         )
       }
       const probe = yield* store.get(text(probeKey))
-      const written = start === "first" ? undefined : "first"
-      const read = probe === undefined ? undefined : Buffer.from(probe.value).toString()
-      this.findings.expect(read === written, "what the first start wrote is not read back")
+      const expectedProbe = start === "first" ? undefined : "first"
+      const actualProbe = probe === undefined ? undefined : Buffer.from(probe.value).toString()
+      this.findings.expect(
+        actualProbe === expectedProbe,
+        "what the first start wrote is not read back"
+      )
     })
   }
 
   /**
-   * What this node seals has no nonce of an entry that the run may have sealed before: the power loss
-   * may have taken it from the log, and left it on the disk where somebody finds it (I9). Nothing is
-   * sealed in a term before the registration of that term is durable.
+   * The node must not reuse the nonce of any entry that the run may have encrypted. The power loss can remove
+   * such an entry from the log and still leave its bytes on the disk (I9). A node encrypts nothing in a term
+   * until the term's registration is durable, so only registered terms count.
    */
   private compareNonces(entries: ReadonlyArray<Entry>, { cutoverIndex, index }: Expected) {
-    const survived = entries.slice(0, index)
-    const registered = new Set(
-      survived.filter(({ kind }) => kind === "registration").map(({ term }) => term)
+    const survivors = entries.slice(0, index)
+    const registeredTerms = new Set(
+      survivors.filter(({ kind }) => kind === "registration").map(({ term }) => term)
     )
-    const before = this.history.sealed.filter(({ term }) => registered.has(term)).flatMap(nonceOf)
-    const own = cutoverIndex === 0 ? [] : entries.slice(index).flatMap(nonceOf)
-    const isFresh = new Set([...before, ...own]).size === before.length + own.length
+    const earlierNonces = this.history.sealed
+      .filter(({ term }) => registeredTerms.has(term))
+      .flatMap(nonceOf)
+    const newNonces = cutoverIndex === 0 ? [] : entries.slice(index).flatMap(nonceOf)
+    const isFresh =
+      new Set([...earlierNonces, ...newNonces]).size === earlierNonces.length + newNonces.length
     this.findings.expect(isFresh, "a nonce is used twice")
-    this.findings.expect(cutoverIndex === 0 || own.length > 0, "what was written is not sealed")
+    this.findings.expect(
+      cutoverIndex === 0 || newNonces.length > 0,
+      "what was written is not sealed"
+    )
   }
 }
 
@@ -251,20 +260,23 @@ const isSameEntry = (one: Entry, other: Entry | undefined): boolean =>
   one.kind === other.kind &&
   Buffer.compare(one.data, other.data) === 0
 
-interface Found {
+interface StoredValue {
   readonly value: Uint8Array
   readonly revision: number
   readonly createRevision: number
 }
 
-const isSameValue = (found: Found | undefined, expected: Found | undefined): boolean =>
-  found === undefined || expected === undefined
-    ? found === expected
-    : found.revision === expected.revision &&
-      found.createRevision === expected.createRevision &&
-      Buffer.compare(found.value, expected.value) === 0
+const isSameValue = (
+  stored: StoredValue | undefined,
+  expected: StoredValue | undefined
+): boolean =>
+  stored === undefined || expected === undefined
+    ? stored === expected
+    : stored.revision === expected.revision &&
+      stored.createRevision === expected.createRevision &&
+      Buffer.compare(stored.value, expected.value) === 0
 
-/** Key id and nonce of a sealed entry: `version ‖ flag ‖ keyId(4) ‖ nonce(12)`. */
+/** Returns the key id and nonce of an encrypted entry: `version ‖ flag ‖ keyId(4) ‖ nonce(12)`. */
 const nonceOf = ({ data, kind }: Entry): ReadonlyArray<string> => {
   const body = kind === "normal" ? ProposalEnvelope.bodyOf(data) : undefined
   return body === undefined ? [] : [Buffer.from(body.subarray(2, 18)).toString("hex")]

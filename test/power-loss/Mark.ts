@@ -1,19 +1,19 @@
 /**
- * What the recorded process says about itself, as lines in a file of marks: they are part of the trace,
- * so they have a place among the writes and syncs. A mark is written after the answer it speaks of.
+ * The events that the recorded process logs, as lines in its marks file. The trace includes these writes, so
+ * it orders the marks among the other writes and syncs. A mark is written after the response it describes.
  */
 
 export type Mark =
-  /** A node is built on the directory from here on. */
+  /** A node starts to open the directory. */
   | { readonly _tag: "Opening" }
-  /** It serves. */
+  /** The node is serving. */
   | {
       readonly _tag: "Opened"
       readonly term: number
       readonly bootCount: number
       readonly clusterId: string
     }
-  /** Acknowledged; `digest` is the CRC-32 of the value. */
+  /** An acknowledged put. `digest` is the CRC-32 of the value. */
   | {
       readonly _tag: "Put"
       readonly key: string
@@ -33,6 +33,6 @@ export const encode = (mark: Mark): string => `${JSON.stringify(mark)}\n`
 
 export const decode = (line: string): Mark => JSON.parse(line) as Mark
 
-/** Somebody was told that something has happened: it must survive. */
+/** Returns whether the mark records an acknowledged operation, which must survive a power loss. */
 export const isAcknowledgement = ({ _tag }: Mark): boolean =>
   _tag !== "Opening" && _tag !== "Opened"

@@ -1,4 +1,4 @@
-/** The node whose disk loses power: the one of `sealog serve`, with a KEK that every process knows. */
+/** The node under test: the same layer as in `sealog serve`, with a fixed KEK that all processes share. */
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import { KeyEncryptionKey } from "../../src/domain/encryption/DataKey.ts"
@@ -6,7 +6,7 @@ import type { NodeName } from "../../src/domain/Ids.ts"
 import * as KekProviderMemory from "../../src/layers/encryption/KekProviderMemory.ts"
 import * as Node from "../../src/layers/node/Node.ts"
 
-/** 32 bytes in a buffer of their own. */
+/** Returns the 32 key bytes in a new buffer. */
 const kekBytes = () => Buffer.alloc(32, 7)
 
 export const kek = () => new KeyEncryptionKey(kekBytes())

@@ -1,6 +1,6 @@
 /**
- * Bugs that a campaign of power losses must find, planted with `node --import` by replacing a module
- * while it is loaded. No product code knows of them.
+ * Bugs that a power-loss campaign must find. They are planted with `node --import`, which replaces a module
+ * as it is loaded, so production code contains none of them.
  */
 import { registerHooks } from "node:module"
 import * as PlantedLogOptions from "../support/PlantedLogOptions.ts"
@@ -8,7 +8,7 @@ import * as PlantedLogOptions from "../support/PlantedLogOptions.ts"
 interface Replacement {
   readonly of: RegExp
   readonly importedBy: string
-  /** A module of this folder. */
+  /** The replacement, a module in this folder. */
   readonly by: string
 }
 
@@ -26,21 +26,21 @@ const replacements: Readonly<Record<string, Replacement>> = {
 }
 
 const variable = "SEALOG_TEST_PLANTED_POWER_LOSS_BUG"
-const replacing = (name: string) => ({
+const replacementEnvironment = (name: string) => ({
   NODE_OPTIONS: `--import=${import.meta.url}`,
   [variable]: name
 })
 
-/** How to start a process that has the bug. */
+/** The environment variables that plant each bug in a process. */
 export const environments: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   /** The log is never flushed. */
   logNotSynced: PlantedLogOptions.environment({ noSync: true }),
-  /** What points to the pages of a commit may reach the disk before them. */
+  /** A commit's meta page can reach the disk before its data pages. */
   logOverlapping: PlantedLogOptions.environment({ overlappingSync: true }),
   /** No name in the data directory is flushed. */
-  namesNotSynced: replacing("namesNotSynced"),
-  /** The values of a run are committed apart from its applied index. */
-  stateSplit: replacing("stateSplit")
+  namesNotSynced: replacementEnvironment("namesNotSynced"),
+  /** The values of a batch of entries are committed separately from the applied index. */
+  stateSplit: replacementEnvironment("stateSplit")
 }
 
 const planted = replacements[process.env[variable] ?? ""]

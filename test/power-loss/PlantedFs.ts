@@ -1,4 +1,4 @@
-/** Stands in for `node:fs` where a bug is planted: what is synced through it is not. */
+/** Replaces `node:fs` for a planted bug: `fsyncSync` does nothing. */
 export * from "node:fs"
 
 export const fsyncSync = () => {}

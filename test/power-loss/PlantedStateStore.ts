@@ -1,4 +1,4 @@
-/** Stands in for `StateStoreLmdb` where a bug is planted: one commit for values, one for the rest. */
+/** Replaces `StateStoreLmdb` for a planted bug: values go in one commit, and everything else in the next. */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { StateTransaction } from "../../src/domain/state/StateTransaction.ts"
@@ -13,7 +13,7 @@ export const layer = (options: StateStoreLmdb.Options) =>
     Effect.map(StateStore, (store) => ({
       ...store,
       transact: <A>(body: (transaction: StateTransaction) => A): A => {
-        const later: Array<Change> = []
+        const deferredChanges: Array<Change> = []
         const answer = store.transact((transaction) =>
           body({
             get: (table, key) => transaction.get(table, key),
@@ -21,15 +21,15 @@ export const layer = (options: StateStoreLmdb.Options) =>
             remove: (table, key) => transaction.remove(table, key),
             put: (table, key, value) => {
               if (table === "kv") transaction.put(table, key, value)
-              else later.push((next) => next.put(table, key, value))
+              else deferredChanges.push((next) => next.put(table, key, value))
             },
-            putLate: (...late) => void later.push((next) => next.putLate(...late))
+            putLate: (...late) => void deferredChanges.push((next) => next.putLate(...late))
           })
         )
-        // Its write begins here; what comes now is in the next one.
+        // Start a flush now, so that the following changes go into the next commit.
         Effect.runFork(Effect.ignore(store.flush))
         store.transact((transaction) => {
-          for (const change of later) change(transaction)
+          for (const change of deferredChanges) change(transaction)
         })
         return answer
       }

@@ -1,6 +1,6 @@
 /**
- * A short campaign of power losses, and that it finds each planted bug. Skipped with the reason where
- * nothing can be traced.
+ * Runs a short power-loss campaign, and shows that a campaign finds planted bugs. Where strace is not
+ * available, the tests are skipped with a reason.
  */
 import { describe, expect } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -27,14 +27,15 @@ describe("a power loss (SPEC §8, §17)", () => {
 })
 
 describe("a campaign of power losses", () => {
-  const found: ReadonlyArray<readonly [bug: string, kind: "acknowledgedLost" | "stateMismatches"]> =
-    [
-      ["logNotSynced", "acknowledgedLost"],
-      ["namesNotSynced", "acknowledgedLost"],
-      ["stateSplit", "stateMismatches"]
-    ]
+  const plantedBugs: ReadonlyArray<
+    readonly [bug: string, kind: "acknowledgedLost" | "stateMismatches"]
+  > = [
+    ["logNotSynced", "acknowledgedLost"],
+    ["namesNotSynced", "acknowledgedLost"],
+    ["stateSplit", "stateMismatches"]
+  ]
 
-  for (const [bug, kind] of found) {
+  for (const [bug, kind] of plantedBugs) {
     itTraced(`finds a planted bug: ${bug}`, () =>
       Effect.gen(function* () {
         const findings: Array<string> = []

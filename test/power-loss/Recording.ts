@@ -1,8 +1,8 @@
 /**
- * A run of a real node, recorded: its directory, its marks, and every write and sync in between.
+ * Records a run of a real node: its data directory, its marks, and every write and sync.
  *
- * What must never happen here: a recording whose model does not end in the very files that the run has
- * left. Proof: the comparison below, in every recording; `test/power-loss/PowerLoss.test.ts`.
+ * A recording is rejected unless its model ends with exactly the files that the run left.
+ * Proof: `requireComplete`, which runs on every recording; `test/power-loss/PowerLoss.test.ts`.
  */
 import { spawn } from "node:child_process"
 import { readFileSync } from "node:fs"
@@ -17,7 +17,7 @@ import * as DiskHistorian from "./DiskHistorian.ts"
 import type * as DiskHistory from "./DiskHistory.ts"
 import * as DiskImage from "./DiskImage.ts"
 
-/** The run could not be recorded, or its recording makes no sense. */
+/** The run could not be recorded, or its recording is inconsistent. */
 export class RecordingFailure extends Data.TaggedError("RecordingFailure")<{
   readonly reason: string
 }> {
@@ -27,30 +27,30 @@ export class RecordingFailure extends Data.TaggedError("RecordingFailure")<{
 }
 
 export interface Recording {
-  /** Holds everything below. */
+  /** Contains the data directory, the marks file and the traces. */
   readonly folder: string
-  /** The data directory as the run has left it. */
+  /** The data directory as the run left it. */
   readonly directory: string
   readonly marksFile: string
   readonly disk: DiskHistory.DiskHistory
 }
 
 export interface Options {
-  /** Exists, and is not removed. */
+  /** An existing directory. `record` does not remove it. */
   readonly folder: string
   readonly seed: number
-  /** Of each client, in each part of the run. */
+  /** The number of writes that each client makes in each round of the run. */
   readonly writesPerClient: number
   readonly bug?: PlantedBug | undefined
 }
 
-/** The environment of a process that has it, of `PlantedBug`. */
+/** The environment variables that plant a bug, from `PlantedBug.environments`. */
 export type PlantedBug = Readonly<Record<string, string>>
 
 const program = "test/power-loss/RunProcess.ts"
 
-/** Calls that reach files; what the model does not know of them is an error there. */
-const traced = [
+/** The system calls that can affect files. The model rejects those that it does not support. */
+const tracedCalls = [
   ...["open", "openat", "creat", "close", "dup", "dup2", "dup3", "fcntl", "lseek"],
   ...["write", "writev", "pwrite64", "pwritev", "pwritev2", "copy_file_range", "sendfile"],
   ...["ftruncate", "truncate", "fallocate", "mmap", "msync"],
@@ -58,17 +58,17 @@ const traced = [
   ...["mkdir", "mkdirat", "rmdir", "rename", "renameat", "renameat2"],
   ...["link", "linkat", "symlink", "symlinkat", "unlink", "unlinkat"]
 ]
-/** More than any write of a run. */
+/** Larger than any single write of a run. */
 const stringBytesMax = 16 << 20
 const strace = (traceFile: string): ReadonlyArray<string> => [
   ...["-f", "-y", "-xx", "-s", String(stringBytesMax), "--seccomp-bpf"],
-  ...["-e", `trace=${traced.map((call) => `?${call}`).join(",")}`, "-o", traceFile]
+  ...["-e", `trace=${tracedCalls.map((call) => `?${call}`).join(",")}`, "-o", traceFile]
 ]
 
-/** Runs a node through all parts of its life under strace, and reads what it did. */
+/** Runs every part of `RunProcess` under strace, and parses the traces. */
 export const record = Effect.fnUntraced(function* (options: Options) {
   const { bug, folder, seed, writesPerClient } = options
-  // A planted bug takes the place of a module, which a bundle has not.
+  // A planted bug replaces a module, so it needs the sources and not the bundle.
   const path = bug === undefined ? BuiltPrograms.pathOf(program) : BuiltPrograms.sourceOf(program)
   for (const [part, signal] of endsOfParts.entries()) {
     const programArguments = [
@@ -80,12 +80,12 @@ export const record = Effect.fnUntraced(function* (options: Options) {
   return yield* open(folder)
 })
 
-/** What ends each part of `RunProcess`: a kill, or nothing. */
+/** The signal that ends each part of `RunProcess`, or `null` for a normal exit. */
 const endsOfParts = [null, "SIGKILL", "SIGKILL", null] as const
 
 const traceOf = (folder: string, part: number) => join(folder, `trace-${part}`)
 
-/** A recording that was made before. */
+/** Loads an existing recording. */
 export const open = (folder: string): Effect.Effect<Recording, RecordingFailure> =>
   Effect.try({
     try: () => {
@@ -100,23 +100,27 @@ export const open = (folder: string): Effect.Effect<Recording, RecordingFailure>
     catch: (cause) => new RecordingFailure({ reason: String(cause) })
   }).pipe(Effect.tap(requireComplete))
 
-/** After the last call the model must be what is on disk, byte by byte. */
+/** After the last call, the model must match the files on disk byte for byte. */
 const requireComplete = ({ disk, folder }: Recording) =>
   Effect.suspend(() => {
     const model = DiskImage.cleanCopy(disk, Number.POSITIVE_INFINITY)
     const files = DiskImage.readFrom(folder, model)
-    const mapped = DiskImage.mappedPaths(disk)
-    const unseen = DiskImage.differences(model, files).filter((path) => !mapped.includes(path))
-    return unseen.length === 0
+    const mappedFiles = DiskImage.mappedPaths(disk)
+    const differingFiles = DiskImage.differences(model, files).filter(
+      (path) => !mappedFiles.includes(path)
+    )
+    return differingFiles.length === 0
       ? Effect.void
-      : Effect.fail(new RecordingFailure({ reason: `the trace lacks writes to ${unseen.join()}` }))
+      : Effect.fail(
+          new RecordingFailure({ reason: `the trace lacks writes to ${differingFiles.join()}` })
+        )
   })
 
 interface TracedRun {
   readonly traceFile: string
   readonly programArguments: ReadonlyArray<string>
   readonly bug: PlantedBug | undefined
-  /** That the program ends itself with. */
+  /** The signal with which the program is expected to end itself. */
   readonly signal: NodeJS.Signals | null
 }
 

@@ -1,8 +1,8 @@
 /**
- * What a recorded run has put in its log, and the state that this makes at each index: a map, folded
- * over the entries, that knows nothing of how a node applies them.
+ * The log of a recorded run, and the expected state at each index. The state is a plain map folded over the
+ * entries, independent of the code with which a node applies them.
  *
- * Proof that it is the run's own history: `confirm` holds every mark of the run against it.
+ * `confirm` checks every mark against this history, which shows that it is the run's own.
  */
 import { crc32 } from "node:zlib"
 import * as Effect from "effect/Effect"
@@ -33,7 +33,7 @@ export interface ExpectedValue {
   readonly isSealed: boolean
 }
 
-/** The state after an entry. Never changed once it is made. */
+/** The expected state after an entry. Immutable. */
 export interface Expected {
   readonly index: number
   readonly revision: number
@@ -44,7 +44,7 @@ export interface Expected {
   readonly cutoverIndex: number
 }
 
-/** The entry that made a revision, and what it did. */
+/** The entry that created a revision, and what it changed. */
 interface Change {
   readonly index: number
   readonly key: string
@@ -63,11 +63,11 @@ const empty: Expected = {
 
 const everythingBytes = 1 << 30
 
-/** All entries of a log. */
+/** Returns all entries of a log. */
 export const entriesOf = ({ reader }: RaftLogStore["Service"]): ReadonlyArray<Entry> =>
   reader.entries(1 as LogIndex, (reader.lastIndex() + 1) as LogIndex, everythingBytes)
 
-/** The DEKs of a sidecar, unwrapped under the KEK of the run. */
+/** Unwraps the data keys of a sidecar with the run's KEK. */
 export function keysOf(sidecar: SidecarState): KeyLookup {
   const keys = new Map<KeyId, DataKey>()
   for (const identity of sidecar.keys) {
@@ -77,7 +77,7 @@ export function keysOf(sidecar: SidecarState): KeyLookup {
   return (keyId) => keys.get(keyId)
 }
 
-/** Reads the directory that a run has left; nobody uses it. */
+/** Reads the history from the directory of a finished run. No process may be using the directory. */
 export const read = (directory: string) =>
   Effect.gen(function* () {
     const state = yield* Effect.fromResult(
@@ -94,10 +94,10 @@ export class RunHistory {
 
   constructor(entries: ReadonlyArray<Entry>, keys: KeyLookup) {
     this.entries = entries
-    for (const entry of entries) this.states.push(this.after(entry, keys))
+    for (const entry of entries) this.states.push(this.applyEntry(entry, keys))
   }
 
-  /** `undefined` above the last entry. */
+  /** Returns `undefined` for an index after the last entry. */
   at(index: number): Expected | undefined {
     return this.states[index]
   }
@@ -107,7 +107,7 @@ export class RunHistory {
     return new Set([...this.changes.values()].map(({ key }) => key))
   }
 
-  /** The entries above the marker that are sealed. */
+  /** The encrypted entries, which follow the cutover marker. */
   get sealed(): ReadonlyArray<Entry> {
     const { cutoverIndex } = this.last
     if (cutoverIndex === 0) return []
@@ -118,7 +118,7 @@ export class RunHistory {
     return this.states.at(-1)!
   }
 
-  /** The index of the entry that made what a mark acknowledges; 0 if it changed nothing. */
+  /** Returns the index of the entry that created the mark's revision or phase, or 0 if there is none. */
   indexOf(mark: Mark): number {
     switch (mark._tag) {
       case "Opening":
@@ -133,7 +133,7 @@ export class RunHistory {
     }
   }
 
-  /** Throws unless the log says what the marks say. */
+  /** Throws unless the log agrees with every mark. */
   confirm(marks: ReadonlyArray<Mark>): void {
     for (const mark of marks) if (!this.agrees(mark)) throw new Error(`the log lacks ${mark._tag}`)
   }
@@ -165,7 +165,7 @@ export class RunHistory {
     return change
   }
 
-  private after(entry: Entry, keys: KeyLookup): Expected {
+  private applyEntry(entry: Entry, keys: KeyLookup): Expected {
     const before = { ...this.last, index: entry.index as number }
     if (entry.kind !== "normal") return before
     let body = Result.getOrThrow(ProposalEnvelope.decode(entry.data)).body
@@ -175,7 +175,10 @@ export class RunHistory {
     const payload = Result.getOrThrow(Payload.decode(body))
     switch (payload._tag) {
       case "Requests":
-        return payload.requests.reduce((state, { content }) => this.changed(state, content), before)
+        return payload.requests.reduce(
+          (state, { content }) => this.applyRequest(state, content),
+          before
+        )
       case "Bootstrap":
         return { ...before, keyCount: 2 }
       case "EnableStorageEnvelope":
@@ -187,17 +190,17 @@ export class RunHistory {
     }
   }
 
-  private changed(state: Expected, content: Uint8Array): Expected {
+  private applyRequest(state: Expected, content: Uint8Array): Expected {
     const command = Result.getOrThrow(Command.decode(content))
     if (command._tag !== "Put" && command._tag !== "Delete") return state
     const key = Buffer.from(command.key).toString()
-    const known = state.values.get(key)
-    if (command._tag === "Delete" && known === undefined) return state
+    const existing = state.values.get(key)
+    if (command._tag === "Delete" && existing === undefined) return state
     const revision = state.revision + 1
     const values = new Map(state.values)
     values.delete(key)
     if (command._tag === "Put") {
-      const createRevision = known?.createRevision ?? revision
+      const createRevision = existing?.createRevision ?? revision
       const isSealed = state.storageEnvelopeIndex !== 0
       values.set(key, { value: Buffer.from(command.value), revision, createRevision, isSealed })
     }

@@ -1,13 +1,17 @@
 /**
- * Run under strace: one part of the life of a node, with clients that write at once. Every
- * acknowledgement is a line in the file of marks, so that the trace shows it among the writes and syncs.
+ * Runs one part of a node's life under strace, with concurrent clients. Each acknowledgement is written to
+ * the marks file, so that the trace orders it among the writes and syncs.
  *
- * The parts, in order: phases 0 and 1 in a directory that does not exist yet; the cutover, then killed
- * while clients write; phase 2 on what the kill has left, and killed again; phase 2, closed in good
- * order. So one opening finds a state that was flushed, and two replay the log. In the last two both files
- * are written anew while clients write (SPEC §18).
+ * The parts, in order:
+ * 0. Phases 0 and 1, in a directory that does not exist yet.
+ * 1. The cutover, and then a kill while clients write.
+ * 2. Phase 2 on what the kill left, and another kill.
+ * 3. Phase 2, and a clean shutdown.
  *
- * `node RunProcess.ts <directory> <marks file> <seed> <writes of a client> <part>`
+ * So one restart finds a flushed state, and two replay the log. The last two parts also scrub both files
+ * while clients write (SPEC §18).
+ *
+ * `node RunProcess.ts <directory> <marks file> <seed> <writes per client> <part>`
  */
 import { spawn } from "node:child_process"
 import { openSync, writeSync } from "node:fs"
@@ -29,15 +33,15 @@ import * as PowerLossNode from "./Node.ts"
 
 const [directory, marksFile, seed, writesPerClient, part] = process.argv.slice(2)
 const clientCount = 8
-/** Few, so that they are overwritten and deleted. */
+/** There are few keys, so that they get overwritten and deleted. */
 const keyCount = 60
 const smallBytes = 600
 const largeBytes = 65_536
 const largeShare = 0.08
 const deleteShare = 0.2
-/** Of the writes behind which somebody waits for the state, which else is written now and then. */
+/** The fraction of writes that are followed by a flush of the state, which otherwise is only occasional. */
 const flushedShare = 0.3
-/** In some runs, at once: more than one entry, one run of entries and one commit of the state hold. */
+/** Some runs send this many large puts at once: more than fit in one entry, batch or commit of the state. */
 const burstCount = 96
 const hasBurst = Number(seed) % 4 === 0
 
@@ -95,7 +99,7 @@ const clients = Effect.all(
   { concurrency: "unbounded", discard: true }
 )
 
-/** The administrator comes when the clients are busy. */
+/** Runs `change` once the clients are busy writing. */
 const whileClientsWrite = <A, E, R>(change: Effect.Effect<A, E, R>) =>
   Effect.all([clients, Effect.andThen(times(2, write), change)], {
     concurrency: "unbounded",
@@ -105,9 +109,11 @@ const whileClientsWrite = <A, E, R>(change: Effect.Effect<A, E, R>) =>
 const enable = Effect.flatMap(enableStorage, ({ index }) =>
   mark({ _tag: "StorageEnvelope", index })
 )
-const cut = Effect.flatMap(cutOver, ({ cutoverIndex: index }) => mark({ _tag: "CutOver", index }))
+const runCutover = Effect.flatMap(cutOver, ({ cutoverIndex: index }) =>
+  mark({ _tag: "CutOver", index })
+)
 
-const opened = Effect.gen(function* () {
+const markOpened = Effect.gen(function* () {
   yield* ready
   const { bootCount, clusterId } = yield* Opening
   const { term } = (yield* RaftEngine).status()
@@ -120,17 +126,17 @@ const burst = Effect.forEach(
   { concurrency: "unbounded", discard: true }
 )
 
-/** Both files are written anew. The log keeps its entries, against which images are held. */
+/** Scrubs both files. The log keeps its entries, because the images are compared with them. */
 const scrub = Effect.andThen(
   StateRenewal.renew(groupId),
   Effect.flatMap(RaftLogStore, ({ writeAnew }) => writeAnew)
 )
 
 /**
- * Stops the process, then kills it once every thread has been stopped for a while.
+ * Stops the process, and kills it once every thread has been stopped for a while.
  *
- * A thread that is killed when it has just entered a call may have made it or not, and the trace does not
- * show which: then the next part of the run would go on from another disk than the images.
+ * If a thread is killed just as it enters a system call, the trace does not show whether the call took
+ * effect. The next part of the run could then start from a disk that differs from the model.
  */
 const killer = `
 kill -STOP $0
@@ -140,20 +146,20 @@ for look in 1 2 3 4 5; do
 done
 kill -KILL $0`
 
-/** The others go on writing when it comes. */
+/** Starts the killer. The other clients keep writing until it stops the process. */
 const kill = Effect.callback<never>(() => {
   spawn("sh", ["-c", killer, String(process.pid)], { detached: true, stdio: "ignore" })
 })
 
 const parts = [
   () => Effect.all([client, whileClientsWrite(enable), clients]),
-  () => Effect.all([client, whileClientsWrite(cut), whileClientsWrite(kill)]),
+  () => Effect.all([client, whileClientsWrite(runCutover), whileClientsWrite(kill)]),
   () => Effect.all([clients, burst, whileClientsWrite(scrub), whileClientsWrite(kill)]),
   () => whileClientsWrite(scrub)
 ]
 
 const life: Effect.Effect<unknown, unknown, Services> = parts[Number(part)]!()
 await mark({ _tag: "Opening" }).pipe(
-  Effect.andThen(Effect.provide(Effect.andThen(opened, life), PowerLossNode.layer(directory!))),
+  Effect.andThen(Effect.provide(Effect.andThen(markOpened, life), PowerLossNode.layer(directory!))),
   Effect.runPromise
 )
