@@ -1,9 +1,9 @@
 /**
- * Feeds one decoder: its seeds and extremes, then mutations of what has reached something new.
+ * Fuzzes one decoder: first with its seeds and extremes, then with mutations of the seeds and of the inputs
+ * that produced a new verdict.
  *
- * Deterministic: the same decoder, seed and number of an input are the same bytes, however many inputs
- * come after it. What must never happen: a finding that is not told. Proof: `Fuzz.test.ts`, with
- * decoders that are wrong on purpose.
+ * It is deterministic: a decoder, a seed and an input number always give the same bytes, however many inputs
+ * follow. Every finding is reported. Proof: `Fuzz.test.ts`, with deliberately broken decoders.
  */
 import { getHeapStatistics } from "node:v8"
 import { seededNumbers } from "../support/SeededNumbers.ts"
@@ -11,19 +11,19 @@ import type { Decoder, Verdict } from "./Decoder.ts"
 import { mutated } from "./Mutation.ts"
 
 /**
- * - `crash`: it threw, ended the process, or took memory beyond the size of its input.
- * - `hang`: no verdict in time.
- * - `untyped`: a refusal it does not declare, a second spelling, two verdicts, a seed refused.
+ * - `crash`: the decoder threw, ended the process, or used far more memory than its input justifies.
+ * - `hang`: the decoder gave no verdict in time.
+ * - `untyped`: an undeclared error, a non-canonical encoding, inconsistent verdicts, or a rejected seed.
  */
 export type Kind = "crash" | "hang" | "untyped"
 
 export interface Finding {
   readonly decoder: string
   readonly kind: Kind
-  /** Of the input, from 0. */
+  /** The number of the input, counted from 0. */
   readonly number: number
   readonly says: string
-  /** The beginning of the input. */
+  /** The first bytes of the input. */
   readonly hex: string
 }
 
@@ -31,7 +31,7 @@ export interface Outcome {
   readonly decoder: string
   readonly inputs: number
   readonly accepted: number
-  /** Verdicts that differ. */
+  /** The number of distinct verdicts. */
   readonly reached: number
   readonly findings: ReadonlyArray<Finding>
 }
@@ -39,16 +39,16 @@ export interface Outcome {
 export interface Options {
   readonly seed: number
   readonly inputs: number
-  /** Numbers of inputs that are made and not run: each has hung or ended the process before. */
+  /** The numbers of inputs to generate but not run, because they hung or ended an earlier process. */
   readonly skip?: ReadonlyArray<number>
   /** Called before the decoder sees an input. */
   readonly watch?: (number: number, bytes: Uint8Array) => void
 }
 
-const keptMax = 400
-/** Then a decoder is wrong enough. */
+const corpusMax = 400
+/** The run stops after this many findings. */
 const findingsMax = 20
-/** What the runtime takes for itself, and how much a byte may become as a value. */
+/** The memory allowance: a fixed amount for the runtime, plus an amount for each input byte. */
 const memorySlack = 8 * 1024 * 1024
 const memoryPerByte = 128
 
@@ -57,74 +57,81 @@ export function run(decoder: Decoder, options: Options): Outcome {
   const { seeds } = decoder
   const random = seededNumbers(seed ^ hashOf(decoder.name))
   const pieces = seededNumbers(seed + 1)
-  const first = [...seeds, ...(decoder.extremes?.() ?? [])]
-  const kept: Array<Uint8Array> = [...seeds]
-  const reached = new Set<string>()
+  const fixedInputs = [...seeds, ...(decoder.extremes?.() ?? [])]
+  const corpus: Array<Uint8Array> = [...seeds]
+  const features = new Set<string>()
   const findings: Array<Finding> = []
   let accepted = 0
   let number = 0
   for (; number < inputs && findings.length < findingsMax; number++) {
-    const { body, bytes } = nextInput(decoder, random, number < first.length ? first[number] : kept)
+    const { body, bytes } = nextInput(
+      decoder,
+      random,
+      number < fixedInputs.length ? fixedInputs[number] : corpus
+    )
     if (skip.includes(number)) continue
     watch(number, bytes)
-    const judged = judge(decoder, bytes, () => decoder.run(bytes, pieces))
-    if (judged.finding !== undefined) {
+    const judgement = judge(decoder, bytes, () => decoder.run(bytes, pieces))
+    if (judgement.finding !== undefined) {
       const hex = Buffer.from(bytes.subarray(0, 300)).toString("hex")
-      findings.push({ decoder: decoder.name, number, hex, ...judged.finding })
+      findings.push({ decoder: decoder.name, number, hex, ...judgement.finding })
     }
-    if (judged.verdict?._tag === "Accepted") accepted += 1
-    else if (number < seeds.length && judged.finding === undefined) {
-      const says = `refuses its own seed: ${featureOf(judged.verdict)}`
-      findings.push({ decoder: decoder.name, number, hex: "", kind: "untyped", says })
+    if (judgement.verdict?._tag === "Accepted") accepted += 1
+    else if (number < seeds.length && judgement.finding === undefined) {
+      const description = `refuses its own seed: ${featureOf(judgement.verdict)}`
+      findings.push({ decoder: decoder.name, number, hex: "", kind: "untyped", says: description })
     }
-    const feature = featureOf(judged.verdict)
-    if (reached.has(feature)) continue
-    reached.add(feature)
-    if (number >= first.length && kept.length < keptMax) kept.push(body)
+    const feature = featureOf(judgement.verdict)
+    if (features.has(feature)) continue
+    features.add(feature)
+    if (number >= fixedInputs.length && corpus.length < corpusMax) corpus.push(body)
   }
-  return { decoder: decoder.name, inputs: number, accepted, reached: reached.size, findings }
+  return { decoder: decoder.name, inputs: number, accepted, reached: features.size, findings }
 }
 
-/** One input: as it is given, or changed from one that was kept. */
+/** Returns the next input: `from` itself if it is one input, or else a mutation of a corpus input. */
 function nextInput(
   { seal = (body) => body }: Decoder,
   random: ReturnType<typeof seededNumbers>,
   from: Uint8Array | ReadonlyArray<Uint8Array> | undefined
 ): { readonly body: Uint8Array; readonly bytes: Uint8Array } {
   if (from instanceof Uint8Array) return { body: from, bytes: seal(from) }
-  const kept = from ?? []
-  const base = kept[random.below(kept.length)]!
-  const other = kept[random.below(kept.length)]!
-  // One in five is not made right again.
+  const corpus = from ?? []
+  const base = corpus[random.below(corpus.length)]!
+  const other = corpus[random.below(corpus.length)]!
+  // One input in five is mutated after its checksum is computed, so that the checksum is wrong.
   const isRaw = random.below(5) === 0
   const body = mutated(isRaw ? seal(base) : base, random, other)
   return isRaw ? { body: base, bytes: body } : { body, bytes: seal(body) }
 }
 
-interface Judged {
+interface Judgement {
   readonly verdict: Verdict | undefined
   readonly finding: Pick<Finding, "kind" | "says"> | undefined
 }
 
-function judge(decoder: Decoder, bytes: Uint8Array, decode: () => Verdict): Judged {
+function judge(decoder: Decoder, bytes: Uint8Array, decode: () => Verdict): Judgement {
   const before = memoryInUse()
   let verdict: Verdict
   try {
     verdict = decode()
   } catch (cause) {
-    const says = `threw ${cause instanceof Error ? cause.stack?.slice(0, 400) : String(cause)}`
-    return { verdict: undefined, finding: { kind: "crash", says } }
+    const description = `threw ${cause instanceof Error ? cause.stack?.slice(0, 400) : String(cause)}`
+    return { verdict: undefined, finding: { kind: "crash", says: description } }
   }
-  const taken = memoryInUse() - before
-  if (taken > memorySlack + memoryPerByte * bytes.length) {
-    const says = `took ${taken} bytes of memory for ${bytes.length} bytes`
-    return { verdict, finding: { kind: "crash", says } }
+  const bytesUsed = memoryInUse() - before
+  if (bytesUsed > memorySlack + memoryPerByte * bytes.length) {
+    const description = `took ${bytesUsed} bytes of memory for ${bytes.length} bytes`
+    return { verdict, finding: { kind: "crash", says: description } }
   }
-  const says = wrongIn(decoder, bytes, verdict)
-  return { verdict, finding: says === undefined ? undefined : { kind: "untyped", says } }
+  const description = problemIn(decoder, bytes, verdict)
+  return {
+    verdict,
+    finding: description === undefined ? undefined : { kind: "untyped", says: description }
+  }
 }
 
-function wrongIn({ refusals }: Decoder, bytes: Uint8Array, verdict: Verdict): string | undefined {
+function problemIn({ refusals }: Decoder, bytes: Uint8Array, verdict: Verdict): string | undefined {
   switch (verdict._tag) {
     case "Contradiction":
       return verdict.says

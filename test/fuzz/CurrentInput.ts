@@ -1,26 +1,26 @@
 /**
- * The input that a decoder has now, in a file that two processes hold open: the one that runs it writes,
- * and the one that watches still reads it when the other hangs or is gone.
+ * The decoder's current input, in a file that two processes hold open. The fuzzing process writes it, and the
+ * supervisor can still read it after that process hangs or dies.
  */
 import { mkdtempSync, openSync, readSync, rmSync, writeSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 
 export interface CurrentInput {
-  /** Of the inputs so far, this one too: 0 before the first. */
+  /** The number of inputs so far, including this one. It is 0 before the first. */
   readonly count: number
   readonly number: number
-  /** The beginning of it. */
+  /** The first bytes of the input. */
   readonly bytes: Uint8Array
 }
 
-/** The descriptor under which the process that runs the decoder has the file. */
+/** The descriptor under which the fuzzing process inherits the file. */
 export const inherited = 3
 
 const headBytes = 12
 const bytesMax = 1024
 
-/** A descriptor of a file that nobody else can open, and that is gone when it is closed. */
+/** Opens an unlinked file, which no other process can open by name and which vanishes when it is closed. */
 export function open(): number {
   const directory = mkdtempSync(join(tmpdir(), "sealog-fuzz-"))
   try {
@@ -30,7 +30,7 @@ export function open(): number {
   }
 }
 
-/** Writes each input that it is given over the one before. */
+/** Returns a function that overwrites the file with each new input. */
 export function writer(descriptor: number): (number: number, bytes: Uint8Array) => void {
   const record = Buffer.alloc(headBytes + bytesMax)
   let count = 0
@@ -45,7 +45,7 @@ export function writer(descriptor: number): (number: number, bytes: Uint8Array) 
   }
 }
 
-/** Whole only while nobody writes. */
+/** The result is consistent only while no process is writing. */
 export function read(descriptor: number): CurrentInput {
   const record = Buffer.alloc(headBytes + bytesMax)
   readSync(descriptor, record, 0, record.length, 0)

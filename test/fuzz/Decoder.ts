@@ -1,19 +1,19 @@
 /**
- * What the fuzzer asks of a decoder, whatever its bytes are: a verdict, and how an accepted value is
- * spelled. Anything a decoder throws is its crash, except what it declares to throw.
+ * The interface between the fuzzer and a decoder: a verdict for any bytes, and the canonical encoding of an
+ * accepted value. Anything that `run` throws counts as a crash, so it must catch the errors it declares.
  */
 import type { SeededNumbers } from "../support/SeededNumbers.ts"
 
 export type Verdict =
   | {
       readonly _tag: "Accepted"
-      /** What kind of value: inputs that reach a new kind are kept. */
+      /** Classifies the value. Inputs that produce a new kind join the corpus. */
       readonly kind: string
-      /** The bytes this value is written as; `undefined` if the format has several spellings. */
+      /** The value, encoded again; `undefined` if the format has no canonical encoding. */
       readonly spelling: Uint8Array | undefined
     }
   | { readonly _tag: "Refused"; readonly refusal: string; readonly reached: string }
-  /** It contradicts itself, in words: another verdict for the same bytes in other pieces. */
+  /** The decoder is inconsistent: for example, its verdict depends on how the bytes are split. */
   | { readonly _tag: "Contradiction"; readonly says: string }
 
 export interface Decoder {
@@ -22,30 +22,30 @@ export interface Decoder {
   readonly modules: ReadonlyArray<string>
   /** Valid inputs, before {@link seal}. Each must be accepted. */
   readonly seeds: ReadonlyArray<Uint8Array>
-  /** Large or crafted inputs, run once and not mutated, of any verdict; before {@link seal}. */
+  /** Large or crafted inputs, before {@link seal}. They run once, unmutated, and may have any verdict. */
   readonly extremes?: () => ReadonlyArray<Uint8Array>
-  /** Makes checksums right, so that mutations reach what lies behind them. */
+  /** Adds valid checksums, so that mutations reach the code behind the checksum test. */
   readonly seal?: (body: Uint8Array) => Uint8Array
-  /** The tags of the refusals it declares. */
+  /** The tags of the errors that the decoder may return. */
   readonly refusals: ReadonlyArray<string>
   readonly run: (bytes: Uint8Array, random: SeededNumbers) => Verdict
 }
 
-/** A failure as the verdict tells it: its tag, and how far the decoder came. */
+/** Turns a failure into a verdict that holds its tag and how far the decoder got. */
 export function refused(failure: unknown): Verdict {
   const { _tag, line, offset, reason }: Record<string, unknown> = Object(failure)
   const reached = `${reason}@${offset ?? line ?? ""}`
   return { _tag: "Refused", refusal: String(_tag ?? failure), reached }
 }
 
-/** For parsers that refuse with `undefined`. */
+/** The verdict of a parser that rejects its input by returning `undefined`. */
 export const unsaid: Verdict = { _tag: "Refused", refusal: "undefined", reached: "" }
 
-/** The bytes in pieces of any size, some of them empty or of one byte. */
+/** Splits the bytes into pieces of random size, as small as one byte. */
 export function piecesOf(bytes: Uint8Array, random: SeededNumbers): ReadonlyArray<Uint8Array> {
   const pieces: Array<Uint8Array> = []
   const largest = [1, 7, 64, 4096, 65536][random.below(5)]!
-  // However long the input is, it is not cut into more pieces than this by more than once.
+  // Limits the number of pieces to 4096, however long the input is.
   const smallest = Math.ceil(bytes.length / 4096)
   for (let from = 0; from < bytes.length; ) {
     const size = Math.max(smallest, random.below(largest + 1))

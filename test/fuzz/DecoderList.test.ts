@@ -1,4 +1,4 @@
-/** No decoder is forgotten: a rule finds them in the sources, and each must be on the list. */
+/** Finds the decoders in the sources by pattern, and checks that each is on the fuzzer's list. */
 import { readdirSync, readFileSync } from "node:fs"
 import { join } from "node:path"
 import { describe, expect, it } from "vitest"
@@ -7,8 +7,8 @@ import * as DecoderList from "./DecoderList.ts"
 const root = join(import.meta.dirname, "../../src")
 
 /**
- * Of a module of the domain that reads what others wrote: it exports a function that decodes, parses,
- * opens, unwraps or checks bytes, a reader or a decoder, or it reads fields with a `ByteReader`.
+ * Returns whether a module decodes external input. Such a module exports a reader, a decoder, or a function
+ * that decodes, parses, opens, unwraps or checks bytes; or it reads fields with a `ByteReader`.
  */
 const isDecoder = (text: string): boolean =>
   /^export (const|function|class) (decode\w*|parse\w*|unwrap\w*|\w+(Reader|Decoder)\b)/m.test(
@@ -25,19 +25,19 @@ const domain = readdirSync(join(root, "domain"), { recursive: true, encoding: "u
     name: `domain/${name}`,
     text: readFileSync(join(root, "domain", name), "utf8")
   }))
-const found = domain.filter(({ text }) => isDecoder(text)).map(({ name }) => name)
-const listed = new Set(DecoderList.decoders.flatMap(({ modules }) => modules))
+const decoderModules = domain.filter(({ text }) => isDecoder(text)).map(({ name }) => name)
+const listedModules = new Set(DecoderList.decoders.flatMap(({ modules }) => modules))
 
 describe("the list of decoders", () => {
   it("has every module of the domain that decodes", () => {
-    const isKnown = (name: string) => listed.has(name) || name in DecoderList.others
-    expect(found.filter((name) => !isKnown(name))).toEqual([])
+    const isKnown = (name: string) => listedModules.has(name) || name in DecoderList.others
+    expect(decoderModules.filter((name) => !isKnown(name))).toEqual([])
   })
 
   it("names no module that is not there, or that decodes nothing", () => {
-    const names = [...listed, ...Object.keys(DecoderList.others)]
-    const isThere = (name: string) => !name.startsWith("domain/") || found.includes(name)
-    expect(names.filter((name) => !isThere(name))).toEqual([])
+    const names = [...listedModules, ...Object.keys(DecoderList.others)]
+    const exists = (name: string) => !name.startsWith("domain/") || decoderModules.includes(name)
+    expect(names.filter((name) => !exists(name))).toEqual([])
   })
 
   it("has each name once", () => {

@@ -1,6 +1,6 @@
 /**
- * Every decoder that reads bytes from a disk, a network or an operator. The rule that a new one is
- * here is in `DecoderList.test.ts`.
+ * Every decoder that reads bytes from a disk, a network or an operator. `DecoderList.test.ts` fails if a new
+ * decoder is missing here.
  */
 import type { Decoder } from "./Decoder.ts"
 import * as CapabilityDecoders from "./decoders/CapabilityDecoders.ts"
@@ -27,7 +27,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   ...WatchDecoders.decoders
 ]
 
-/** Modules that look like decoders to the rule, and why nothing is fed to them here. */
+/** Modules that match the test's pattern but are not fuzzed, each with the reason. */
 export const others: Readonly<Record<string, string>> = {
   "domain/bytes/ByteReader.ts": "the cursor of all decoders, run by each of them",
   "domain/access/CallerHeader.ts": "takes any text: what it cannot read is nobody in particular",

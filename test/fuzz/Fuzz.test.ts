@@ -1,4 +1,4 @@
-/** A short run over every decoder, and that the fuzzer finds what is wrong on purpose. */
+/** Fuzzes every decoder briefly, and shows that the fuzzer finds planted bugs. */
 import { describe, expect, it } from "vitest"
 import * as Campaign from "./Campaign.ts"
 import * as DecoderList from "./DecoderList.ts"
@@ -8,7 +8,7 @@ import * as Supervisor from "./Supervisor.ts"
 const inputs = 1_000
 
 describe("every decoder", () => {
-  // In this process, so that a seed costs no process; a hang ends by the time-out of the test.
+  // Runs in this process, to save starting one per decoder. The test's time-out catches a hang.
   it.each(DecoderList.decoders.map((decoder) => [decoder.name, decoder] as const))(
     "%s has a typed verdict for every input",
     (_, decoder) => {
@@ -23,10 +23,11 @@ describe("every decoder", () => {
 describe("a run", () => {
   const decoder = DecoderList.decoders[0]!
   const inputsOf = (options: { readonly seed: number; readonly inputs: number }) => {
-    const seen: Array<string> = []
-    const watch = (_: number, bytes: Uint8Array) => seen.push(Buffer.from(bytes).toString("hex"))
+    const hexInputs: Array<string> = []
+    const watch = (_: number, bytes: Uint8Array) =>
+      hexInputs.push(Buffer.from(bytes).toString("hex"))
     Campaign.run(decoder, { ...options, watch })
-    return seen
+    return hexInputs
   }
 
   it("is the same again for the same seed, however many inputs follow, and another for another", () => {
@@ -38,11 +39,11 @@ describe("a run", () => {
 
 describe("the fuzzer has teeth", () => {
   const options = { seed: 1, inputs: 3_000, hangMillis: 15_000 }
-  /** Of one that hangs, which has no input to spare; the others may be kept waiting by the machine. */
+  /** Only the hanging decoder gets a short limit. A busy machine could make the others exceed it. */
   const optionsOf = (planted: string) =>
     planted === "hangs" ? { ...options, hangMillis: 500 } : options
 
-  it.each<readonly [planted: string, kind: Campaign.Kind, says: RegExp]>([
+  it.each<readonly [planted: string, kind: Campaign.Kind, description: RegExp]>([
     ["throws", "crash", /threw RangeError/],
     ["hangs", "hang", /no verdict/],
     ["allocates", "crash", /bytes of memory|threw|ended the process/],
@@ -51,16 +52,16 @@ describe("the fuzzer has teeth", () => {
     ["two-spellings", "untyped", /second spelling/],
     ["undeclared", "untyped", /refuses with RangeError/],
     ["in-pieces", "untyped", /two verdicts/]
-  ])("finds one that is planted: %s", async (planted, kind, says) => {
+  ])("finds one that is planted: %s", async (planted, kind, description) => {
     const { findings } = await Supervisor.run(planted, optionsOf(planted))
-    const found = findings.find((finding) => finding.kind === kind)
-    expect(found?.says).toMatch(says)
-    // The bytes are told, so that the input can be made a test.
-    expect(found?.hex).toMatch(/^([0-9a-f]{2})*$/)
+    const match = findings.find((finding) => finding.kind === kind)
+    expect(match?.says).toMatch(description)
+    // The finding includes the bytes, so that the input can become a regression test.
+    expect(match?.hex).toMatch(/^([0-9a-f]{2})*$/)
   })
 
   it.each<readonly [planted: string, bytes: RegExp]>([
-    // Steps of 0 and something to count down; more bytes than the seed has.
+    // `hangs` needs a step of 0 and a nonzero count. `dies` needs more bytes than the seed has.
     ["hangs", /^00.{6}(?!00)../],
     ["dies", /^(?=.*[1-9a-f]).{20,}$/]
   ])("tells of which input a process had no verdict: %s", async (planted, bytes) => {

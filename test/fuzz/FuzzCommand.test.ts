@@ -1,4 +1,4 @@
-/** `npm run fuzz`: its last line, its exit code, and the command that makes a finding again. */
+/** Tests `npm run fuzz`: its last line, its exit code, and the command that reproduces a finding. */
 import { spawnSync } from "node:child_process"
 import { expect, it } from "vitest"
 import * as BuiltPrograms from "../processes/BuiltPrograms.ts"
@@ -9,7 +9,7 @@ const run = (...args: ReadonlyArray<string>) => {
   const { status, stdout } = spawnSync(process.execPath, [script, ...args], { encoding: "utf8" })
   return { status, lines: stdout.trimEnd().split("\n") }
 }
-const none = "inputs 0, decoders 0, crashes 0, hangs 0, untyped 0"
+const emptySummary = "inputs 0, decoders 0, crashes 0, hangs 0, untyped 0"
 
 it("succeeds if every input has its verdict", () => {
   const { lines, status } = run("--decoder", "endpoint", "--inputs", "50")
@@ -20,17 +20,17 @@ it("succeeds if every input has its verdict", () => {
 
 it("fails with a finding, which its command makes again", () => {
   const { lines, status } = run("--decoder", "throws", "--inputs", "200", "--seed", "3")
-  // A decoder is given up after some findings; the inputs that it had are counted.
+  // The run stops after a number of findings, and counts the inputs up to that point.
   const [, inputs] = /^throws: (\d+) inputs, /.exec(lines[0]!)!
   expect(Number(inputs)).toBeGreaterThan(0)
   const lastLine = `^inputs ${inputs}, decoders 1, crashes [1-9]\\d*, hangs 0, untyped 0$`
   expect(lines.at(-1)).toMatch(new RegExp(lastLine))
   expect(status).toBe(1)
-  // What the first one is, its bytes, its command.
+  // The first finding consists of its description, its bytes and its command.
   const isCommand = (line: string) => line.includes("npm run -s fuzz -- ")
   const until = lines.findIndex(isCommand) + 1
-  const again = lines[until - 1]!.split(" -- ")[1]!.split(" ")
-  expect(run(...again).lines.slice(1, until)).toEqual(lines.slice(1, until))
+  const reproduceArguments = lines[until - 1]!.split(" -- ")[1]!.split(" ")
+  expect(run(...reproduceArguments).lines.slice(1, until)).toEqual(lines.slice(1, until))
 })
 
 it.each([
@@ -39,6 +39,6 @@ it.each([
 ] as const)("is refused with a sentence: %s %s", (option, value, sentence) => {
   const { lines, status } = run(option, value)
   expect(lines[0]).toMatch(sentence)
-  expect(lines.slice(1)).toEqual([none])
+  expect(lines.slice(1)).toEqual([emptySummary])
   expect(status).toBe(1)
 })

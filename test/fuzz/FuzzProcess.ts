@@ -1,4 +1,4 @@
-/** The process in which a decoder runs: it may hang, run out of memory or die, and its supervisor sees it. */
+/** The process that runs one decoder. Its supervisor notices if it hangs, runs out of memory or dies. */
 import * as Campaign from "./Campaign.ts"
 import * as CurrentInput from "./CurrentInput.ts"
 import * as DecoderList from "./DecoderList.ts"

@@ -1,21 +1,21 @@
-/** How inputs are changed: mostly small changes of valid ones, and lengths set to what hurts. */
+/** Mutates inputs: mostly small edits to valid inputs, and length fields set to extreme values. */
 import type { SeededNumbers } from "../support/SeededNumbers.ts"
 
-/** A longer input is cut: what a length says can be far more than there is. */
+/** Longer inputs are truncated. A length field can still claim far more bytes than are present. */
 export const inputBytesMax = 16 * 1024
 
 type Mutate = (bytes: Buffer, random: SeededNumbers, other: Uint8Array) => Buffer
 
-/** One to four changes. `other` is a second valid input, for splices. */
+/** Applies one or more random mutations. `other` is a second input, used for splices. */
 export function mutated(bytes: Uint8Array, random: SeededNumbers, other: Uint8Array): Buffer {
-  let changed: Buffer = Buffer.from(bytes)
+  let result: Buffer = Buffer.from(bytes)
   do {
-    changed = mutations[random.below(mutations.length)]!(changed, random, other)
+    result = mutations[random.below(mutations.length)]!(result, random, other)
   } while (random.below(3) === 0)
-  return changed.length > inputBytesMax ? changed.subarray(0, inputBytesMax) : changed
+  return result.length > inputBytesMax ? result.subarray(0, inputBytesMax) : result
 }
 
-/** A range, empty at times. */
+/** Picks a random range, which may be empty. */
 function rangeOf(bytes: Buffer, random: SeededNumbers): readonly [from: number, until: number] {
   const from = random.below(bytes.length + 1)
   const longest = random.below(4) === 0 ? bytes.length : 24
@@ -29,8 +29,8 @@ const flipBit: Mutate = (bytes, random) => {
 
 const setByte: Mutate = (bytes, random) => {
   if (bytes.length === 0) return bytes
-  const anything = random.below(256)
-  bytes[random.below(bytes.length)] = [0, 1, 2, 0x7f, 0x80, 0xff, anything, anything][
+  const randomByte = random.below(256)
+  bytes[random.below(bytes.length)] = [0, 1, 2, 0x7f, 0x80, 0xff, randomByte, randomByte][
     random.below(8)
   ]!
   return bytes
@@ -45,10 +45,10 @@ const remove: Mutate = (bytes, random) => {
 
 const insert: Mutate = (bytes, random) => {
   const at = random.below(bytes.length + 1)
-  const inserted = Buffer.alloc(1 + random.below(20), random.below(256))
+  const insertion = Buffer.alloc(1 + random.below(20), random.below(256))
   if (random.below(2) === 0)
-    for (let i = 0; i < inserted.length; i++) inserted[i] = random.below(256)
-  return Buffer.concat([bytes.subarray(0, at), inserted, bytes.subarray(at)])
+    for (let i = 0; i < insertion.length; i++) insertion[i] = random.below(256)
+  return Buffer.concat([bytes.subarray(0, at), insertion, bytes.subarray(at)])
 }
 
 const repeat: Mutate = (bytes, random) => {
@@ -57,7 +57,7 @@ const repeat: Mutate = (bytes, random) => {
   return Buffer.concat([bytes.subarray(0, until), part, bytes.subarray(until)])
 }
 
-/** Two neighbouring ranges change places. */
+/** Swaps two adjacent ranges. */
 const reorder: Mutate = (bytes, random) => {
   const [from, until] = rangeOf(bytes, random)
   const end = Math.min(bytes.length, until + random.below(25))
@@ -72,11 +72,11 @@ const reorder: Mutate = (bytes, random) => {
 const splice: Mutate = (bytes, random, other) => {
   const source = Buffer.from(other)
   const [from, until] = rangeOf(source, random)
-  const [at, resumed] = rangeOf(bytes, random)
+  const [at, resumeAt] = rangeOf(bytes, random)
   return Buffer.concat([
     bytes.subarray(0, at),
     source.subarray(from, until),
-    bytes.subarray(resumed)
+    bytes.subarray(resumeAt)
   ])
 }
 
@@ -101,13 +101,13 @@ const extremes = [
   2n ** 64n - 1n
 ]
 
-/** A big-endian number somewhere is set to an extreme, or to about as many bytes as follow it. */
+/** Writes a big-endian number at a random offset: an extreme, or about the number of bytes that follow. */
 const setNumber: Mutate = (bytes, random) => {
   const width = [1, 2, 4, 8][random.below(4)]!
   if (bytes.length < width) return bytes
   const at = random.below(bytes.length - width + 1)
-  const following = BigInt(Math.max(0, bytes.length - at - width + random.below(3) - 1))
-  const value = random.below(3) === 0 ? following : extremes[random.below(extremes.length)]!
+  const remainingBytes = BigInt(Math.max(0, bytes.length - at - width + random.below(3) - 1))
+  const value = random.below(3) === 0 ? remainingBytes : extremes[random.below(extremes.length)]!
   const wide = Buffer.alloc(8)
   wide.writeBigUInt64BE(value)
   wide.copy(bytes, at, 8 - width)

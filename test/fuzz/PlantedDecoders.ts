@@ -1,4 +1,4 @@
-/** Decoders that are wrong on purpose, each in one way: the fuzzer must find them all. */
+/** Decoders with one deliberate bug each, which the fuzzer must find, and one correct decoder. */
 import type { Decoder, Verdict } from "./Decoder.ts"
 
 const seed = Buffer.from([1, 0, 0, 0, 4, 10, 20, 30, 40])
@@ -17,9 +17,9 @@ export const decoders: ReadonlyArray<Decoder> = [
   planted("right", (bytes) => (bytes.length < 5 ? malformed : accepted())),
   planted("throws", (bytes) => (bytes.readUInt32BE(1) < 100 ? accepted() : malformed)),
   planted("hangs", (bytes) => {
-    // A length of items of no size.
-    let left = bytes.length < 5 ? 0 : bytes[4]!
-    while (left > 0) left -= bytes[0]!
+    // Never ends if the item size is zero.
+    let remaining = bytes.length < 5 ? 0 : bytes[4]!
+    while (remaining > 0) remaining -= bytes[0]!
     return accepted()
   }),
   planted("allocates", (bytes) => {
@@ -38,7 +38,7 @@ export const decoders: ReadonlyArray<Decoder> = [
   }),
   planted("two-spellings", (bytes) => {
     if (bytes.length !== seed.length) return malformed
-    // The last byte is not looked at.
+    // The last byte is ignored.
     return accepted(Buffer.concat([bytes.subarray(0, -1), seed.subarray(-1)]))
   }),
   planted("undeclared", (bytes) =>

@@ -1,7 +1,6 @@
 /**
- * Runs decoders in a process of their own, one after the other, and watches that each input gets its
- * verdict: a process that hangs is killed, one that ends by itself has crashed, and both go on with the
- * next input.
+ * Runs a decoder in its own process, and checks that each input gets a verdict. A process that hangs is
+ * killed, and a process that exits on its own has crashed. In both cases the run restarts without that input.
  */
 import { fork } from "node:child_process"
 import { once } from "node:events"
@@ -19,72 +18,78 @@ export interface Assignment {
 
 export interface Options {
   readonly seed: number
-  /** Of each decoder. */
+  /** The number of inputs for each decoder. */
   readonly inputs: number
-  /** An input without a verdict for so long hangs. */
+  /** An input that has no verdict after this long counts as a hang. */
   readonly hangMillis: number
 }
 
 const memoryMebibytesMax = 1024
-const saidLengthMax = 2_000
-/** Of one decoder; then it is given up. */
-const endingsMax = 3
+const stderrLengthMax = 2_000
+/** The run of a decoder stops after this many hangs or process deaths. */
+const fatalFindingsMax = 3
 
 export async function run(decoder: string, options: Options): Promise<Campaign.Outcome> {
-  const endings: Array<Campaign.Finding> = []
+  const fatalFindings: Array<Campaign.Finding> = []
   for (;;) {
-    const skip = endings.map(({ number }) => number)
-    const ended = await runOnce({ decoder, skip, ...options })
-    if ("findings" in ended) return { ...ended, findings: [...endings, ...ended.findings] }
-    endings.push(ended)
-    if (endings.length === endingsMax) {
-      return { decoder, inputs: ended.number + 1, accepted: 0, reached: 0, findings: endings }
+    const skip = fatalFindings.map(({ number }) => number)
+    const result = await runOnce({ decoder, skip, ...options })
+    if ("findings" in result) return { ...result, findings: [...fatalFindings, ...result.findings] }
+    fatalFindings.push(result)
+    if (fatalFindings.length === fatalFindingsMax) {
+      return {
+        decoder,
+        inputs: result.number + 1,
+        accepted: 0,
+        reached: 0,
+        findings: fatalFindings
+      }
     }
   }
 }
 
-/** Until the end, or until an input that has no verdict. */
+/** Runs one process until it finishes, or until an input gets no verdict. */
 async function runOnce({
   hangMillis,
-  ...assigned
+  ...assignment
 }: Options & Assignment): Promise<Campaign.Outcome | Campaign.Finding> {
   const descriptor = CurrentInput.open()
   const child = fork(
     BuiltPrograms.pathOf("test/fuzz/FuzzProcess.ts"),
-    [JSON.stringify(assigned satisfies Assignment)],
+    [JSON.stringify(assignment satisfies Assignment)],
     {
       execArgv: [`--max-old-space-size=${memoryMebibytesMax}`],
-      // The fourth is `CurrentInput.inherited`.
+      // Descriptor 3 is `CurrentInput.inherited`.
       stdio: ["ignore", "ignore", "pipe", descriptor, "ipc"]
     }
   )
   let outcome: Campaign.Outcome | undefined
   let isHanging = false
-  let said = ""
-  let seen = 0
+  let stderr = ""
+  let lastCount = 0
   child.once("message", (message) => (outcome = message as Campaign.Outcome))
   child.stderr!.setEncoding("utf8").on("data", (text) => {
-    said = `${said}${text}`.slice(0, saidLengthMax)
+    stderr = `${stderr}${text}`.slice(0, stderrLengthMax)
   })
   const watch = setInterval(() => {
     const { count } = CurrentInput.read(descriptor)
-    // Before the first input it is not the decoder that takes its time.
-    isHanging = outcome === undefined && count > 0 && count === seen
+    // Time spent before the first input is start-up, not a hang of the decoder.
+    isHanging = outcome === undefined && count > 0 && count === lastCount
     if (isHanging) child.kill("SIGKILL")
-    seen = count
+    lastCount = count
   }, hangMillis)
   try {
-    // After the last message too.
+    // Unlike `exit`, `close` comes after the last message.
     const [code, signal] = (await once(child, "close")) as [number | null, string | null]
     if (outcome !== undefined) return outcome
-    const how = `${signal ?? `exit code ${code}`} ${said.trim()}`.trim()
+    const how = `${signal ?? `exit code ${code}`} ${stderr.trim()}`.trim()
     const { bytes, count, number } = CurrentInput.read(descriptor)
     if (count === 0) throw new Error(`a decoder's process ended before its first input: ${how}`)
     const hex = Buffer.from(bytes).toString("hex")
-    const found = { decoder: assigned.decoder, number, hex }
+    const finding = { decoder: assignment.decoder, number, hex }
     return isHanging
-      ? { ...found, kind: "hang", says: `no verdict in ${hangMillis} ms` }
-      : { ...found, kind: "crash", says: `ended the process: ${how}` }
+      ? { ...finding, kind: "hang", says: `no verdict in ${hangMillis} ms` }
+      : { ...finding, kind: "crash", says: `ended the process: ${how}` }
   } finally {
     clearInterval(watch)
     closeSync(descriptor)

@@ -1,4 +1,4 @@
-/** What a node is asked about its keys, and answers (SPEC §14). */
+/** The challenge that asks a node about its keys, and the node's answer (SPEC §14). */
 import * as CapabilityAnswer from "../../../src/domain/capability/CapabilityAnswer.ts"
 import * as Challenge from "../../../src/domain/capability/Challenge.ts"
 import * as Formats from "../../../src/domain/capability/Formats.ts"

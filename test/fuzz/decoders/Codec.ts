@@ -1,4 +1,4 @@
-/** The usual decoder of the domain, as the fuzzer runs it: a Result out, and an encoder beside it. */
+/** Adapts a typical domain codec to the fuzzer: a `decode` that returns a `Result`, and an `encode`. */
 import * as Result from "effect/Result"
 import * as Record from "../../../src/domain/bytes/Record.ts"
 import type { GroupId } from "../../../src/domain/Ids.ts"
@@ -6,7 +6,7 @@ import { type Decoder, refused } from "../Decoder.ts"
 
 interface Codec<A, E> extends Omit<Decoder, "run"> {
   readonly decode: (bytes: Uint8Array) => Result.Result<A, E>
-  /** Absent if one value has several spellings. */
+  /** Omit it if a value has several valid encodings. */
   readonly encode?: (value: A, input: Uint8Array) => Uint8Array
 }
 
@@ -22,7 +22,7 @@ export function codec<A, E>({ decode, encode, ...decoder }: Codec<A, E>): Decode
   }
 }
 
-/** The tag and which fields are there, so that rare shapes are kept. */
+/** Summarizes a value's tag and fields, so that inputs with rare shapes join the corpus. */
 function kindOf(value: unknown): string {
   if (typeof value !== "object" || value === null) return typeof value
   if (Array.isArray(value))
@@ -45,13 +45,13 @@ function shapeOf(field: unknown): string {
 
 export const groupId = 0 as GroupId
 
-/** The body in a record with the right checksum. */
+/** Wraps a body in a record with a valid checksum. */
 export const sealedAs =
   (label: string) =>
   (body: Uint8Array): Uint8Array =>
     Record.encode({ label, groupId }, body)
 
-/** The body of a record. */
+/** Strips the checksum from a record. */
 export const bodyOf = (record: Uint8Array): Uint8Array =>
   record.subarray(0, record.length - Record.checksumBytes)
 
@@ -60,7 +60,7 @@ export interface Row {
   readonly value: Uint8Array
 }
 
-/** Rows as one input: `keyLength(1) ‖ key ‖ valueLength(2) ‖ value` each; what is cut short is cut. */
+/** Splits an input into rows of `keyLength(1) ‖ key ‖ valueLength(2) ‖ value`. The last may be truncated. */
 export function rowsOf(input: Uint8Array): ReadonlyArray<Row> {
   const rows: Array<Row> = []
   const bytes = Buffer.from(input.buffer, input.byteOffset, input.byteLength)
@@ -74,13 +74,13 @@ export function rowsOf(input: Uint8Array): ReadonlyArray<Row> {
   return rows
 }
 
-/** The rows as a table has them: ascending, each key once. */
+/** Returns the rows as a table holds them: sorted by key, without duplicates. */
 export function tableOf(input: Uint8Array): ReadonlyArray<Row> {
   const rows = new Map(rowsOf(input).map((row) => [Buffer.from(row.key).toString("hex"), row]))
   return [...rows.values()].sort((a, b) => Buffer.compare(a.key, b.key))
 }
 
-/** What {@link rowsOf} reads. */
+/** The inverse of {@link rowsOf}. */
 export const inputOf = (rows: ReadonlyArray<Row>): Buffer =>
   Buffer.concat(
     rows.flatMap(({ key, value }) => {
@@ -90,7 +90,7 @@ export const inputOf = (rows: ReadonlyArray<Row>): Buffer =>
     })
   )
 
-/** Makes the checksum of every row right. */
+/** Adds a valid checksum to every row. */
 export const sealedRows =
   (table: string) =>
   (input: Uint8Array): Uint8Array =>
@@ -101,6 +101,6 @@ export const sealedRows =
       }))
     )
 
-/** The rows of a table with bodies for values: a seed. */
+/** Builds a seed from the rows of a table, with their checksums stripped. */
 export const seedOf = (rows: ReadonlyArray<Row>): Buffer =>
   inputOf(rows.map(({ key, value }) => ({ key, value: bodyOf(value) })))

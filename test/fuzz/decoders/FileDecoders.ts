@@ -19,7 +19,7 @@ import * as SnapshotFileDecoder from "./SnapshotFileDecoder.ts"
 
 const header = (cutover: number) => ({ ceiling: 9 as LogIndex, cutover: cutover as LogIndex })
 
-/** Only a header in front of something; what a later release adds to it is skipped. */
+/** Has no `encode`: the decoder ignores the bytes after the header, and fields from later releases. */
 const headerDecoder: Decoder = codec({
   name: "snapshot-header",
   modules: ["domain/snapshot/SnapshotHeader.ts"],
@@ -37,7 +37,7 @@ const rows: ReadonlyArray<TableRow> = [
 
 const chunkOverhead = 12
 
-/** `headerLength(1) ‖ header ‖ payload`: what {@link sealedStream} makes a stream of. */
+/** Returns `headerLength(1) ‖ header ‖ payload`, which {@link sealedStream} turns into a stream. */
 function streamSeed(cutover: number): Buffer {
   const encoder = new SnapshotEncoder({ ...header(cutover), term: 3 as Term })
   for (const row of rows) encoder.add(row)
@@ -46,7 +46,7 @@ function streamSeed(cutover: number): Buffer {
   return Buffer.concat([Buffer.of(encoder.header.length), encoder.header, payload])
 }
 
-/** The payload in up to three chunks with the right numbers and checksums; no row is cut. */
+/** Splits the payload at row boundaries into up to three chunks, with valid numbers and checksums. */
 function sealedStream(input: Uint8Array): Uint8Array {
   const bytes = Buffer.from(input)
   const headerBytes = bytes.subarray(1, 1 + (bytes[0] ?? 0))
@@ -63,7 +63,7 @@ function sealedStream(input: Uint8Array): Uint8Array {
   return Buffer.concat(parts)
 }
 
-/** Where the row ends that `at` lies in. */
+/** Returns the end of the row that contains the offset `at`. */
 function rowEnd(payload: Buffer, at: number): number {
   let end = 8
   while (end < at) {
@@ -81,14 +81,14 @@ function chunkOf(headerBytes: Buffer, number: number, payload: Buffer): Buffer {
   chunk.writeUInt32BE(number, 4)
   payload.copy(chunk, 8)
   const place = chunk.subarray(4, 8)
-  const begun = crc32(place, crc32(headerBytes, crc32("sealog/snapshot")))
-  chunk.writeUInt32BE(crc32(payload, begun), 8 + payload.length)
+  const prefixChecksum = crc32(place, crc32(headerBytes, crc32("sealog/snapshot")))
+  chunk.writeUInt32BE(crc32(payload, prefixChecksum), 8 + payload.length)
   return chunk
 }
 
-/** About as many rows of the smallest size as one chunk has room for. */
+/** Builds about as many minimal rows as fit in one chunk. */
 function smallestRows(): Buffer {
-  // So that the length is a multiple of three, and all of it one chunk.
+  // This count makes the length a multiple of three, so `sealedStream` makes a single chunk.
   const count = 838_000
   const payload = Buffer.alloc(8 + 10 * count)
   payload.writeUInt8(3, 7)
@@ -98,26 +98,26 @@ function smallestRows(): Buffer {
     payload.writeUInt16BE(3, from + 1)
     payload.writeUIntBE(at, from + 3, 3)
   }
-  const begin = SnapshotHeader.encode(header(0))
-  return Buffer.concat([Buffer.of(begin.length), begin, payload])
+  const headerBytes = SnapshotHeader.encode(header(0))
+  return Buffer.concat([Buffer.of(headerBytes.length), headerBytes, payload])
 }
 
 function readStream(pieces: ReadonlyArray<Uint8Array>): Verdict {
   const decoder = new SnapshotDecoder()
-  const found: Array<TableRow> = []
+  const decodedRows: Array<TableRow> = []
   for (const piece of pieces) {
-    const read = decoder.push(piece)
-    if (Result.isFailure(read)) return refused(read.failure)
-    for (const row of read.success) found.push(row)
+    const result = decoder.push(piece)
+    if (Result.isFailure(result)) return refused(result.failure)
+    for (const row of result.success) decodedRows.push(row)
   }
   const { of } = decoder
-  const kind = `${of !== undefined} ${decoder.isComplete} ${Math.min(5, found.length)}`
+  const kind = `${of !== undefined} ${decoder.isComplete} ${Math.min(5, decodedRows.length)}`
   if (!decoder.isComplete || of === undefined)
     return { _tag: "Accepted", kind, spelling: undefined }
   return {
     _tag: "Accepted",
     kind,
-    spelling: Buffer.concat(found.flatMap(({ key, value }) => [key, value]))
+    spelling: Buffer.concat(decodedRows.flatMap(({ key, value }) => [key, value]))
   }
 }
 
@@ -137,12 +137,12 @@ const streamDecoder: Decoder = {
           Buffer.compare(whole.spelling ?? bytes, inPieces.spelling ?? bytes) === 0
         : JSON.stringify(whole) === JSON.stringify(inPieces)
     if (!isSame) return { _tag: "Contradiction", says: "another verdict in pieces than at once" }
-    // The cut into chunks is the writer's.
+    // The writer chooses the chunk boundaries, so a stream has no canonical encoding.
     return whole._tag === "Accepted" ? { ...whole, spelling: undefined } : whole
   }
 }
 
-/** Its file is in a directory of its own, made when it is first needed. */
+/** The file for the LMDB decoder, in a temporary directory that is created on first use. */
 let path: string | undefined
 function headPath(): string {
   if (path === undefined) {
@@ -153,7 +153,7 @@ function headPath(): string {
   return path
 }
 
-/** Page sizes and transactions; the second is the newer one. */
+/** Builds two meta pages, each with a page size and a transaction id. The second is the newer. */
 function lmdbHead(): Buffer {
   const file = Buffer.alloc(2 * 512)
   for (const [transaction, at] of [0, 512].entries()) {
@@ -174,17 +174,17 @@ const lmdbDecoder: Decoder = {
       LmdbHeader.check(headPath())
       return { _tag: "Accepted", kind: "", spelling: undefined }
     } catch (cause) {
-      // It throws by contract, one sentence.
-      const said = /is damaged \((.*)\); restore/.exec(String(cause))?.[1]
-      if (said === undefined) throw cause
-      return { _tag: "Refused", refusal: "damaged", reached: said.slice(0, 20) }
+      // By contract, `check` reports damage by throwing this sentence.
+      const damage = /is damaged \((.*)\); restore/.exec(String(cause))?.[1]
+      if (damage === undefined) throw cause
+      return { _tag: "Refused", refusal: "damaged", reached: damage.slice(0, 20) }
     }
   }
 }
 
 const kek = Buffer.from("fbefbe3e00ff7f80".repeat(4), "hex")
 
-/** A key has many spellings. */
+/** A KEK has many valid encodings. */
 const kekDecoder: Decoder = {
   name: "kek-content",
   modules: ["domain/encryption/KekContent.ts"],
@@ -196,14 +196,14 @@ const kekDecoder: Decoder = {
   ],
   refusals: ["wrongSize", "notBase64"],
   run: (bytes) => {
-    const read = KekContent.decode(bytes)
-    if (Result.isFailure(read)) {
-      const { detail, reason } = read.failure
+    const result = KekContent.decode(bytes)
+    if (Result.isFailure(result)) {
+      const { detail, reason } = result.failure
       return { _tag: "Refused", refusal: reason, reached: detail.replace(/\d+/g, "") }
     }
-    return read.success.length === 32
+    return result.success.length === 32
       ? { _tag: "Accepted", kind: "", spelling: undefined }
-      : { _tag: "Contradiction", says: `a key of ${read.success.length} bytes` }
+      : { _tag: "Contradiction", says: `a key of ${result.success.length} bytes` }
   }
 }
 

@@ -1,4 +1,4 @@
-/** What says which KEK opens something, and where it lies. */
+/** The formats that identify or locate a KEK: key slots, recovery keys and PKCS #11 URIs. */
 import { DataKey, KeyEncryptionKey } from "../../../src/domain/encryption/DataKey.ts"
 import * as Pkcs11Uri from "../../../src/domain/encryption/Pkcs11Uri.ts"
 import * as RecoveryKey from "../../../src/domain/encryption/RecoveryKey.ts"
@@ -34,8 +34,8 @@ export const decoders: ReadonlyArray<Decoder> = [
     seeds: [Buffer.from(RecoveryKey.textOf(new Uint8Array(16).fill(7)))],
     refusals: ["undefined", "Mistyped"],
     run: (bytes) => {
-      const read = RecoveryKey.read(bytes)
-      if (read?._tag !== "Kek") return refused(read ?? "undefined")
+      const result = RecoveryKey.read(bytes)
+      if (result?._tag !== "Kek") return refused(result ?? "undefined")
       return { _tag: "Accepted", kind: "key", spelling: undefined }
     }
   },

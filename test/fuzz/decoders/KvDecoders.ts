@@ -48,25 +48,25 @@ const commands: ReadonlyArray<Command.Command> = [
   }
 ]
 
-const found = { revision: revision(9), createRevision: revision(5), value }
+const stored = { revision: revision(9), createRevision: revision(5), value }
 const results: ReadonlyArray<KvResult.KvResult> = [
   { _tag: "Written", revision: revision(2) },
-  { _tag: "Found", found },
+  { _tag: "Found", found: stored },
   { _tag: "NotFound" },
   { _tag: "TxnReadTooLarge" },
-  { _tag: "Entries", revision: revision(9), isComplete: false, entries: [{ key, ...found }] },
+  { _tag: "Entries", revision: revision(9), isComplete: false, entries: [{ key, ...stored }] },
   {
     _tag: "TxnDone",
     succeeded: true,
     revision: revision(9),
     results: [
       { _tag: "Deleted", revision: revision(9), deleted: false },
-      { _tag: "Found", found }
+      { _tag: "Found", found: stored }
     ]
   }
 ]
 
-/** The small ones of the commands, one of them of a session. */
+/** The put and the delete from `commands`. The put has a session. */
 const writes = commands.flatMap((command, at): ReadonlyArray<KvFrame.Write> => {
   const isWrite = command._tag === "Put" || command._tag === "Delete"
   const session = at === 0 ? { sessionId: "ab".repeat(16) as SessionId, sequence: 7 } : undefined
@@ -79,15 +79,15 @@ const descriptions = [
   "{}"
 ]
 
-/** Before the end is put behind them. */
-const exported = (() => {
+/** An export without its final line. */
+const exportBody = (() => {
   const writer = new ExportFormat.ExportWriter()
-  const entries = ["a", "b", "c"].map((name) => ({ ...found, key: text(name) }))
+  const entries = ["a", "b", "c"].map((name) => ({ ...stored, key: text(name) }))
   return `${writer.header()}${writer.entries(entries)}`
 })()
 
-/** Ends it as an export does that holds what its lines say. */
-function ended(body: Uint8Array): Uint8Array {
+/** Appends the final line of an export, with the count and checksum that match the body. */
+function appendEndLine(body: Uint8Array): Uint8Array {
   const bytes = Buffer.from(body)
   const from = bytes.indexOf(0x0a) + 1
   const count = bytes.subarray(from).filter((byte) => byte === 0x0a).length
@@ -100,25 +100,25 @@ function readExport(pieces: ReadonlyArray<Uint8Array>): Verdict {
   const reader = new ExportFormat.ExportReader()
   let entries = 0
   for (const piece of pieces) {
-    const read = reader.push(piece)
-    if (Result.isFailure(read)) return refused(read.failure)
-    entries += read.success.length
+    const result = reader.push(piece)
+    if (Result.isFailure(result)) return refused(result.failure)
+    entries += result.success.length
   }
   const summary = reader.end()
   if (Result.isFailure(summary)) return refused(summary.failure)
   if (summary.success.count !== entries) {
     return { _tag: "Contradiction", says: "it counts other entries than it gave" }
   }
-  // JSON has many spellings; the checksum is over the one that was written.
+  // JSON has many encodings. The checksum covers the one that was written.
   return { _tag: "Accepted", kind: `${Math.min(4, entries)}`, spelling: undefined }
 }
 
 const exportDecoder: Decoder = {
   name: "export",
   modules: ["domain/kv/ExportFormat.ts"],
-  seeds: [text(exported)],
+  seeds: [text(exportBody)],
   extremes: () => [Buffer.alloc(3 * 1024 * 1024, 0x20), text('{"a":'.repeat(200_000))],
-  seal: ended,
+  seal: appendEndLine,
   refusals: ["ExportInvalid", "TextUnreadable"],
   run: (bytes, random) => {
     const whole = readExport([bytes])
@@ -170,7 +170,7 @@ export const decoders: ReadonlyArray<Decoder> = [
       KvFrame.encodeAnswers([new NotLeader({ leader: 2 }), new CutoverInFlight({})])
     ],
     refusals: malformed,
-    // A failure has several spellings in JSON.
+    // A failure has several JSON encodings.
     decode: KvFrame.decodeAnswers
   }),
   codec({
@@ -203,11 +203,11 @@ export const decoders: ReadonlyArray<Decoder> = [
     seeds: ["127.0.0.1:4000", "[::1]:0", "localhost:65535"].map(text),
     refusals: ["undefined"],
     run: (bytes) => {
-      const given = Buffer.from(bytes).toString("latin1")
-      const endpoint = Endpoint.parse(given)
+      const address = Buffer.from(bytes).toString("latin1")
+      const endpoint = Endpoint.parse(address)
       if (endpoint === undefined) return unsaid
-      const again = Endpoint.parse(Endpoint.format(endpoint))
-      const isSame = again?.host === endpoint.host && again?.port === endpoint.port
+      const roundTrip = Endpoint.parse(Endpoint.format(endpoint))
+      const isSame = roundTrip?.host === endpoint.host && roundTrip?.port === endpoint.port
       if (!isSame) return { _tag: "Contradiction", says: "what it writes is read as another" }
       const kind = `${endpoint.host.includes(":")} ${Endpoint.isLoopback(endpoint)}`
       return { _tag: "Accepted", kind, spelling: undefined }

@@ -38,7 +38,7 @@ const sessionId = "5e".repeat(16) as SessionId
 const malformed = ["Malformed"]
 const corrupted = ["RecordCorrupted"]
 
-/** An entry record with the right checksum. */
+/** Appends the valid checksum of an entry record. */
 function sealedEntry(content: Uint8Array): Uint8Array {
   const place = Buffer.alloc(10)
   place.writeBigUInt64BE(BigInt(index), 2)
@@ -97,9 +97,13 @@ export const decoders: ReadonlyArray<Decoder> = [
       refusals: malformed,
       decode: (bytes) => {
         const decoded = ProposalEnvelope.decode(bytes)
-        const isOne = Result.isSuccess(decoded)
-        const short = [ProposalEnvelope.proposalIdOf(bytes), ProposalEnvelope.bodyOf(bytes)]
-        if (short.some((part) => (part !== undefined) !== isOne)) throw new Error("two verdicts")
+        const isAccepted = Result.isSuccess(decoded)
+        const shortcutResults = [
+          ProposalEnvelope.proposalIdOf(bytes),
+          ProposalEnvelope.bodyOf(bytes)
+        ]
+        if (shortcutResults.some((part) => (part !== undefined) !== isAccepted))
+          throw new Error("two verdicts")
         return decoded
       },
       encode: ProposalEnvelope.encode
@@ -111,7 +115,7 @@ export const decoders: ReadonlyArray<Decoder> = [
     seeds: payloads.map(Payload.encode),
     refusals: ["Malformed", "UnknownOpcode"],
     decode: Payload.decode,
-    // A batch of one may be read, and is written as a request.
+    // The decoder accepts a batch of one, but the encoder writes it as a single request.
     encode: (payload, bytes) => (isBatchOfOne(payload, bytes) ? bytes : Payload.encode(payload))
   }),
   codec({
@@ -171,7 +175,7 @@ export const decoders: ReadonlyArray<Decoder> = [
     decode: (bytes) => AppliedRecord.decode(groupId, bytes),
     encode: (applied) => AppliedRecord.encode(groupId, applied)
   }),
-  // A later release may add to it, so what follows the version has no one spelling.
+  // A later release may append fields, so the bytes after the version have no canonical form.
   codec({
     name: "format-version",
     modules: ["domain/state/FormatVersion.ts"],

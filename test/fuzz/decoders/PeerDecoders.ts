@@ -1,4 +1,4 @@
-/** What arrives at the peer port (SPEC §3, §9, §16). */
+/** The formats that arrive at the peer port (SPEC §3, §9, §16). */
 import * as Result from "effect/Result"
 import { DataKey } from "../../../src/domain/encryption/DataKey.ts"
 import type {
@@ -115,7 +115,7 @@ const answers: ReadonlyArray<AdmissionAnswer.AdmissionAnswer> = [
 const frame = (type: Frame.FrameType, body: string): Buffer =>
   Buffer.concat([Frame.header(type, body.length), Buffer.from(body)])
 
-/** Of a connection whose peer is not known yet, so that lengths beyond the bound are near. */
+/** A small limit, as for an unidentified peer, so that mutations often exceed it. */
 const frameBytesMax = 600
 
 function readFrames(pieces: ReadonlyArray<Uint8Array>): {
@@ -125,11 +125,11 @@ function readFrames(pieces: ReadonlyArray<Uint8Array>): {
   const reader = new Frame.FrameReader({ bytesMax: frameBytesMax })
   const frames: Array<Buffer> = []
   for (const piece of pieces) {
-    const read = reader.push(piece)
-    if (Result.isFailure(read)) {
-      return { verdict: refused(read.failure), frames: Buffer.concat([]) }
+    const result = reader.push(piece)
+    if (Result.isFailure(result)) {
+      return { verdict: refused(result.failure), frames: Buffer.concat([]) }
     }
-    for (const { body, type } of read.success) frames.push(Frame.header(type, body.length), body)
+    for (const { body, type } of result.success) frames.push(Frame.header(type, body.length), body)
   }
   const kind = `${Math.min(4, frames.length / 2)}`
   const verdict: Verdict = { _tag: "Accepted", kind, spelling: undefined }
@@ -152,7 +152,7 @@ const frameDecoder: Decoder = {
       JSON.stringify(whole.verdict) === JSON.stringify(inPieces.verdict) &&
       whole.frames.equals(inPieces.frames)
     if (!isSame) return { _tag: "Contradiction", says: "other frames in pieces than at once" }
-    // What was read is what stands at the beginning; the rest is the part of a frame.
+    // The decoded frames must be a prefix of the input. The rest is an incomplete frame.
     return whole.verdict._tag === "Accepted"
       ? {
           ...whole.verdict,
@@ -164,20 +164,23 @@ const frameDecoder: Decoder = {
 
 const secret = JoinSecret.make(Buffer.alloc(32, 7)).text
 
-/** What somebody pastes, or has saved; `undefined` is its refusal. */
-const typed = <A>(decoder: Omit<Decoder, "refusals" | "run">, parse: (bytes: Buffer) => A) => ({
+/** Adapts a parser of text that a user pastes or saves. The parser rejects by returning `undefined`. */
+const textDecoder = <A>(
+  decoder: Omit<Decoder, "refusals" | "run">,
+  parse: (bytes: Buffer) => A
+) => ({
   ...decoder,
   refusals: malformed,
   run: (bytes: Uint8Array): Verdict => {
-    const isOne = parse(Buffer.from(bytes)) !== undefined
-    return isOne
+    const isAccepted = parse(Buffer.from(bytes)) !== undefined
+    return isAccepted
       ? { _tag: "Accepted", kind: "one", spelling: undefined }
       : refused({ _tag: "Malformed" })
   }
 })
 
 export const decoders: ReadonlyArray<Decoder> = [
-  typed(
+  textDecoder(
     {
       name: "invitation",
       modules: ["domain/peer/Invitation.ts"],
@@ -187,7 +190,7 @@ export const decoders: ReadonlyArray<Decoder> = [
     },
     (bytes) => Invitation.parse(bytes.toString())
   ),
-  typed(
+  textDecoder(
     {
       name: "join",
       modules: ["domain/peer/Join.ts"],
@@ -198,7 +201,7 @@ export const decoders: ReadonlyArray<Decoder> = [
     },
     (bytes) => Join.parse(bytes.toString())
   ),
-  typed(
+  textDecoder(
     {
       name: "bootstrap-secret",
       modules: ["domain/peer/JoinSecret.ts"],
@@ -214,7 +217,7 @@ export const decoders: ReadonlyArray<Decoder> = [
       { node },
       { node: { ...node, endpoint: "", address: "" } },
       { node, vouchers: [voucher, voucher] }
-    ].map((said) => Handshake.encode({ clusterId, groupId, to: member(1), ...said })),
+    ].map((fields) => Handshake.encode({ clusterId, groupId, to: member(1), ...fields })),
     refusals: malformed,
     decode: Handshake.decode,
     encode: Handshake.encode

@@ -1,4 +1,4 @@
-/** What sealing the state anew brings into the log and the state (SPEC §7, §8, §18). */
+/** The log commands and state records of the rewrite (SPEC §7, §8, §18). */
 import * as ResealingRecord from "../../../src/domain/apply/ResealingRecord.ts"
 import * as SealsRecord from "../../../src/domain/apply/SealsRecord.ts"
 import * as ResealCommand from "../../../src/domain/encryption/ResealCommand.ts"

@@ -1,4 +1,4 @@
-/** A snapshot that is kept as a file, in clear and sealed (SPEC §16). */
+/** A snapshot file, both plaintext and encrypted (SPEC §16). */
 import * as Result from "effect/Result"
 import { DataKey, KeyEncryptionKey } from "../../../src/domain/encryption/DataKey.ts"
 import type { ClusterId, KeyId, LogIndex, Revision } from "../../../src/domain/Ids.ts"
@@ -26,11 +26,11 @@ function file(isSealed: boolean): Buffer {
   const savedAtMillis = 1_800_000_000_000
   const origin = SnapshotProof.unknown
   const head: Head = { level: 1, clusterId, savedAtMillis, index, revision, slot, origin }
-  const signed = provable(head)
-  const proofs = [SnapshotProof.prove(SnapshotProof.keyOf(kek), signed)]
-  const proven = { proofs, signature: SnapshotProof.sign(clusterKey, signed) }
+  const signedBytes = provable(head)
+  const proofs = [SnapshotProof.prove(SnapshotProof.keyOf(kek), signedBytes)]
+  const provenOrigin = { proofs, signature: SnapshotProof.sign(clusterKey, signedBytes) }
   const writer = isSealed
-    ? new SnapshotFileWriter({ ...head, origin: proven }, key)
+    ? new SnapshotFileWriter({ ...head, origin: provenOrigin }, key)
     : new SnapshotFileWriter(head, undefined)
   const frames = ["some rows", "others", ""].map((text, at) =>
     writer.frame(Buffer.from(text), at === 2)
@@ -45,9 +45,9 @@ function read(pieces: ReadonlyArray<Uint8Array>): Verdict {
   for (const piece of pieces) {
     reader.push(piece)
     if (head === undefined) {
-      const found = reader.head()
-      if (Result.isFailure(found)) return refused(found.failure)
-      head = found.success
+      const headResult = reader.head()
+      if (Result.isFailure(headResult)) return refused(headResult.failure)
+      head = headResult.success
     }
     while (head !== undefined) {
       const next = reader.next(head.slot === undefined ? undefined : key)

@@ -1,4 +1,4 @@
-/** The tables of the state, changes of the members, and what is sealed (SPEC §4, §5, §8, §15). */
+/** The state's tables, membership changes, and encrypted envelopes (SPEC §4, §5, §8, §15). */
 import * as Result from "effect/Result"
 import * as Command from "../../../src/domain/encryption/Command.ts"
 import { DataKey, KeyEncryptionKey } from "../../../src/domain/encryption/DataKey.ts"
@@ -45,8 +45,8 @@ const pins = new Map([1, 2].map((id) => [member(id), "ab".repeat(32) as Pin]))
 const malformed = ["Malformed"]
 const corrupted = ["RecordCorrupted"]
 
-/** `undefined` as the refusal it is. */
-const orUnsaid = <A>(value: A | undefined): Result.Result<A, string> =>
+/** Turns `undefined` into a failure. */
+const orFail = <A>(value: A | undefined): Result.Result<A, string> =>
   value === undefined ? Result.fail("undefined") : Result.succeed(value)
 
 const keyOf = (id: number, purpose: "storage" | "raft") =>
@@ -91,7 +91,7 @@ const registry: WriterRegistry.WriterRegistry = {
   }))
 }
 
-const described = [1, 2].map((id) => ({
+const memberList = [1, 2].map((id) => ({
   id: member(id),
   nodeName,
   incarnation: incarnation(String(id)),
@@ -99,7 +99,7 @@ const described = [1, 2].map((id) => ({
 }))
 const members: Members.Members = {
   configuration: Membership.make([member(1)], [member(2)]),
-  byId: new Map(described.map((each) => [each.id, each])),
+  byId: new Map(memberList.map((each) => [each.id, each])),
   nextMemberId: member(3),
   level: 1,
   access: new Map(),
@@ -146,7 +146,7 @@ const changes: ReadonlyArray<MembershipChange.MembershipChange> = [
       { action: "addVoter", member: member(4) },
       { action: "remove", member: member(1) }
     ],
-    context: MembersContext.encode(described)
+    context: MembersContext.encode(memberList)
   }
 ]
 
@@ -161,10 +161,10 @@ const storePlace = { groupId, revision: 5 as Revision, storeKey: Buffer.from("k"
 const binding = { groupId, index, position: 1, sessionId, sequence: 3 }
 const plaintext = Buffer.from("plaintext")
 
-/** The rows have one spelling; how they are put into one input does not matter. */
-function tableSpelling(spelled: Buffer, input: Uint8Array): Uint8Array {
+/** Each row must be canonical, but the order and framing of the rows in the input do not matter. */
+function tableSpelling(encoded: Buffer, input: Uint8Array): Uint8Array {
   const rows = inputOf(tableOf(input))
-  return rows.length === 0 || rows.equals(inputOf(tableOf(spelled))) ? input : spelled
+  return rows.length === 0 || rows.equals(inputOf(tableOf(encoded))) ? input : encoded
 }
 
 const tables: ReadonlyArray<Decoder> = [
@@ -193,8 +193,8 @@ const tables: ReadonlyArray<Decoder> = [
     refusals: corrupted,
     decode: (bytes) => WriterRecord.decodeTable(groupId, tableOf(bytes)),
     encode: (table, bytes) => {
-      const spelled = inputOf(WriterRecord.changed(groupId, WriterRegistry.empty, table))
-      return tableSpelling(spelled, bytes)
+      const encoded = inputOf(WriterRecord.changed(groupId, WriterRegistry.empty, table))
+      return tableSpelling(encoded, bytes)
     }
   }),
   codec({
@@ -223,7 +223,7 @@ const tables: ReadonlyArray<Decoder> = [
     seal: sealedAs(sessionLabel(sessionKey)),
     refusals: corrupted,
     decode: (value) => SessionRecord.decodeSession(groupId, { key: sessionKey, value }),
-    encode: (found) => SessionRecord.encodeSession(groupId, sessionKey, found)
+    encode: (record) => SessionRecord.encodeSession(groupId, sessionKey, record)
   }),
   codec({
     name: "session-result",
@@ -234,7 +234,7 @@ const tables: ReadonlyArray<Decoder> = [
     seal: sealedAs(sessionLabel(resultKey)),
     refusals: corrupted,
     decode: (value) => SessionRecord.decodeResult(groupId, { key: resultKey, value }),
-    encode: (found) => SessionRecord.encodeResult(groupId, resultKey, found)
+    encode: (record) => SessionRecord.encodeResult(groupId, resultKey, record)
   }),
   codec({
     name: "gathered-results",
@@ -274,15 +274,15 @@ const entries: ReadonlyArray<Decoder> = [
     modules: ["domain/raft/MembershipChange.ts"],
     seeds: changes.map(MembershipChange.encode),
     refusals: ["undefined"],
-    decode: (bytes) => orUnsaid(MembershipChange.decode(bytes)),
+    decode: (bytes) => orFail(MembershipChange.decode(bytes)),
     encode: MembershipChange.encode
   }),
   codec({
     name: "members-of-a-change",
     modules: ["domain/members/MembersContext.ts"],
-    seeds: [MembersContext.encode([]), MembersContext.encode(described)],
+    seeds: [MembersContext.encode([]), MembersContext.encode(memberList)],
     refusals: ["undefined"],
-    decode: (bytes) => orUnsaid(MembersContext.decode(bytes)),
+    decode: (bytes) => orFail(MembersContext.decode(bytes)),
     encode: MembersContext.encode
   }),
   codec({
@@ -308,7 +308,7 @@ const entries: ReadonlyArray<Decoder> = [
   })
 ]
 
-/** One that opens must be the very one that was sealed: what is sealed has one spelling. */
+/** An envelope that decrypts must be identical to the one that was encrypted. */
 const envelopes: ReadonlyArray<Decoder> = [
   codec({
     name: "raft-envelope",
@@ -332,7 +332,7 @@ const envelopes: ReadonlyArray<Decoder> = [
     seeds: [ResultEnvelope.seal(storageDek, binding, plaintext)],
     refusals: ["EnvelopeRefused"],
     decode: (sealed) => ResultEnvelope.open(keys, binding, sealed),
-    encode: (opened) => ResultEnvelope.seal(storageDek, binding, opened)
+    encode: (body) => ResultEnvelope.seal(storageDek, binding, body)
   }),
   codec({
     name: "wrapped-dek",

@@ -1,4 +1,4 @@
-/** Text that people saved, whatever they saved it with, and their keys and values in it. */
+/** Text that users save or type, in any encoding, and the keys and values in it. */
 import * as Result from "effect/Result"
 import * as AccessFile from "../../../src/domain/access/AccessFile.ts"
 import * as Target from "../../../src/domain/api/Target.ts"
@@ -41,9 +41,9 @@ function readEntries(pieces: ReadonlyArray<Uint8Array>): Verdict {
   const reader = new KeyValueReader()
   let entries = 0
   for (const step of [...pieces.map((piece) => () => reader.push(piece)), () => reader.end()]) {
-    const read = step()
-    if (Result.isFailure(read)) return refused(read.failure)
-    entries += read.success.length
+    const result = step()
+    if (Result.isFailure(result)) return refused(result.failure)
+    entries += result.success.length
   }
   return { _tag: "Accepted", kind: `${Math.min(4, entries)}`, spelling: undefined }
 }

@@ -1,4 +1,4 @@
-/** Changes that are kept, on their way and in the state, and leases (SPEC §8, §22, §23). */
+/** The wire and storage formats of the change history and of leases (SPEC §8, §22, §23). */
 import * as ChangeFrame from "../../../src/domain/api/ChangeFrame.ts"
 import * as KeyDates from "../../../src/domain/encryption/KeyDates.ts"
 import type { KeyId, LeaseId, LogIndex, Revision } from "../../../src/domain/Ids.ts"
