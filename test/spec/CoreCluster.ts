@@ -1,7 +1,7 @@
 /**
- * Three real nodes that do the model's moves, one after the other. A move of the model that takes messages
- * (an election, an append to one follower, an acknowledgement) is the exchange that the real core needs for
- * it; whatever else the core sends meanwhile is lost.
+ * Three real nodes that replay the model's moves in order. For a move that needs messages (an election, an
+ * append to one follower, an acknowledgement), the cluster delivers the exchange that the real core needs.
+ * It drops every other message that the core sends meanwhile.
  */
 import { invariant } from "../../src/domain/Invariant.ts"
 import type { Message } from "../../src/domain/raft/Message.ts"
@@ -10,15 +10,15 @@ import { CoreNode, type Planted, sound } from "./CoreNode.ts"
 import type { Move, Trace } from "./ModelTrace.ts"
 import { textOf } from "./NodeView.ts"
 
-/** Heartbeats until both logs have found their common part, and one of them has the other's end. */
+/** Enough heartbeats for the leader to find the common prefix and bring the follower up to date. */
 const heartbeatsMax = 12
-/** A voter of a later term makes a candidate try again. */
+/** A voter in a later term forces the candidate to campaign again. */
 const campaignsMax = 4
 
 export class CoreCluster {
   private readonly nodes: ReadonlyMap<number, CoreNode>
 
-  /** As the model begins: node 1 leads term 1, its noop applied everywhere. */
+  /** Sets up the model's initial state: node 1 leads term 1, and every node has applied its noop. */
   constructor(planted: Planted = sound) {
     this.nodes = new Map(Founding.ids.map((id) => [id, new CoreNode(id, planted)]))
     this.elect(1, 2)
@@ -48,7 +48,7 @@ export class CoreCluster {
       case "snapshot":
         return this.snapshot(node, peer)
       default: {
-        invariant(isOwnMove(name), `the model has a move ${name}`)
+        invariant(isLocalMove(name), `the model has a move ${name}`)
         return this.node(node)[name]()
       }
     }
@@ -60,13 +60,13 @@ export class CoreCluster {
     return node
   }
 
-  /** Only this voter is asked; it has answered before anybody else hears of the candidate. */
+  /** Delivers the vote request to this voter only, so that the third node does not learn of the election. */
   private elect(candidateId: number, voterId: number): void {
     const candidate = this.node(candidateId)
-    for (let tried = 0; tried < campaignsMax && !candidate.leads; tried += 1) {
-      for (const request of to(voterId, candidate.campaign())) {
-        for (const answer of to(candidateId, this.node(voterId).receive(request))) {
-          this.lost(candidate, candidate.receive(answer))
+    for (let attempt = 0; attempt < campaignsMax && !candidate.leads; attempt += 1) {
+      for (const request of addressedTo(voterId, candidate.campaign())) {
+        for (const answer of addressedTo(candidateId, this.node(voterId).receive(request))) {
+          this.drop(candidate, candidate.receive(answer))
         }
       }
     }
@@ -90,45 +90,49 @@ export class CoreCluster {
     const { vouched } = this.node(followerId)
     invariant(vouched?.to === leaderId, "the follower vouches for something")
     const leader = this.node(leaderId)
-    this.lost(leader, leader.receive(vouched))
+    this.drop(leader, leader.receive(vouched))
   }
 
-  /** Heartbeats, and what follows from each, until it is done. */
+  /** Sends heartbeats and delivers the messages that follow from them, until `isDone` is true. */
   private exchange(leader: CoreNode, follower: CoreNode, isDone: () => boolean): void {
     for (let beats = 0; beats < heartbeatsMax && !isDone(); beats += 1) {
-      const onTheWay = [...leader.tick()]
-      while (onTheWay.length > 0 && !isDone()) {
-        const message = onTheWay.shift()!
-        if (message.to === follower.id) onTheWay.push(...this.answered(leader, follower, message))
-        else this.lost(leader, [message])
+      const inFlight = [...leader.tick()]
+      while (inFlight.length > 0 && !isDone()) {
+        const message = inFlight.shift()!
+        if (message.to === follower.id) inFlight.push(...this.deliver(leader, follower, message))
+        else this.drop(leader, [message])
       }
-      this.lost(leader, onTheWay)
+      this.drop(leader, inFlight)
     }
     invariant(isDone(), "a follower gets what the leader has")
   }
 
-  /** What the leader says to the answers. Those that would move its commit index are a move of their own. */
-  private answered(leader: CoreNode, follower: CoreNode, message: Message): ReadonlyArray<Message> {
+  /**
+   * Delivers a message to the follower and its responses to the leader, and returns what the leader sends
+   * next. A response that would advance the commit index is held back for the move `acknowledge`.
+   */
+  private deliver(leader: CoreNode, follower: CoreNode, message: Message): ReadonlyArray<Message> {
     const answers = isSnapshot(message)
       ? follower.receiveSnapshot(message, leader.durableState)
       : follower.receive(message)
     if (isSnapshot(message)) leader.snapshotEnded(message.to, "delivered")
-    return to(leader.id, answers).flatMap((answer) => {
-      const isVouching = answer._tag === "AppendResponse" && answer.rejectionHint === undefined
-      if (isVouching) follower.vouchesFor(answer)
-      return isVouching && leader.wouldCommit(answer.index) ? [] : leader.receive(answer)
+    return addressedTo(leader.id, answers).flatMap((answer) => {
+      const isAcknowledgement =
+        answer._tag === "AppendResponse" && answer.rejectionHint === undefined
+      if (isAcknowledgement) follower.vouchesFor(answer)
+      return isAcknowledgement && leader.wouldCommit(answer.index) ? [] : leader.receive(answer)
     })
   }
 
-  /** A leader is told of a snapshot that came to nothing, as its transport would. */
-  private lost(sender: CoreNode, messages: ReadonlyArray<Message>): void {
+  /** Drops messages. A dropped snapshot is reported to its sender, as the real transport would do. */
+  private drop(sender: CoreNode, messages: ReadonlyArray<Message>): void {
     for (const message of messages) {
       if (isSnapshot(message)) sender.snapshotEnded(message.to, "failed")
     }
   }
 }
 
-const ownMoves = [
+const localMoves = [
   "accept",
   "admit",
   "apply",
@@ -141,12 +145,12 @@ const ownMoves = [
   "rotate"
 ] as const
 
-const isOwnMove = (name: string): name is (typeof ownMoves)[number] =>
-  ownMoves.some((own) => own === name)
+const isLocalMove = (name: string): name is (typeof localMoves)[number] =>
+  localMoves.some((move) => move === name)
 
 const isSnapshot = (message: Message) => message._tag === "InstallSnapshot"
 
-const to = (id: number, messages: ReadonlyArray<Message>) =>
+const addressedTo = (id: number, messages: ReadonlyArray<Message>) =>
   messages.filter((message) => message.to === id)
 
 function isInStep(leader: CoreNode, follower: CoreNode): boolean {
@@ -157,7 +161,7 @@ function isInStep(leader: CoreNode, follower: CoreNode): boolean {
   return hasLast && follower.commit >= leader.commit
 }
 
-/** Where the real nodes first look otherwise than the model; `undefined` if nowhere. */
+/** Describes the first step at which the real nodes differ from the model, or returns `undefined`. */
 export function departureFrom(trace: Trace, planted: Planted = sound): string | undefined {
   const cluster = new CoreCluster(planted)
   const expected = new Map<number, string>()

@@ -1,6 +1,6 @@
 /**
- * What the nodes that replay traces of the model are made of: three voters in phase 1, with one raft DEK
- * and another one that a rotation brings.
+ * The initial state and dependencies of the nodes that replay the model's traces: three voters in phase 1,
+ * with one raft DEK and a second one for the rotation.
  */
 import * as Effect from "effect/Effect"
 import type { Applier } from "../../src/domain/apply/Applier.ts"
@@ -44,9 +44,9 @@ export const keys = Replica.holding(
   Replica.raftKey,
   Replica.dataKey(secondKeyId, "raft")
 )
-/** The model's number of a raft DEK. */
+/** Returns the number that the model uses for a raft DEK. */
 export const modelKey = (keyId: KeyId): number => (keyId === firstKeyId ? 0 : 1)
-/** Nothing unwraps it: every node holds the key already. */
+/** Never unwrapped, because every node already holds the key. */
 const wrapped = Buffer.alloc(61)
 export const rotation: Rotate = {
   _tag: "Rotate",
@@ -56,7 +56,7 @@ export const rotation: Rotate = {
   wrapped
 }
 
-/** Of a compacted entry nothing is left to be compared. */
+/** A placeholder for a compacted entry, which is not compared. */
 export const compactedEntry: EntryView = { kind: "Noop", term: 0, key: 0, isSealed: false }
 
 export const noRows: StateReader = { get: () => undefined, range: () => [] }
@@ -68,14 +68,14 @@ const identityOf = (id: number) => ({
 const openingIdOf = (id: number) => `${id}`.repeat(32) as OpeningId
 const epoch = 1 as LocalEpoch
 
-/** Phase 1, nothing applied; every node is registered for both DEKs. */
+/** Returns the initial state: phase 1, nothing applied, and every node registered for both DEKs. */
 export function state(): ReplicatedState {
   const registrations = [firstKeyId, secondKeyId].flatMap((keyId) =>
     ids.map((id) => ({ ...identityOf(id), keyId, epoch, openingId: openingIdOf(id) }))
   )
   const storageKey = { id: storageKeyId, purpose: "storage" as const }
   const raftKey = { id: firstKeyId, purpose: "raft" as const }
-  const created = { clusterId, wrapped, createdIndex: 1 as LogIndex }
+  const keyFields = { clusterId, wrapped, createdIndex: 1 as LogIndex }
   const members = ids.map((id) => ({ ...identityOf(id), id: id as MemberId, address: undefined }))
   return new ReplicatedState({
     groupId,
@@ -83,8 +83,8 @@ export function state(): ReplicatedState {
     sidecar: {
       clusterId,
       keys: [
-        { ...storageKey, ...created },
-        { ...raftKey, ...created }
+        { ...storageKey, ...keyFields },
+        { ...raftKey, ...keyFields }
       ],
       active: { storage: storageKeyId, raft: firstKeyId },
       storageEnvelopeIndex: 1 as LogIndex,
@@ -120,7 +120,7 @@ export const snapshotOf = ({ applied: { index, term } }: ReplicatedState): Snaps
   membership
 })
 
-/** Nobody campaigns by itself, and a message takes everything there is. */
+/** Creates a Raft core that never campaigns on its own, and whose size limits no trace reaches. */
 export const core = (options: {
   readonly id: number
   readonly log: LogReader

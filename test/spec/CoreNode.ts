@@ -1,11 +1,10 @@
 /**
- * One node of a cluster that does the model's moves: Raft core, engine driver, applier, barrier and
- * cutover machine are the real ones, and stand still between two moves.
+ * One node that replays the model's moves. Its Raft core, engine driver, applier, barrier and cutover machine
+ * are the real ones, and do nothing between moves.
  *
- * What is not the real one: the loop around them (`engine/Round`, here `turn`), the callers of the
- * coordinator and of the cutover (here a queue and an inbox), the disk. What is committed waits for the
- * move that applies it. Every opening is registered as a writer beforehand, so that the log has the model's
- * indexes.
+ * Three parts are replaced: the engine's loop (`engine/Round`, here `turn`), the callers of the coordinator
+ * and the cutover (here a queue and an inbox), and the disk. A committed entry waits for the move that
+ * applies it. Every opening is registered as a writer in advance, so that the log has the model's indexes.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -33,11 +32,11 @@ import * as Founding from "./CoreFounding.ts"
 import * as CoreView from "./CoreView.ts"
 import type { NodeView } from "./NodeView.ts"
 
-/** Bugs that a node may have, each of which a trace must show. */
+/** Hooks for planting bugs in a node. Some trace must expose each planted bug. */
 export interface Planted {
   readonly makeDriver: (parts: ConstructorParameters<typeof Driver>[0]) => Driver
   readonly transition: typeof Machine.transition
-  /** Is the wrap flag set when a marker was applied, when a snapshot was installed, at start-up? */
+  /** Returns whether to set the wrap flag after an applied marker, an installed snapshot, or a start. */
   readonly setsFlag: (
     node: CoreNode,
     cause: "markerApplied" | "snapshotInstalled" | "start"
@@ -50,8 +49,8 @@ export const sound: Planted = {
   setsFlag: () => true
 }
 
-/** Proposed, and not yet looked at by the engine. */
-interface Proposed extends Pick<Proposal, "body" | "term" | "toBeSealed" | "onEvent"> {
+/** A proposal that the engine has not yet taken from its inbox. */
+interface QueuedProposal extends Pick<Proposal, "body" | "term" | "toBeSealed" | "onEvent"> {
   readonly ended: (result: Exit.Exit<LogIndex, ProposeRejection>) => void
 }
 
@@ -63,12 +62,12 @@ const userBody = Payload.encode({
 export class CoreNode {
   readonly id: number
   readonly log = new MemoryLog(Founding.membership)
-  /** The most it has vouched for to the leader of its term. */
+  /** The highest append that this node has acknowledged to the leader of its term. */
   vouched: AppendResponse | undefined = undefined
   private readonly planted: Planted
   /** The state on disk. */
   private durable: ReplicatedState = Founding.state()
-  /** The content of a snapshot on its way to it. */
+  /** The content of the snapshot that this node is receiving. */
   private arriving: ReplicatedState | undefined = undefined
   private raft!: Raft
   private driver!: Driver
@@ -78,7 +77,7 @@ export class CoreNode {
   private ready: Preflight.Ready | undefined = undefined
   private flag = false
   private queue: Array<Term> = []
-  private inbox: Array<Proposed> = []
+  private inbox: Array<QueuedProposal> = []
   private committed: Array<Entry> = []
 
   constructor(id: number, planted: Planted) {
@@ -102,17 +101,17 @@ export class CoreNode {
     this.vouched = answer
   }
 
-  /** Is this entry of its own term, and not committed yet? Then one more voter commits it. */
+  /** Returns whether the entry is uncommitted and in the current term, so that one more voter commits it. */
   wouldCommit(index: LogIndex): boolean {
     return index > this.commit && this.log.term(index) === this.raft.standing().term
   }
 
-  /** What a snapshot of it contains. */
+  /** The state that a snapshot from this node contains. */
   get durableState(): ReplicatedState {
     return this.durable
   }
 
-  /** Loses everything but its log, its vote and the state on disk. */
+  /** Restarts the node, which keeps only its log, its vote and the state on disk. */
   restart(): void {
     this.log.hardState = { ...this.log.hardState, commit: this.durable.applied.index }
     this.start()
@@ -124,7 +123,7 @@ export class CoreNode {
     this.keep()
   }
 
-  /** The state becomes durable. */
+  /** Makes the current state durable. */
   keep(): void {
     this.durable = this.stateOf()
   }
@@ -145,7 +144,7 @@ export class CoreNode {
     return this.turn()
   }
 
-  /** The content is complete: the driver hands the message to the core. */
+  /** Hands the snapshot message to the core, as the driver does once the content is complete. */
   receiveSnapshot(message: InstallSnapshot, content: ReplicatedState): ReadonlyArray<Message> {
     this.arriving = content
     this.raft.step(message)
@@ -163,7 +162,7 @@ export class CoreNode {
     this.queue.push(intake.term)
   }
 
-  /** A batch of one: the wrap flag is read here. */
+  /** Builds a batch of one request. This is where the wrap flag is read. */
   batch(): void {
     const term = this.queue.shift()
     invariant(term !== undefined, "somebody waits for a batch")
@@ -193,21 +192,21 @@ export class CoreNode {
     })
   }
 
-  /** The engine looks at the next proposal. */
+  /** Makes the engine process the next proposal. */
   accept(): void {
-    const proposed = this.inbox.shift()
-    invariant(proposed !== undefined, "something is proposed")
+    const proposal = this.inbox.shift()
+    invariant(proposal !== undefined, "something is proposed")
     let answer: Exit.Exit<LogIndex, ProposeRejection> | undefined
     this.driver.accept({
       _tag: "Propose",
-      proposal: proposed,
-      resume: (told) => {
-        answer = Effect.runSyncExit(Effect.map(told, ({ index }) => index))
+      proposal: proposal,
+      resume: (response) => {
+        answer = Effect.runSyncExit(Effect.map(response, ({ index }) => index))
       }
     })
     this.turn()
     invariant(answer !== undefined, "a proposer is told")
-    proposed.ended(answer)
+    proposal.ended(answer)
   }
 
   apply(): void {
@@ -261,9 +260,9 @@ export class CoreNode {
       inflight: inflightCount,
       program: CoreView.programOf(this.machine),
       queue: this.queue,
-      inbox: this.inbox.map(({ body, term: admitted, toBeSealed }) => ({
+      inbox: this.inbox.map(({ body, term: admittedTerm, toBeSealed }) => ({
         ...CoreView.kindOf(body),
-        term: admitted,
+        term: admittedTerm,
         isSealed: toBeSealed
       })),
       isIntakeOpen: this.driver.intake()._tag === "Open",
@@ -321,7 +320,7 @@ export class CoreNode {
   /** persist → send → (apply, later) → advance, until there is nothing to do. */
   private turn(): ReadonlyArray<Message> {
     this.driver.accepted()
-    const sent: Array<Message> = []
+    const messages: Array<Message> = []
     while (this.raft.hasReady()) {
       const ready = this.raft.ready()
       if (ready.snapshot !== undefined) this.install(ready.snapshot)
@@ -329,11 +328,11 @@ export class CoreNode {
       this.log.hardState = ready.hardState ?? this.log.hardState
       this.committed.push(...ready.committedEntries)
       this.driver.persisted(ready)
-      sent.push(...ready.messages)
+      messages.push(...ready.messages)
       this.raft.advance(ready)
       this.driver.finished()
     }
-    return sent
+    return messages
   }
 
   private install(snapshot: NonNullable<Ready["snapshot"]>): void {

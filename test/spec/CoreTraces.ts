@@ -1,6 +1,6 @@
 /**
- * Traces of the model for the real core: written by Quint, followed by the core move by move, and, of a few
- * that show much, kept for `npm test`.
+ * Generates traces of the model with Quint, and replays them on the real core. Also selects the few traces
+ * with the best coverage for `npm test`.
  */
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
@@ -9,8 +9,8 @@ import { departureFrom } from "./CoreCluster.ts"
 import * as ModelTrace from "./ModelTrace.ts"
 import * as Quint from "./Quint.ts"
 
-const kept = join(import.meta.dirname, "traces.txt")
-const keptMax = 40
+const tracesPath = join(import.meta.dirname, "traces.txt")
+const tracesMax = 40
 
 export interface Asked {
   readonly variant: string
@@ -19,7 +19,7 @@ export interface Asked {
   readonly seed: string
 }
 
-/** Of one variant, all of its traces. */
+/** Runs Quint on one variant, and returns all of its traces. */
 export async function made({ count, seed, steps, variant }: Asked) {
   const directory = mkdtempSync(join(tmpdir(), "sealog-traces-"))
   try {
@@ -38,32 +38,34 @@ export async function made({ count, seed, steps, variant }: Asked) {
   }
 }
 
-/** How the core departs from them, trace by trace. */
+/** Replays the traces, and describes each trace from which the core departs. */
 export const departures = (traces: ReadonlyArray<ModelTrace.Trace>): ReadonlyArray<string> =>
   traces.flatMap((trace) => departureFrom(trace) ?? [])
 
-/** What a trace shows: each move with what it has made of a node, numbers aside. */
-const sightsOf = ({ steps }: ModelTrace.Trace): ReadonlySet<string> =>
+/** Returns the features that a trace covers: each move with the node state it produced, without numbers. */
+const featuresOf = ({ steps }: ModelTrace.Trace): ReadonlySet<string> =>
   new Set(
     steps.flatMap(({ changed, move: { name } }) =>
       [...changed.values()].map((text) => `${name} ${text.replaceAll(/\d+|\[[^\]]*\]/g, "")}`)
     )
   )
 
-/** Keeps those that show most, each beside the ones before it. */
+/** Writes `traces.txt`. Greedily picks the trace that adds the most features to those already covered. */
 export function keep(traces: ReadonlyArray<ModelTrace.Trace>): string {
-  const all = new Set(traces.flatMap((trace) => [...sightsOf(trace)]))
-  const shown = new Set<string>()
-  const rest = new Map(traces.map((trace) => [trace, sightsOf(trace)]))
-  const chosen: Array<ModelTrace.Trace> = []
-  const newIn = (trace: ModelTrace.Trace) =>
-    [...rest.get(trace)!].filter((sight) => !shown.has(sight)).length
-  while (chosen.length < keptMax && rest.size > 0) {
-    const best = [...rest.keys()].reduce((a, b) => (newIn(b) > newIn(a) ? b : a))
-    for (const sight of rest.get(best)!) shown.add(sight)
-    rest.delete(best)
-    chosen.push(best)
+  const all = new Set(traces.flatMap((trace) => [...featuresOf(trace)]))
+  const coveredFeatures = new Set<string>()
+  const candidates = new Map(traces.map((trace) => [trace, featuresOf(trace)]))
+  const selection: Array<ModelTrace.Trace> = []
+  const countNewFeatures = (trace: ModelTrace.Trace) =>
+    [...candidates.get(trace)!].filter((feature) => !coveredFeatures.has(feature)).length
+  while (selection.length < tracesMax && candidates.size > 0) {
+    const best = [...candidates.keys()].reduce((a, b) =>
+      countNewFeatures(b) > countNewFeatures(a) ? b : a
+    )
+    for (const feature of candidates.get(best)!) coveredFeatures.add(feature)
+    candidates.delete(best)
+    selection.push(best)
   }
-  writeFileSync(kept, `${chosen.map(ModelTrace.format).join("\n")}\n`)
-  return `kept ${chosen.length} traces, which show ${shown.size} of ${all.size} sights`
+  writeFileSync(tracesPath, `${selection.map(ModelTrace.format).join("\n")}\n`)
+  return `kept ${selection.length} traces, which show ${coveredFeatures.size} of ${all.size} sights`
 }

@@ -1,4 +1,4 @@
-/** What a real node has, in the words of the model; what it is told, in the words of the machine. */
+/** Translates a real node's state into the model's terms, and its events into the cutover machine's. */
 import * as Exit from "effect/Exit"
 import * as Result from "effect/Result"
 import type * as Machine from "../../src/domain/cutover/CutoverMachine.ts"
@@ -26,15 +26,15 @@ export function programOf(state: Machine.CutoverState): string {
   }
 }
 
-/** What an entry is, read as a replica that knows its key would. */
+/** Decodes an entry as a replica that holds its key would. */
 export function viewOf({ data, index, kind, term }: Entry): EntryView {
   if (kind === "noop") return { kind: "Noop", term, key: 0, isSealed: false }
   const body = ProposalEnvelope.bodyOf(data)
   invariant(body !== undefined, "a normal entry is a proposal")
   const place = { keys: Founding.keys, groupId: Founding.groupId, term, index }
-  const opened = RaftEnvelope.open(place, body)
-  const isSealed = Result.isSuccess(opened)
-  return { ...kindOf(isSealed ? opened.success : body), term, isSealed }
+  const plaintext = RaftEnvelope.open(place, body)
+  const isSealed = Result.isSuccess(plaintext)
+  return { ...kindOf(isSealed ? plaintext.success : body), term, isSealed }
 }
 
 export function kindOf(body: Uint8Array): Pick<EntryView, "kind" | "key"> {

@@ -1,13 +1,13 @@
 /**
- * Traces of the model: read as Quint writes them (Informal Trace Format), and kept as text.
+ * Reads the model's traces in Quint's output format (Informal Trace Format), and stores them as text.
  *
- * A line is a step: the move, and each node that it has changed as `NodeView` tells it. What must
- * never happen: a step of the model left out (only `pause`, which changes nothing, is).
+ * Each line is a step: the move, and the `NodeView` text of each node that it changed. Every step of the
+ * model is kept, except `pause`, which changes nothing.
  */
 import { invariant } from "../../src/domain/Invariant.ts"
 import { type EntryView, type NodeView, textOf } from "./NodeView.ts"
 
-/** `peer` 0: the move is of one node alone. */
+/** `peer` is 0 if the move involves only one node. */
 export interface Move {
   readonly name: string
   readonly node: number
@@ -16,12 +16,12 @@ export interface Move {
 
 export interface Step {
   readonly move: Move
-  /** Nodes that look otherwise than before; all of them in the first step, which begins the trace. */
+  /** The nodes whose text changed in this step. The first step lists all nodes. */
   readonly changed: ReadonlyMap<number, string>
 }
 
 export interface Trace {
-  /** Variant of the model, seed and number. */
+  /** The model's variant, the seed and the number of the trace. */
   readonly name: string
   readonly steps: ReadonlyArray<Step>
 }
@@ -29,8 +29,8 @@ export interface Trace {
 const separator = " | "
 
 export function format({ name, steps }: Trace): string {
-  const lines = steps.map(({ changed, move: { name: moved, node, peer } }) =>
-    [`${moved} ${node} ${peer}`, ...[...changed].map(([id, text]) => `${id} ${text}`)].join(
+  const lines = steps.map(({ changed, move: { name: moveName, node, peer } }) =>
+    [`${moveName} ${node} ${peer}`, ...[...changed].map(([id, text]) => `${id} ${text}`)].join(
       separator
     )
   )
@@ -48,8 +48,8 @@ export function parse(text: string): ReadonlyArray<Trace> {
 }
 
 function parseStep(line: string): Step {
-  const [moved, ...nodes] = line.split(separator)
-  const [name, node, peer] = moved!.split(" ")
+  const [moveText, ...nodes] = line.split(separator)
+  const [name, node, peer] = moveText!.split(" ")
   const changed = nodes.map((text) => [Number(text[0]), text.slice(2)] as const)
   return {
     move: { name: name!, node: Number(node), peer: Number(peer) },
@@ -57,10 +57,10 @@ function parseStep(line: string): Step {
   }
 }
 
-/** A trace as Quint writes it. */
+/** Converts a trace from Quint's format. */
 export function ofItf(name: string, itf: unknown): Trace {
   const steps: Array<Step> = []
-  const before = new Map<number, string>()
+  const previousTexts = new Map<number, string>()
   for (const state of arrayOf(fieldOf(itf, "states"))) {
     const { last, nodes } = variablesOf(state)
     const move = moveOf(last)
@@ -68,8 +68,8 @@ export function ofItf(name: string, itf: unknown): Trace {
     const changed = new Map<number, string>()
     for (const [id, node] of nodes) {
       const text = textOf(viewOf(node))
-      if (before.get(id) !== text) changed.set(id, text)
-      before.set(id, text)
+      if (previousTexts.get(id) !== text) changed.set(id, text)
+      previousTexts.set(id, text)
     }
     steps.push({ move, changed })
   }
@@ -77,11 +77,11 @@ export function ofItf(name: string, itf: unknown): Trace {
 }
 
 function variablesOf(state: unknown) {
-  const named = Object.entries(recordOf(state)).map(([name, value]) => [
+  const variables = Object.entries(recordOf(state)).map(([name, value]) => [
     name.split("::").at(-1),
     value
   ])
-  const { last, nodes } = Object.fromEntries(named) as Record<string, unknown>
+  const { last, nodes } = Object.fromEntries(variables) as Record<string, unknown>
   const pairs = arrayOf(fieldOf(nodes, "#map")).map((pair) => {
     const [id, node] = arrayOf(pair)
     return [numberOf(id), node] as const

@@ -1,11 +1,12 @@
 /**
- * What the model of `spec/cutover.qnt` and the real core must agree on of one node, as one line of text.
+ * The part of a node's state on which the model (`spec/cutover.qnt`) and the real core must agree, as one
+ * line of text.
  *
- * Two nodes are equal if their lines are. Left out is what only one side has: messages on their way,
- * registrations (every opening is registered beforehand), values.
+ * Two nodes are equal if their lines are equal. The view omits what only one side has: messages in flight,
+ * registrations (every opening is registered in advance), and values.
  */
 
-/** `key`: the DEK that a marker names or a rotation brings; 0 is the first, 1 the one after it. */
+/** `key` is the DEK that a marker names or a rotation introduces: 0 for the first, 1 for the second. */
 export interface EntryView {
   readonly kind: "Noop" | "User" | "Rotation" | "Marker"
   readonly term: number
@@ -16,19 +17,19 @@ export interface EntryView {
 export interface NodeView {
   readonly term: number
   readonly leads: boolean
-  /** From index 1 on; what was compacted is told by `base` alone. */
+  /** Starts at index 1. The first `base` entries are compacted, and are not compared. */
   readonly log: ReadonlyArray<EntryView>
   readonly base: number
   readonly commit: number
   readonly applied: number
   readonly key: number
   readonly cutover: number
-  /** Is the wrap flag set? */
+  /** Whether the wrap flag is set. */
   readonly flag: boolean
   readonly isClosed: boolean
   readonly inflight: number
   readonly program: string
-  /** The terms in which users were admitted that are in no batch yet. */
+  /** For each admitted user request that is not yet in a batch, the term in which it was admitted. */
   readonly queue: ReadonlyArray<number>
   readonly inbox: ReadonlyArray<EntryView>
   readonly isIntakeOpen: boolean
@@ -51,6 +52,6 @@ export function textOf(node: NodeView): string {
 }
 
 function entryText({ isSealed, key, kind, term }: EntryView): string {
-  const named = kind === "Marker" || kind === "Rotation" ? `/${key}` : ""
-  return `${kind[0]}${term}${named}${isSealed ? "*" : ""}`
+  const keySuffix = kind === "Marker" || kind === "Rotation" ? `/${key}` : ""
+  return `${kind[0]}${term}${keySuffix}${isSealed ? "*" : ""}`
 }

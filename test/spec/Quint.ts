@@ -1,8 +1,8 @@
 /**
- * Runs Quint on the model of the cutover, and tells what it said.
+ * Runs Quint on the model of the cutover, and returns its output.
  *
- * It is installed beside the model at its first run, by the lock file there, so that `npm ci` stays
- * light.
+ * The first run installs Quint next to the model, from the lock file there. This keeps the project's own
+ * `npm ci` small.
  */
 import { spawn, spawnSync } from "node:child_process"
 import { once } from "node:events"
@@ -33,17 +33,17 @@ export interface Said {
   readonly verdict: "holds" | "breaks" | "failed"
 }
 
-/** It says it to a file: Quint exits without waiting for a pipe, whose reader would miss the end. */
+/** The output goes to a file: Quint exits without flushing a pipe, so a reader would miss the end. */
 export async function run({ main, rest, samples, seed, steps }: Options): Promise<Said> {
   const options = ["--backend=typescript", "--verbosity=2", `--main=${main}`]
   const bounds = [`--max-samples=${samples}`, `--max-steps=${steps}`, `--seed=${farApart(seed)}`]
   const directory = mkdtempSync(join(tmpdir(), "sealog-quint-"))
   try {
     const path = join(directory, "said")
-    const said = openSync(path, "w")
+    const output = openSync(path, "w")
     const arguments_ = ["run", model, ...options, ...bounds, ...rest]
-    await once(spawn(quint, arguments_, { stdio: ["ignore", said, said] }), "close")
-    closeSync(said)
+    await once(spawn(quint, arguments_, { stdio: ["ignore", output, output] }), "close")
+    closeSync(output)
     const text = readFileSync(path, "utf8")
     return { text, verdict: verdictOf(text) }
   } finally {
@@ -52,12 +52,12 @@ export async function run({ main, rest, samples, seed, steps }: Options): Promis
 }
 
 /**
- * Quint counts its draws on from the seed, and a trace begins where the one before has ended. So runs of
- * neighbouring seeds fall into step, and have nearly all of their traces in common.
+ * Spreads seeds far apart. Quint's random generator is a counter that starts at the seed, and each trace
+ * continues where the previous one ended. So runs with nearby seeds would share nearly all of their traces.
  */
 export const farApart = (seed: string): bigint => 1n + (BigInt(seed) - 1n) * 2n ** 32n
 
-/** A run that found a violation, one that found none, or one that did not come so far. */
+/** Returns `holds` if the run found no violation, `breaks` if it found one, `failed` if it did not finish. */
 function verdictOf(text: string): Said["verdict"] {
   if (text.includes("[ok]")) return "holds"
   return text.includes("[violation]") ? "breaks" : "failed"

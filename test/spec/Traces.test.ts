@@ -1,8 +1,8 @@
 /**
- * The real core follows the traces of the model: after each move every node is what the model says.
+ * Replays the model's traces on the real core: after each move, every node must match the model.
  *
- * `traces.txt` is chosen by `npm run -s spec -- --keep`, which also lets the core follow many more. Would
- * it notice? Each bug planted here must make the core depart from one of them.
+ * `npm run -s spec -- --keep` replays many more traces, and selects those in `traces.txt`. To show that they
+ * can detect bugs, each bug planted here must make the core depart from at least one of them.
  */
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
@@ -18,8 +18,8 @@ import * as ModelTrace from "./ModelTrace.ts"
 const text = readFileSync(join(import.meta.dirname, "traces.txt"), "utf8")
 const traces = ModelTrace.parse(text)
 
-/** A driver with something in it changed. */
-const driving = (change: (driver: Driver) => void): Planted => ({
+/** Plants a bug by patching the driver. */
+const withDriverPatch = (change: (driver: Driver) => void): Planted => ({
   ...sound,
   makeDriver: (parts) => {
     const driver = new Driver(parts)
@@ -28,42 +28,42 @@ const driving = (change: (driver: Driver) => void): Planted => ({
   }
 })
 
-const transiting = (
-  instead: (
+const withTransition = (
+  override: (
     state: Machine.CutoverState,
     event: Machine.CutoverEvent
   ) => Machine.Transition | undefined
 ): Planted => ({
   ...sound,
-  transition: (state, event) => instead(state, event) ?? Machine.transition(state, event)
+  transition: (state, event) => override(state, event) ?? Machine.transition(state, event)
 })
 
-const opened = (
+const openBarrier = (
   state: Machine.CutoverState,
   ...before: ReadonlyArray<Machine.CutoverAction>
 ): Machine.Transition => ({ state, actions: [...before, { _tag: "OpenBarrier" }] })
 
 const planted: Record<string, Planted> = {
-  "no append guard": driving(({ guard }) => {
+  "no append guard": withDriverPatch(({ guard }) => {
     guard.letsIn = () => true
   }),
-  "the guard remembers a marker that was truncated": driving(({ guard }) => {
+  "the guard remembers a marker that was truncated": withDriverPatch(({ guard }) => {
     guard.truncated = () => {}
   }),
-  "the guard overlooks markers that came from another leader": driving(({ guard }) => {
+  "the guard overlooks markers that came from another leader": withDriverPatch(({ guard }) => {
     guard.appended = () => {}
   }),
-  "a stale marker goes on to count": driving(({ guard }) => {
+  "a stale marker goes on to count": withDriverPatch(({ guard }) => {
     guard.applied = () => {}
   }),
-  "intake before the leader's noop is applied": driving((driver) => {
+  "intake before the leader's noop is applied": withDriverPatch((driver) => {
     driver.intake = () => {
       const { isLeader, term } = driver.leadership
       if (isLeader) return { _tag: "Open", term }
       return Driver.prototype.intake.call(driver)
     }
   }),
-  "a proposal is taken in another term than it was admitted in": driving((driver) => {
+  "a proposal is taken in another term than it was admitted in": withDriverPatch((driver) => {
     driver.accept = (input: Input) => {
       const term = driver.leadership.term as Term
       Driver.prototype.accept.call(
@@ -81,28 +81,28 @@ const planted: Record<string, Planted> = {
     ...sound,
     setsFlag: (_, cause) => cause !== "snapshotInstalled"
   },
-  "the flag is set when the marker is appended": transiting((state, event) => {
+  "the flag is set when the marker is appended": withTransition((state, event) => {
     const { actions, ...next } = Machine.transition(state, event)
     if (event._tag !== "MarkerAppended") return undefined
     return { ...next, actions: [{ _tag: "SetWrapFlag" }, ...actions] }
   }),
-  "the barrier opens when the marker is appended": transiting((_, event) =>
-    event._tag === "MarkerAppended" ? opened(Machine.idle) : undefined
+  "the barrier opens when the marker is appended": withTransition((_, event) =>
+    event._tag === "MarkerAppended" ? openBarrier(Machine.idle) : undefined
   ),
-  "a stale marker sets the flag": transiting((state, event) =>
+  "a stale marker sets the flag": withTransition((state, event) =>
     event._tag === "MarkerApplied" && event.outcome._tag === "Stale" && state._tag === "Appended"
-      ? opened(Machine.idle, { _tag: "SetWrapFlag" })
+      ? openBarrier(Machine.idle, { _tag: "SetWrapFlag" })
       : undefined
   ),
-  "a stale marker leaves the barrier shut": transiting((state, event) =>
+  "a stale marker leaves the barrier shut": withTransition((state, event) =>
     event._tag === "MarkerApplied" && event.outcome._tag === "Stale"
       ? { state, actions: [] }
       : undefined
   ),
-  "the term that is left leaves the barrier shut": transiting((state, event) =>
+  "the term that is left leaves the barrier shut": withTransition((state, event) =>
     event._tag === "TermLeft" ? { state, actions: [] } : undefined
   ),
-  "a refused marker leaves the barrier shut": transiting((state, event) =>
+  "a refused marker leaves the barrier shut": withTransition((state, event) =>
     event._tag === "MarkerRefused" ? { state, actions: [] } : undefined
   )
 }

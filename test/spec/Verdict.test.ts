@@ -1,6 +1,6 @@
 /**
- * What a run of the model comes to: one thing that was not seen, and it is no success. Quint is not run
- * here.
+ * Tests the verdict on a run of the model: a single failed check must fail the run. These tests do not run
+ * Quint.
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Quint from "./Quint.ts"
@@ -85,8 +85,8 @@ describe("a run of the model", () => {
 
   it("fails with a rule that is never off, and with a core that departs", () => {
     assert.deepStrictEqual(verdictWith({ neverOff: ["Drain"] }), failed(allCaught))
-    const departed = [{ ...followed, departureCount: 1 }]
-    assert.deepStrictEqual(verdictWith({ followed: departed }), failed(allCaught))
+    const withDeparture = [{ ...followed, departureCount: 1 }]
+    assert.deepStrictEqual(verdictWith({ followed: withDeparture }), failed(allCaught))
   })
 
   it.each(["safes", "gaps", "followed"] as const)("fails with no %s at all", (which) => {
@@ -125,8 +125,8 @@ describe("what Quint says of a safe variant", () => {
   })
 
   it("is no success if nothing can be read", () => {
-    const said = Verdict.safeOf("safe", { text: "error", verdict: "failed" }, witnesses)
-    assert.isFalse(Verdict.safeCheck(said, 50).isRight)
-    assert.deepStrictEqual(said.witnessed, reached(0))
+    const result = Verdict.safeOf("safe", { text: "error", verdict: "failed" }, witnesses)
+    assert.isFalse(Verdict.safeCheck(result, 50).isRight)
+    assert.deepStrictEqual(result.witnessed, reached(0))
   })
 })

@@ -1,9 +1,9 @@
 /**
- * What a run of the model comes to: what was seen of each variant, the last line, and the exit code.
+ * Turns the results of all variants of the model into the last line of output and the exit code.
  *
- * What must never happen: the exit code 0 of a run in which a safe variant was violated or its traces ended
- * early, a witness was not reached, a gap was not caught, a rule was never off, the core departed from the
- * model, or nothing was run. Proof: `test/spec/Verdict.test.ts`.
+ * The exit code is 1 if a safe variant was violated or its traces ended early, a witness was not reached, a
+ * gap was not caught, a rule was never switched off, the core departed from the model, or nothing ran.
+ * Proof: `test/spec/Verdict.test.ts`.
  */
 import type { Said } from "./Quint.ts"
 
@@ -11,9 +11,9 @@ export interface Safe {
   readonly name: string
   readonly verdict: Said["verdict"]
   readonly traceCount: number
-  /** Steps of the shortest trace. */
+  /** The number of steps in the shortest trace. */
   readonly shortest: number
-  /** In how many traces each witness was reached. */
+  /** The number of traces that reached each witness. */
   readonly witnessed: ReadonlyMap<string, number>
 }
 
@@ -30,7 +30,7 @@ export interface Followed {
 }
 
 export interface Results {
-  /** Of every trace. */
+  /** The number of steps that every trace must have. */
   readonly steps: number
   readonly witnesses: ReadonlyArray<string>
   readonly safes: ReadonlyArray<Safe>
@@ -45,9 +45,9 @@ export interface Check {
   readonly text: string
 }
 
-/** The variant with all rules, in which nothing is prescribed. */
+/** The variant that has all rules on and no prescribed moves. */
 const wholeProtocol = "safe"
-/** These it must reach by itself; the others, any safe variant may. */
+/** The whole protocol must reach these witnesses itself. Any safe variant may reach the others. */
 export const witnessesOfWholeProtocol = [
   "markerCommitted",
   "crossedByLeaderChange",
@@ -66,11 +66,11 @@ export function verdictOf(results: Results) {
   const isSuccess =
     checks.every(({ isRight }) => isRight) &&
     [safes, gaps, followed].every((variants) => variants.length > 0)
-  const held = safes.filter((safe) => safeCheck(safe, steps).isRight)
-  const traceCount = held.reduce((sum, safe) => sum + safe.traceCount, 0)
-  const caught = gaps.filter((gap) => gapCheck(gap).isRight).length
+  const passingVariants = safes.filter((safe) => safeCheck(safe, steps).isRight)
+  const traceCount = passingVariants.reduce((sum, safe) => sum + safe.traceCount, 0)
+  const caughtCount = gaps.filter((gap) => gapCheck(gap).isRight).length
   return {
-    lastLine: `safe ${traceCount} traces, gaps ${caught} of ${gaps.length} caught`,
+    lastLine: `safe ${traceCount} traces, gaps ${caughtCount} of ${gaps.length} caught`,
     exitCode: isSuccess ? 0 : 1
   }
 }
@@ -81,8 +81,8 @@ export const safeCheck = ({ name, shortest, traceCount, verdict }: Safe, steps: 
 })
 
 export function witnessChecks({ safes, witnesses }: Pick<Results, "safes" | "witnesses">) {
-  const check = (name: string, among: ReadonlyArray<Safe>, where: string): Check => {
-    const count = among.reduce((sum, { witnessed }) => sum + (witnessed.get(name) ?? 0), 0)
+  const check = (name: string, variants: ReadonlyArray<Safe>, where: string): Check => {
+    const count = variants.reduce((sum, { witnessed }) => sum + (witnessed.get(name) ?? 0), 0)
     return { isRight: count > 0, text: `witness ${name}: in ${count} traces${where}` }
   }
   const whole = safes.filter(({ name }) => name === wholeProtocol)
@@ -107,7 +107,7 @@ export const followedCheck = ({ departureCount, name, traceCount }: Followed): C
   text: `core: follows ${traceCount - departureCount} of ${traceCount} traces of ${name}`
 })
 
-/** What Quint has said of a safe variant; what it has not said is nothing. */
+/** Parses Quint's output for a safe variant. A number that is missing from the output counts as 0. */
 export function safeOf(
   name: string,
   { text, verdict }: Said,
