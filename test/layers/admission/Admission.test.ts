@@ -130,14 +130,10 @@ describe("AdmissionBootstrap", () => {
       const two = yield* start(2, bootstrapping(2, list))
       // The founder is killed while it waits, and again after it founds the cluster but before it notifies a
       // peer.
-      for (let life = 0; life < 2; life += 1) {
-        const scope = yield* Effect.scoped(
-          Effect.flatMap(start(1, bootstrapping(1, list)), ({ admitted, stop }) =>
-            life === 0 ? stop : admitted
-          )
-        )
-        expect(life === 0 || scope).toBeTruthy()
-      }
+      const founder = start(1, bootstrapping(1, list))
+      yield* Effect.scoped(Effect.flatMap(founder, ({ stop }) => stop))
+      const { founding } = yield* Effect.scoped(Effect.flatMap(founder, ({ admitted }) => admitted))
+      expect(founding?.map(({ nodeName }) => nodeName)).toEqual(["n1", "n2"])
       // The founding is durable by now, and the members answer.
       yield* listening(list[0]!.address.port, () => admittedAs(2))
       expect(yield* two.admitted).toEqual({ clusterId, memberId: 2, founding: undefined })
