@@ -1,4 +1,4 @@
-/** Chromium of the machine, without a window, as somebody would use it. */
+/** Runs the machine's Chromium in headless mode. */
 import { existsSync } from "node:fs"
 import * as Effect from "effect/Effect"
 import { chromium } from "playwright-core"
@@ -6,13 +6,13 @@ import { hangMillis } from "../processes/HangGuard.ts"
 
 const path = "/usr/bin/chromium"
 
-/** Why no page can be opened here. */
+/** The reason why this machine cannot open a page, or `undefined` if it can. */
 export const missing = existsSync(path) ? undefined : "there is no Chromium here; install chromium"
 
-/** A page of a browser that knows nothing yet; closed with the scope. */
+/** Opens a page in a fresh browser, which closes with the scope. */
 export const open = Effect.fnUntraced(function* (size: { width: number; height: number }) {
   const browser = yield* Effect.acquireRelease(
-    // Its own sandbox does not run as root, which CI is.
+    // Chromium's sandbox does not work for root, and CI runs as root.
     Effect.promise(() => chromium.launch({ executablePath: path, args: ["--no-sandbox"] })),
     (running) => Effect.promise(() => running.close())
   )

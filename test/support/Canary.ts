@@ -1,6 +1,8 @@
-/** Bytes that must not be found in any output, in whatever form they may have got there. */
+/** Searches output for secret bytes, in every encoding in which they could have leaked. */
 
-/** The middle of the base64 of these bytes wherever they stand in a longer text: 3 alignments. */
+/**
+ * Returns the part of the base64 text that does not depend on the surrounding bytes, for all 3 alignments.
+ */
 const base64Cores = (bytes: Buffer): ReadonlyArray<string> =>
   [0, 1, 2].map((offset) => {
     const shifted = Buffer.concat([Buffer.alloc(offset), bytes]).toString("base64")
@@ -22,8 +24,8 @@ const forms = (bytes: Buffer): ReadonlyArray<string> => {
 }
 
 /**
- * Which of these secrets are in the text, and in which form. Blanks between digits do not hide one:
- * `util.inspect` puts them there.
+ * Lists the secrets that occur in the text, each with its encoding. The search also runs without
+ * whitespace, because `util.inspect` puts spaces between digits.
  */
 export function found(
   text: string,

@@ -1,12 +1,12 @@
-/** An authority and the certificates that it gives, made by OpenSSL as a firm would. */
+/** A certificate authority and its certificates, created with OpenSSL as a company would create them. */
 import { execFileSync } from "node:child_process"
 import { readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 
-const openssl = (...given: ReadonlyArray<string>) =>
-  void execFileSync("openssl", given, { stdio: "pipe" })
+const openssl = (...commandArguments: ReadonlyArray<string>) =>
+  void execFileSync("openssl", commandArguments, { stdio: "pipe" })
 
-/** A new key, of a kind that is none of ours. */
+/** Generates a key of a type that Sealog itself does not use. */
 const newKey = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"]
 
 export interface Given {
@@ -15,18 +15,27 @@ export interface Given {
 }
 
 export const authority = (directory: string) => {
-  const of = (name: string) => join(directory, name)
+  const pathOf = (name: string) => join(directory, name)
   const subject = ["-subj", "/CN=authority of a test"]
-  openssl("req", "-x509", ...newKey, "-keyout", of("ca.key"), "-out", of("ca.pem"), ...subject)
+  openssl(
+    "req",
+    "-x509",
+    ...newKey,
+    "-keyout",
+    pathOf("ca.key"),
+    "-out",
+    pathOf("ca.pem"),
+    ...subject
+  )
   return {
-    certificate: of("ca.pem"),
-    /** Text of a certificate for this machine, and of its key. */
+    certificate: pathOf("ca.pem"),
+    /** Returns the PEM text of a certificate for this machine and of its key. */
     issue: (days: number): Given => {
-      const [key, request, certificate, names] = ["key", "csr", "pem", "names"].map(of)
+      const [key, request, certificate, names] = ["key", "csr", "pem", "names"].map(pathOf)
       openssl("req", ...newKey, "-keyout", key!, "-out", request!, "-subj", "/CN=node")
       writeFileSync(names!, "subjectAltName=DNS:localhost,IP:127.0.0.1")
       openssl(
-        ...["x509", "-req", "-in", request!, "-CA", of("ca.pem"), "-CAkey", of("ca.key")],
+        ...["x509", "-req", "-in", request!, "-CA", pathOf("ca.pem"), "-CAkey", pathOf("ca.key")],
         ...["-CAcreateserial", "-extfile", names!, "-days", String(days), "-out", certificate!]
       )
       return {
@@ -37,7 +46,7 @@ export const authority = (directory: string) => {
   }
 }
 
-/** As `tls.crt` and `tls.key`, in the place of those that are there. */
+/** Writes `tls.crt` and `tls.key`, replacing existing files. */
 export const write = (directory: string, { certificate, key }: Given): void => {
   writeFileSync(join(directory, "tls.crt"), certificate)
   writeFileSync(join(directory, "tls.key"), key, { mode: 0o600 })

@@ -1,10 +1,10 @@
 /**
- * Runs `sealog` commands in the process of the test, which saves the start of another process.
+ * Runs `sealog` commands in the test's process, which saves starting another process.
  *
- * A command sees only the arguments, environment and streams that are given here, and has nothing from the
- * fiber of the test: its clock is the real one. It counts as ended when all its fibers have ended, so that
- * nothing of it reaches the next command. Signals, `process.exit` and a child that inherits the streams
- * need a process: `NodeProcess.run`. Proof: `test/e2e/InProcess.test.ts`.
+ * A command sees only the arguments, environment and streams passed here. It inherits nothing from the
+ * test's fiber, so it uses the real clock. It has ended only when all its fibers have ended, so it cannot
+ * affect the next command. Signals, `process.exit` and children that inherit the streams need a real
+ * process: use `NodeProcess.run`. Proof: `test/e2e/InProcess.test.ts`.
  */
 import { Console } from "node:console"
 import { Readable, Writable } from "node:stream"
@@ -25,8 +25,8 @@ import { type Ended, type Launch, ProcessFailure } from "../processes/NodeProces
 
 export type Given = Pick<Launch, "environment" | "input">
 
-/** What a command has written to a stream. */
-const printed = () => {
+/** Captures what a command writes to a stream. */
+const captureOutput = () => {
   const pieces: Array<Buffer> = []
   const stream = new Writable({
     write: (piece: Buffer, _encoding, done) => {
@@ -38,22 +38,22 @@ const printed = () => {
   const text = () => Buffer.concat(pieces).toString()
   const lines = (count: number) =>
     Effect.callback<ReadonlyArray<string>>((resume) => {
-      const look = () => {
-        const found = text().split("\n")
-        if (found.length > count) resume(Effect.succeed(found.slice(0, count)))
+      const check = () => {
+        const parts = text().split("\n")
+        if (parts.length > count) resume(Effect.succeed(parts.slice(0, count)))
       }
-      stream.on("printed", look)
-      look()
-      return Effect.sync(() => stream.off("printed", look))
+      stream.on("printed", check)
+      check()
+      return Effect.sync(() => stream.off("printed", check))
     })
   return { lines, stream, text }
 }
 
-/** The fibers of one command that run. */
-const supervised = () => {
+/** Tracks the running fibers of one command. */
+const trackFibers = () => {
   const fibers = new Set<Fiber.Fiber<unknown, unknown>>()
   let ended = () => {}
-  const none = Effect.callback<void>((resume) => {
+  const allEnded = Effect.callback<void>((resume) => {
     ended = () => {
       if (fibers.size === 0) resume(Effect.void)
     }
@@ -68,11 +68,11 @@ const supervised = () => {
     onBlock: () => {},
     onUnblock: () => {}
   }
-  return { fibers, none, supervisor }
+  return { fibers, none: allEnded, supervisor }
 }
 
 const begin = (line: ReadonlyArray<string>, { environment, input }: Given) => {
-  const [stdout, stderr] = [printed(), printed()]
+  const [stdout, stderr] = [captureOutput(), captureOutput()]
   const stdin = Readable.from(input === undefined ? [] : [Buffer.from(input)])
   const process: CommandProcess = {
     argv: [globalThis.process.execPath, "sealog", ...line],
@@ -88,7 +88,7 @@ const begin = (line: ReadonlyArray<string>, { environment, input }: Given) => {
         PlatformError.systemError({ module: "Stdio", method: "stdin", _tag: "Unknown", cause })
     })
   })
-  const { fibers, none, supervisor } = supervised()
+  const { fibers, none: allEnded, supervisor } = trackFibers()
   const fiber = CommandLine.run.pipe(
     Effect.provide(Layer.merge(NodeServices.layer, stdio)),
     Effect.provideService(CommandProcess, process),
@@ -101,25 +101,28 @@ const begin = (line: ReadonlyArray<string>, { environment, input }: Given) => {
   )
   const endedWith = (exit: Exit.Exit<void, unknown>): Ended => {
     let code = 0
-    CommandFailure.teardownOf(process)(exit, (given) => {
-      code = given
+    CommandFailure.teardownOf(process)(exit, (exitCode) => {
+      code = exitCode
     })
     return { code, signal: null, stdout: stdout.text(), stderr: stderr.text() }
   }
   return {
     /** Ends the command as SIGINT does. */
     interrupt: Fiber.interrupt(fiber),
-    end: Effect.map(Effect.tap(Fiber.await(fiber), none), endedWith),
+    end: Effect.map(Effect.tap(Fiber.await(fiber), allEnded), endedWith),
     fibers,
     lines: stdout.lines,
     errorLines: stderr.lines
   }
 }
 
-/** One command; it is interrupted when the scope closes, if it still runs. */
-export const start = Effect.fnUntraced(function* (line: ReadonlyArray<string>, given: Given = {}) {
+/** Starts a command. If it is still running when the scope closes, it is interrupted. */
+export const start = Effect.fnUntraced(function* (
+  line: ReadonlyArray<string>,
+  options: Given = {}
+) {
   const running = yield* Effect.acquireRelease(
-    Effect.sync(() => begin(line, given)),
+    Effect.sync(() => begin(line, options)),
     ({ interrupt }) => interrupt
   )
   const failure = (reason: string) => new ProcessFailure({ command: `sealog ${line[0]}`, reason })
@@ -130,9 +133,9 @@ export const start = Effect.fnUntraced(function* (line: ReadonlyArray<string>, g
         failure(`has not ended within ${hangMillis} ms, ${running.fibers.size} of its fibers run`)
       )
   })
-  const whileRunning = <A>(count: number, printed: Effect.Effect<A>) =>
+  const whileRunning = <A>(count: number, output: Effect.Effect<A>) =>
     Effect.raceFirst(
-      printed,
+      output,
       Effect.flatMap(end, ({ stderr }) =>
         Effect.fail(failure(`ended before it printed ${count} lines: ${stderr.trim()}`))
       )
@@ -140,13 +143,13 @@ export const start = Effect.fnUntraced(function* (line: ReadonlyArray<string>, g
   return {
     end,
     interrupt: running.interrupt,
-    /** The first so many lines on stdout. */
+    /** Waits for the first `count` lines on stdout. */
     lines: (count: number) => whileRunning(count, running.lines(count)),
-    /** The same on stderr. */
+    /** Waits for the first `count` lines on stderr. */
     errorLines: (count: number) => whileRunning(count, running.errorLines(count))
   }
 })
 
 /** Runs one command to its end. */
-export const run = (line: ReadonlyArray<string>, given?: Given) =>
-  Effect.scoped(Effect.flatMap(start(line, given), ({ end }) => end))
+export const run = (line: ReadonlyArray<string>, options?: Given) =>
+  Effect.scoped(Effect.flatMap(start(line, options), ({ end }) => end))

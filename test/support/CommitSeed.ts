@@ -1,7 +1,7 @@
 /**
- * Where the seeds of a commit begin: every commit tries others, and the same ones each time.
+ * Derives the first seed from the Git commit, so each commit tests different seeds, and does so repeatably.
  *
- * Without a repository, as in a package, they begin at 1.
+ * Outside a repository, for example in a package, the first seed is 1.
  */
 import { spawnSync } from "node:child_process"
 

@@ -1,4 +1,4 @@
-/** Copies of data directories, also of nodes that were killed: their sockets stay where they are. */
+/** Copies a data directory. Skips the sockets that a killed node leaves behind. */
 import { cpSync, lstatSync } from "node:fs"
 
 export const copied = (from: string, to: string): void =>

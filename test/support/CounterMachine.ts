@@ -1,4 +1,4 @@
-/** The smallest state machine there is: a request adds to a counter, and is answered with the sum. */
+/** A minimal state machine: a request adds to a counter and returns the sum. */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { Replica } from "../../src/services/requests/Replica.ts"

@@ -1,8 +1,8 @@
 /**
- * The steps of a cutover at which a test can hold it (SPEC §12), and what must be so at each.
+ * The steps at which a test can pause a cutover (SPEC §12), and what must be true at each step.
  *
- * A stage is prepared before the caller comes, is known to be reached by a condition, and goes on when
- * what it holds is released. Nothing here waits for time.
+ * A test sets up a stage before it starts the cutover, polls `isReached`, and releases the holds to let the
+ * cutover continue. Nothing here depends on time passing.
  */
 import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -20,15 +20,15 @@ import { Holds, isMarker, stagedNode } from "./StagedNode.ts"
 
 export interface Stage {
   readonly name: string
-  /** Holds the step, once the node is up. */
+  /** Makes the cutover pause at this step. */
   readonly hold: (node: StagedNode) => void
   readonly isReached: (node: StagedNode) => boolean
   /** The marker may be in the log: only the release rule opens the barrier. */
   readonly mayBeInLog: boolean
-  /** What the disk has when the power goes here, as the phase after the restart. */
+  /** The phase after a restart, if the power fails at this step. */
   readonly phaseAfterCrash: 1 | 2
   readonly isDraining?: boolean
-  /** Does the registration of this opening wait, so that the node must not wait for it? */
+  /** Whether this opening's registration is paused, so that `open` must not wait for it. */
   readonly isUnregistered?: boolean
 }
 
@@ -90,19 +90,19 @@ export const stages = [gate, registration, draining, proposed, durable]
 
 type Services = Layer.Success<ReturnType<typeof stagedNode>>
 
-/** One opening of a node that a test can hold. */
+/** One opening of a node that a test can pause. */
 export interface StagedNode {
   readonly disk: MemoryDisk
   readonly holds: Holds
   readonly context: Context.Context<Services>
   readonly scope: Scope.Closeable
-  /** Where the cutover is. */
+  /** Returns the tag of the cutover's state. */
   readonly state: () => string
-  /** Is there still somebody to be told what becomes of the marker? */
+  /** Whether a caller is still waiting for the outcome of the marker. */
   readonly isAwaited: () => boolean
 }
 
-/** A disk in phase 1, closed. */
+/** Creates a closed disk in phase 1. */
 export const phase1 = Effect.gen(function* () {
   const disk = new MemoryDisk()
   const setUp = Effect.gen(function* () {
@@ -115,7 +115,7 @@ export const phase1 = Effect.gen(function* () {
   return disk
 })
 
-/** Opens a node whose cutover will be held at the stage; it leads. */
+/** Opens a node whose cutover will pause at `stage`, and waits until it is the leader. */
 export const open = Effect.fnUntraced(function* (
   disk: MemoryDisk,
   stage: Stage,
@@ -153,11 +153,11 @@ export const open = Effect.fnUntraced(function* (
   return node
 })
 
-/** Waits until the caller stands at the stage. */
+/** Waits until the cutover has reached the stage. */
 export const reached = (stage: Stage, node: StagedNode) =>
   Effect.repeat(Effect.yieldNow, { while: () => !stage.isReached(node) })
 
-/** Where the markers are in the log. */
+/** The log indexes of all markers. */
 export const markerIndexes = Effect.map(entriesOf, (entries) =>
   entries.filter(isMarker).map(({ index }) => index)
 )

@@ -1,11 +1,11 @@
-/** House rules about the documentation, for `test/docs.test.ts`: what it points at is there. */
+/** House rules for `test/docs.test.ts`: everything that the documentation refers to must exist. */
 import { posix } from "node:path"
 import type { Rule } from "./ImportRules.ts"
 
-/** In blocks of code hashes and brackets mean something else. */
+/** Removes code blocks, in which hashes and brackets are not Markdown. */
 const withoutBlocks = (markdown: string): string => markdown.replace(/^ *```[\s\S]*?^ *```/gm, "")
 
-/** Headings as GitHub names them in an address: of two that are alike the second ends in `-1`. */
+/** Returns the anchors that GitHub generates for the headings. A repeated heading gets the suffix `-1`. */
 export function anchorsOf(markdown: string): ReadonlySet<string> {
   const anchors = new Set<string>()
   for (const [, heading] of withoutBlocks(markdown).matchAll(/^#{1,6} +(.+?) *$/gm)) {
@@ -22,7 +22,7 @@ export function anchorsOf(markdown: string): ReadonlySet<string> {
   return anchors
 }
 
-/** Targets of links and of images; those that lead out of the repository are nobody's here. */
+/** Returns the targets of links and images, except those outside the repository. */
 const linksOf = (markdown: string): ReadonlyArray<string> =>
   [
     ...withoutBlocks(markdown)
@@ -32,7 +32,7 @@ const linksOf = (markdown: string): ReadonlyArray<string> =>
     .map(([, inline, defined]) => (inline ?? defined)!)
     .filter((target) => !/^[a-z][a-z+.-]*:/i.test(target))
 
-/** `read`: the text of a file, "" of a folder, `undefined` of what is not there. */
+/** `read` returns the text of a file, "" for a folder, and `undefined` for a missing path. */
 export const linksLead = (read: (path: string) => string | undefined): Rule => ({
   name: "links",
   appliesTo: /\.md$/,
@@ -40,17 +40,18 @@ export const linksLead = (read: (path: string) => string | undefined): Rule => (
     linksOf(text).flatMap((link) => {
       const [file, anchor] = link.split("#") as [string, string?]
       const target = file === "" ? path : posix.join(posix.dirname(path), file)
-      const found = file === "" ? text : read(target)
-      if (found === undefined) return [`links to ${target}, which is not there`]
-      if (anchor === undefined || !target.endsWith(".md") || anchorsOf(found).has(anchor)) return []
+      const targetText = file === "" ? text : read(target)
+      if (targetText === undefined) return [`links to ${target}, which is not there`]
+      if (anchor === undefined || !target.endsWith(".md") || anchorsOf(targetText).has(anchor))
+        return []
       return [`links to #${anchor}, which is no heading of ${target}`]
     })
 })
 
-/** Behind the word one section or several, also on the next line of a comment. */
+/** Matches "SPEC" followed by one or more sections, which may be on the next line of a comment. */
 const citations = /\bSPEC(?:\s+(?:\*|\/\/)?\s*)((?:§\d+(?:\.\d+)*(?:,\s+|\s+and\s+|–|-)?)+)/g
 
-/** `specification`: the text of `docs/SPEC.md`. */
+/** `specification` is the text of `docs/SPEC.md`. */
 export const sectionsExist = (specification: string): Rule => {
   const sections = new Set(
     [...specification.matchAll(/^#+ +§(\d+)\b/gm)].map(([, section]) => section)
@@ -66,7 +67,7 @@ export const sectionsExist = (specification: string): Rule => {
   }
 }
 
-/** A glossary is one table: terms in the order of the alphabet, each once and with a link. */
+/** The glossary is one table. Its terms are unique, sorted alphabetically, and each has a link. */
 export const glossary: Rule = {
   name: "glossary",
   appliesTo: /^docs\/GLOSSARY\.md$/,

@@ -1,10 +1,10 @@
-/** A memory disk whose power goes before one of its commits, whichever the test says. */
+/** A memory disk that loses power before the commit that the test chooses. */
 import type { Changes } from "../../src/domain/state/Changes.ts"
 import type { LogChanges } from "../../src/layers/storage/LogEnvironment.ts"
 import { MemoryDisk } from "../../src/layers/storage/MemoryDisk.ts"
 
 export class FailingDisk extends MemoryDisk {
-  /** Commits of the log and steps of a state that still reach the disk. */
+  /** How many more log writes and state commits will reach the disk. */
   commitsLeft = Number.POSITIVE_INFINITY
 
   override writeLog(opening: number, changes: LogChanges): Error | undefined {

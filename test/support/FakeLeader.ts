@@ -1,4 +1,4 @@
-/** The administration of a leader whose engine, members and neighbours a test answers for (SPEC §15). */
+/** The `ClusterAdmin` of a leader whose engine, members and peers are faked by the test (SPEC §15). */
 import { assert } from "@effect/vitest"
 import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -46,15 +46,15 @@ export const member = (number: number): Member => ({
   address: address(7000 + number)
 })
 
-/** A service of which only these are asked for. */
-const only = <Self, Shape extends object>(
+/** Provides a service that implements only the given members. */
+const partialService = <Self, Shape extends object>(
   service: Context.Service<Self, Shape>,
   some: Partial<Shape>
 ): Layer.Layer<Self> => Layer.succeed(service, some as Shape)
 
 const clusterId = "c".repeat(32) as ClusterId
 
-/** A leader whose log, members and neighbours are what the test says. */
+/** A leader whose log, members and peers the test controls. */
 export class FakeLeader {
   members = Members.founding([member(1), member(2)]).reduce(
     (members, step) => Members.apply(members, step).members,
@@ -67,22 +67,22 @@ export class FakeLeader {
   readonly terms: Array<Term | undefined> = []
   sidecar = SidecarState.initial(clusterId)
   registry = WriterRegistry.empty
-  /** Whom the gate was asked about, and what it says. */
+  /** Overrides the outcome of `registerWriter`. */
   registration: RegistrationOutcome | undefined
   readonly asked: Array<Candidate> = []
   incapable: CapabilityReason | undefined
   whenAsked: () => void = () => {}
-  /** What became of each node, in order. */
+  /** The membership changes and registrations so far, in order. */
   readonly steps: Array<string> = []
-  /** A change is made when this is over. */
+  /** A membership change waits for this effect before it is applied. */
   until: Effect.Effect<void> = Effect.void
   isPending = false
-  /** What the engine answers instead of making a change. */
+  /** If set, the engine rejects membership changes with this error. */
   refusal: MembershipChangeRefused | undefined
   transferred: Array<number> = []
   transferRefusal: TransferFailed | undefined
 
-  /** There are DEKs. */
+  /** Activates a storage DEK and a raft DEK. */
   encrypt() {
     this.sidecar = { ...this.sidecar, active: { storage: 5 as KeyId, raft: 7 as KeyId } }
   }
@@ -111,16 +111,16 @@ export class FakeLeader {
                 : Effect.fail(new PeerNotEncryptionCapable({ nodeName, reason }))
             })
         }),
-        only(Transport, {
+        partialService(Transport, {
           connections: () => [2, 3].map((peer) => connectionOf(peer as MemberId))
         }),
         Layer.mock(Coordinator, {}),
-        only(Introductions, {
+        partialService(Introductions, {
           forget: () => {},
           newest: (nodeName) =>
-            [introduction, introductionWithKek].find((one) => one.nodeName === nodeName)
+            [introduction, introductionWithKek].find((candidate) => candidate.nodeName === nodeName)
         }),
-        only(Opening, { memberId: 1 as MemberId })
+        partialService(Opening, { memberId: 1 as MemberId })
       ]),
       Layer.provideMerge(AdministrationTurnLive.layer),
       Layer.provide(
@@ -134,7 +134,7 @@ export class FakeLeader {
   }
 
   private get engine() {
-    return only(RaftEngine, {
+    return partialService(RaftEngine, {
       intake: () => this.intake,
       isMembershipPending: () => this.isPending,
       status: () =>
@@ -215,7 +215,7 @@ export const notCapable = "PeerNotEncryptionCapable"
 
 export const newcomer = { nodeName: name(3), address: address(7003), learner: false }
 
-/** The cluster's own KEK is not theirs. */
+/** A learner that has no KEK. */
 export const without = { ...newcomer, learner: true }
 
 export const withLeader = <A, E>(

@@ -1,6 +1,6 @@
 /**
- * A client of a real PostgreSQL whose answers and writes can be lost, as on a network that breaks, and whose
- * statements can be changed, to plant a bug in them.
+ * A client for a real PostgreSQL server that can lose writes and responses, like a broken network. A test
+ * can also rewrite its statements to plant a bug.
  */
 import * as PgClient from "@effect/sql-pg/PgClient"
 import * as Effect from "effect/Effect"
@@ -16,11 +16,11 @@ const lost = new SqlError({ reason: new ConnectionError({ cause: new Error("lost
 const isWrite = (statement: string): boolean => /\b(INSERT|UPDATE|DELETE)\b/.test(statement)
 
 export class Faults {
-  /** What happens to the next write: it counts and is not answered, or it does not even count. */
+  /** The fault for the next write: it is applied but its response is lost, or it is not applied at all. */
   nextWrite: "answerLost" | "writeLost" | undefined = undefined
-  /** Nothing is asked, and nothing answered. */
+  /** While true, every statement fails without reaching the database. */
   isSilent = false
-  /** What the database is told in the place of a statement. */
+  /** Rewrites each statement before it is sent. */
   change: (statement: string) => string = (statement) => statement
 
   through(connection: Connection): Connection {
@@ -40,7 +40,7 @@ export class Faults {
   }
 }
 
-/** Connections to the server at `url`, with these settings of theirs. */
+/** Connects to the server at `url` with these session settings. */
 export const connect = (url: string, settings: Readonly<Record<string, string>> = {}) =>
   PgClient.make({
     url: Redacted.make(url),
@@ -50,7 +50,7 @@ export const connect = (url: string, settings: Readonly<Record<string, string>> 
       .join(" ")
   }).pipe(Effect.provide(Reactivity.layer))
 
-/** The same connections, for one process with its faults. */
+/** Provides the connections of `client` to one simulated process, with that process's faults. */
 export const layer = (
   client: SqlClient.SqlClient,
   faults: Faults

@@ -1,9 +1,9 @@
-/** How tests run what waits: until it waits, and until nothing more can run. */
+/** Helpers that run fibers until they block. */
 import * as Effect from "effect/Effect"
 
-/** Runs until it waits. */
+/** Forks the effect and runs it until it blocks. */
 export const start = <A, E, R>(effect: Effect.Effect<A, E, R>) =>
   Effect.forkChild(effect, { startImmediately: true })
 
-/** Everything that can run without time passing has run. */
+/** Yields 200 times, so that all work that does not need time to pass can finish. */
 export const settled = Effect.repeat(Effect.yieldNow, { times: 200 })

@@ -1,6 +1,6 @@
 /**
- * A cluster in one process with what `serve` puts in front of its nodes: patience, forwarding, and the way
- * from each member to the others. On the test clock.
+ * An in-process cluster on the test clock. Each node has the front that `serve` adds: retries, forwarding,
+ * and connections to the other members.
  */
 import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -23,7 +23,7 @@ import type { KvStore } from "../../src/services/requests/KvStore.ts"
 import { settled, start } from "./Fibers.ts"
 import { MemoryCluster, type MemoryClusterOptions } from "./MemoryCluster.ts"
 
-/** Passes time until it holds. */
+/** Advances the test clock until the condition holds. */
 export const until = (holds: () => boolean) =>
   Effect.gen(function* () {
     for (let at = 0; !holds(); at++) {
@@ -33,15 +33,15 @@ export const until = (holds: () => boolean) =>
     }
   })
 
-/** Lets time pass while it runs. */
+/** Runs the effect and advances the test clock until it completes. */
 export const inTime = <A, E, R>(effect: Effect.Effect<A, E, R>) =>
   Effect.gen(function* () {
-    const fibre = yield* start(effect)
-    yield* until(() => fibre.pollUnsafe() !== undefined)
-    return yield* Fiber.join(fibre)
+    const fiber = yield* start(effect)
+    yield* until(() => fiber.pollUnsafe() !== undefined)
+    return yield* Fiber.join(fiber)
   })
 
-/** What the users of a node call. */
+/** The services that a node's clients call. */
 export type FrontServices =
   | AuditSurvey
   | ClusterScrub
@@ -58,14 +58,14 @@ interface Front {
 
 export const founders = ["n1", "n2", "n3"]
 
-/** A cluster that has elected a leader, each node with its front. */
+/** Starts a cluster, waits for a leader, and builds the front of each node. */
 export const elected = Effect.fnUntraced(function* (options: Partial<MemoryClusterOptions> = {}) {
   const cluster = new MemoryCluster({ founders, ...options })
   const members = new MemoryMembers()
   const fronts = new Map<string, Front>()
   yield* Effect.addFinalizer(() => Effect.forEach(cluster.openNames, (name) => cluster.stop(name)))
 
-  /** In front of a node that is open. */
+  /** Builds the front of an open node. */
   const serve = Effect.fnUntraced(function* (name: string) {
     const connection = MemberConnectionMemory.layer({ members })
     const front = NodeFront.layerOver(connection)
@@ -78,7 +78,7 @@ export const elected = Effect.fnUntraced(function* (options: Partial<MemoryClust
     const services = yield* Layer.buildWithScope(Layer.fresh(Layer.provide(served, node)), scope)
     fronts.set(name, { scope, services })
   })
-  const hideFront = (name: string) => Scope.close(fronts.get(name)!.scope, Exit.void)
+  const closeFront = (name: string) => Scope.close(fronts.get(name)!.scope, Exit.void)
 
   yield* inTime(cluster.startAll())
   yield* until(() => cluster.readyLeader() !== undefined)
@@ -89,15 +89,15 @@ export const elected = Effect.fnUntraced(function* (options: Partial<MemoryClust
     leader,
     followers: founders.filter((name) => name !== leader) as [string, string],
     serve,
-    /** As a user of that node. */
+    /** Runs the effect as a client of that node. */
     at: <A, E, R extends FrontServices>(name: string, effect: Effect.Effect<A, E, R>) =>
       Effect.suspend(() => Effect.provideContext(effect, fronts.get(name)!.services)),
-    /** First what is in front of it, as `serve` does. */
-    stop: (name: string) => Effect.andThen(hideFront(name), cluster.stop(name)),
-    /** The power of one node goes: it answers nobody, and what of its state was not flushed is lost. */
+    /** Closes the front first and then the node, as `serve` does. */
+    stop: (name: string) => Effect.andThen(closeFront(name), cluster.stop(name)),
+    /** Cuts the node's power: it stops responding and loses the state that it has not flushed. */
     crash: (name: string) =>
       Effect.andThen(
-        hideFront(name),
+        closeFront(name),
         cluster.crash([name], () => 0)
       )
   }

@@ -1,4 +1,4 @@
-/** A node on a memory disk whose log writes wait at a gate, as they would at a slow disk. */
+/** A node on a memory disk whose log writes wait at a gate, which simulates a slow disk. */
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import * as Layer from "effect/Layer"
@@ -19,7 +19,7 @@ import { csprng, kek } from "./MemoryNode.ts"
 
 export class Gate {
   private readonly latch = Latch.makeUnsafe(true)
-  /** Writes that stand at the gate. */
+  /** The number of writes waiting at the gate. */
   waitingCount = 0
   private closesAfterOne = false
 
@@ -31,7 +31,7 @@ export class Gate {
     this.latch.openUnsafe()
   }
 
-  /** Lets one write through and shuts again behind it. */
+  /** Lets one write through, then closes again. */
   openOnce(): void {
     this.closesAfterOne = true
     this.latch.openUnsafe()
@@ -50,7 +50,7 @@ export class Gate {
     )
   })
 
-  /** Returns once a write stands at the gate. */
+  /** Waits until a write is waiting at the gate. */
   readonly reached = Effect.suspend(() =>
     Effect.repeat(Effect.yieldNow, { while: () => this.waitingCount === 0 })
   )

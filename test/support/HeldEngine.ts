@@ -1,4 +1,4 @@
-/** An engine that answers nothing by itself: a test holds every proposal and says what becomes of it. */
+/** A fake engine that holds every proposal until the test decides its outcome. */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { AppliedOutcome } from "../../src/domain/engine/Outcome.ts"
@@ -25,19 +25,19 @@ import { Coordinator } from "../../src/services/requests/Coordinator.ts"
 export interface HeldProposal {
   readonly proposal: Proposal
   readonly position: Position
-  /** Its append is durable, or was rejected. */
+  /** Reports that the append is durable, or that it was rejected. */
   readonly appended: (answer?: ProposeRejection) => void
-  /** Its entry is applied. */
+  /** Reports that the entry is applied. */
   readonly applied: (outcome: AppliedOutcome) => void
 }
 
-const unasked = (): never => {
+const unexpectedCall = (): never => {
   throw new Error("this part asks an engine only for its intake")
 }
 
 export class HeldEngine {
   intake: Intake = { _tag: "Open", term: 1 as Term }
-  /** What a cutover asks as well; `undefined` for tests in which nobody does. */
+  /** Only a cutover reads this. Leave it `undefined` in other tests, so that a read throws. */
   markerCounts: boolean | undefined = undefined
   readonly held: Array<HeldProposal> = []
 
@@ -56,18 +56,18 @@ export class HeldEngine {
           })
         }),
       watchLeadership: () => () => {},
-      markerCounts: () => this.markerCounts ?? unasked(),
-      isMembershipPending: () => unasked(),
+      markerCounts: () => this.markerCounts ?? unexpectedCall(),
+      isMembershipPending: () => unexpectedCall(),
       sealingReady: Effect.void,
-      status: () => unasked(),
-      isRemoved: () => unasked(),
-      leaderlessMillis: () => unasked(),
-      candidacyRenounced: () => unasked(),
-      halted: () => unasked()
+      status: () => unexpectedCall(),
+      isRemoved: () => unexpectedCall(),
+      leaderlessMillis: () => unexpectedCall(),
+      candidacyRenounced: () => unexpectedCall(),
+      halted: () => unexpectedCall()
     })
   }
 
-  /** Waits until so many proposals have come, and answers the last of them. */
+  /** Waits for proposal number `count`, counting from 1, and returns it. */
   proposal(count: number): Effect.Effect<HeldProposal> {
     const { held } = this
     return Effect.gen(function* () {
@@ -77,20 +77,20 @@ export class HeldEngine {
   }
 }
 
-/** The requests in a proposal that is not sealed, as text. */
+/** Returns the requests of an unsealed proposal as text. */
 export const requestsOf = ({ proposal }: HeldProposal): ReadonlyArray<string> => {
   const payload = Payload.decode(proposal.body)
   if (payload._tag === "Failure" || payload.success._tag !== "Requests") return []
   return payload.success.requests.map(({ content }) => Buffer.from(content).toString())
 }
 
-/** Answers each request with itself, in capitals. */
+/** Returns each request in upper case as its result. */
 export const echoed = (held: HeldProposal): AppliedOutcome => ({
   _tag: "Results",
   results: requestsOf(held).map((request) => Buffer.from(request.toUpperCase()))
 })
 
-/** A coordinator over an engine that the test answers for, on a disk that has room unless it is given. */
+/** A coordinator on top of a held engine. The default disk has enough free space. */
 export const coordinatorOver = (
   engine: HeldEngine,
   options: {
@@ -111,7 +111,7 @@ export const coordinatorOver = (
     Layer.provideMerge(NodeConfigLive.layer(options.settings))
   )
 
-/** Answers with what the machine answered, as text. */
+/** Proposes a request and returns the state machine's result as text. */
 export const propose = (request: string) =>
   Effect.flatMap(Coordinator, (service) => service.propose(Buffer.from(request))).pipe(
     Effect.map((result) => Buffer.from(result).toString())

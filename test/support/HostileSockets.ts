@@ -1,4 +1,4 @@
-/** Connections of somebody who means no good, or is broken: what is sent, and how the other end takes it. */
+/** Connections from a hostile or broken client: sends arbitrary bytes and records how the server reacts. */
 import { readdirSync, readFileSync, readlinkSync } from "node:fs"
 import { connect, createServer, type Socket } from "node:net"
 import * as Effect from "effect/Effect"
@@ -6,28 +6,28 @@ import type * as Endpoint from "../../src/domain/Endpoint.ts"
 import { hangMillis } from "../processes/HangGuard.ts"
 
 export interface Conversation {
-  /** All that the other end has said. */
+  /** All bytes received from the server. */
   readonly heard: Buffer
   readonly hungUp: boolean
 }
 
 interface Options {
   readonly pieces: ReadonlyArray<Uint8Array>
-  /** Sent when the other end has answered for the first time. */
+  /** Sent after the server's first response. */
   readonly onceAnswered?: ReadonlyArray<Uint8Array>
-  /** Says that it sends no more; otherwise it stays open and silent. */
+  /** Half-closes the connection after sending. By default the client stays connected and silent. */
   readonly ends?: boolean
-  /** It goes after this, if the other end has not; waits to be hung up on if absent. */
+  /** When the client disconnects. By default it waits for the server to close the connection. */
   readonly leaves?: "afterSending" | "afterFirstAnswer"
 }
 
-/** One connection from begin to end; never fails but by the time-out of the other end's hang-up. */
+/** Runs one connection until it closes. Dies if it is still open after `hangMillis`. */
 export const conversation = (
   to: Endpoint.Endpoint,
   { ends, leaves, onceAnswered, pieces }: Options
 ) =>
   Effect.callback<Conversation>((resume) => {
-    const heard: Array<Buffer> = []
+    const chunks: Array<Buffer> = []
     const socket = connect(to)
     let hungUp = true
     const leave = () => {
@@ -36,13 +36,13 @@ export const conversation = (
     }
     socket.on("error", () => {})
     socket.on("data", (bytes) => {
-      if (heard.length === 0 && onceAnswered !== undefined) {
+      if (chunks.length === 0 && onceAnswered !== undefined) {
         void sendAll(socket, onceAnswered).then(() => leaves === "afterSending" && leave())
       }
-      heard.push(bytes)
+      chunks.push(bytes)
       if (leaves === "afterFirstAnswer") leave()
     })
-    socket.on("close", () => resume(Effect.succeed({ heard: Buffer.concat(heard), hungUp })))
+    socket.on("close", () => resume(Effect.succeed({ heard: Buffer.concat(chunks), hungUp })))
     socket.on("connect", () => {
       void sendAll(socket, pieces).then(() => {
         if (onceAnswered !== undefined) return
@@ -58,17 +58,17 @@ export const conversation = (
     })
   )
 
-/** Each piece is its own packet, more or less: it is sent when the one before has gone. */
+/** Sends each piece after the previous one is flushed, so that it usually travels in its own packet. */
 async function sendAll(socket: Socket, pieces: ReadonlyArray<Uint8Array>): Promise<void> {
   socket.setNoDelay(true)
   for (const piece of pieces) {
     if (socket.destroyed) return
-    // Called with an error if the socket is closed before.
+    // The callback also runs, with an error, if the socket closes first.
     await new Promise<void>((resolve) => void socket.write(piece, () => resolve()))
   }
 }
 
-/** What somebody sends to this endpoint through the address that is given. */
+/** Runs `through` with the address of a proxy to `to`, and returns the bytes that clients sent. */
 export const recorded = <A, E, R>(
   to: Endpoint.Endpoint,
   through: (address: Endpoint.Endpoint) => Effect.Effect<A, E, R>
@@ -94,7 +94,7 @@ export const recorded = <A, E, R>(
     return Buffer.concat(sent)
   })
 
-/** How many sockets the process has open; `undefined` where that cannot be seen. */
+/** Returns the number of sockets that the process has open, or `undefined` if `/proc` does not show it. */
 export function socketsOf(pid: number): number | undefined {
   const folder = `/proc/${pid}/fd`
   try {
@@ -113,7 +113,7 @@ function targetOf(path: string): string {
   }
 }
 
-/** Memory of the process in bytes; `undefined` where that cannot be seen. */
+/** Returns the resident memory of the process in bytes, or `undefined` if `/proc` does not show it. */
 export function memoryOf(pid: number): number | undefined {
   try {
     const kibibytes = /^VmRSS:\s+(\d+) kB/m.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1]

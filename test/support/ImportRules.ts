@@ -1,15 +1,15 @@
 /** House rules about imports, for `test/tidy.test.ts`: domain ← services ← layers ← main. */
 import { posix } from "node:path"
 
-/** A rule of the house, over one file. */
+/** A house rule that checks one file at a time. */
 export interface Rule {
   readonly name: string
   readonly appliesTo: RegExp
-  /** One sentence for each finding; `path` is relative to the root. */
+  /** Returns one sentence per finding. `path` is relative to the repository root. */
   readonly report: (path: string, text: string) => ReadonlyArray<string>
 }
 
-/** Effect's modules that hold data and describe it; those that run, wait or log are not domain. */
+/** Effect's data and schema modules. The domain may not use the modules that run, wait or log. */
 const effectInDomain = new Set(
   `Array BigDecimal BigInt Boolean Brand Chunk Combiner Data Duration Equal Equivalence Exit
   Filter Function Hash HashMap HashSet Iterable Match MutableHashMap MutableHashSet MutableList
@@ -75,12 +75,12 @@ const effectModulesOf = ({ specifier, names }: Import): ReadonlyArray<string> =>
 const isRelative = (specifier: string) => specifier.startsWith(".")
 const isEffect = (specifier: string) => specifier === "effect" || specifier.startsWith("effect/")
 
-const outsideImport = (part: string, found: Import): ReadonlyArray<string> => {
-  const { specifier } = found
+const outsideImport = (part: string, statement: Import): ReadonlyArray<string> => {
+  const { specifier } = statement
   if (part === "domain") {
     if (nodeInDomain.has(specifier)) return []
     const refused = isEffect(specifier)
-      ? effectModulesOf(found).filter((module) => !effectInDomain.has(module))
+      ? effectModulesOf(statement).filter((module) => !effectInDomain.has(module))
       : [specifier]
     return refused.map((module) => `src/domain may not import ${module} (${specifier})`)
   }
@@ -100,9 +100,9 @@ export const importArrows: Rule = {
       return [
         `src/${part} is none of domain, services, layers, main, index, client, cluster, extend`
       ]
-    return importsOf(text).flatMap((found) => {
-      if (!isRelative(found.specifier)) return outsideImport(part, found)
-      const target = posix.join(posix.dirname(path), found.specifier)
+    return importsOf(text).flatMap((statement) => {
+      if (!isRelative(statement.specifier)) return outsideImport(part, statement)
+      const target = posix.join(posix.dirname(path), statement.specifier)
       const [top, targetPart] = target.split("/")
       const follows = top === "src" && allowed.includes(targetPart!)
       return follows ? [] : [`${part} may not import ${target}`]
@@ -110,7 +110,7 @@ export const importArrows: Rule = {
   }
 }
 
-/** Commands run harnesses, never the other way: scripts → test → src. */
+/** Scripts import test harnesses, never the reverse: scripts → test → src. */
 export const harnessArrows: Rule = {
   name: "harness arrows",
   appliesTo: /^test\//,
@@ -122,7 +122,7 @@ export const harnessArrows: Rule = {
       .map((target) => `a test may not import ${target}`)
 }
 
-/** What the package offers. */
+/** The package's entry points. */
 const entries = [
   "src/index.ts",
   "src/client.ts",
@@ -131,7 +131,7 @@ const entries = [
   "src/shared.ts"
 ]
 
-/** An example shows what an embedder can do, so it has what an embedder has. */
+/** An example shows what an embedder can do, so it may import only the package's entry points. */
 export const examplesAreUsers: Rule = {
   name: "examples are users",
   appliesTo: /^examples\//,

@@ -1,4 +1,4 @@
-/** Three real nodes of which the one that leads is killed, again and again, while the scope is open. */
+/** Three real nodes whose leader is killed repeatedly while the scope is open. */
 import * as Effect from "effect/Effect"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
@@ -17,10 +17,10 @@ export const make = Effect.gen(function* () {
     const leader = yield* cluster.leader
     yield* cluster.kill(leader)
     kills += 1
-    // Somebody else leads by then.
+    // Wait for another node to become the leader.
     yield* cluster.leader
     yield* cluster.restart(leader)
-    // A new leader gives each lease its time again: with one after the other none would ever end.
+    // A new leader restarts the timer of every lease. Without this pause, no lease would ever expire.
     yield* Effect.sleep(3_000)
   })
   yield* Effect.forkScoped(Effect.forever(Effect.orDie(killing)))

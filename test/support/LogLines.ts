@@ -1,4 +1,4 @@
-/** What a node logs, as a list: event by event, without what every line carries. */
+/** Collects a node's log lines in a list. */
 import * as Logger from "effect/Logger"
 import * as References from "effect/References"
 

@@ -1,6 +1,6 @@
 /**
- * A node as a client's writes meet it, on a network that loses requests and answers, and delivers some of
- * what was lost when nobody expects it any more. It applies the writes of a session once, as a real one does.
+ * A fake node behind a network that loses requests and responses, and delivers some lost requests much
+ * later. Like a real node, it applies each write of a session only once.
  */
 import * as Effect from "effect/Effect"
 import { ConnectionLost } from "../../src/domain/api/Errors.ts"
@@ -23,9 +23,9 @@ const lost = new ConnectionLost({ endpoint: "n", cause: "it was cut" })
 const notReady = new LeaderNotReady({ awaits: "noop" })
 
 export interface Faults {
-  /** Of 100 requests, those that meet some fault. */
+  /** The percentage of requests that suffer a fault. */
   readonly percent: number
-  /** Of 100 frames, those before which every session expires. */
+  /** The percentage of frames before which all sessions expire. */
   readonly expiryPercent: number
 }
 
@@ -34,11 +34,11 @@ export class LossyNode {
   readonly applied = new Map<string, number>()
   readonly frameSizes: Array<number> = []
   private readonly sessions = new Map<SessionId, Session>()
-  /** As if the client asked for a session that it may have by the same id again: a mistake to be found. */
+  /** Plants a bug: the client appears to retry opening a session under the same id. */
   opensAgain = false
   private opening: SessionId | undefined = undefined
   private readonly meant = new Map<SessionId, SessionId>()
-  /** What was lost on its way here. */
+  /** Requests that the network has delayed. */
   private readonly late: Array<() => void> = []
   private readonly random: SeededNumbers
   private faults: Faults
@@ -52,7 +52,7 @@ export class LossyNode {
     return this.sessions.size
   }
 
-  /** What was lost arrives after all, in any order. */
+  /** Delivers the delayed requests in random order. */
   deliverLate(): void {
     while (this.late.length > 0) this.late.splice(this.random.below(this.late.length), 1)[0]!()
   }
@@ -106,20 +106,20 @@ export class LossyNode {
 
   private apply({ command, session }: KvFrame.Write): KvFrame.Answer {
     if (session === undefined || command._tag !== "Put") throw new Error("each has a session")
-    const known = this.sessions.get(this.meant.get(session.sessionId)!)
-    if (known === undefined) return new SessionUnknown({ sessionId: session.sessionId })
-    if (session.sequence <= known.floor) {
-      return new SequenceForgotten({ ...session, floor: known.floor })
+    const record = this.sessions.get(this.meant.get(session.sessionId)!)
+    if (record === undefined) return new SessionUnknown({ sessionId: session.sessionId })
+    if (session.sequence <= record.floor) {
+      return new SequenceForgotten({ ...session, floor: record.floor })
     }
-    const recorded = known.results.get(session.sequence)
+    const recorded = record.results.get(session.sequence)
     if (recorded !== undefined) return recorded
     const key = String(command.key)
     this.applied.set(key, (this.applied.get(key) ?? 0) + 1)
     const result = KvResult.encode({ _tag: "Written", revision: 1 as Revision })
-    known.results.set(session.sequence, result)
-    if (known.results.size > Limits.sessionResultsMax) {
-      known.floor = Math.min(...known.results.keys())
-      known.results.delete(known.floor)
+    record.results.set(session.sequence, result)
+    if (record.results.size > Limits.sessionResultsMax) {
+      record.floor = Math.min(...record.results.keys())
+      record.results.delete(record.floor)
     }
     return result
   }

@@ -1,4 +1,4 @@
-/** Requests to a member as another one sends them: with its key, at the peer port. */
+/** Sends requests to a member as another member would: to the peer port, with that member's key. */
 import type { KeyObject } from "node:crypto"
 import * as Effect from "effect/Effect"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
@@ -9,7 +9,7 @@ import * as RpcConnection from "../../src/layers/wire/Connection.ts"
 import type { Place } from "./ProcessCluster.ts"
 import { json, sealog } from "./ProcessSealog.ts"
 
-/** What a node says of itself, and what every copy of its directory has. */
+/** The identity that a node reports. Every copy of its directory has the same identity. */
 export interface Identity {
   readonly memberId: number
   readonly clusterId: string
@@ -20,7 +20,7 @@ export interface Identity {
 export const identityOf = ({ listen }: Place) =>
   Effect.map(sealog("status", "--json", "--endpoint", listen), (ended) => json(ended) as Identity)
 
-/** `undefined` if the member refuses the greeting. `to` is the member `toId`. */
+/** Connects to the member `toId` at `to`. Returns `undefined` if the member rejects the greeting. */
 export const connected = Effect.fnUntraced(function* (
   { clusterId, bootCount, incarnation, memberId }: Identity,
   {

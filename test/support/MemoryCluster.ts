@@ -1,9 +1,9 @@
 /**
- * A cluster in one process: nodes on memory disks over one memory network, each opened, closed and
- * crashed on its own.
+ * An in-process cluster: nodes on memory disks, connected by one memory network. Each node can be opened,
+ * closed and crashed separately.
  *
- * The first nodes are the founders; any other is admitted once the members know it, as `serve --join`
- * does. No time and no chance of its own, so that a simulated scheduler can run it.
+ * The first nodes are the founders. Any other node is admitted once the members know it, as with `serve
+ * --join`. The cluster uses no real time or randomness, so a simulated scheduler can run it.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -37,22 +37,22 @@ import { type Swap, SwappedLayers } from "./SwappedLayers.ts"
 export const clusterId = "c".repeat(32) as ClusterId
 
 export interface MemoryClusterOptions {
-  /** Voters from the first entry on, in order: the first one has member id 1. */
+  /** The initial voters, in order. The first has member id 1. */
   readonly founders: ReadonlyArray<string>
   readonly seed?: number
   readonly settings?: Partial<NodeSettings>
   readonly loggers?: ReadonlyArray<Logger.Logger<unknown, unknown>>
-  /** Where a node takes its KEK from, if that is not the one of all others. */
+  /** Overrides a node's KEK provider. By default all nodes share one KEK. */
   readonly kekOf?: (name: string) => Layer.Layer<KekProvider>
-  /** A disk that is watched, instead of a plain one. */
+  /** Replaces the plain memory disk, for example to observe it. */
   readonly makeDisk?: (name: string) => MemoryDisk
-  /** Stores with a bug planted in them, instead of the plain ones. */
+  /** Replaces the plain stores, for example to plant a bug. */
   readonly stores?: typeof NodeMemory.stores
-  /** What stands in the place of a node's services. */
+  /** Replaces some of a node's services. */
   readonly swaps?: (name: string) => ReadonlyArray<Swap>
 }
 
-/** While it waits it can be asked whether it could use the keys, as at the port of `serve --join`. */
+/** While a node waits for admission it answers capability checks, as it does under `serve --join`. */
 const admission = (cluster: MemoryCluster) =>
   Layer.effect(
     Admission,
@@ -116,7 +116,7 @@ export class MemoryCluster {
     return [...this.open.keys()]
   }
 
-  /** Of a node that is open. */
+  /** Returns the services of a node, which must be open. */
   services(name: string): Context.Context<NodeServices> {
     const node = this.open.get(name)
     if (node === undefined) throw new Error(`${name} is not open`)
@@ -131,18 +131,18 @@ export class MemoryCluster {
     return Context.get(this.services(name), Applier)
   }
 
-  /** Runs it with the services of an open node. */
+  /** Runs the effect with the services of an open node. */
   on<A, E, R extends NodeServices>(name: string, effect: Effect.Effect<A, E, R>) {
     return Effect.suspend(() => Effect.provideContext(effect, this.services(name)))
   }
 
-  /** Returns once every guard has passed; a new node waits to be admitted. */
+  /** Returns once every startup guard has passed. A new node first waits to be admitted. */
   start(name: string) {
     return Effect.gen({ self: this }, function* () {
       const scope = yield* Scope.make()
       this.openings += 1
       const seed = 1_000 * (this.options.seed ?? 1) + this.openings
-      // A memo map of its own: two nodes share no part.
+      // Each node has its own memo map, so that nodes share no layers.
       const layers = new SwappedLayers(this.options.swaps?.(name) ?? [])
       const services = yield* Effect.onError(
         Layer.buildWithMemoMap(nodeLayer(this, name, seed), layers, scope),
@@ -154,14 +154,14 @@ export class MemoryCluster {
   }
 
   startAll(...names: ReadonlyArray<string>) {
-    const wanted = names.length > 0 ? names : this.options.founders
-    return Effect.forEach(wanted, (name) => this.start(name), {
+    const nodeNames = names.length > 0 ? names : this.options.founders
+    return Effect.forEach(nodeNames, (name) => this.start(name), {
       concurrency: "unbounded",
       discard: true
     })
   }
 
-  /** Closes it in good order. */
+  /** Shuts the node down cleanly. */
   stop(name: string) {
     return Effect.suspend(() => {
       const node = this.open.get(name)
@@ -171,15 +171,15 @@ export class MemoryCluster {
   }
 
   /**
-   * Their power goes, of all in one moment: nothing reaches their disks from here on. `keptCommits` says
-   * how many of so many unflushed commits of the state a disk keeps.
+   * Cuts the power of all these nodes at the same moment, so nothing more reaches their disks.
+   * `keptCommits` chooses how many of the unflushed state commits each disk keeps.
    */
   crash(names: ReadonlyArray<string>, keptCommits: (unflushed: number) => number) {
     return Effect.gen({ self: this }, function* () {
       for (const name of names) {
         const disk = this.disk(name)
         disk.crash({ keptCommits: keptCommits(disk.unflushedCommits) })
-        // Held, until nothing of the opening that was cut short is left.
+        // Keep the disk locked until the crashed opening has been torn down.
         disk.isOpen = true
       }
       for (const name of names) {
@@ -189,7 +189,7 @@ export class MemoryCluster {
     })
   }
 
-  /** Who leads by its own account, the one of the newest term first. */
+  /** Returns the node that considers itself the leader. If several do, the highest term wins. */
   leader(): string | undefined {
     const leading = this.openNames
       .map((name) => ({ name, ...this.engine(name).status() }))
@@ -197,14 +197,14 @@ export class MemoryCluster {
     return leading.toSorted((a, b) => b.term - a.term)[0]?.name
   }
 
-  /** Who takes requests in. */
+  /** Returns the leader if it accepts requests. */
   readyLeader(): string | undefined {
     const leader = this.leader()
     if (leader === undefined) return undefined
     return this.engine(leader).intake()._tag === "Open" ? leader : undefined
   }
 
-  /** How a node that is no member yet has introduced itself. */
+  /** Returns the identity that a node presented when it asked for admission. */
   introductionOf(name: string): WriterIdentity | undefined {
     return this.introduced.get(name)
   }
@@ -226,16 +226,16 @@ export class MemoryCluster {
         return { clusterId, memberId: (position + 1) as MemberId, founding }
       }
       for (;;) {
-        const known = this.knownMembers().find(
+        const member = this.knownMembers().find(
           ({ incarnation }) => incarnation === node.incarnation
         )
-        if (known !== undefined) return { clusterId, memberId: known.id, founding: undefined }
+        if (member !== undefined) return { clusterId, memberId: member.id, founding: undefined }
         yield* Effect.sleep(50)
       }
     })
   }
 
-  /** As it would be described by a change that adds it. */
+  /** Returns the member record that a membership change would use to add this node. */
   described(name: string, id: MemberId): Member {
     return { id, ...this.introduced.get(name)!, address: addressOf(id) }
   }

@@ -1,4 +1,4 @@
-/** A node on a memory disk with everything else fixed: KEK, CSPRNG from a seed, settings. */
+/** A node on a memory disk with a fixed KEK, a seeded CSPRNG and fixed settings. */
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import type { NodeName } from "../../src/domain/Ids.ts"
@@ -25,10 +25,10 @@ export const csprng = (seed: number) => {
   })
 }
 
-/** Of every byte of the KEK that nodes have unless they are given another. */
+/** The value of every byte of the default KEK. */
 export const kekValue = 7
 
-/** 32 bytes of one value. */
+/** Provides a KEK of 32 identical bytes. */
 export const kek = (value = kekValue) => KekProviderMemory.layer({ bytes: Buffer.alloc(32, value) })
 
 export interface MemoryNodeOptions {
@@ -37,11 +37,11 @@ export interface MemoryNodeOptions {
   readonly nodeName?: string
   readonly kek?: Layer.Layer<KekProvider>
   readonly settings?: Partial<NodeSettings>
-  /** What the node logs; nobody, unless somebody is named. */
+  /** Receive the node's log lines. By default the lines are discarded. */
   readonly loggers?: ReadonlyArray<Logger.Logger<unknown, unknown>>
 }
 
-/** With the key-value machine and store. */
+/** A node with the key-value state machine and store. */
 export const memoryNode = (options: MemoryNodeOptions) =>
   NodeMemory.layer({
     disk: options.disk,
@@ -53,7 +53,7 @@ export const memoryNode = (options: MemoryNodeOptions) =>
     Layer.provide(Logger.layer(options.loggers ?? []))
   )
 
-/** The same for another state machine, which it requires. */
+/** A node for a custom state machine, which the caller must provide. */
 export const replicaNode = ({ disk, ...options }: MemoryNodeOptions) =>
   Node.replica({ nodeName: (options.nodeName ?? "n1") as NodeName }).pipe(
     Layer.provideMerge(

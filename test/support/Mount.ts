@@ -1,6 +1,6 @@
 /**
- * File systems of a test's own, where this user may mount any: who is not allowed to gets the reason, to
- * skip with. Unmounted when the scope closes.
+ * Mounts private file systems for a test, and unmounts them when the scope closes. If mounting fails, for
+ * example for lack of permission, the result is the reason, so that the test can skip.
  */
 import { spawnSync } from "node:child_process"
 import { mkdirSync } from "node:fs"
@@ -11,13 +11,16 @@ import * as Effect from "effect/Effect"
 
 export interface Mounted {
   readonly path: string
-  /** Returns what `mount` complained of; `undefined` if it did what it was asked. */
+  /** Returns the error message of `mount`, or `undefined` on success. */
   readonly remount: (options: string) => Effect.Effect<string | undefined>
 }
 
-/** What a command complained of; `undefined` if it did what it was asked. */
-const complaintOf = (command: string, ...given: ReadonlyArray<string>): string | undefined => {
-  const { error, status, stderr } = spawnSync(command, given, { encoding: "utf8" })
+/** Runs a command and returns its error message, or `undefined` on success. */
+const errorOf = (
+  command: string,
+  ...commandArguments: ReadonlyArray<string>
+): string | undefined => {
+  const { error, status, stderr } = spawnSync(command, commandArguments, { encoding: "utf8" })
   if (error !== undefined) return error.message
   return status === 0 ? undefined : stderr.trim()
 }
@@ -27,32 +30,32 @@ const temporaryDirectory = Effect.acquireRelease(
   (path) => Effect.promise(() => rm(path, { recursive: true, force: true }))
 )
 
-const mounted = (path: string, ...given: ReadonlyArray<string>) =>
+const mount = (path: string, ...commandArguments: ReadonlyArray<string>) =>
   Effect.acquireRelease(
     Effect.sync((): Mounted | string => {
-      const complaint = complaintOf("mount", ...given, path)
-      if (complaint !== undefined) return complaint
+      const mountError = errorOf("mount", ...commandArguments, path)
+      if (mountError !== undefined) return mountError
       const remount = (options: string) =>
-        Effect.sync(() => complaintOf("mount", "-o", `remount,${options}`, path))
+        Effect.sync(() => errorOf("mount", "-o", `remount,${options}`, path))
       return { path, remount }
     }),
     (result) =>
       Effect.sync(() => {
         if (typeof result === "string") return
-        const why = complaintOf("umount", "--lazy", path)
-        if (why !== undefined) throw new Error(why)
+        const unmountError = errorOf("umount", "--lazy", path)
+        if (unmountError !== undefined) throw new Error(unmountError)
       })
   )
 
-/** A disk of a given size, in memory, at a directory that is there. */
+/** Mounts a tmpfs of the given size on an existing directory. */
 export const tmpfsAt = (path: string, { sizeMebibytes }: { readonly sizeMebibytes: number }) =>
-  mounted(path, "-t", "tmpfs", "-o", `size=${sizeMebibytes}m,mode=700`, "tmpfs")
+  mount(path, "-t", "tmpfs", "-o", `size=${sizeMebibytes}m,mode=700`, "tmpfs")
 
-/** The same somewhere. */
+/** Mounts a tmpfs of the given size on a new temporary directory. */
 export const tmpfs = (options: { readonly sizeMebibytes: number }) =>
   Effect.flatMap(temporaryDirectory, (path) => tmpfsAt(path, options))
 
-/** A file system on which a sync does nothing, and says that it has. */
+/** Mounts a file system on which a sync does nothing but reports success. */
 export const volatileOverlay = Effect.flatMap(temporaryDirectory, (directory) => {
   const at = (name: string) => {
     const path = join(directory, name)
@@ -60,5 +63,5 @@ export const volatileOverlay = Effect.flatMap(temporaryDirectory, (directory) =>
     return path
   }
   const options = `volatile,lowerdir=${at("lower")},upperdir=${at("upper")},workdir=${at("work")}`
-  return mounted(at("merged"), "-t", "overlay", "-o", options, "overlay")
+  return mount(at("merged"), "-t", "overlay", "-o", options, "overlay")
 })

@@ -1,4 +1,4 @@
-/** What tests ask of a node through its services, in their own words. */
+/** Shorthands for the service calls that tests make on a node. */
 import * as Effect from "effect/Effect"
 import type { LogIndex } from "../../src/domain/Ids.ts"
 import { Cutover } from "../../src/services/cutover/Cutover.ts"
@@ -15,13 +15,13 @@ export const put = (key: string, value: string) =>
 
 export const get = (key: string, options?: { readonly stale?: boolean }) =>
   Effect.flatMap(KvStore, (store) => store.get(text(key), options)).pipe(
-    Effect.map((found) => (found === undefined ? undefined : Buffer.from(found.value).toString()))
+    Effect.map((entry) => (entry === undefined ? undefined : Buffer.from(entry.value).toString()))
   )
 
 export const enableStorage = Effect.flatMap(EncryptionAdmin, (admin) => admin.enableStorageEnvelope)
 export const cutOver = Effect.flatMap(Cutover, (cutover) => cutover.enableRaftEnvelope)
 export const status = Effect.map(EncryptionAdmin, (admin) => admin.status())
-/** In the term that the node leads. */
+/** Proposes an administrative command in the leader's current term. */
 export const administer = (body: Uint8Array) =>
   Effect.gen(function* () {
     const intake = (yield* RaftEngine).intake()
@@ -32,7 +32,7 @@ export const entriesOf = Effect.map(RaftLogStore, ({ reader }) =>
   reader.entries(1 as LogIndex, (reader.lastIndex() + 1) as LogIndex, 1 << 30)
 )
 
-/** A leader takes proposals in once its noop is applied; this waits for it. */
+/** Waits until the leader accepts proposals, which it does once its noop is applied. */
 export const ready = Effect.flatMap(RaftEngine, (engine) =>
   Effect.gen(function* () {
     while (engine.intake()._tag === "Shut") yield* Effect.yieldNow

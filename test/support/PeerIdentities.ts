@@ -1,4 +1,4 @@
-/** Openings of members that were made up, for what needs to know who it is and nothing more. */
+/** Fake openings and peers, for tests of code that needs only a member's identity. */
 import * as Effect from "effect/Effect"
 import type {
   ClusterId,
@@ -18,7 +18,7 @@ export const incarnationOf = (id: number) => hex("c", id) as Incarnation
 
 export const openingOf = (
   id: number,
-  changed: Partial<Opening["Service"]> = {}
+  overrides: Partial<Opening["Service"]> = {}
 ): Opening["Service"] => ({
   nodeName: `n${id}` as NodeName,
   memberId: member(id),
@@ -30,7 +30,7 @@ export const openingOf = (
   epochFor: () => Effect.succeed(1 as LocalEpoch),
   currentEpoch: () => undefined,
   newestEpoch: () => ({ epoch: 0, takenBy: undefined }),
-  ...changed
+  ...overrides
 })
 
 export const peerOf = (id: number, port: number): Peer => ({

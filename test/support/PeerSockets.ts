@@ -1,9 +1,9 @@
-/** A connection between two members, as two sockets with frames. */
+/** A connection between two members, as a pair of framed sockets. */
 import { connect, createServer, type Server, type Socket } from "node:net"
 import * as Effect from "effect/Effect"
 import { PeerSocket } from "../../src/layers/peer/Socket.ts"
 
-/** Both ends of one connection, the second of which does nothing by itself. */
+/** Opens both ends of a connection. The far end sends nothing unless the test does. */
 export const peerSockets = Effect.gen(function* () {
   const pair = Effect.callback<{ server: Server; here: Socket; there: Socket }>((resume) => {
     const server = createServer()

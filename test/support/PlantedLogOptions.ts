@@ -4,10 +4,10 @@
  */
 import { registerHooks } from "node:module"
 
-/** JSON; the options are added to those of the log environment. */
+/** Holds JSON with options to add to those of the log environment. */
 const variable = "SEALOG_TEST_PLANTED_LOG_OPTIONS"
 
-/** How to start a process that has the bug. */
+/** Returns the environment variables that plant the bug in a process. */
 export const environment = (options: Readonly<Record<string, boolean>>) => ({
   NODE_OPTIONS: `--import=${import.meta.url}`,
   [variable]: JSON.stringify(options)

@@ -1,8 +1,8 @@
-/** Addresses that are taken, so that who opens a port too early complains of that. */
+/** Occupied addresses: a program that opens its port too early fails with an error about the address. */
 import { createServer, type Server } from "node:net"
 import * as Effect from "effect/Effect"
 
-/** Taken until the scope closes. */
+/** A loopback address that stays occupied until the scope closes. */
 export const heldAddress = Effect.acquireRelease(
   Effect.callback<Server>((resume) => {
     const server = createServer((socket) => socket.destroy())

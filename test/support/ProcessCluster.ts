@@ -13,7 +13,7 @@ export interface Place {
   readonly peer: string
 }
 
-/** Where the nodes n1 … will be; nothing runs yet. */
+/** Reserves directories and ports for the nodes n1, n2, … without starting them. */
 export const places = Effect.fnUntraced(function* (count: number) {
   const directory = yield* temporaryDirectory
   const ports = yield* keptPorts(2 * count)
@@ -40,7 +40,7 @@ export const setUp = Effect.fnUntraced(function* (count: number) {
   }
 })
 
-/** The flags of an operator on the machine of that node. */
+/** Returns the flags that an operator on the node's machine would use to reach it. */
 export const socketOf = ({ directory }: Place) => ["--endpoint", join(directory, "SOCKET")]
 
 export const bootstrapFlags = (all: ReadonlyArray<Place>): ReadonlyArray<string> => [
@@ -48,11 +48,11 @@ export const bootstrapFlags = (all: ReadonlyArray<Place>): ReadonlyArray<string>
   all.map(({ nodeName, peer }) => `${nodeName}=${peer}`).join(",")
 ]
 
-/** Returns when the node serves; it is killed when the scope closes. */
+/** Starts a node and waits until it serves. The node is killed when the scope closes. */
 export const serveAt = (place: Place, flags: ReadonlyArray<string> = [], launch: Launch = {}) =>
   Effect.map(serve({ ...place, flags, launch }), (node) => ({ ...node, place }))
 
-/** A process that may wait, or be refused; it is killed when the scope closes. */
+/** Starts a node without waiting, since it may block or be rejected. It is killed when the scope closes. */
 export const startAt = (place: Place, flags: ReadonlyArray<string> = [], launch: Launch = {}) =>
   start(serveArguments({ ...place, flags }), launch)
 
@@ -63,7 +63,7 @@ export const joinFlags = (place: Place, member: Place): ReadonlyArray<string> =>
 
 export type ClusterNode = Effect.Success<ReturnType<typeof serveAt>>
 
-/** All of them at once, because none serves before all are there. */
+/** Starts all nodes concurrently, because no node serves until all of them are up. */
 export const bootstrap = (all: ReadonlyArray<Place>, launch: Launch = {}) =>
   Effect.forEach(all, (place) => serveAt(place, bootstrapFlags(all), launch), {
     concurrency: "unbounded"
@@ -81,7 +81,7 @@ export const statusOf = Effect.fnUntraced(function* ({ listen }: Place) {
   return json(yield* sealog("status", "--endpoint", listen, "--json")) as Status
 })
 
-/** Returns when the cluster has taken this write. */
+/** Returns when the cluster has acknowledged the write. */
 export const put = Effect.fnUntraced(function* (
   nodes: ReadonlyArray<Place>,
   key: string,
@@ -92,23 +92,23 @@ export const put = Effect.fnUntraced(function* (
   assert.strictEqual(put.code, 0, put.stderr)
 })
 
-/** Linearizable, through this node. */
+/** Reads a key linearizably through this node. */
 export const get = Effect.fnUntraced(function* ({ listen }: Place, key: string) {
-  const found = yield* sealog("kv", "get", key, "--endpoint", listen)
-  assert.strictEqual(found.code, 0, found.stderr)
-  return found.stdout.trim()
+  const result = yield* sealog("kv", "get", key, "--endpoint", listen)
+  assert.strictEqual(result.code, 0, result.stderr)
+  return result.stdout.trim()
 })
 
-/** Returns once the newcomer has introduced itself to the member that is asked, and is a member. */
+/** Adds the newcomer as a member, retrying until it has introduced itself to the leader. */
 export const addMember = Effect.fnUntraced(function* (
   { listen }: Place,
   newcomer: Place,
   flags: ReadonlyArray<string> = []
 ) {
-  const what = `${newcomer.nodeName}=${newcomer.peer}`
+  const nameAndAddress = `${newcomer.nodeName}=${newcomer.peer}`
   for (;;) {
-    const added = yield* sealog("member", "add", what, ...flags, "--endpoint", listen)
-    if (added.code === 0) return
-    assert.match(added.stderr, /has asked the leader to be let in/)
+    const result = yield* sealog("member", "add", nameAndAddress, ...flags, "--endpoint", listen)
+    if (result.code === 0) return
+    assert.match(result.stderr, /has asked the leader to be let in/)
   }
 })

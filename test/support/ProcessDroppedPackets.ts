@@ -1,9 +1,9 @@
 /**
- * Three nodes in a network of their own, all of whose packets are dropped for half a minute, run by
- * `unshare --net`. Says on stdout who spoke first afterwards, the next leader or TCP.
+ * Runs three nodes under `unshare --net` and drops all their packets for half a minute. Prints which
+ * recovered first afterwards: the cluster (`leader`) or a plain connection (`TCP`).
  *
- * TCP sends again what was lost at longer and longer intervals, whoever has mended the path meanwhile. A
- * connection on which something was sent when the path died is the witness of that.
+ * TCP retransmits at growing intervals, even if the network has been repaired in the meantime. A witness
+ * connection, written to just as the network fails, shows when TCP would have recovered.
  */
 import { spawnSync } from "node:child_process"
 import { connect, createServer, type Socket } from "node:net"
@@ -13,25 +13,25 @@ import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as OperatedCluster from "./ProcessOperatedCluster.ts"
 
 /**
- * TCP tries after 25 s, and then after 51. What the nodes sent each other when they missed their leader is
- * some seconds younger than what the witness was sent.
+ * TCP retransmits after 25 s and then after 51 s. The messages that the nodes sent on losing their leader
+ * are a few seconds younger than the witness's data.
  */
 const droppedMillis = 33_000
 
-const run = (command: string, ...given: ReadonlyArray<string>) =>
+const run = (command: string, ...commandArguments: ReadonlyArray<string>) =>
   Effect.sync(() => {
-    const { status, stderr } = spawnSync(command, given, { encoding: "utf8" })
+    const { status, stderr } = spawnSync(command, commandArguments, { encoding: "utf8" })
     if (status !== 0) throw new Error(`${command}: ${stderr}`)
   })
 
 const drop = Effect.andThen(
   run("tc", "qdisc", "add", "dev", "lo", "clsact"),
-  // A program for packets that come in: drop (2).
+  // A BPF program that drops (2) every incoming packet.
   run("tc", ..."filter add dev lo ingress bpf da bytecode".split(" "), "1,6 0 0 2,")
 )
 const heal = run("tc", "qdisc", "del", "dev", "lo", "clsact")
 
-/** A connection, and a wait for what is sent on it. */
+/** Opens a connection. `heard` completes when data arrives at its far end. */
 const witness = Effect.callback<{ readonly near: Socket; readonly heard: Effect.Effect<void> }>(
   (resume) => {
     const server = createServer((far) => {
@@ -60,8 +60,8 @@ const main = Effect.gen(function* () {
   yield* Effect.sleep(droppedMillis)
   yield* heal
   const written = Effect.gen(function* () {
-    const again = yield* RpcClientSocket.connect(endpoints)
-    yield* again.put("after", "1")
+    const newClient = yield* RpcClientSocket.connect(endpoints)
+    yield* newClient.put("after", "1")
     return "leader"
   })
   const first = yield* Effect.raceFirst(written, Effect.as(heard, "TCP"))

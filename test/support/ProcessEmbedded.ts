@@ -1,6 +1,6 @@
 /**
- * Run by a test: an application that serves with a node inside it. Its state machine has a bug, which a
- * request meets as soon as the application serves. Nothing here ends the process.
+ * A test program: an application with an embedded node. Its state machine has a bug, which a request
+ * triggers as soon as the application starts. The program never exits the process explicitly.
  */
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import * as Effect from "effect/Effect"
@@ -20,7 +20,7 @@ const server = Layer.effectDiscard(
     const replica = yield* Replica
     yield* Effect.addFinalizer(() => Effect.sync(() => process.stdout.write("released\n")))
     yield* Effect.forkScoped(Effect.ignore(replica.propose(Buffer.from("a request"))))
-    // It would be there for ever.
+    // Without the bug, the application would run forever.
     yield* Effect.forkScoped(Effect.never)
   })
 )

@@ -1,6 +1,6 @@
 /**
- * Run by a test under a limit on the size of files: fails a write of the log and one of the state, and
- * prints what the stores answered as one line of JSON.
+ * A test program that runs under a file size limit. It makes a log write and a state write fail, and prints
+ * the stores' responses as one line of JSON.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -46,7 +46,8 @@ const fill = Effect.gen(function* () {
   yield* log.persist({ entries: [entryOf(1, 100)], hardState: undefined })
   state.transact((transaction) => transaction.put("kv", Buffer.from([1]), Buffer.from([1])))
   yield* state.flush
-  // Below 4 MiB of pages lmdb-js starts at the end of the turn, which has its own way to fail.
+  // Below 4 MiB of pages, lmdb-js starts the write at the end of the event loop turn, and that path fails
+  // differently.
   const size = Math.ceil((3 << 20) / count)
   const entries = Array.from({ length: count }, (_, at) => entryOf(at + 2, size))
   const hardState = { term: 9 as Term, vote: undefined, commit: 1 as LogIndex }
@@ -87,6 +88,6 @@ const reopen = Effect.gen(function* () {
   return { lastIndex: log.reader.lastIndex(), rows: state.reader.range("kv", {}).length }
 })
 
-const found = await Effect.runPromise(Effect.provide(fill, stores()))
+const outcome = await Effect.runPromise(Effect.provide(fill, stores()))
 const reopened = await Effect.runPromise(Effect.provide(reopen, stores()))
-console.log(JSON.stringify({ ...found, reopened }))
+console.log(JSON.stringify({ ...outcome, reopened }))

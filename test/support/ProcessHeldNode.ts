@@ -1,6 +1,6 @@
 /**
- * Run by a test in the place of `sealog serve`: the same node on the same files, but the write that
- * would bring the cutover marker to the disk waits until the process gets SIGUSR2.
+ * A test program that stands in for `sealog serve`. It runs the same node on the same files, but the write
+ * of the cutover marker waits until the process receives SIGUSR2.
  */
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import * as Context from "effect/Context"
@@ -22,7 +22,7 @@ import { RaftLogStore } from "../../src/services/storage/RaftLogStore.ts"
 import { Gate } from "./GatedLog.ts"
 import { isMarker } from "./StagedNode.ts"
 
-/** Of the command line of `serve`. */
+/** Returns the value of a flag on the `serve` command line. */
 const argument = (flag: string): string => process.argv[process.argv.indexOf(flag) + 1]!
 
 const gate = new Gate()

@@ -1,4 +1,4 @@
-/** Run by a test: takes the lock on the directory of its argument, says so or why not, and stays for ever. */
+/** A test program that tries to lock the directory in its argument, prints the outcome, and keeps running. */
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -22,5 +22,5 @@ Layer.effectDiscard(
   NodeRuntime.runMain
 )
 
-// Layer.launch waits for ever, but on nothing that keeps Node running.
+// Layer.launch waits forever, but holds no handle that keeps Node running.
 setInterval(() => {}, 1 << 30)

@@ -1,6 +1,6 @@
 /**
- * A cluster of real processes as an operator has it: nodes that end and come back at their addresses,
- * and nodes that are to join. Waits on what the nodes answer, never on time alone.
+ * A cluster of real processes, with an operator's actions: stop nodes, restart them at the same addresses,
+ * and join new nodes. Every wait depends on the nodes' responses, never on time alone.
  */
 import * as Effect from "effect/Effect"
 import type { NodeStatus } from "../../src/domain/api/AdminApi.ts"
@@ -20,7 +20,7 @@ const askStatus = (place: ProcessCluster.Place): Effect.Effect<NodeStatus, unkno
     )
   )
 
-/** Returns once this node has a connection with every other one. */
+/** Waits until this node is connected to `count` other nodes. */
 const reachesOthers = (place: ProcessCluster.Place, count: number) =>
   answered(
     Effect.scoped(
@@ -32,7 +32,7 @@ const reachesOthers = (place: ProcessCluster.Place, count: number) =>
     )
   )
 
-/** Starts three voters; there is room for one more node, `newcomer`. */
+/** Starts three voters and reserves a place for a fourth node, `newcomer`. */
 export const start = Effect.fnUntraced(function* (
   options: {
     readonly kekFile?: string
@@ -45,13 +45,13 @@ export const start = Effect.fnUntraced(function* (
   const nodes = new Map<string, ProcessCluster.ClusterNode>()
   const kek = options.kekFile === undefined ? [] : ["--kek-file", options.kekFile]
   const bootstrap = [...ProcessCluster.bootstrapFlags(founders), ...kek]
-  const begin = (place: ProcessCluster.Place, program = options.program) =>
+  const startNode = (place: ProcessCluster.Place, program = options.program) =>
     Effect.map(ProcessCluster.serveAt(place, bootstrap, { ...options.launch, program }), (node) => {
       nodes.set(place.nodeName, node)
       return node
     })
-  yield* Effect.forEach(founders, (place) => begin(place), { concurrency: "unbounded" })
-  // The first releases do not know this question.
+  yield* Effect.forEach(founders, (place) => startNode(place), { concurrency: "unbounded" })
+  // The earliest releases do not support the status survey.
   if (options.program === undefined) {
     yield* Effect.forEach(founders, (place) => reachesOthers(place, founders.length - 1), {
       concurrency: "unbounded"
@@ -63,19 +63,19 @@ export const start = Effect.fnUntraced(function* (
     newcomer,
     placeOf,
     names: founders.map(({ nodeName }) => nodeName as NodeName),
-    /** Of the founders, in the order of their names. */
+    /** The founders' endpoints, sorted by node name. */
     endpoints: founders.map(endpointOf),
-    /** The name that a majority of the nodes that run takes for the leader. */
+    /** Waits until a majority of the running nodes agree on a leader, and returns its name. */
     leader: answered(
       Effect.gen(function* () {
         const places = [...nodes.keys()].map(placeOf)
         const statuses = yield* Effect.forEach(places, askStatus, { concurrency: "unbounded" })
-        const named = statuses.find(({ role }) => role === "Leader")
-        const followers = statuses.filter(({ leader }) => leader === named?.memberId)
-        return 2 * followers.length > statuses.length ? named?.nodeName : undefined
+        const leaderStatus = statuses.find(({ role }) => role === "Leader")
+        const followers = statuses.filter(({ leader }) => leader === leaderStatus?.memberId)
+        return 2 * followers.length > statuses.length ? leaderStatus?.nodeName : undefined
       })
     ),
-    /** A process that asks to be let in; it prints its line once it was. */
+    /** Starts a node that asks to join. It prints its ready line once it is admitted. */
     join: (
       { directory, listen, nodeName, peer }: ProcessCluster.Place,
       member: string = founders[0]!.nodeName
@@ -88,11 +88,11 @@ export const start = Effect.fnUntraced(function* (
           flags: ["--join", placeOf(member).peer, "--peer-listen", peer, ...kek]
         })
       ),
-    /** `program`: of the release that it is to run, else the same as before. */
-    restart: (name: string, program?: string) => begin(placeOf(name), program),
-    /** Returns once that node has said this in its log. */
-    said: (name: string, what: RegExp) => Effect.suspend(() => nodes.get(name)!.said(what)),
-    /** A process of that node with these flags only, which may be refused or end by itself. */
+    /** `program` selects the release to run. The default is the release that the cluster started with. */
+    restart: (name: string, program?: string) => startNode(placeOf(name), program),
+    /** Waits until the node has logged a line that matches. */
+    said: (name: string, pattern: RegExp) => Effect.suspend(() => nodes.get(name)!.said(pattern)),
+    /** Starts the node with only these flags and does not wait, since it may be rejected or exit. */
     attempt: (name: string, flags: ReadonlyArray<string>, program?: string) =>
       ProcessCluster.startAt(placeOf(name), flags, { program }),
     signal: (name: string, signal: NodeJS.Signals) => nodes.get(name)!.kill(signal),

@@ -1,6 +1,6 @@
 /**
- * Run by a test that ends it by a signal: opens the stores of a directory, writes the state and the log anew,
- * and closes them.
+ * A test program that opens the stores of a directory, rewrites the state and the log, and closes the
+ * stores. The test kills it with a signal.
  */
 import * as Effect from "effect/Effect"
 import { groupId } from "./SnapshotStates.ts"

@@ -1,4 +1,4 @@
-/** Three real processes in phase 2, and what tests do to one of them while the other two go on. */
+/** Three real processes for tests in phase 2, with actions on one node while the other two keep running. */
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type { NodeName } from "../../src/domain/Ids.ts"
@@ -12,16 +12,16 @@ export type Name = NodeName
 
 export type SealedCluster = Effect.Success<ReturnType<typeof start>>
 
-/** In phase 0 until `cutOver`. */
+/** Starts the cluster, which stays in phase 0 until `cutOver`. */
 export const start = Effect.fnUntraced(function* (launch?: Launch) {
   const { kekFile } = yield* Process.fresh
   const { kekFile: otherKekFile } = yield* Process.fresh
   const cluster = yield* OperatedCluster.start({ kekFile, ...(launch && { launch }) })
   const { endpoints, names } = cluster
   const endpointOf = (name: string) => endpoints[names.indexOf(name as NodeName)]!
-  /** Asks those of these nodes that answer. */
-  const clientOf = (...asked: ReadonlyArray<string>) =>
-    RpcClientSocket.connect(asked.map(endpointOf))
+  /** Connects a client that uses whichever of these nodes respond. */
+  const clientOf = (...nodeNames: ReadonlyArray<string>) =>
+    RpcClientSocket.connect(nodeNames.map(endpointOf))
   return {
     ...cluster,
     kekFile,
@@ -36,20 +36,20 @@ export const start = Effect.fnUntraced(function* (launch?: Launch) {
       const { cutoverIndex } = yield* client.enableRaftEnvelope
       return cutoverIndex
     }).pipe(Effect.scoped),
-    /** A name that does not lead. */
+    /** The name of a node that is not the leader. */
     follower: Effect.map(cluster.leader, (leader) => names.find((name) => name !== leader)!),
-    /** Returns once that node itself holds this. */
+    /** Waits until the node's local state has the key, and asserts its value. */
     holds: (name: string, key: string, value: string) =>
       answered(
         Effect.gen(function* () {
           const client = yield* clientOf(name)
-          const found = yield* client.get(key, { stale: true })
-          if (found === undefined) return undefined
-          assert.strictEqual(Buffer.from(found.value).toString(), value)
+          const entry = yield* client.get(key, { stale: true })
+          if (entry === undefined) return undefined
+          assert.strictEqual(Buffer.from(entry.value).toString(), value)
           return true
         }).pipe(Effect.scoped)
       ),
-    /** Returns once that node leads. */
+    /** Transfers leadership to the node and waits until it is the leader. */
     handTo: (name: NodeName) =>
       answered(
         Effect.gen(function* () {

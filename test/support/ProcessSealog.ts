@@ -1,6 +1,6 @@
 /**
- * The command line under test: commands in this process and in processes of their own, temporary
- * directories, and what every answer must look like. Waits on lines and exits, never on a sleep.
+ * Helpers for testing the command line: run commands in this process or in their own, create temporary
+ * directories, and check the format of output. Waits on lines and exits, never on a sleep.
  */
 import { mkdtemp, rm } from "node:fs/promises"
 import { tmpdir } from "node:os"
@@ -16,7 +16,7 @@ export const temporaryDirectory = Effect.acquireRelease(
   (path) => Effect.promise(() => rm(path, { recursive: true, force: true }))
 )
 
-/** They use signals, `process.exit`, or hand their streams to a child. */
+/** These commands use signals or `process.exit`, or pass their streams to a child. */
 const needProcess: ReadonlySet<unknown> = new Set(["serve", "lock"])
 
 const inProcess = (line: ReadonlyArray<string>, input?: string) =>
@@ -38,11 +38,11 @@ export const succeed = (...line: ReadonlyArray<string>) =>
 export const sealogReading = (input: string, ...line: ReadonlyArray<string>) =>
   inProcess(line, input)
 
-/** Runs one command in a process of its own: for signals, exits, crashes, and what the system refuses. */
+/** Runs one command in its own process, to test signals, exits, crashes and operating system errors. */
 export const sealogProcess = NodeProcess.run
 export const { serve, start } = NodeProcess
 
-/** The first lines of a command that would go on. */
+/** Returns the first lines of a long-running command, then interrupts it. */
 export const lines = (count: number, ...commandArguments: ReadonlyArray<string>) =>
   Effect.scoped(
     Effect.flatMap(CommandInProcess.start(commandArguments), (running) => running.lines(count))
@@ -57,7 +57,7 @@ export const fresh = Effect.gen(function* () {
   return { directory: join(directory, "data"), kekFile, nodeName: "a" }
 })
 
-/** The only line on stdout, which is JSON. */
+/** Asserts the exit code and that stdout is a single line, and parses that line as JSON. */
 export const json = (ended: NodeProcess.Ended, code = 0): unknown => {
   assert.strictEqual(ended.code, code, ended.stderr)
   assert.match(ended.stdout, /^[^\n]+\n$/)
@@ -65,8 +65,8 @@ export const json = (ended: NodeProcess.Ended, code = 0): unknown => {
 }
 
 /**
- * Failed with one sentence on stderr and no stack trace; on stdout is nothing, or with `--json` the same
- * for programs.
+ * Asserts that the command failed with one line on stderr and no stack trace. Stdout must be empty or, with
+ * `--json`, hold the same error as JSON.
  */
 export const assertRefused = (ended: NodeProcess.Ended, sentence: RegExp, code = 1) => {
   if (ended.stdout !== "") {
@@ -74,7 +74,7 @@ export const assertRefused = (ended: NodeProcess.Ended, sentence: RegExp, code =
     assert.strictEqual(ended.stdout, `${JSON.stringify({ error, message })}\n`)
     assert.include(ended.stderr, `${message.replace(/\s+/g, " ").trim()} (${error})`)
   }
-  // A command that has to wait for other nodes says so first.
+  // A command that has to wait for other nodes reports that first.
   const reason = ended.stderr.replace(/^(sealog: waiting [^\n]+\n)+/, "")
   assert.match(reason, /^sealog: [^\n]+\n$/)
   assert.match(reason, sentence)

@@ -1,6 +1,6 @@
 /**
- * Run by a test that ends it by a signal: opens the stores of a directory, takes in the snapshot of a
- * file, installs it, and closes them.
+ * A test program that opens the stores of a directory, receives a snapshot from a file, installs it, and
+ * closes the stores. The test kills it with a signal.
  */
 import { readFileSync } from "node:fs"
 import * as Effect from "effect/Effect"

@@ -1,6 +1,6 @@
 /**
- * One side of the snapshot bench, a process of its own under a small heap: fills a store, sends its
- * snapshot through a local socket, or takes one in and installs it. Prints one line of JSON.
+ * One side of the snapshot benchmark, run as a process with a small heap. It fills a store, sends its
+ * snapshot through a local socket, or receives and installs a snapshot. Prints one line of JSON.
  */
 import { readFileSync } from "node:fs"
 import { connect, createServer, type Socket } from "node:net"
@@ -16,23 +16,23 @@ import { storesIn } from "./SnapshotStores.ts"
 
 export const valueBytes = 8 * 1024
 
-/** What a process used; memory in bytes. */
+/** The resources that a process used. Memory is in bytes. */
 export interface Report {
   readonly role: string
   readonly bytes: number
   readonly millis: number
-  /** Of the JavaScript heap and of buffers outside it. */
+  /** The peak of the JavaScript heap plus the buffers outside it. */
   readonly heapPeak: number
-  /** The same after collections, less what it was at the first piece. Only if it may collect. */
+  /** The growth of that memory since the first piece, measured after collections. Needs `--expose-gc`. */
   readonly heldGrowth: number | undefined
-  /** All memory, and the part of it that is not the mapped file. */
+  /** The peak of all resident memory. `anonymousPeak` excludes the mapped file. */
   readonly residentPeak: number
   readonly anonymousPeak: number
 }
 
 const anonymousBytes = (): number => {
-  const found = /^RssAnon:\s+(\d+) kB$/m.exec(readFileSync("/proc/self/status", "utf8"))
-  return Number(found?.[1] ?? 0) * 1024
+  const match = /^RssAnon:\s+(\d+) kB$/m.exec(readFileSync("/proc/self/status", "utf8"))
+  return Number(match?.[1] ?? 0) * 1024
 }
 
 const heapBytes = (): number => {
@@ -40,7 +40,7 @@ const heapBytes = (): number => {
   return heapUsed + arrayBuffers
 }
 
-/** Watches what passes, and the memory with every piece. */
+/** Counts the bytes transferred and samples the memory at every piece. */
 class Meter {
   private readonly role: string
   private bytes = 0
@@ -63,7 +63,7 @@ class Meter {
     this.anonymousPeak = Math.max(this.anonymousPeak, anonymousBytes())
   }
 
-  /** With `--expose-gc`. */
+  /** Collects garbage every 4 MiB, if the process runs with `--expose-gc`. */
   private collect(): void {
     if (globalThis.gc === undefined || this.bytes < this.nextCollection) return
     this.nextCollection += 4 * 1024 ** 2
@@ -80,7 +80,7 @@ class Meter {
   }
 }
 
-const say = (line: unknown) =>
+const printJson = (line: unknown) =>
   Effect.sync(() => void process.stdout.write(`${JSON.stringify(line)}\n`))
 
 const write = (socket: Socket, piece: Uint8Array) =>
@@ -102,7 +102,7 @@ const send = (address: string) =>
       meter.passed(piece)
       return write(socket, piece)
     })
-    yield* say(meter.report())
+    yield* printJson(meter.report())
   }).pipe(Effect.scoped)
 
 const receive = (address: string) =>
@@ -125,10 +125,10 @@ const receive = (address: string) =>
     })
     const received = yield* SnapshotInstall.receive(identity, metered)
     yield* SnapshotInstall.install(received)
-    yield* say(meter.report())
+    yield* printJson(meter.report())
   }).pipe(Effect.scoped)
 
-/** Every value of the store is there. */
+/** Prints the number of values in the store. */
 const count = Effect.gen(function* () {
   const { reader } = yield* StateStore
   let from: Uint8Array | undefined
@@ -140,7 +140,7 @@ const count = Effect.gen(function* () {
     rows += page.length
     from = Buffer.concat([last.key, Buffer.of(0)])
   }
-  yield* say({ rows })
+  yield* printJson({ rows })
 })
 
 const [role, directory, argument] = process.argv.slice(2) as [string, string, string]

@@ -1,8 +1,8 @@
 /**
- * The services behind the RPC handlers, in memory and under the control of a test.
+ * In-memory stubs of the services behind the RPC handlers.
  *
- * For tests of what is in front of a node: sockets, handlers, patience, drain. A test scripts refusals
- * and delays through `answers`.
+ * They serve tests of a node's front: sockets, handlers, retries and draining. A test controls rejections
+ * and delays through a `Script`.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -65,33 +65,33 @@ export type Refusal =
 export interface Script {
   /** The node reports that it knows no leader. */
   readonly isLeaderless?: boolean
-  /** Member 2, as which the others know their leader, if not given. */
+  /** Defaults to 2, the id that the other stubs report as their leader. */
   readonly memberId?: number
-  /** The same one for all, if not given. */
+  /** Defaults to the `clusterId` that all stubs share. */
   readonly clusterId?: string
-  /** Runs before each write is stored; fails to refuse it. */
+  /** Runs before each write is stored. A failure rejects the write. */
   readonly beforeWrite: Effect.Effect<void, Refusal>
   /** Runs before each value is read. */
   readonly beforeRead?: Effect.Effect<void>
-  /** What the cutover does; a bug in a handler, if not given. */
+  /** The cutover's result. By default it dies, like a bug in a handler. */
   readonly cutover?: Effect.Effect<CutoverDone, CutoverFailure>
-  /** What enabling the storage envelope does; it was enabled just now, if not given. */
+  /** The result of enabling the storage envelope. By default it succeeds as a first activation. */
   readonly enableStorage?: EncryptionAdmin["Service"]["enableStorageEnvelope"]
-  /** What a rotation does; a bug in a handler, if not given. */
+  /** The result of a rotation. By default it dies, like a bug in a handler. */
   readonly rotateDek?: EncryptionAdmin["Service"]["rotateDek"]
-  /** What adding a slot for a KEK does; a bug in a handler, if not given. */
+  /** The result of adding a KEK slot. By default it dies, like a bug in a handler. */
   readonly addSlot?: EncryptionAdmin["Service"]["addSlot"]
-  /** Of the encryption status, what differs from that of a plaintext cluster. */
+  /** Overrides fields of the encryption status of a plaintext cluster. */
   readonly status?: Partial<EncryptionStatus>
-  /** The members that the cluster has, as this node knows them; none, if not given. */
+  /** The members that this node knows. Defaults to none. */
   readonly members?: ClusterAdmin["Service"]["members"]
   readonly audit?: Audit["Service"]["read"]
   readonly dryRun?: Cutover["Service"]["dryRun"]
-  /** What it says of a removal. */
+  /** If set, the node reports that it was removed, with this detail. */
   readonly removed?: string
-  /** Returns once it has applied what the cluster has; at once, if not given. */
+  /** Completes when the node has caught up with the cluster. By default it completes immediately. */
   readonly caughtUp?: Effect.Effect<void>
-  /** Who has access; nobody, if not given. */
+  /** The holders of access. Defaults to none. */
   readonly access?: AccessAdmin["Service"]["current"]
   /** The other members, and where they serve clients. */
   readonly peers?: () => ReadonlyArray<{ readonly peer: number; readonly endpoint: string }>
@@ -128,7 +128,7 @@ const none = 0 as LogIndex
 
 const memberIdOf = ({ memberId = 2 }: Script) => memberId as MemberId
 
-/** Of every node that is not said to be of another one. */
+/** The cluster id of every stub whose script sets no other id. */
 export const clusterId = "1".repeat(32) as ClusterId
 
 const notScrubbed = () => ({ isClean: false, neededBytes: 0, freeBytes: 0 })
@@ -245,7 +245,7 @@ const transport = ({ peers = () => [] }: Script) =>
       }))
   })
 
-/** A node that only answers; `proposalTimeoutMillis` bounds patience and drain. */
+/** Provides a stub node. `proposalTimeoutMillis` limits retries and draining. */
 export const layer = (options: {
   readonly script: Script
   readonly proposalTimeoutMillis: number

@@ -1,4 +1,4 @@
-/** Run by a test: a program that nobody can interrupt, with a last bound to its stop. */
+/** A test program that cannot be interrupted, so only its stop deadline can end it. */
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import * as Effect from "effect/Effect"
 import * as StopDeadline from "../../src/layers/command/serve/StopDeadline.ts"
@@ -8,7 +8,7 @@ const stuck = Effect.andThen(
   Effect.never
 )
 
-// Waiting for ever keeps no process alive.
+// `Effect.never` alone does not keep the process alive.
 setInterval(() => {}, 1 << 30)
 
 StopDeadline.ofProcess(100).pipe(

@@ -16,7 +16,7 @@ import { ready } from "./NodeCalls.ts"
 export const runnerAt = (host: string) =>
   Runner.make({ address: RunnerAddress.make(host, 1), groups: ["default"], weight: 1 })
 
-/** Decides what becomes of a call to the store. */
+/** Intercepts a call to the store, for example to fail or delay it. */
 export type Route = <A, E>(
   call: Effect.Effect<A, E>,
   kind: "read" | "write" | "lease"

@@ -1,4 +1,4 @@
-/** A node and a registry of a test's own, and what a scrape of it says. */
+/** Runs a node with a private metric registry, and reads the metrics through a scrape. */
 import * as Effect from "effect/Effect"
 import type * as Layer from "effect/Layer"
 import * as Metric from "effect/Metric"
@@ -18,9 +18,9 @@ export const scrape = Effect.map(PrometheusMetrics.format(), PrometheusText.pars
 type Labels = Readonly<Record<string, string>>
 
 export const valueOf = (name: string, labels?: Labels) =>
-  Effect.map(scrape, (found) => PrometheusText.valueOf(found, name, labels))
+  Effect.map(scrape, (families) => PrometheusText.valueOf(families, name, labels))
 
-/** By how much each of these series grows while `effect` runs. */
+/** Returns how much each of these series grows while `effect` runs. */
 export const growth = <A, E, R>(
   series: ReadonlyArray<readonly [name: string, labels?: Labels | undefined]>,
   effect: Effect.Effect<A, E, R>
@@ -29,14 +29,14 @@ export const growth = <A, E, R>(
     const before = yield* scrape
     yield* effect
     const after = yield* scrape
-    const of = (found: PrometheusText.Scrape, [name, labels]: (typeof series)[number]) =>
-      PrometheusText.valueOf(found, name, labels)
-    return series.map((one) => of(after, one) - of(before, one))
+    const valueIn = (families: PrometheusText.Scrape, [name, labels]: (typeof series)[number]) =>
+      PrometheusText.valueOf(families, name, labels)
+    return series.map((selector) => valueIn(after, selector) - valueIn(before, selector))
   })
 
 export type NodeServices = Layer.Success<ReturnType<typeof memoryNode>>
 
-/** On a node of its own, with a registry of its own. */
+/** Runs `effect` on a fresh node with an empty registry. */
 export const onNode = <A, E, R extends NodeServices>(
   effect: Effect.Effect<A, E, R>,
   disk = new MemoryDisk(),
@@ -45,7 +45,7 @@ export const onNode = <A, E, R extends NodeServices>(
 
 export const sealingReady = Effect.flatMap(RaftEngine, (engine) => engine.sealingReady)
 
-/** A node that has just begun, brought to this phase. */
+/** Brings a newly started node to this phase. */
 export const enter = (phase: 0 | 1 | 2) =>
   Effect.gen(function* () {
     yield* ready

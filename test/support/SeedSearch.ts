@@ -1,5 +1,5 @@
 /**
- * Do tests search other seeds when the recorded ones do not show a planted bug any more? Such a search
- * may take minutes for one bug, so `TEST_TIER=usual` leaves it out, and the test is skipped with a reason.
+ * Whether tests search for other seeds when the recorded seeds no longer reveal a planted bug. A search can
+ * take minutes per bug, so with `TEST_TIER=usual` the test is skipped with a reason instead.
  */
 export const isSearching = process.env.TEST_TIER !== "usual"

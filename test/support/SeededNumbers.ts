@@ -1,4 +1,4 @@
-/** Repeatable numbers for tests: a small generator (mulberry32), good enough to vary, not to hide. */
+/** Repeatable random numbers for tests (mulberry32). Not suitable for cryptography. */
 export interface SeededNumbers {
   /** In [0, 1). */
   readonly next: () => number

@@ -1,4 +1,4 @@
-/** A lone node on a memory disk that serves clients on a real socket, with what `serve` puts in front. */
+/** A single node on a memory disk that serves clients on a real socket, through the same front as `serve`. */
 import { assert } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -15,7 +15,7 @@ const server = (options: Parameters<typeof RpcServerSocket.layer>[1]) =>
   Layer.provide(RpcServerSocket.layer({ host: "127.0.0.1", port: 0 }, options), NodeFront.layer)
 
 interface Options extends Omit<MemoryNodeOptions, "disk"> {
-  /** Also serves at this `SOCKET` of a directory. */
+  /** If set, the node also listens on this Unix socket, like the `SOCKET` of a data directory. */
   readonly socketPath?: string
 }
 

@@ -1,4 +1,6 @@
-/** What the tests of crashed installations share: the node before, the snapshot, and what may be after. */
+/**
+ * Fixtures for crashes during a snapshot installation: the old node, the snapshot, and the valid outcomes.
+ */
 import { expect } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
@@ -13,7 +15,7 @@ import { contentOf, fill, groupId, identity, stateAt } from "./SnapshotStates.ts
 const ceiling = 600
 const applied = 20
 
-/** A log to install it in: how far it goes, and the term of its entries. */
+/** The log before the installation: its last index and the term of its entries. */
 export interface OldLog {
   readonly last: number
   readonly term: number
@@ -39,7 +41,7 @@ export const prepare = ({ last, term }: OldLog) =>
     yield* fill(stateAt(applied, term), { count: 3, valueBytes: 100 })
   })
 
-/** What an opening finds: which state, and which log, all of which can be read. */
+/** Reads the state and the log bounds after opening, and checks that every log entry is readable. */
 export const found = Effect.gen(function* () {
   const { hardState, reader, snapshotPointer } = yield* RaftLogStore
   const { reader: state } = yield* StateStore
@@ -53,7 +55,7 @@ export const found = Effect.gen(function* () {
 
 export type Found = Effect.Success<typeof found>
 
-/** A snapshot in pieces, made of the store it is run in. */
+/** Fills the current store and returns its snapshot in pieces. */
 export const take = (values: { readonly count: number; readonly valueBytes: number }) =>
   Effect.gen(function* () {
     yield* fill(stateAt(ceiling, 3), values)
@@ -62,14 +64,17 @@ export const take = (values: { readonly count: number; readonly valueBytes: numb
     return { pieces: yield* Stream.runCollect(source!.bytes), content: contentOf(reader) }
   }).pipe(Effect.scoped)
 
-/** Takes in a snapshot and installs it. */
+/** Receives a snapshot and installs it. */
 export const install = (pieces: Iterable<Uint8Array>) =>
   SnapshotInstall.receive(identity, Stream.fromIterable(pieces)).pipe(
     Effect.flatMap((received) => SnapshotInstall.install(received)),
     Effect.scoped
   )
 
-/** It is the old one, less what was never committed and contradicts the snapshot; or the new one. */
+/**
+ * Asserts that the node has either the new state or the old state. The old log may have lost uncommitted
+ * entries that conflict with the snapshot.
+ */
 export function assertOldOrNew(
   after: Found,
   { before, log, sent }: { before: Found; log: OldLog; sent: { content: Found["content"] } }

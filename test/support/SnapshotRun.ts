@@ -1,4 +1,4 @@
-/** A snapshot from one process to another, each under a heap of 256 MiB, and what both used. */
+/** Sends a snapshot between two processes, each with a 256 MiB heap, and reports the resources they used. */
 import { spawn } from "node:child_process"
 import { mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
@@ -12,13 +12,13 @@ const program = fileURLToPath(new URL("ProcessSnapshotRun.ts", import.meta.url))
 export interface SnapshotRun {
   readonly sender: Report
   readonly receiver: Report
-  /** Values that were written, and that the receiver has after a reopening. */
+  /** The number of values written, and the number that the receiver has after reopening. */
   readonly rows: { readonly sent: number; readonly received: number }
 }
 
 type NodeOptions = ReadonlyArray<string>
 
-/** Starts a process; its lines as they come, and its end. */
+/** Starts a process. Returns a function that reads its next line, and a promise of its exit. */
 function start(role: string, directory: string, argument = "", nodeOptions: NodeOptions = []) {
   const heap = "--max-old-space-size=256"
   const options = [...nodeOptions, heap, program, role, directory, argument]
@@ -38,17 +38,17 @@ function start(role: string, directory: string, argument = "", nodeOptions: Node
   return { line, ended }
 }
 
-const said = async <A>(role: string, directory: string): Promise<A> => {
+const reportOf = async <A>(role: string, directory: string): Promise<A> => {
   const { ended, line } = start(role, directory)
   const answer = JSON.parse(await line())
   await ended
   return answer
 }
 
-/** In a temporary directory, which is removed. */
+/** Runs the transfer in a temporary directory, which is removed afterwards. */
 export async function run(options: {
   readonly mebibytes: number
-  /** For the two that transfer. */
+  /** Node.js options for the sender and the receiver. */
   readonly nodeOptions?: NodeOptions
 }): Promise<SnapshotRun> {
   const root = mkdtempSync(join(tmpdir(), "sealog-snapshot-"))
@@ -62,8 +62,8 @@ export async function run(options: {
       JSON.parse(line)
     ) as [Report, Report]
     await Promise.all([sending.ended, receiving.ended])
-    const sent = await said<{ readonly rows: number }>("count", from!)
-    const received = await said<{ readonly rows: number }>("count", to!)
+    const sent = await reportOf<{ readonly rows: number }>("count", from!)
+    const received = await reportOf<{ readonly rows: number }>("count", to!)
     return { sender, receiver, rows: { sent: sent.rows, received: received.rows } }
   } finally {
     rmSync(root, { recursive: true, force: true })

@@ -1,4 +1,4 @@
-/** Replicated states for tests of snapshots: rows of every table, that load and agree. */
+/** Replicated states for snapshot tests, with valid and consistent rows in every table. */
 import * as Effect from "effect/Effect"
 import * as ReplicatedState from "../../src/domain/apply/ReplicatedState.ts"
 import {
@@ -21,7 +21,7 @@ export const groupId = 0 as GroupId
 export const clusterId = ClusterId.make("000102030405060708090a0b0c0d0e0f")
 export const identity = { groupId, clusterId }
 
-/** Three voters, at an applied index. */
+/** Returns a state with three voters at this applied index. */
 export function stateAt(index: number, term: number): ReplicatedState.ReplicatedState {
   const state = ReplicatedState.initial(identity)
   state.applied = { index: index as LogIndex, term: term as Term, revision: index as Revision }
@@ -46,7 +46,7 @@ const memberOf = (id: MemberId) => ({
   address: { host: "127.0.0.1", port: 7000 + id }
 })
 
-/** Writes it, with `count` values of `valueBytes` each, in commits of some of them. */
+/** Stores the state and `count` values of `valueBytes` each, 64 values per commit. */
 export const fill = Effect.fnUntraced(function* (
   state: ReplicatedState.ReplicatedState,
   { count, valueBytes }: { readonly count: number; readonly valueBytes: number }

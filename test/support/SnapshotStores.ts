@@ -1,4 +1,4 @@
-/** The stores of a directory of a test. */
+/** Opens the LMDB stores in a test's directory. */
 import * as Layer from "effect/Layer"
 import * as DataDirectoryLock from "../../src/layers/storage/DataDirectoryLock.ts"
 import * as LogEnvironmentLmdb from "../../src/layers/storage/LogEnvironmentLmdb.ts"

@@ -1,4 +1,4 @@
-/** Members of a socket transport that were made up, and servers that only look like one. */
+/** Fake members on the socket transport, and servers that only pretend to be members. */
 import { createServer, type Server, type Socket } from "node:net"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -9,7 +9,7 @@ import { member, Post } from "../contracts/Transport.ts"
 import { openingOf } from "./PeerIdentities.ts"
 import { type SocketPeerOptions, socketPeer } from "./SocketPeer.ts"
 
-/** A member on a port of its own; it knows nobody until it is told. */
+/** Opens a member on its own port. It has no peers until the test sets them. */
 export const openMember = Effect.fnUntraced(function* (
   id: number,
   options: SocketPeerOptions = {}
@@ -24,7 +24,7 @@ export const openMember = Effect.fnUntraced(function* (
 
 export type Member = Effect.Success<ReturnType<typeof openMember>>
 
-/** A server that does with a connection what it likes; answers its port and its connections. */
+/** Starts a server that passes each connection to `handle`. Returns its port and its connections. */
 export const rogue = (handle: (socket: Socket) => void) =>
   Effect.acquireRelease(
     Effect.promise(
@@ -49,7 +49,7 @@ export const rogue = (handle: (socket: Socket) => void) =>
       })
   )
 
-/** What a node with this member id says to member 1 first. */
+/** Returns the greeting that the member `id` sends to member 1. */
 export const greetingOf = (id: number): Buffer => {
   const { clusterId, groupId, ...opening } = openingOf(id)
   const node = { ...opening, endpoint: "", address: "127.0.0.1:1" }

@@ -1,4 +1,4 @@
-/** What a socket transport is built on, of a member that was made up. */
+/** The dependencies of a socket transport, for a fake member. */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { Incarnation } from "../../src/domain/Ids.ts"
@@ -22,28 +22,28 @@ import { openingOf } from "./PeerIdentities.ts"
 export interface SocketPeerOptions {
   readonly opening?: Partial<Opening["Service"]>
   readonly settings?: Partial<NodeSettings>
-  /** Whose key it has; without it the member has none. */
+  /** The id of the member whose key this member uses. By default it has no key. */
   readonly keyOf?: number
-  /** What it knows of others' keys. */
+  /** The keys that the member knows for its peers. */
   readonly keys?: PeerKeys["Service"]
-  /** What its members answer about a newcomer; that it is one of them, if left out. */
+  /** The cluster's verdict on a newcomer. Defaults to "member". */
   readonly answer?: Ask
-  /** What it answers when it is asked what it can do. */
+  /** Answers capability checks. */
   readonly capability?: Capability["Service"]
 }
 
-const knowing = (keys: PeerKeys["Service"], answer: Ask) => {
-  const ofKeys = Layer.succeed(PeerKeys, keys)
+const keysLayer = (keys: PeerKeys["Service"], answer: Ask) => {
+  const peerKeys = Layer.succeed(PeerKeys, keys)
   const asking = Layer.effectDiscard(
     Effect.map(Newcomers, (newcomers) => newcomers.askedBy(answer))
   )
   return asking.pipe(
     Layer.provideMerge(Layer.fresh(NewcomersLive.layer)),
-    Layer.provideMerge(ofKeys)
+    Layer.provideMerge(peerKeys)
   )
 }
 
-/** With what it reports, and whom it has seen. */
+/** Returns the layers, the events that the member reports, and the peer openings that it has seen. */
 export function socketPeer(id: number, options: SocketPeerOptions = {}) {
   const events: Array<NodeEvent> = []
   const seen = new Map<Incarnation, Handshake.SeenOpening>()
@@ -64,7 +64,7 @@ export function socketPeer(id: number, options: SocketPeerOptions = {}) {
   const parts = Layer.mergeAll(
     identity,
     capability === undefined ? Layer.empty : Layer.succeed(Capability, capability),
-    keys === undefined ? Layer.empty : knowing(keys, answer).pipe(Layer.provide(settings)),
+    keys === undefined ? Layer.empty : keysLayer(keys, answer).pipe(Layer.provide(settings)),
     Layer.succeed(Opening, opening),
     Layer.succeed(PeerOpenings, {
       seenOf: (incarnation) => seen.get(incarnation),

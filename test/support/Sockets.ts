@@ -1,4 +1,4 @@
-/** Both ends of TCP connections for tests of what lies between: what each end has seen so far. */
+/** Both ends of TCP connections, for testing what sits between them. Each end records what it receives. */
 import { connect, createServer, type Server, type Socket } from "node:net"
 import * as Effect from "effect/Effect"
 
@@ -7,10 +7,10 @@ export class SocketEnd {
   readonly socket: Socket
   private readonly chunks: Array<Buffer> = []
   isConnected = false
-  /** The other end has said that it sends no more. */
+  /** The other end has half-closed the connection. */
   isEnded = false
   isClosed = false
-  /** Of the error that closed it. */
+  /** The code of the error that closed the socket. */
   code: string | undefined
 
   constructor(socket: Socket) {
@@ -43,7 +43,7 @@ export class SocketEnd {
   }
 }
 
-/** A server whose connections say nothing by themselves, until the scope closes. */
+/** Listens until the scope closes. The server sends nothing unless the test does. */
 export const listening = Effect.map(
   Effect.acquireRelease(
     Effect.callback<{ readonly server: Server; readonly ends: Array<SocketEnd> }>((resume) => {
@@ -66,20 +66,20 @@ export const listening = Effect.map(
   }
 )
 
-/** A client, connected or not yet, until the scope closes. */
+/** Starts to connect, without waiting for the connection. The socket is destroyed when the scope closes. */
 export const connecting = (address: { readonly host: string; readonly port: number }) =>
   Effect.acquireRelease(
     Effect.sync(() => new SocketEnd(connect({ ...address, allowHalfOpen: true }))),
     ({ socket }) => Effect.sync(() => socket.destroy())
   )
 
-/** Waits for other events, not for time. */
+/** Checks the condition on every turn of the event loop until it holds. */
 export const until = (condition: () => boolean) =>
   Effect.promise(async () => {
     while (!condition()) await turn()
   })
 
-/** As much as sockets of one machine do in so many turns of the event loop. */
+/** Waits for `count` turns of the event loop, so that local sockets can make progress. */
 export const turns = (count: number) =>
   Effect.promise(async () => {
     for (let at = 0; at < count; at++) await turn()

@@ -1,4 +1,4 @@
-/** A set of tables for `SharedLog` in a real PostgreSQL, and what tests do to it. */
+/** A set of `SharedLog` tables in a real PostgreSQL server, with the faults that tests inject. */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -10,7 +10,7 @@ import * as FaultySql from "./FaultySql.ts"
 
 const tables = ["log", "entry", "record", "piece"]
 
-/** `change`: a bug that is planted in its statements. */
+/** `change` rewrites the statements, to plant a bug. */
 export const make = (
   client: SqlClient.SqlClient,
   tablePrefix: string,
@@ -21,7 +21,9 @@ export const make = (
   const sql = FaultySql.layer(client, faults)
   const run = (statements: ReadonlyArray<string>) =>
     client
-      .withTransaction(Effect.forEach(statements, (each) => client.unsafe(each), { discard: true }))
+      .withTransaction(
+        Effect.forEach(statements, (statement) => client.unsafe(statement), { discard: true })
+      )
       .pipe(Effect.orDie)
   let moments = 0
   return {
@@ -33,7 +35,7 @@ export const make = (
         lookAgain: { min: "5 millis", max: "50 millis" }
       }
       return Layer.build(Layer.provide(SharedLogSql.layer(options), sql)).pipe(
-        // It is less patient than a program is.
+        // The time-out above is shorter than in production, so opening may need several attempts.
         Effect.retry({ times: 20 }),
         Effect.orDie,
         Effect.map((context) => Context.get(context, SharedLog))
@@ -55,15 +57,15 @@ export const make = (
       })
     }),
     moment: Effect.suspend(() => {
-      const kept = `${tablePrefix}_moment${moments++}`
-      const keep = tables.map(
-        (table) => `CREATE TABLE ${kept}_${table} AS TABLE ${tablePrefix}_${table}`
+      const backupPrefix = `${tablePrefix}_moment${moments++}`
+      const backUp = tables.map(
+        (table) => `CREATE TABLE ${backupPrefix}_${table} AS TABLE ${tablePrefix}_${table}`
       )
-      const back = tables.flatMap((table) => [
+      const restore = tables.flatMap((table) => [
         `DELETE FROM ${tablePrefix}_${table}`,
-        `INSERT INTO ${tablePrefix}_${table} SELECT * FROM ${kept}_${table}`
+        `INSERT INTO ${tablePrefix}_${table} SELECT * FROM ${backupPrefix}_${table}`
       ])
-      return Effect.as(run(keep), run(back))
+      return Effect.as(run(backUp), run(restore))
     })
   }
 }

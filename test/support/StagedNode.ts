@@ -1,6 +1,6 @@
 /**
- * A node on a memory disk whose cutover can be held at each of its steps: at the capability gate, and
- * at the writes to the log that a test names, before they reach the disk or after.
+ * A node on a memory disk whose cutover can be paused at each step: at the capability gate, and before or
+ * after the log writes that the test selects.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -26,15 +26,15 @@ import { Gate } from "./GatedLog.ts"
 import { csprng, kek } from "./MemoryNode.ts"
 
 export class Holds {
-  /** Where the preflight asks every member. */
+  /** Pauses the preflight before it checks the members. */
   readonly capability = new Gate()
-  /** In front of the disk, and behind it: there a write is durable and nobody knows. */
+  /** The gates around a log write. At `afterWrite` the write is durable, but the engine does not know yet. */
   readonly beforeWrite = new Gate()
   readonly afterWrite = new Gate()
-  /** Writes with none of these entries pass both gates. */
+  /** A write waits at the gates only if one of its entries matches. */
   isHeld: (entry: Entry) => boolean = () => true
 
-  /** Everything goes on. */
+  /** Opens all gates. */
   release(): void {
     this.capability.open()
     this.beforeWrite.open()
@@ -76,7 +76,7 @@ export const stagedNode = ({ disk, holds, seed = 1, settings }: StagedNodeOption
       check: Effect.andThen(holds.capability.pass, gate.check)
     }))
   )
-  // The cutover that the node has already is another one, and nobody asks it.
+  // This cutover service shadows the node's own, which stays unused.
   return Layer.fresh(CutoverLive.layer).pipe(
     Layer.provide(gate),
     Layer.provideMerge(replicaKv({ nodeName: "n1" as NodeName })),

@@ -1,4 +1,4 @@
-/** What tests do to the data directory of a node that is not running: copy, read and falsify it. */
+/** Copies, reads and tampers with the data directory of a stopped node. */
 import { readFileSync } from "node:fs"
 import { rm } from "node:fs/promises"
 import { join } from "node:path"
@@ -23,13 +23,13 @@ import { StateStore } from "../../src/services/storage/StateStore.ts"
 import { copied } from "./CopiedDirectory.ts"
 
 /** Replaces one directory by a copy of another. */
-export const replace = (path: string, by: string) =>
+export const replace = (path: string, source: string) =>
   Effect.promise(async () => {
     await rm(path, { recursive: true, force: true })
-    copied(by, path)
+    copied(source, path)
   })
 
-/** Puts entries of the test's own in the place of the last ones; checksums and all are right. */
+/** Replaces the last `count` log entries with edited entries that have valid checksums. */
 export const rewriteLastEntries = <E>(
   directory: string,
   count: number,
@@ -43,7 +43,7 @@ export const rewriteLastEntries = <E>(
     yield* store.persist({ entries: yield* edit(last), hardState: undefined })
   }).pipe(Effect.provide(StoppedNode.stores({ directory })), Effect.scoped)
 
-/** What the state says about encryption and progress. */
+/** Loads the replicated state. */
 export const replicatedState = (directory: string) =>
   Effect.gen(function* () {
     const { reader } = yield* StateStore
@@ -52,7 +52,7 @@ export const replicatedState = (directory: string) =>
     return state
   }).pipe(Effect.provide(StoppedNode.stores({ directory })), Effect.scoped)
 
-/** Saves a replicated state of the test's own, as one commit that is right in itself. */
+/** Edits the replicated state and saves it in one well-formed commit. */
 export const rewriteReplicatedState = (
   directory: string,
   edit: (state: ReplicatedState.ReplicatedState) => void
@@ -65,7 +65,7 @@ export const rewriteReplicatedState = (
     yield* store.flush
   }).pipe(Effect.provide(StoppedNode.stores({ directory })), Effect.scoped)
 
-/** Changes tables past every check of ours, in one transaction. */
+/** Edits tables in one transaction, bypassing all of Sealog's checks. */
 export const rewriteTables = <Name extends string>(
   place: {
     readonly directory: string
@@ -86,7 +86,7 @@ export const rewriteTables = <Name extends string>(
 /** The key of the snapshot pointer in the table `meta` of the log. */
 export const pointerKey = Buffer.from("snapshotPointer")
 
-/** Lets the log begin after what the state has applied; what it held before is none of it then. */
+/** Moves the snapshot pointer to the applied index, so that the log no longer includes earlier entries. */
 export const pointLog = Effect.fnUntraced(function* (
   directory: string,
   edit: (cutover: LogIndex) => Partial<SnapshotPointer.SnapshotPointer>
@@ -113,19 +113,19 @@ export const rewriteEpochs = (directory: string, edit: (epoch: LocalEpoch) => nu
     return epochs.size
   }).pipe(Effect.provide(StoppedNode.stores({ directory })), Effect.scoped)
 
-/** What was sealed under each nonce, in the order of the log: `key nonce`, and the rest in hex. */
+/** Returns the sealed entries in log order, as pairs of `key nonce` and the remaining bytes in hex. */
 export const sealedUnder = Effect.fnUntraced(function* (directory: string) {
-  const found: Array<readonly [keyAndNonce: string, sealed: string]> = []
+  const pairs: Array<readonly [keyAndNonce: string, sealed: string]> = []
   yield* LogDump.entries({ directory, raw: true }, ({ data, sealed }) =>
     Effect.sync(() => {
       if (!sealed) return
       // Proposal envelope of 9 bytes, then version, flag, key id, nonce of 12 bytes (SPEC §5, §7).
       const bytes = Buffer.from(data!, "base64").subarray(9 + 2)
       const [key, nonce] = [bytes.subarray(0, 4), bytes.subarray(4, 16)]
-      found.push([`${key.toString("hex")} ${nonce.toString("hex")}`, bytes.toString("hex", 16)])
+      pairs.push([`${key.toString("hex")} ${nonce.toString("hex")}`, bytes.toString("hex", 16)])
     })
   )
-  return found
+  return pairs
 })
 
 export const kekOf = (kekFile: string): KeyEncryptionKey => {
@@ -134,7 +134,7 @@ export const kekOf = (kekFile: string): KeyEncryptionKey => {
   return new KeyEncryptionKey(bytes)
 }
 
-/** The raft DEK of a stopped node, as its sidecar keeps it and unwrapped. */
+/** Returns the raft DEK of a stopped node, both as its sidecar row and unwrapped. */
 export const raftDek = (directory: string, kekFile: string) =>
   Effect.map(replicatedState(directory), ({ sidecar }): RaftDek => {
     const row = SidecarState.keyOf(sidecar, sidecar.active.raft)!

@@ -1,4 +1,4 @@
-/** What a scrub does to the stores of a node, without the node. */
+/** Rewrites a node's stores as a scrub does, without running the node. */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { GroupId } from "../../src/domain/Ids.ts"
@@ -6,7 +6,7 @@ import * as StateRenewal from "../../src/layers/cleanup/StateRenewal.ts"
 import { RaftEngine } from "../../src/services/engine/RaftEngine.ts"
 import { RaftLogStore } from "../../src/services/storage/RaftLogStore.ts"
 
-/** An engine that never does anything else: every moment is between two rounds. */
+/** An idle engine: it is always between two rounds, so work runs immediately. */
 export const idleEngine = Layer.succeed(RaftEngine, {
   betweenRounds: (work) => Effect.orDie(work)
 } as Partial<RaftEngine["Service"]> as RaftEngine["Service"])

@@ -1,4 +1,4 @@
-/** The reading of traces: each system call whole, also one that another thread has interrupted. */
+/** The trace parser returns complete system calls, even when another thread's output splits a call. */
 import { describe, expect, it } from "@effect/vitest"
 import * as StraceCalls from "./StraceCalls.ts"
 import * as StraceTrace from "./StraceTrace.ts"

@@ -1,9 +1,9 @@
 /**
- * The system calls of a trace that `strace -f -y -xx` printed, with the bytes they carried.
+ * Parses the system calls in the output of `strace -f -y -xx`, with the bytes they carried.
  *
- * Knows the syntax of arguments and no system call's meaning. A moment is the place of an event in the
- * trace (see `StraceTrace` for why their order can be trusted). What must never happen here: a string
- * that strace has cut short taken for the whole. Proof: `test/support/StraceCalls.test.ts`.
+ * The parser knows the syntax of arguments, not the meaning of any call. A moment is the position of an
+ * event in the trace (`StraceTrace` explains why that order is reliable). A string that strace has
+ * truncated is never accepted as complete. Proof: `test/support/StraceCalls.test.ts`.
  */
 import type * as StraceTrace from "./StraceTrace.ts"
 
@@ -33,7 +33,7 @@ export interface Struct {
   readonly fields: ReadonlyMap<string, Argument>
 }
 
-/** A number, a flag, a name: as it was printed. */
+/** A number, flag or name, exactly as printed. */
 export interface Word {
   readonly _tag: "Word"
   readonly text: string
@@ -52,7 +52,7 @@ export interface Call {
   readonly returnedAt: number
 }
 
-/** Ascending by `beganAt`. Throws on an argument it does not understand. */
+/** Returns the calls sorted by `beganAt`. Throws on an argument that it cannot parse. */
 export function of(events: ReadonlyArray<StraceTrace.Event>): ReadonlyArray<Call> {
   const calls: Array<Call> = []
   const entered = new Map<number, { readonly event: StraceTrace.Entered; readonly at: number }>()
@@ -61,10 +61,10 @@ export function of(events: ReadonlyArray<StraceTrace.Event>): ReadonlyArray<Call
       entered.set(event.thread, { event, at })
       continue
     }
-    const began = entered.get(event.thread)
-    if (began?.event.name !== event.name) return misunderstood(`${event.name} left, not entered`)
+    const start = entered.get(event.thread)
+    if (start?.event.name !== event.name) return failToParse(`${event.name} left, not entered`)
     entered.delete(event.thread)
-    calls.push(callOf(event, resultOf(event.result), { beganAt: began.at, returnedAt: at }))
+    calls.push(callOf(event, resultOf(event.result), { beganAt: start.at, returnedAt: at }))
   }
   for (const { at, event } of entered.values()) {
     calls.push(callOf(event, undefined, { beganAt: at, returnedAt: Number.POSITIVE_INFINITY }))
@@ -72,13 +72,13 @@ export function of(events: ReadonlyArray<StraceTrace.Event>): ReadonlyArray<Call
   return calls.toSorted((a, b) => a.beganAt - b.beganAt)
 }
 
-/** `-xx` prints no descriptor in another way than as `24<path>`, and some results in base 16. */
+/** Parses the leading number of a result, which may be hexadecimal or a descriptor such as `24<path>`. */
 const resultOf = (text: string): number | undefined => {
   const [number] = /^(0x[0-9a-f]+|-?\d+)/.exec(text) ?? []
   return number === undefined ? undefined : Number(number)
 }
 
-/** What strace prints after the arguments that it knew when a thread was killed. */
+/** Matches what strace prints after the arguments of a call whose thread was killed. */
 const unfinished = /,? *(<unfinished \.\.\.>)?$/
 
 const callOf = (
@@ -93,7 +93,7 @@ const callOf = (
   ...moments
 })
 
-/** Reads arguments from left to right. With `-xx`, no string or path holds a character of syntax. */
+/** Reads arguments from left to right. With `-xx`, strings and paths contain no syntax characters. */
 class Scanner {
   private readonly text: string
   private at = 0
@@ -121,9 +121,9 @@ class Scanner {
 
   private takesWord(pattern: RegExp): RegExpExecArray | null {
     pattern.lastIndex = this.at
-    const found = pattern.exec(this.text)
-    if (found !== null) this.at = pattern.lastIndex
-    return found
+    const match = pattern.exec(this.text)
+    if (match !== null) this.at = pattern.lastIndex
+    return match
   }
 
   private argument(): Argument {
@@ -131,7 +131,7 @@ class Scanner {
     if (this.takes("{")) return this.struct()
     const string = this.takesWord(/"((?:\\x[0-9a-f]{2})*)"(\.\.\.)?/y)
     if (string !== null) {
-      if (string[2] !== undefined) return misunderstood("a string that strace has cut short")
+      if (string[2] !== undefined) return failToParse("a string that strace has cut short")
       return { _tag: "Bytes", bytes: bytesOf(string[1]!) }
     }
     const descriptor = this.takesWord(/(\d+|AT_FDCWD)<([^>]*)>(?:\(deleted\))?/y)
@@ -140,7 +140,7 @@ class Scanner {
       return { _tag: "Descriptor", number, path: pathOf(descriptor[2]!) }
     }
     const word = this.takesWord(/[^,[\]{}"]+(\([^)]*\))?/y)
-    if (word === null) return misunderstood(this.text.slice(this.at, this.at + 80))
+    if (word === null) return failToParse(this.text.slice(this.at, this.at + 80))
     return { _tag: "Word", text: word[0] }
   }
 
@@ -148,7 +148,7 @@ class Scanner {
     const fields = new Map<string, Argument>()
     while (!this.takes("}")) {
       const name = this.takesWord(/(\w+)=/y)
-      if (name === null) return misunderstood(this.text.slice(this.at, this.at + 80))
+      if (name === null) return failToParse(this.text.slice(this.at, this.at + 80))
       fields.set(name[1]!, this.argument())
       this.takesWord(/, /y)
     }
@@ -160,6 +160,6 @@ const bytesOf = (escaped: string): Buffer => Buffer.from(escaped.replaceAll("\\x
 
 const pathOf = (text: string): string => (text.startsWith("\\x") ? bytesOf(text).toString() : text)
 
-function misunderstood(text: string): never {
+function failToParse(text: string): never {
   throw new Error(`not understood in the trace: ${text.slice(0, 200)}`)
 }

@@ -1,8 +1,9 @@
 /**
- * Runs a node under strace. A system without it, or one that forbids tracing, skips with the reason.
+ * Runs a node under strace. If strace is missing or tracing is forbidden, the test is skipped with the
+ * reason.
  *
- * The node stays the child of the test (`-D`), so signals reach it and its exit code is its own; strace
- * ends with it, and its output is complete when the pipes of the process are closed.
+ * The node remains the test's child (`-D`), so signals reach it and the exit code is the node's. strace
+ * exits with the node, and the trace is complete once the process's pipes are closed.
  */
 import { spawnSync } from "node:child_process"
 import { it } from "@effect/vitest"
@@ -10,7 +11,7 @@ import type * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import type { Launch } from "../processes/NodeProcess.ts"
 
-/** Why nothing can be traced here, or `undefined`. */
+/** The reason why this machine cannot trace, or `undefined` if it can. */
 const missing: string | undefined = (() => {
   const options = ["-f", "--seccomp-bpf", "-qq", "-e", "trace=none", "-o", "/dev/null", "true"]
   const { error, status, stderr } = spawnSync("strace", options, { encoding: "utf8" })
@@ -18,26 +19,26 @@ const missing: string | undefined = (() => {
   return status === 0 ? undefined : `strace cannot trace here: ${stderr.trim()}`
 })()
 
-/** A test that runs where processes can be traced, and elsewhere says why it does not. */
+/** Defines a test that is skipped, with the reason, where processes cannot be traced. */
 export const itTraced = <E>(title: string, body: () => Effect.Effect<void, E, Scope.Scope>) =>
   missing === undefined
     ? it.live(title, body)
     : it(title, (context) => context.skip(`not traced: ${missing}`))
 
 export interface Tracing {
-  /** Where strace writes. */
+  /** The file that strace writes. */
   readonly output: string
   readonly calls: ReadonlyArray<string>
   /** Only calls that touch this file. */
   readonly path?: string
-  /** Such as `fdatasync:error=EIO:when=3`, counted for each thread by itself. */
+  /** A fault such as `fdatasync:error=EIO:when=3`. strace counts calls per thread. */
   readonly inject?: string
 }
 
-/** Whole pages, so that what is in them can be found. */
+/** Large enough for whole pages, so that tests can search their content. */
 const stringBytesMax = 8192
 
-/** One worker thread, so that "the third sync" is the same one in every run. */
+/** Uses one worker thread, so that "the third sync" is the same call in every run. */
 export const launch = ({ calls, inject, output, path }: Tracing): Launch => ({
   environment: { UV_THREADPOOL_SIZE: "1" },
   wrapper: [

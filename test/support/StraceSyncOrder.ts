@@ -1,24 +1,24 @@
 /**
- * Was every acknowledgement preceded by what makes it true? Judges a trace of a node (SPEC §1, §8).
+ * Checks in a node's trace that every write was durable before it was acknowledged (SPEC §1, §8).
  *
- * A commit of LMDB is durable after three steps, each begun when the one before is over: its pages are
- * written, the file is synced, the head of a meta page is written and durable. That last write goes
- * through a descriptor opened with `O_DSYNC`, which syncs by itself; through any other it needs a sync
- * of its own. An acknowledgement is a write to the socket of a client whose request has been read.
+ * An LMDB commit is durable after three consecutive steps: its pages are written, the file is synced, and
+ * the head of a meta page is written durably. That last write is durable at once on a descriptor opened
+ * with `O_DSYNC`; on any other descriptor it needs its own sync. An acknowledgement is a write to the
+ * socket of a client whose request has been read.
  *
- * What counts in favour of the node is what has returned before the write to the socket is entered.
- * Only what the file of the log got counts; the state's syncs vouch for nothing.
+ * A step counts only if its call returned before the write to the socket began. Only calls on the log file
+ * count; syncs of the state prove nothing.
  */
 import * as StraceTrace from "./StraceTrace.ts"
 
 export interface Options {
   /** The file of the log environment. */
   readonly file: string
-  /** Of each request: bytes that are in no other one. A client has one request under way at a time. */
+  /** One unique string per request. Each client has only one request in flight at a time. */
   readonly canaries: ReadonlyArray<string>
   /**
-   * What the bytes of a request are among those written to the log: those with its canary, or, where
-   * they are sealed and requests come one at a time, all that are written after it was read.
+   * How to find a request's bytes among the log writes: by its canary, or as everything written since the
+   * request was read. The latter is for sealed entries, and requires that requests arrive one at a time.
    */
   readonly entry: "canary" | "everything since"
 }
@@ -28,12 +28,12 @@ export type Lack = "not written" | "not synced" | "not committed"
 export interface Verdict {
   readonly acknowledged: ReadonlyArray<string>
   readonly violations: ReadonlyArray<{ readonly canary: string; readonly lack: Lack }>
-  /** Syncs of the log that have returned 0, and durable commits of it. */
+  /** The number of successful syncs of the log. `commits` counts its durable commits. */
   readonly syncs: number
   readonly commits: number
 }
 
-/** How far the entry of one request has come; each is the time at which that step was over. */
+/** The progress of one request's entry. Each field is the time at which that step completed. */
 interface Progress {
   readonly canary: string
   written: number | undefined
@@ -54,7 +54,7 @@ const reads = new Set(["read", "readv", "recvfrom", "recvmsg"])
 const syncs = new Set(["fdatasync", "fsync"])
 /** LMDB writes whole pages, and of a meta page only its head. */
 const metaBytesMax = 511
-/** No request is that small, and a ping is not larger. */
+/** Every request is larger than this, and no ping is. */
 const pingBytesMax = 16
 
 export function check(events: ReadonlyArray<StraceTrace.Event>, options: Options): Verdict {
@@ -65,9 +65,9 @@ class Checker {
   private readonly options: Options
   private readonly connections = new Map<string, Connection>()
   private readonly progresses: Array<Progress> = []
-  /** Descriptors of the log file that sync what is written through them. */
+  /** Descriptors of the log file that were opened for synchronous writes. */
   private readonly syncing = new Set<number>()
-  /** When each thread entered the call it is in. */
+  /** The time at which each thread entered its current call. */
   private readonly enteredAt = new Map<number, number>()
   private now = 0
   private readonly acknowledged: Array<string> = []
@@ -105,9 +105,9 @@ class Checker {
       return this.received(descriptor.of, event)
     }
     if (descriptor.of !== this.options.file) return
-    const begun = this.enteredAt.get(event.thread)!
-    if (syncs.has(event.name)) this.synced(begun)
-    else if (writes.has(event.name)) this.wrote(descriptor.number, event, begun)
+    const startedAt = this.enteredAt.get(event.thread)!
+    if (syncs.has(event.name)) this.synced(startedAt)
+    else if (writes.has(event.name)) this.wrote(descriptor.number, event, startedAt)
   }
 
   private opened(event: StraceTrace.Left): void {
@@ -127,25 +127,25 @@ class Checker {
       if (bytes > 0 && bytes <= pingBytesMax) connection.pings.push(bytes)
       return
     }
-    const nothing = {
+    const noProgress = {
       written: undefined,
       synced: undefined,
       named: undefined,
       committed: undefined
     }
-    connection.request = { canary, ...nothing }
+    connection.request = { canary, ...noProgress }
     this.progresses.push(connection.request)
   }
 
-  private wrote(descriptor: number, event: StraceTrace.Left, begun: number): void {
+  private wrote(descriptor: number, event: StraceTrace.Left, startedAt: number): void {
     const isMeta = StraceTrace.returned(event) <= metaBytesMax
-    if (isMeta) return this.named(this.syncing.has(descriptor), begun)
+    if (isMeta) return this.named(this.syncing.has(descriptor), startedAt)
     for (const progress of this.progresses) {
-      const isItsOwn =
+      const belongsToRequest =
         this.options.entry === "canary"
           ? progress.written === undefined && event.argumentText.includes(progress.canary)
           : !this.acknowledged.includes(progress.canary)
-      if (!isItsOwn) continue
+      if (!belongsToRequest) continue
       progress.written = this.now
       progress.synced = undefined
       progress.named = undefined
@@ -153,21 +153,21 @@ class Checker {
     }
   }
 
-  private named(isDurable: boolean, begun: number): void {
+  private named(isDurable: boolean, startedAt: number): void {
     if (isDurable) this.commitCount += 1
     for (const progress of this.progresses) {
-      if (progress.synced === undefined || progress.synced > begun) continue
+      if (progress.synced === undefined || progress.synced > startedAt) continue
       progress.named ??= this.now
       if (isDurable) progress.committed ??= this.now
     }
   }
 
-  private synced(begun: number): void {
+  private synced(startedAt: number): void {
     this.syncCount += 1
     for (const progress of this.progresses) {
       const { named, written } = progress
-      if (named !== undefined && named < begun) progress.committed ??= this.now
-      if (written !== undefined && written < begun) progress.synced ??= this.now
+      if (named !== undefined && named < startedAt) progress.committed ??= this.now
+      if (written !== undefined && written < startedAt) progress.synced ??= this.now
     }
   }
 
@@ -192,7 +192,7 @@ function lackOf({ committed, synced, written }: Progress): Lack | undefined {
   return committed === undefined ? "not committed" : undefined
 }
 
-/** The last argument of `write(fd, "…", count)`; of calls with vectors, none that a ping has. */
+/** Returns the `count` of `write(fd, "…", count)`. For vectored calls the result is never a ping's size. */
 function bytesOf(argumentText: string): number {
   return Number(/, (\d+)$/.exec(argumentText)?.[1] ?? Number.NaN)
 }

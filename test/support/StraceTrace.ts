@@ -1,17 +1,17 @@
 /**
- * Reads what `strace -f -yy -o FILE` wrote: system calls of all threads, as they were entered and left.
+ * Parses the output of `strace -f -yy -o FILE` into the entries and exits of all threads' system calls.
  *
- * Why the order of its lines can be trusted: strace stops a thread where it enters a call and where it
- * leaves it, and prints before it lets the thread go on. So "left" above "entered" means that the first
- * call was over before the second began, and whatever a call causes in another thread is below it. A
- * call during which another thread was reported is split in two lines, "unfinished" and "resumed".
+ * The order of the lines is reliable: strace stops a thread when it enters or leaves a call, and prints
+ * before it resumes the thread. So "left" above "entered" means that the first call finished before the
+ * second began, and anything that a call causes in another thread appears below it. If another thread is
+ * reported during a call, that call is split into an "unfinished" and a "resumed" line.
  */
 
 export interface Entered {
   readonly _tag: "Entered"
   readonly thread: number
   readonly name: string
-  /** As printed; of a split call only what is known when it is entered. */
+  /** As printed. For a split call, only the arguments that are known on entry. */
   readonly argumentText: string
 }
 
@@ -30,34 +30,34 @@ const whole = /^(\d+) +(\w+)\((.*)\)\s+= (\S.*)$/
 const unfinished = /^(\d+) +(\w+)\((.*) <unfinished \.\.\.>$/
 const resumed = /^(\d+) +<\.\.\. (\w+) resumed>(.*)\)\s+= (\S.*)$/
 
-/** Lines that are no calls (signals, ends of threads) are left out. */
+/** Skips lines that are not calls, such as signals and thread exits. */
 export function parse(text: string): ReadonlyArray<Event> {
   const events: Array<Event> = []
-  const begun = new Map<number, string>()
-  const entered = (thread: number, name: string, argumentText: string) =>
+  const pendingArguments = new Map<number, string>()
+  const addEntered = (thread: number, name: string, argumentText: string) =>
     events.push({ _tag: "Entered", thread, name, argumentText })
-  const left = (thread: number, name: string, argumentText: string, result: string) =>
+  const addLeft = (thread: number, name: string, argumentText: string, result: string) =>
     events.push({ _tag: "Left", thread, name, argumentText, result })
   for (const line of text.split("\n")) {
     const split = unfinished.exec(line)
     if (split !== null) {
       const thread = Number(split[1])
-      begun.set(thread, split[3]!)
-      entered(thread, split[2]!, split[3]!)
+      pendingArguments.set(thread, split[3]!)
+      addEntered(thread, split[2]!, split[3]!)
       continue
     }
     const rest = resumed.exec(line)
     if (rest !== null) {
       const thread = Number(rest[1])
-      left(thread, rest[2]!, (begun.get(thread) ?? "") + rest[3]!, rest[4]!)
-      begun.delete(thread)
+      addLeft(thread, rest[2]!, (pendingArguments.get(thread) ?? "") + rest[3]!, rest[4]!)
+      pendingArguments.delete(thread)
       continue
     }
     const call = whole.exec(line)
     if (call === null) continue
     const thread = Number(call[1])
-    entered(thread, call[2]!, call[3]!)
-    left(thread, call[2]!, call[3]!, call[4]!)
+    addEntered(thread, call[2]!, call[3]!)
+    addLeft(thread, call[2]!, call[3]!, call[4]!)
   }
   return events
 }
@@ -68,12 +68,12 @@ export interface Descriptor {
   readonly of: string
 }
 
-const described = /^(\d+)<(\w+:\[[^\]]*\]|[^>]*)>/
+const descriptorPattern = /^(\d+)<(\w+:\[[^\]]*\]|[^>]*)>/
 
 /** A descriptor at the start of the arguments, or of the result, of a call. */
 export function descriptorOf(text: string): Descriptor | undefined {
-  const found = described.exec(text)
-  return found === null ? undefined : { number: Number(found[1]), of: found[2]! }
+  const match = descriptorPattern.exec(text)
+  return match === null ? undefined : { number: Number(match[1]), of: match[2]! }
 }
 
 /** The number a call returned; negative if it failed, or never returned. */

@@ -1,4 +1,4 @@
-/** Nodes that only answer, on real sockets: one alone, one that follows another, and the way between. */
+/** Stub nodes on real sockets, a script for a follower, and a proxy that can break the connection. */
 import * as net from "node:net"
 import { assert } from "@effect/vitest"
 import * as Context from "effect/Context"
@@ -37,18 +37,18 @@ const served = (script: Stub.Script, { port, proposalTimeoutMillis }: Required<O
     })
   )
 
-/** A node that follows another one, wherever that is. */
+/** Returns the script of a follower that redirects to the leader at `endpoint()`. */
 export const following = (
   endpoint: () => Endpoint | undefined,
   { leader, memberId } = { memberId: 1, leader: 2 }
 ): Stub.Script => {
-  const elsewhere = Effect.fail(new NotLeader({ leader }))
+  const notLeader = Effect.fail(new NotLeader({ leader }))
   return {
     memberId,
-    beforeWrite: elsewhere,
-    cutover: elsewhere,
-    enableStorage: elsewhere,
-    rotateDek: () => elsewhere,
+    beforeWrite: notLeader,
+    cutover: notLeader,
+    enableStorage: notLeader,
+    rotateDek: () => notLeader,
     peers: () => {
       const at = endpoint()
       return at === undefined ? [] : [{ peer: leader, endpoint: Endpoints.format(at) }]
@@ -57,8 +57,8 @@ export const following = (
 }
 
 /**
- * Lets through to a node until it is cut, with what is on its way, or frozen, as a process that is stopped:
- * its kernel takes connections and bytes, and nobody answers.
+ * Proxies connections to a node. `cut` destroys them, along with the data in flight. `freeze` imitates a
+ * stopped process: the kernel accepts connections and bytes, but nothing responds.
  */
 export const proxy = Effect.fnUntraced(function* ({ host, port }: Endpoint) {
   const sockets = new Set<net.Socket>()
@@ -89,8 +89,8 @@ export const proxy = Effect.fnUntraced(function* ({ host, port }: Endpoint) {
     for (const socket of sockets) socket.destroy()
     sockets.clear()
   })
-  const closed = Effect.sync(() => server.close())
-  yield* Effect.addFinalizer(() => Effect.andThen(closed, cut))
+  const stopListening = Effect.sync(() => server.close())
+  yield* Effect.addFinalizer(() => Effect.andThen(stopListening, cut))
   yield* Effect.callback<void>((resume) => {
     server.listen(0, "127.0.0.1", () => resume(Effect.void))
   })
@@ -99,10 +99,10 @@ export const proxy = Effect.fnUntraced(function* ({ host, port }: Endpoint) {
     endpoint,
     cut,
     freeze,
-    /** For connections that are made from now on. */
+    /** Ends the freeze, for new connections only. */
     thaw,
-    /** Nobody gets through any more. */
-    close: Effect.andThen(closed, cut),
+    /** Stops listening and cuts all connections. */
+    close: Effect.andThen(stopListening, cut),
     connectionCount: () => connectionCount,
     acceptedCount: () => acceptedCount
   }

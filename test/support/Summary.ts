@@ -1,4 +1,4 @@
-/** Several measurements of one thing: the median, and how far they spread. */
+/** The median and the range of repeated measurements. */
 export interface Summary {
   readonly median: number
   readonly min: number

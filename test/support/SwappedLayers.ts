@@ -1,23 +1,21 @@
 /**
- * Builds a node of which some services are wrapped, to be watched from outside or to have a bug, while
- * the assembly is the one of production.
+ * Builds a node from the production assembly with some services wrapped, to observe them or to plant a bug.
  *
- * A memo map sees each layer as it is built, so it can put something else in the place of what a layer
- * gives, for all that are built on it. What must never happen: a service that is wrapped twice, or one
- * that was to be wrapped and is not part of the node any more (`unused` says so).
+ * A memo map sees each layer as it is built, so it can replace the layer's service for all dependent
+ * layers. No service is wrapped twice. `unused` reports swaps whose service is no longer part of the node.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type * as Scope from "effect/Scope"
 
-/** What stands in the place of a service. */
+/** A replacement for one service. */
 export interface Swap {
   readonly key: string
   readonly apply: (context: Context.Context<never>) => Context.Context<never>
 }
 
-/** `service` may be a new object, or the one it is given, changed. */
+/** `service` may return a new object, or modify and return its argument. */
 export const swap = <Self, Service>(
   tag: Context.Key<Self, Service>,
   service: (built: Service) => Service
@@ -29,7 +27,7 @@ export const swap = <Self, Service>(
   }
 })
 
-/** It stays as it is built, and is shown. */
+/** Passes the built service to `see` and leaves it unchanged. */
 export const seen = <Self, Service>(
   tag: Context.Key<Self, Service>,
   see: (built: Service) => void
@@ -51,7 +49,7 @@ export class SwappedLayers implements Layer.MemoMap {
     this.swaps = swaps
   }
 
-  /** Services that no layer has given. */
+  /** The keys of the swaps whose service no layer has provided. */
   get unused(): ReadonlyArray<string> {
     return this.swaps.map(({ key }) => key).filter((key) => !this.used.has(key))
   }
@@ -73,7 +71,7 @@ export class SwappedLayers implements Layer.MemoMap {
     )
   }
 
-  /** Of one layer that gives the service, and not of those around it. */
+  /** Applies each swap to the first layer that provides its service, not to the enclosing layers. */
   private swapped<A>(context: Context.Context<A>): Context.Context<A> {
     const due = this.swaps.filter(({ key }) => !this.used.has(key) && context.mapUnsafe.has(key))
     for (const { key } of due) this.used.add(key)

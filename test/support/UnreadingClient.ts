@@ -1,7 +1,4 @@
-/**
- * A client of the RPC protocol that asks and does not read: what it sends is right, byte for byte, and
- * its answers stay where they are until it goes.
- */
+/** An RPC client that sends valid requests but never reads, so the responses pile up until it disconnects. */
 import { connect, type Socket } from "node:net"
 import * as Effect from "effect/Effect"
 import * as RpcSerialization from "effect/rpc/RpcSerialization"
@@ -11,15 +8,15 @@ import { frameBytesMax } from "../../src/domain/api/SealogApi.ts"
 import type * as Endpoint from "../../src/domain/Endpoint.ts"
 
 export interface UnreadingClient {
-  /** Asks for the value of a key, so many times at once. */
+  /** Sends `count` requests for the key at once. */
   readonly get: (key: string, count: number) => void
   readonly ping: () => void
-  /** As the kernel closes the connection of a process that is killed: with a reset, if it has not read. */
+  /** Resets the connection, as the kernel does for a killed process that has unread data. */
   readonly kill: () => void
   readonly socket: Socket
 }
 
-/** Connected; killed with the scope. */
+/** Connects a client, whose socket is destroyed when the scope closes. */
 export const connecting = (to: Endpoint.Endpoint) =>
   Effect.gen(function* () {
     const { codecFor, makeUnsafe } = yield* RpcSerialization.RpcSerialization
@@ -40,10 +37,10 @@ export const connecting = (to: Endpoint.Endpoint) =>
     const client: UnreadingClient = {
       socket,
       get: (key, count) => {
-        const asked = encodePayload({ key: Buffer.from(key), stale: false })
+        const request = encodePayload({ key: Buffer.from(key), stale: false })
         for (let at = 0; at < count; at++) {
           lastId += 1
-          send({ _tag: "Request", id: `${lastId}`, tag: "KvGet", payload: asked, headers: [] })
+          send({ _tag: "Request", id: `${lastId}`, tag: "KvGet", payload: request, headers: [] })
         }
       },
       ping: () => send({ _tag: "Ping" }),

@@ -1,11 +1,11 @@
-/** The way of a client to a node that is a few functions of a test: nothing is sent, and nothing repeated. */
+/** A client's `Way` to a fake node made of test functions. It uses no network and never retries. */
 import * as Effect from "effect/Effect"
 import type { Way } from "../../src/layers/client/ClientWay.ts"
 import type { Rpc } from "../../src/layers/wire/Connection.ts"
 
-type Request = (given: never) => Effect.Effect<unknown, unknown>
+type Request = (payload: never) => Effect.Effect<unknown, unknown>
 
-/** `node` has the requests that the test makes. */
+/** `node` needs to implement only the requests that the test makes. */
 export const wayTo = (node: { readonly [Name in keyof Rpc]?: Request }): Way => ({
   endpoint: () => undefined,
   ask: ((_repeat: unknown, call: (to: unknown) => ReturnType<Request>) =>
