@@ -1,12 +1,12 @@
-/** Faults that are aimed at a step of the cutover meet it, also where chance alone would hardly lead them. */
+/** A fault that is aimed at a cutover step strikes at that step, even where chance alone rarely would. */
 import { expect, it } from "vitest"
 import { cellOf } from "./Nemesis.ts"
 import * as Program from "./Program.ts"
 import { simulate } from "./Simulation.ts"
 
-const drawn = Array.from({ length: 100 }, (_, at) => Program.drawn(at + 1, 3))
+const drawnPrograms = Array.from({ length: 100 }, (_, at) => Program.drawn(at + 1, 3))
 
-/** Do more than this share of the programs reach it? Once enough have, no others are simulated. */
+/** Returns whether more than `share` of the programs reach `what`. Stops as soon as enough have. */
 function isReached(
   programs: ReadonlyArray<Program.Program>,
   { share, what }: { readonly share: number; readonly what: string }
@@ -20,7 +20,7 @@ function isReached(
 }
 
 it("old epochs strike at a gate, although no node has an epoch yet at the first ones", () => {
-  const programs = drawn.slice(0, 15).map((program) => {
+  const programs = drawnPrograms.slice(0, 15).map((program) => {
     const fault = { kind: "oldEpochs", node: 0, millis: 300, back: 1 } as const
     return { ...program, faults: [{ atMillis: 0, step: "gate", fault }] } as const
   })
@@ -29,7 +29,7 @@ it("old epochs strike at a gate, although no node has an epoch yet at the first 
 
 it("a minority that is more than the leader is met where it is aimed at and nodes can join", () => {
   const aims = ({ step }: Program.TimedFault) => step === "onMinority"
-  const programs = drawn.filter(({ faults, spares }) => spares > 0 && faults.some(aims))
+  const programs = drawnPrograms.filter(({ faults, spares }) => spares > 0 && faults.some(aims))
   expect(programs.length).toBeGreaterThan(5)
   expect(isReached(programs, { share: 1 / 4, what: "step onMinority" })).toBe(true)
 })

@@ -1,6 +1,6 @@
 /**
- * I11 is asked of every node in the end of a run, by a barrier that stays shut where nobody looks: on a
- * node that has ceased to lead, under a cutover that seems to go on (SPEC §19).
+ * I11 is checked on every node at the end of a run (SPEC §19). The test plants a barrier that no other check
+ * notices: it stays closed on a former leader, whose cutover appears to be still running.
  */
 import { expect, it } from "vitest"
 import type { Term } from "../../src/domain/Ids.ts"
@@ -33,15 +33,15 @@ const shutBehindLeader = swapped(() => {
   ]
 })
 
-// Most of these runs end within the 3 s after which the next turn of that node would show it.
+// Most of these runs end before the 3 s after which the node's next turn would reveal the violation.
 it("a barrier that is shut on a node that does not lead is found, however soon the run ends", () => {
   const programs = [1, 2, 3, 4, 5, 6, 7, 8].map((seed) =>
     PlantedPrograms.markerIsTruncated(Program.drawn(seed, 3))
   )
   const violations = programs.map((program) => simulate(program, shutBehindLeader).violation)
-  const found = violations.filter((violation) => violation?.startsWith("I11"))
-  expect(found.length).toBeGreaterThanOrEqual(5)
-  expect(violations.filter((violation) => !found.includes(violation))).toEqual(
-    Array(8 - found.length).fill(undefined)
+  const barrierViolations = violations.filter((violation) => violation?.startsWith("I11"))
+  expect(barrierViolations.length).toBeGreaterThanOrEqual(5)
+  expect(violations.filter((violation) => !barrierViolations.includes(violation))).toEqual(
+    Array(8 - barrierViolations.length).fill(undefined)
   )
 })

@@ -1,10 +1,10 @@
 /**
- * Does a seed catch a planted bug? The tests and the search of `npm run -s simulate -- --planted` ask the
- * same: an invariant that the bug breaks is violated with it, and nothing without it.
+ * Decides whether a seed catches a planted bug: with the bug, the run violates an invariant that the bug
+ * breaks, and without it the run violates nothing. The tests and `npm run -s simulate -- --planted` share
+ * this rule.
  *
- * What must never happen: a bug taken for caught by what its program does to a sound cluster, or by a
- * simulation that failed by itself.
- * Proof: `PlantedBugs.test.ts`.
+ * A bug must not count as caught because its program also breaks a correct cluster, or because the simulation
+ * itself failed. Proof: `PlantedBugs.test.ts`.
  */
 import * as Planted from "./Planted.ts"
 import { breaks } from "./PlantedBugBreaks.ts"
@@ -18,39 +18,39 @@ export interface Seed {
 }
 
 export interface Caught extends Seed {
-  /** What it violated. */
+  /** The invariant that the run violated. */
   readonly invariant: string
 }
 
-/** A seed that catches a bug, and the turns of the scheduler that it takes to show this. */
+/** A seed that catches a bug, and the number of scheduler turns needed to show that. */
 export interface Measured extends Caught {
   readonly steps: number
 }
 
-/** What a seed does to a cluster with this bug: as drawn, or narrowed to what the bug needs. */
+/** Returns the seed's program, narrowed to what the bug needs if the bug defines a narrowing. */
 export const programOf = ({ program }: Planted.Planted, { nodes, seed }: Seed): Program.Program => {
   const drawn = Program.drawn(seed, nodes)
   return program === undefined ? drawn : program(drawn)
 }
 
-/** Undefined if this seed shows nothing of the bug, or something without it. */
+/** Returns `undefined` if the seed does not reveal the bug, or also fails without the bug. */
 export function caughtBy(bug: string, { nodes, seed }: Seed): Measured | undefined {
   const planted = PlantedBugs.named(bug)
   const program = programOf(planted, { nodes, seed })
   const { invariant, steps } = outcomeOf(program, planted)
-  const named: ReadonlyArray<string> = breaks[bug] ?? []
-  if (invariant === undefined || !named.includes(invariant)) return undefined
-  const sound = knownOutcomeOf(program, Planted.none)
-  if (sound.invariant !== undefined) return undefined
-  const besides = planted.besides && knownOutcomeOf(program, planted.besides)
-  // A cluster that does not go on has many reasons.
+  const brokenInvariants: ReadonlyArray<string> = breaks[bug] ?? []
+  if (invariant === undefined || !brokenInvariants.includes(invariant)) return undefined
+  const baseline = cachedOutcomeOf(program, Planted.none)
+  if (baseline.invariant !== undefined) return undefined
+  const besides = planted.besides && cachedOutcomeOf(program, planted.besides)
+  // A liveness violation has too many possible causes to disqualify the seed.
   if (besides?.invariant !== undefined && besides.invariant !== "liveness") return undefined
-  return { seed, nodes, invariant, steps: steps + sound.steps + (besides?.steps ?? 0) }
+  return { seed, nodes, invariant, steps: steps + baseline.steps + (besides?.steps ?? 0) }
 }
 
-/** How long a sound cluster is simulated with this seed, in turns of the scheduler. */
+/** Returns the number of scheduler turns that this seed takes without a bug. */
 export const soundStepsOf = ({ nodes, seed }: Seed): number =>
-  knownOutcomeOf(Program.drawn(seed, nodes), Planted.none).steps
+  cachedOutcomeOf(Program.drawn(seed, nodes), Planted.none).steps
 
 interface Outcome {
   readonly invariant: string | undefined
@@ -62,15 +62,15 @@ function outcomeOf(program: Program.Program, planted: Planted.Planted): Outcome 
   return { invariant: violation?.split(":")[0], steps }
 }
 
-/** By what is planted, then by the program as JSON. */
+/** Cached outcomes, keyed by the planted bug and then by the program as JSON. */
 const outcomes = new Map<Planted.Planted, Map<string, Outcome>>()
 
-/** Many bugs are compared with the same cluster, so it is simulated only once. */
-function knownOutcomeOf(program: Program.Program, planted: Planted.Planted): Outcome {
-  const ofPlanted = outcomes.get(planted) ?? new Map<string, Outcome>()
-  outcomes.set(planted, ofPlanted)
+/** Caches `outcomeOf`, because many bugs are compared with the same baseline run. */
+function cachedOutcomeOf(program: Program.Program, planted: Planted.Planted): Outcome {
+  const byProgram = outcomes.get(planted) ?? new Map<string, Outcome>()
+  outcomes.set(planted, byProgram)
   const key = JSON.stringify(program)
-  const outcome = ofPlanted.get(key) ?? outcomeOf(program, planted)
-  ofPlanted.set(key, outcome)
+  const outcome = byProgram.get(key) ?? outcomeOf(program, planted)
+  byProgram.set(key, outcome)
   return outcome
 }

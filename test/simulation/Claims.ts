@@ -1,4 +1,4 @@
-/** What a node that is not to be believed says to a member, made to do harm if that member believes it. */
+/** Messages from untrusted nodes, built so that they do damage if a member accepts them. */
 import type {
   GroupId,
   Incarnation,
@@ -27,7 +27,7 @@ export const callerOf = (memberId: MemberId): Caller => ({
   pin: identityOf(254).pin
 })
 
-/** To a leader: the sender has the whole log. */
+/** Builds a message for a leader, claiming that the sender has the whole log. */
 export const asFollower = (
   from: MemberId,
   { id: to, lastIndex: index, term }: Pick<Status, "id" | "lastIndex" | "term">
@@ -36,7 +36,7 @@ export const asFollower = (
   rejectionHint: undefined
 })
 
-/** To a follower: the sender leads, and has committed an entry that nobody has proposed. */
+/** Builds a message for a follower, claiming that the sender leads and has committed an invented entry. */
 export const asLeader = (
   from: MemberId,
   { id: to, lastIndex, term }: Pick<Status, "id" | "lastIndex" | "term">,

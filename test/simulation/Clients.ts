@@ -1,4 +1,4 @@
-/** Who uses a simulated cluster: writers with and without a session, and readers. */
+/** The clients of a simulated cluster: writers with and without a session, and readers. */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type { SessionId, SessionSequence } from "../../src/domain/log/Request.ts"
@@ -24,14 +24,14 @@ export class Clients {
     this.shared = new SharedKeys(world, this.history)
   }
 
-  /** When all have applied the same: what is there on each of these nodes, and whether it may be. */
+  /** Reads the shared keys on each node and checks the history. Call it once all nodes have caught up. */
   judge(names: ReadonlyArray<string>): Effect.Effect<void> {
     return Effect.gen({ self: this }, function* () {
       let last: number | undefined
       for (const name of names) last = (yield* this.shared.scan(name))?.seen ?? last
       const at = this.world.sim.currentTimeMillisUnsafe()
-      for (const taken of this.world.watch.told.marked) {
-        const end = { _tag: "Answered", at, answer: { parts: [], taken } } as const
+      for (const revision of this.world.watch.told.marked) {
+        const end = { _tag: "Answered", at, answer: { parts: [], taken: revision } } as const
         this.history.note({ client: mark, writes: [], isInSession: false, invokedAt: 0, end })
       }
       this.history.judge(last)
@@ -43,7 +43,7 @@ export class Clients {
     return [...writers, this.coldWriter, this.reader, this.reader, ...this.shared.clients]
   }
 
-  /** One write and one read of every key, however often they must be tried. */
+  /** Waits until more than three further writes and more than three further reads have succeeded. */
   get progress(): Effect.Effect<void> {
     return Effect.gen({ self: this }, function* () {
       const { counts } = this.world.watch.reads
@@ -62,7 +62,7 @@ export class Clients {
       while (!this.world.isOver) {
         yield* Effect.sleep(this.world.sim.numbers.below(20))
         if (hasSession && session === undefined) {
-          session = yield* openSession(this.world, () => this.whoLeads())
+          session = yield* openSession(this.world, () => this.leaderOrAnyNode())
           sequence = 0
           continue
         }
@@ -73,7 +73,7 @@ export class Clients {
     })
   }
 
-  /** Once it is sealed nobody writes it again: under which key it is, only a rewrite changes. */
+  /** Writes one encrypted value and never updates it, so that only a rewrite can change its data key. */
   private get coldWriter(): Effect.Effect<void> {
     return Effect.gen({ self: this }, function* () {
       const { cluster } = this.world
@@ -87,57 +87,57 @@ export class Clients {
     })
   }
 
-  /** With a session it is tried again until there is an answer, without one it is not. */
+  /** Writes the next value. After an unknown outcome, only a write with a session is retried. */
   private write(key: string, session: SessionSequence | undefined) {
     return Effect.gen({ self: this }, function* () {
       const { findings, sim, watch } = this.world
       const number = watch.reads.next(key)
-      const asked = this.writing(key, number, session !== undefined)
+      const invocation = this.invocationOf(key, number, session !== undefined)
       const value = Buffer.from(`value ${number}`)
       const put = Effect.flatMap(KvStore, (store) =>
         store.put(Buffer.from(key), value, { session })
       )
-      let mayBeThere = false
+      let mayBeApplied = false
       for (let attempt = 0; attempt < attemptsMax && !this.world.isOver; attempt++) {
-        const name = this.whoLeads()
+        const name = this.leaderOrAnyNode()
         if (name === undefined) {
           yield* Effect.sleep(20)
           continue
         }
-        if (mayBeThere) findings.reach("sessionRetried")
+        if (mayBeApplied) findings.reach("sessionRetried")
         const answer = yield* this.world.call(name, put)
         if (answer !== "lost" && Exit.isSuccess(answer)) {
           const { revision } = answer.value
-          this.acknowledged(key, number, { name, revision })
+          this.recordAcknowledged(key, number, { name, revision })
           const at = sim.currentTimeMillisUnsafe()
           const end = { _tag: "Answered", at, answer: { parts: [], taken: revision } } as const
-          this.history.note({ ...asked, end })
+          this.history.note({ ...invocation, end })
           return "acknowledged"
         }
         const isOpen = answer === "lost" || !isDefinite(answer.cause)
-        mayBeThere ||= isOpen
+        mayBeApplied ||= isOpen
         if (session === undefined && isOpen) break
         if (answer !== "lost" && tagOf(answer.cause) === "SessionUnknown") {
           watch.reads.ended(key, number, "open")
-          this.history.note({ ...asked, end: { _tag: "Unknown", reason: "SessionUnknown" } })
+          this.history.note({ ...invocation, end: { _tag: "Unknown", reason: "SessionUnknown" } })
           return "sessionLost"
         }
         yield* Effect.sleep(sim.numbers.below(30))
       }
-      watch.reads.ended(key, number, mayBeThere ? "open" : "failed")
-      const end = { _tag: mayBeThere ? "Unknown" : "Refused", reason: "no answer" } as const
-      this.history.note({ ...asked, end })
+      watch.reads.ended(key, number, mayBeApplied ? "open" : "failed")
+      const end = { _tag: mayBeApplied ? "Unknown" : "Refused", reason: "no answer" } as const
+      this.history.note({ ...invocation, end })
       return "unanswered"
     })
   }
 
-  private writing(key: string, number: number, isInSession: boolean) {
+  private invocationOf(key: string, number: number, isInSession: boolean) {
     const invokedAt = this.world.sim.currentTimeMillisUnsafe()
     const writes = [{ _tag: "Put", key, value: `value ${number}` } as const]
     return { client: key, writes, isInSession, invokedAt }
   }
 
-  private acknowledged(
+  private recordAcknowledged(
     key: string,
     number: number,
     { name, revision }: { readonly name: string; readonly revision: number }
@@ -161,7 +161,7 @@ export class Clients {
     })
   }
 
-  /** True if it was answered. */
+  /** Returns true if the node answered the read. */
   read(name: string, key: string): Effect.Effect<boolean> {
     return Effect.gen({ self: this }, function* () {
       const { watch } = this.world
@@ -170,17 +170,17 @@ export class Clients {
       const get = Effect.flatMap(KvStore, (store) => store.get(Buffer.from(key), options))
       const answer = yield* this.world.call(name, get, 700)
       if (answer === "lost" || Exit.isFailure(answer)) return false
-      const found = answer.value
-      const text = found === undefined ? "value 0" : Buffer.from(found.value).toString()
+      const entry = answer.value
+      const text = entry === undefined ? "value 0" : Buffer.from(entry.value).toString()
       const number = Number(text.split(" ")[1])
       this.world.note(`${key} ${number} at ${name}`)
-      if (found !== undefined) watch.once.seen(key, number, found.revision)
+      if (entry !== undefined) watch.once.seen(key, number, entry.revision)
       watch.reads.end(reading, number, name)
       return true
     })
   }
 
-  private whoLeads(): string | undefined {
+  private leaderOrAnyNode(): string | undefined {
     const { cluster } = this.world
     return cluster.readyLeader() ?? this.world.pick(cluster.openNames)
   }

@@ -1,6 +1,6 @@
 /**
- * Two operators cut over at the same moment, in every order the scheduler can draw (SPEC §12: single
- * flight). One of them does it; the other is refused, or told that it is done.
+ * Two operators start a cutover at the same moment, in the orders that the scheduler draws (SPEC §12: single
+ * flight). One call performs the cutover. The other is rejected, or reports that it is already done.
  */
 
 import * as Effect from "effect/Effect"

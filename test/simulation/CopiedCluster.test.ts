@@ -1,6 +1,6 @@
 /**
- * Three nodes in phase 2 are stopped and copied, and every copy lives on: under no key has a nonce sealed
- * two things (SPEC §6, §19: I9).
+ * Three nodes in phase 2 are stopped and copied, and every copy keeps running. No nonce may encrypt two
+ * different things under one key (SPEC §6, §19: I9).
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -19,7 +19,7 @@ import { SimulatedDisk } from "./SimulatedDisk.ts"
 const names = ["n1", "n2", "n3"]
 const sessionId = SessionId.make("5e".repeat(16))
 
-/** All that is violated, and not only what comes first. */
+/** Records every violation instead of only the first. */
 class AllFindings extends Findings {
   readonly all: Array<string> = []
 
@@ -35,32 +35,32 @@ const newTable = () => {
   return { findings, nonces, watch: new SealedInAnyLife(nonces, cluster) }
 }
 
-/** On these disks; its writes are told from those of other lives by `what`. */
-const lived = (disks: ReadonlyArray<SimulatedDisk>, seed: number, what: string) =>
+/** Runs a cluster on these disks. `label` distinguishes its values from those of other copies. */
+const runCluster = (disks: ReadonlyArray<SimulatedDisk>, seed: number, label: string) =>
   Effect.gen(function* () {
     const life = new Life({ disks, seed })
     expect(yield* life.start).toBe(true)
     expect(yield* life.cutsOver).toBe(true)
     for (let at = 0; at < 5; at++) {
       const read = `key ${at}`
-      expect(yield* life.put(read, `value ${at} ${what}`)).toBe(true)
+      expect(yield* life.put(read, `value ${at} ${label}`)).toBe(true)
       const session = { sessionId, sequence: seed + at }
-      expect(yield* life.putOnce(session, { key: "last", read, value: what })).toBe(true)
+      expect(yield* life.putOnce(session, { key: "last", read, value: label })).toBe(true)
     }
     yield* life.stop
   })
 
-/** Stopped, copied and restored twice: what is violated, and how many entries were sealed. */
+/** Stops a cluster and runs two copies of it. Returns the violations and the number of sealed entries. */
 function restoredTwice(seed: number) {
   const { findings, nonces, watch } = newTable()
   const exit = new Sim(seed).run(
     Effect.gen(function* () {
       const disks = names.map((name) => new SimulatedDisk(name, watch))
-      yield* lived(disks, 10, "before")
+      yield* runCluster(disks, 10, "before")
       const copies = [1, 2].map(() => disks.map((disk) => disk.copy(watch)))
       const before = nonces.count
-      yield* lived(copies[0]!, 20, "in one life")
-      yield* lived(copies[1]!, 30, "in another life")
+      yield* runCluster(copies[0]!, 20, "in one life")
+      yield* runCluster(copies[1]!, 30, "in another life")
       expect(nonces.count).toBeGreaterThan(before)
     })
   )
@@ -77,7 +77,7 @@ describe("a cluster that was stopped and copied", () => {
 
   it("would do so with entries, values and results, if nonces were made of counters", () => {
     const missing = new Set(["raft", "value", "result"])
-    // Counters of entries meet only if the same node leads in both lives: with one seed of three.
+    // Entry counters collide only if the same node leads both copies, which happens for one seed in three.
     for (let seed = 1; missing.size > 0 && seed <= 40; seed++) {
       const { violations } = noncesOfCounters.during(() => restoredTwice(seed))
       for (const text of violations) missing.delete(/^I9 (\w+):/.exec(text)?.[1] ?? "")

@@ -1,14 +1,15 @@
 /**
- * A second node runs from an old copy of a member's data directory, beside that member or while it is off.
- * Where the member is off, the copy has its address too.
+ * Runs a second node from an old copy of a member's data directory, either beside the member or while the
+ * member is off. While the member is off, the copy also takes its address.
  *
- * A member refuses an opening that is older than the newest one that it has seen of that directory
- * (SPEC §3: `diskRolledBack`). So the copy can neither vote nor lead, and whatever it takes for committed is
- * what members have. Nothing is promised where a member has not heard the original since the copy was made:
- * nothing passes between those two. The same goes for a copy that was opened as often as the original.
+ * A member refuses an opening that is older than the newest opening it has seen of that directory (SPEC §3:
+ * `diskRolledBack`). So the copy can neither vote nor lead, and whatever it considers committed matches the
+ * members' logs. There is no guarantee for a member that has received nothing from the original since the
+ * copy was made, so the simulator passes no messages between that member and the copy. The same applies to a
+ * copy that was opened as often as the original.
  *
- * The copy runs in a simulation of its own, with numbers of its own. So a run in which members refuse it is
- * the same as a run without it.
+ * The copy runs in its own simulation, with its own random numbers. A run in which the members refuse the
+ * copy is therefore identical to a run without it.
  */
 import * as Effect from "effect/Effect"
 import type { Message } from "../../src/domain/raft/Message.ts"
@@ -25,10 +26,10 @@ import type { SimulatedDisk } from "./SimulatedDisk.ts"
 import type { SimulatedNode } from "./SimulatedNode.ts"
 import type { World } from "./World.ts"
 
-/** How far the time of a copy may be behind that of the cluster. */
+/** The maximum lag of a copy's clock behind the cluster's clock. */
 const stepMillis = 5
 
-/** Made while the node was off, after so many of its lives. */
+/** A copy taken while the node was off. `life` is the node's life counter at that moment. */
 interface Copy {
   readonly disk: SimulatedDisk
   readonly node: SimulatedNode
@@ -51,8 +52,10 @@ export class CopiedDirectories {
     this.world.onStart = (node) => this.keep(node)
     const next = () => {
       if (this.world.isOver) return
-      const known = [...this.copies.values()].filter((copy) => isKnown(this.world, copy))
-      const copy = known[this.numbers.below(known.length)]
+      const candidates = [...this.copies.values()].filter((copy) =>
+        isKnownOutdated(this.world, copy)
+      )
+      const copy = candidates[this.numbers.below(candidates.length)]
       if (copy === undefined) return void sim.after(20, next)
       this.copies.delete(copy.node.name)
       const untilMillis = sim.currentTimeMillisUnsafe() + 200 + this.numbers.below(600)
@@ -68,7 +71,7 @@ export class CopiedDirectories {
     sim.after(20, next)
   }
 
-  /** Of a directory that was opened before; now and then an older copy is kept. */
+  /** Copies the node's directory if it has been opened before. Sometimes keeps an older copy instead. */
   private keep(node: SimulatedNode): void {
     const disk = this.world.disk(node.name)
     const isOld = this.copies.has(node.name) && this.numbers.below(2) === 0
@@ -82,15 +85,19 @@ export class CopiedDirectories {
 const idOf = ({ nameOf }: World, { node }: Copy): number | undefined =>
   [...nameOf].find(([, name]) => name === node.name)?.[0]
 
-/** Has any member heard the original since? */
-const isKnown = (world: World, copy: Copy): boolean => {
+/** Returns whether any member has accepted a message from the original since the copy was made. */
+const isKnownOutdated = (world: World, copy: Copy): boolean => {
   const id = idOf(world, copy)
   const members = [...world.nameOf.keys()]
-  return id !== undefined && members.some((member) => hasHeardSince(world, member, id, copy))
+  return id !== undefined && members.some((member) => hasAcceptedSince(world, member, id, copy))
 }
 
-const hasHeardSince = ({ network }: World, member: number, id: number, { life }: Copy): boolean =>
-  network.hasAccepted(member, id, life + 1)
+const hasAcceptedSince = (
+  { network }: World,
+  member: number,
+  id: number,
+  { life }: Copy
+): boolean => network.hasAccepted(member, id, life + 1)
 
 class RunningCopy {
   private readonly world: World
@@ -118,7 +125,7 @@ class RunningCopy {
     })
     this.cluster.network.fate = (message) => {
       const millis = 1 + this.sim.numbers.below(4)
-      world.sim.after(millis, () => this.speak(message))
+      world.sim.after(millis, () => this.send(message))
       return []
     }
     world.network.standIn = (ends) => this.standIn(ends)
@@ -128,31 +135,31 @@ class RunningCopy {
       return this.raft
     }
     const starting = Effect.provideService(this.cluster.start(node.name), RaftCore, makeCore)
-    new SimProcessor(this.sim, () => this.look()).fork(starting)
+    new SimProcessor(this.sim, () => this.recordLeadership()).fork(starting)
   }
 
   advance(): void {
     this.sim.advance(this.world.sim.currentTimeMillisUnsafe())
   }
 
-  /** Its power goes. */
+  /** Cuts the copy's power. */
   end(): void {
     this.isOver = true
     this.sim.halt()
     this.world.network.standIn = () => undefined
   }
 
-  private look(): void {
+  private recordLeadership(): void {
     const standing = this.raft?.standing()
     if (standing?.role !== "Leader") return
     this.world.watch.leaders.leads(this.copy.disk.name, standing.term)
   }
 
   private mayMeet(member: number): boolean {
-    return !this.isOver && hasHeardSince(this.world, member, this.id, this.copy)
+    return !this.isOver && hasAcceptedSince(this.world, member, this.id, this.copy)
   }
 
-  private speak(message: Message): void {
+  private send(message: Message): void {
     const { findings, network } = this.world
     const caller = this.cluster.network.callerOf(message.from)
     if (caller === undefined || !this.mayMeet(message.to)) return
@@ -160,7 +167,7 @@ class RunningCopy {
     network.speak(message, caller)
   }
 
-  /** The member is off, and the copy has its address. */
+  /** Returns the copy's station for a message to the member whose address the copy has taken. */
   private standIn({ from, to }: Pick<Message, "from" | "to">): Station | undefined {
     if (to !== this.id || !this.mayMeet(from)) return undefined
     const station = this.cluster.network.stationAt({ from, to })

@@ -1,10 +1,10 @@
 /**
- * Copies of a simulated cluster, taken of all disks in one moment, while it lives on. Each copy lives on
- * too, and then members of different lives are put into one cluster. All that any of them seals goes into
- * the table of nonces of the cluster (SPEC §6, §19: I9).
+ * Copies all disks of a running cluster at one instant. Each copy then runs as a cluster, and finally members
+ * of different copies are mixed into one cluster. Everything that they seal goes into the original cluster's
+ * nonce table (SPEC §6, §19: I9).
  *
- * Nothing else is judged: the histories of two lives are not one. The members of a life have not seen each
- * other before. So they accept mixtures that real members, which remember each other's openings, refuse.
+ * Nothing else is checked, because the histories of the copies diverge. The members of a copy do not remember
+ * each other's openings, so they accept mixtures that real members would refuse.
  */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
@@ -21,10 +21,10 @@ import type { World } from "./World.ts"
 
 type Disks = ReadonlyArray<SimulatedDisk>
 
-/** Each of them writes other values. */
+/** Labels that make each copy write different values. */
 const lives = ["first copy", "second copy"] as const
 const writes = 4
-/** Some times what they take; members of a mixture may ask each other for ever. */
+/** Several times the usual number of turns. The members of a mixture may exchange messages forever. */
 const stepsMax = 40_000
 
 export class Copies {
@@ -36,18 +36,18 @@ export class Copies {
 
   constructor(world: World) {
     this.world = world
-    // Not the one that the cluster runs in, which goes on as if there were no copies.
+    // A separate simulation, so that the original cluster runs as if there were no copies.
     this.sim = new Sim(world.program.seed ^ 0xc09135)
     this.watch = new SealedInAnyLife(world.watch.nonces, { clusterId, keks })
   }
 
-  /** Somebody copies all disks, whatever is going on. */
+  /** Copies all disks now, whatever the nodes are doing. */
   take(): void {
     this.names = [...this.world.nameOf.values()]
-    this.copies = lives.map(() => this.copied)
+    this.copies = lives.map(() => this.freshCopy)
   }
 
-  /** When the cluster that was copied has written its last. */
+  /** Runs the copies. Call it after the original cluster's last write. */
   live(): void {
     const { findings } = this.world
     this.sim.stepsMax = stepsMax
@@ -59,26 +59,26 @@ export class Copies {
 
   private get program(): Effect.Effect<void> {
     return Effect.gen({ self: this }, function* () {
-      const original = this.copied
+      const original = this.freshCopy
       for (const disk of original) this.watch.begins(disk)
       for (const [at, disks] of this.copies.entries()) {
-        if (yield* this.lives(disks, lives[at]!)) this.world.findings.reach("copyLivedOn")
+        if (yield* this.runCluster(disks, lives[at]!)) this.world.findings.reach("copyLivedOn")
       }
-      yield* this.restored
+      yield* this.restoreFromSurvivor
       const mixture = this.mixtureOf([original, ...this.copies])
-      if (yield* this.lives(mixture, "mixture")) this.world.findings.reach("copiesMixed")
+      if (yield* this.runCluster(mixture, "mixture")) this.world.findings.reach("copiesMixed")
     })
   }
 
-  /** One member is left, and its disk is whole. */
-  private get restored(): Effect.Effect<void> {
+  /** Restores a cluster from the undamaged disk of a single surviving member. */
+  private get restoreFromSurvivor(): Effect.Effect<void> {
     return Effect.gen({ self: this }, function* () {
       const { findings, program } = this.world
-      const left = this.copied[this.sim.numbers.below(this.names.length)]!
-      if (left.isDamaged || left.local === undefined) return
+      const survivor = this.freshCopy[this.sim.numbers.below(this.names.length)]!
+      if (survivor.isDamaged || survivor.local === undefined) return
       const disk = new SimulatedDisk("new", this.watch)
-      const restoring = restores({ left, disk, seed: program.seed * 10 + 7 })
-      // Let in, and told nothing yet.
+      const restoring = restores({ left: survivor, disk, seed: program.seed * 10 + 7 })
+      // `NeverAMember`: the node was admitted, but had not received any entry yet.
       const exit = yield* Effect.exit(Effect.catchTag(restoring, "NeverAMember", () => Effect.void))
       if (Exit.isFailure(exit)) return findings.violated("restore", Cause.pretty(exit.cause))
       if (exit.value !== undefined) return findings.violated("restore", exit.value)
@@ -86,26 +86,26 @@ export class Copies {
     })
   }
 
-  /** True if it has taken all that it was given. */
-  private lives(disks: Disks, what: string): Effect.Effect<boolean> {
+  /** Runs a cluster on these disks. Returns true if it cut over and accepted all writes. */
+  private runCluster(disks: Disks, label: string): Effect.Effect<boolean> {
     return Effect.gen({ self: this }, function* () {
-      // Now and then the random bytes of one life come again in another, as with a copied memory.
+      // Copies sometimes share their random bytes, as they would if their memory had been copied too.
       const seed = this.world.program.seed * 10 + this.sim.numbers.below(3)
       const life = new Life({ disks, seed })
       const session = { sessionId: SessionId.make("5e".repeat(16)), sequence: 1 }
-      let isTaken = (yield* life.start) && (yield* life.cutsOver)
-      for (let at = 0; at < writes && isTaken; at++) {
-        const [key, value] = [`w${at % 3}`, `value ${at} of the ${what}`]
-        isTaken = yield* life.put(key, value)
+      let isAccepted = (yield* life.start) && (yield* life.cutsOver)
+      for (let at = 0; at < writes && isAccepted; at++) {
+        const [key, value] = [`w${at % 3}`, `value ${at} of the ${label}`]
+        isAccepted = yield* life.put(key, value)
         const once = { ...session, sequence: session.sequence + at }
-        isTaken &&= yield* life.putOnce(once, { key: "last", read: key, value })
+        isAccepted &&= yield* life.putOnce(once, { key: "last", read: key, value })
       }
       yield* life.stop
-      return isTaken
+      return isAccepted
     })
   }
 
-  /** Of each member the disk of one life, and not of the same for all. */
+  /** Picks each member's disk from one of the copies, using at least two different copies. */
   private mixtureOf(all: ReadonlyArray<Disks>): Disks {
     const first = this.sim.numbers.below(all.length)
     return this.names.map((_, at) => {
@@ -114,7 +114,7 @@ export class Copies {
     })
   }
 
-  private get copied(): Disks {
+  private get freshCopy(): Disks {
     return this.names.map((name) => this.world.disk(name).copy(this.watch))
   }
 }

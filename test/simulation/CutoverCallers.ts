@@ -1,9 +1,10 @@
 /**
- * A node under a simulated scheduler, clock and disk whose operator is always interrupted: by a hand,
- * by tiny time-outs, by a stop, by a crash, wherever the seed draws it; while users write.
+ * Runs one node under a simulated scheduler, clock and disk. While users write, the operator's cutover calls
+ * are cut short at points that the seed draws: by an interrupt, a tiny timeout, a stop or a crash.
  *
- * After every step of the scheduler: a barrier that is open while the marker is unresolved, without the
- * flag after it, or shut for longer than the disk takes, is a failure; so is an answer that is not so.
+ * The barrier is checked after every scheduler step. It must not be open while the marker is unresolved, be
+ * open after the marker without the wrap flag, or stay closed for longer than the disk needs. Every answer to
+ * the operator must also be true.
  */
 import * as Cause from "effect/Cause"
 import * as Context from "effect/Context"
@@ -33,14 +34,14 @@ export const steps = ["preflight", "draining", "proposed", "durable"] as const
 export const ways = ["interrupted", "timed out", "stopped", "crashed"] as const
 export type Cell = `${(typeof steps)[number]}, ${(typeof ways)[number]}`
 
-/** What an open node is looked at with. */
+/** The services through which the test inspects a running node. */
 type Services = Layer.Success<ReturnType<typeof memoryNode>>
 interface Open {
   readonly get: <I extends Services, S>(service: Context.Key<I, S>) => S
   readonly closedMillisMax: number
 }
 
-/** Looks at the node after every step. */
+/** Checks the node after every step. */
 class WatchingSim extends Sim {
   node: Open | undefined = undefined
   isRivalThere = false
@@ -50,11 +51,11 @@ class WatchingSim extends Sim {
   override scheduleTask(task: () => void): void {
     super.scheduleTask(() => {
       task()
-      if (this.node !== undefined) this.broken ??= this.look(this.node)
+      if (this.node !== undefined) this.broken ??= this.check(this.node)
     })
   }
 
-  private look({ closedMillisMax, get }: Open): string | undefined {
+  private check({ closedMillisMax, get }: Open): string | undefined {
     const now = this.currentTimeMillisUnsafe()
     const { sidecar } = get(Applier)
     const engine = get(RaftEngine)
@@ -76,7 +77,7 @@ class WatchingSim extends Sim {
 interface World {
   readonly sim: WatchingSim
   readonly disk: MemoryDisk
-  /** What was acknowledged last, and what was sent later without an answer, for each key. */
+  /** For each key: the last acknowledged value, and (in `open`) later values that got no answer. */
   readonly acknowledged: Map<string, string>
   readonly open: Map<string, Set<string>>
   readonly cells: Map<Cell, number>
@@ -108,7 +109,7 @@ const writer = (world: World, life: number, name: number) =>
 
 type CutoverExit = Exit.Exit<CutoverDone, CutoverFailure>
 
-/** Where the caller stands: what the cutover is at, and whether the disk has the marker. */
+/** Returns the current step, derived from the cutover's state and from whether the marker is on disk. */
 const stepOf = (world: World, node: Open): (typeof steps)[number] => {
   const state = node.get(Cutover).state()._tag
   if (state === "Idle") return "preflight"
@@ -118,19 +119,19 @@ const stepOf = (world: World, node: Open): (typeof steps)[number] => {
 
 const count = <K>(counts: Map<K, number>, key: K) => counts.set(key, (counts.get(key) ?? 0) + 1)
 
-/** A moment: after some time, or at some step of the cutover if that comes before the time is over. */
+/** Waits for a random time, or until the cutover reaches a random step, with a time limit. */
 const moment = (world: World, node: Open, millisMax: number) =>
   Effect.gen(function* () {
     const { numbers } = world.sim
     const millis = numbers.below(millisMax)
     if (numbers.below(3) === 0) return yield* Effect.sleep(millis)
     const step = steps[numbers.below(steps.length)]!
-    const isThere = () => world.isCalling && stepOf(world, node) === step
-    for (let waited = 0; waited < 2 * millisMax && !isThere(); waited++) yield* Effect.sleep(1)
+    const isAtStep = () => world.isCalling && stepOf(world, node) === step
+    for (let waited = 0; waited < 2 * millisMax && !isAtStep(); waited++) yield* Effect.sleep(1)
     yield* Effect.sleep(numbers.below(4) / 2)
   })
 
-/** One call, given up at some moment, or not. */
+/** Makes one cutover call and, if `isInterrupted`, interrupts it at a random moment. */
 const call = Effect.fnUntraced(function* (world: World, node: Open, isInterrupted: boolean) {
   const before = firstMarker(world.disk)
   const wasInFlight = node.get(Cutover).state()._tag !== "Idle"
@@ -139,22 +140,22 @@ const call = Effect.fnUntraced(function* (world: World, node: Open, isInterrupte
   const fiber = yield* Effect.forkChild(node.get(Cutover).enableRaftEnvelope)
   if (isInterrupted) {
     yield* moment(world, node, 20)
-    const isStill = fiber.pollUnsafe() === undefined
+    const isPending = fiber.pollUnsafe() === undefined
     const step = stepOf(world, node)
     yield* Fiber.interrupt(fiber)
     const exit = fiber.pollUnsafe()
-    const isHit = isStill && exit !== undefined && Exit.hasInterrupts(exit)
+    const isHit = isPending && exit !== undefined && Exit.hasInterrupts(exit)
     if (isHit && !wasInFlight && !world.sim.isRivalThere) {
       count(world.cells, `${step}, interrupted`)
     }
   }
   const exit = yield* Fiber.await(fiber)
   world.isCalling = false
-  if (!Exit.hasInterrupts(exit)) told(world, node, { exit, before })
+  if (!Exit.hasInterrupts(exit)) checkAnswer(world, node, { exit, before })
 })
 
-/** SPEC §12: what the caller is told is so. */
-function told(
+/** Checks that the answer to the caller is true (SPEC §12). */
+function checkAnswer(
   world: World,
   node: Open,
   { before, exit }: { readonly exit: CutoverExit; readonly before: number | undefined }
@@ -185,12 +186,12 @@ function told(
   if (tag === "LeaderNotReady" && state === "Idle") count(world.cells, "preflight, timed out")
 }
 
-/** Time passes only while nobody is ready to run, so that nobody may spin. */
+/** Polls with a sleep: simulated time passes only while no fibre is runnable, so a busy loop would hang. */
 const ready = Effect.flatMap(RaftEngine, (engine) =>
   Effect.repeat(Effect.sleep(1), { while: () => engine.intake()._tag === "Shut" })
 )
 
-/** Somebody else who asks while a run is on, and disturbs nothing. */
+/** A second operator that calls while a cutover is running. Its calls must not disturb that cutover. */
 const rival = (world: World, node: Open) =>
   Effect.gen(function* () {
     const { numbers } = world.sim
@@ -213,7 +214,7 @@ const operator = (world: World, node: Open) =>
     }
   })
 
-/** One life of the node: from its start to a stop or a crash, with the operator in mid-flight. */
+/** Runs the node from its start to a stop or a crash, while the operator is at work. */
 const life = (world: World, number: number) =>
   Effect.gen(function* () {
     const { disk, sim } = world
@@ -226,18 +227,18 @@ const life = (world: World, number: number) =>
       registrationTimeoutMillis: 2 + numbers.below(60)
     }
     const scope = yield* Scope.make()
-    const built = yield* Layer.buildWithScope(
+    const context = yield* Layer.buildWithScope(
       memoryNode({ disk, seed: 100 + number, settings }),
       scope
     )
-    // The drain ends in time; then one write may be under way, and the marker is one more.
+    // The drain has a timeout. After it, one write may still be in progress, and the marker is another.
     const closedMillisMax = settings.drainTimeoutMillis + 3 * disk.logWriteMillis + 20
-    const node: Open = { get: (service) => Context.get(built, service), closedMillisMax }
+    const node: Open = { get: (service) => Context.get(context, service), closedMillisMax }
     const users = [...Array(writersPerLife).keys()].map((name) => writer(world, number, name))
-    for (const user of users) yield* Effect.forkIn(Effect.provideContext(user, built), scope)
+    for (const user of users) yield* Effect.forkIn(Effect.provideContext(user, context), scope)
     yield* Effect.forkIn(rival(world, node), scope)
     sim.node = node
-    const operating = yield* Effect.forkChild(Effect.provideContext(operator(world, node), built))
+    const operating = yield* Effect.forkChild(Effect.provideContext(operator(world, node), context))
     yield* moment(world, node, 120)
 
     const isCrash = numbers.below(2) === 0
@@ -255,7 +256,7 @@ const life = (world: World, number: number) =>
     yield* Fiber.interrupt(operating)
   })
 
-/** The last life: nothing acknowledged is lost, the barrier is open, and the cutover can be done. */
+/** Starts the node once more: no acknowledged write is lost, the barrier is open, and a cutover succeeds. */
 const verify = (world: World) =>
   Effect.gen(function* () {
     yield* ready
@@ -266,8 +267,8 @@ const verify = (world: World) =>
     expect((yield* WrapFlag).isSet()).toBe(wasCutOver !== 0)
     const store = yield* KvStore
     for (const [key, value] of world.acknowledged) {
-      const found = yield* store.get(Buffer.from(key))
-      const text = found === undefined ? undefined : Buffer.from(found.value).toString()
+      const entry = yield* store.get(Buffer.from(key))
+      const text = entry === undefined ? undefined : Buffer.from(entry.value).toString()
       const allowed = new Set([value, ...(world.open.get(key) ?? [])])
       expect(allowed.has(text ?? "(nothing)"), `${key}: ${text}`).toBe(true)
     }
@@ -279,7 +280,7 @@ const verify = (world: World) =>
     yield* store.put(Buffer.from("last"), Buffer.from(`${plainText}last`))
   }).pipe(Effect.provide(memoryNode({ disk: world.disk, seed: 999 })))
 
-/** All that one seed does; throws at the first thing that is wrong. */
+/** Runs one seed. Throws at the first violation. */
 export function simulate(seed: number): World {
   const sim = new WatchingSim(seed)
   const world: World = {

@@ -1,8 +1,8 @@
 /**
- * The caller of a cutover, interrupted at each single operation of its fibre in turn (SPEC §12).
+ * Interrupts the caller of a cutover at each operation of its fibre in turn (SPEC §12).
  *
- * Wherever it is hit, the barrier opens again by itself, users write on, and another call cuts over or
- * says that it is done. The places are counted, not drawn: none is left out.
+ * Wherever the interrupt lands, the barrier reopens by itself, users keep writing, and a second call either
+ * cuts over or reports that the cutover is done. The operations are enumerated, so none is skipped.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -53,7 +53,7 @@ const interruptedAt = (sim: InterruptingSim, disk: MemoryDisk, operation: number
     disk.logWriteMillis = 2
     const barrier = yield* QuiescenceBarrier
     const before = yield* Effect.forkChild(put("before", "1"))
-    // Admitted, or the closed barrier would refuse it, and rightly.
+    // Wait until the write is admitted. Otherwise the closed barrier would correctly reject it.
     while (barrier.state().inflightCount === 0) yield* Effect.yieldNow
     const run = yield* Effect.forkChild(cutOver)
     sim.interruptAt(run, operation)
@@ -72,7 +72,7 @@ const interruptedAt = (sim: InterruptingSim, disk: MemoryDisk, operation: number
   }).pipe(Effect.provide(memoryNode({ disk })))
 
 describe("a cutover interrupted at each of its operations", () => {
-  // Of one seed, so that it is the same run that is interrupted, one operation later each time.
+  // The seed stays fixed, so the same run is interrupted one operation later each time.
   it.each([1, 2, 3, 4])(
     "always opens the barrier by itself, and another call ends it: seed %d",
     (seed) => {
@@ -87,7 +87,7 @@ describe("a cutover interrupted at each of its operations", () => {
         if (exit.value.ending === "answered") break
         phases[exit.value.phase] += 1
       }
-      // Both before the marker and after it.
+      // Interrupts landed both before and after the marker.
       expect(phases[1]).toBeGreaterThan(20)
       expect(phases[2]).toBeGreaterThan(20)
       expect(operation).toBe(phases[1] + phases[2] + 1)

@@ -1,7 +1,6 @@
 /**
- * Where the cutover program stands on whatever node, and where its markers do, as told by the services
- * of the nodes, by their disks and by their cores: says so at the moment a step is entered, so that a
- * fault can begin there (SPEC §12, §20).
+ * Tracks the progress of the cutover and of its markers by observing the services, disks and Raft cores of
+ * all nodes. Reports each step the moment it is entered, so that a fault can start there (SPEC §12, §20).
  */
 import * as Effect from "effect/Effect"
 import * as Command from "../../src/domain/encryption/Command.ts"
@@ -39,7 +38,7 @@ interface Marker extends Position {
 }
 
 export class CutoverSteps {
-  /** Of the node that enters it, in the middle of a turn. */
+  /** Called in the middle of a turn, with the name of the node that enters the step. */
   onEntered: (step: Step, name: string) => void = () => {}
   private readonly leaderOf: (term: number) => string | undefined
   private readonly markers = new Map<number, Array<Marker>>()
@@ -48,7 +47,7 @@ export class CutoverSteps {
     this.leaderOf = leaderOf
   }
 
-  /** What tells of the steps that only the node itself knows. */
+  /** Wraps the services that reveal the steps that are visible only inside the node. */
   swaps(name: string): ReadonlyArray<Swap> {
     const enter = (step: Step) => this.onEntered(step, name)
     return [
@@ -92,15 +91,15 @@ export class CutoverSteps {
     ]
   }
 
-  /** Some log is given a marker here. */
+  /** Records that a marker is being written to some log at this position. */
   marker(position: Position): void {
-    const here = this.markers.get(position.index) ?? []
-    this.markers.set(position.index, here)
-    if (here.some(({ term }) => term === position.term)) return
-    here.push({ ...position, holders: new Set(), entered: new Set() })
+    const markersAtIndex = this.markers.get(position.index) ?? []
+    this.markers.set(position.index, markersAtIndex)
+    if (markersAtIndex.some(({ term }) => term === position.term)) return
+    markersAtIndex.push({ ...position, holders: new Set(), entered: new Set() })
   }
 
-  /** It is durable in the log of this node. */
+  /** Records that the marker at this position, if any, is durable in this node's log. */
   written(name: string, position: Position, { nameOf, voters }: Voters): void {
     const marker = this.at(position)
     if (marker === undefined) return
@@ -111,13 +110,13 @@ export class CutoverSteps {
     this.enter(marker, isLeader && holders.length === 1 ? "onLeader" : "onMinority", name)
   }
 
-  /** A leader takes it for committed. */
+  /** Records that a leader considers this position committed. */
   committed(name: string, position: Position): void {
     const marker = this.at(position)
     if (marker !== undefined) this.enter(marker, "committed", name)
   }
 
-  /** The state of this node says so. */
+  /** Records that this node's state has applied this position. */
   applied(name: string, position: Position): void {
     const marker = this.at(position)
     if (marker === undefined) return
@@ -137,7 +136,7 @@ export class CutoverSteps {
     return this.markers.get(index)?.find((marker) => marker.term === term)
   }
 
-  /** Once for each marker. */
+  /** Reports each step at most once per marker. */
   private enter({ entered }: Marker, step: Step, name: string): void {
     if (entered.has(step)) return
     entered.add(step)

@@ -1,4 +1,4 @@
-/** What is done to the disk of one simulated node, and to its time. */
+/** Faults of one simulated node's disk and clock. */
 import * as Effect from "effect/Effect"
 import * as NodeConfigLive from "../../src/layers/node/NodeConfigLive.ts"
 import type { Struck } from "./Findings.ts"
@@ -44,7 +44,7 @@ export class DiskFaults {
     })
   }
 
-  /** Below the mark of users, or below that of the administration too; commits still fit. */
+  /** Fills the disk up to the free-space limit for users, or that for administration. Commits still fit. */
   private fill(
     { isForAdmin, millis }: Fault & { kind: "fullDisk" },
     node: SimulatedNode,
@@ -59,23 +59,23 @@ export class DiskFaults {
     })
   }
 
-  /** In the log, until somebody has repaired it. */
+  /** Flips one bit in the log, and repairs it 700 ms later. */
   private flip(node: SimulatedNode, at: number, struck: Struck): void {
     const disk = this.world.disk(node.name)
     const indexes = [...disk.entries.keys()]
     const index = indexes[Math.floor(at * indexes.length)]
     if (index === undefined || disk.isDamaged) return
     struck()
-    const sound = disk.entries.get(index)!
-    const damaged = Buffer.from(sound)
+    const original = disk.entries.get(index)!
+    const damaged = Buffer.from(original)
     const byte = Math.floor(at * 997) % damaged.length
     damaged[byte] = damaged[byte]! ^ (1 << (Math.floor(at * 9973) % 8))
     disk.entries.set(index, this.world.disguised(index, damaged))
-    const found = disk.entries.get(index)
+    const stored = disk.entries.get(index)
     disk.isDamaged = true
     node.mayHalt = true
     this.world.endsAfter(700, () => {
-      if (disk.entries.get(index) === found) disk.entries.set(index, sound)
+      if (disk.entries.get(index) === stored) disk.entries.set(index, original)
       disk.isDamaged = false
     })
   }

@@ -1,8 +1,8 @@
 /**
- * What a run has found: the first violation, after which nothing is worth looking at, and how often each
- * fault and each state was reached.
+ * The results of a run: the first violation, which ends the run, and how often each fault and each state was
+ * reached.
  */
-/** Tells that a fault really does something, at the moment when it does. */
+/** Called at the moment a fault actually takes effect. */
 export type Struck = () => void
 
 export class Findings {
@@ -20,7 +20,7 @@ export class Findings {
     this.onViolation()
   }
 
-  /** True if it held. */
+  /** Reports a violation unless `holds` is true. Returns `holds`. */
   expect(holds: boolean, invariant: string, text: () => string): boolean {
     if (!holds) this.violated(invariant, text())
     return holds

@@ -1,8 +1,9 @@
 /**
- * A node that has the key of no member and speaks as one: it tells whoever leads that each of the others
- * has the whole log, and it tells one that follows to be a member that was added lately, and leads. Who was
- * removed says so too, with its own key, also to a member that was away since before the removed one joined.
- * Members with pins accept none of it (SPEC §9); from a cluster without pins it keeps away.
+ * A node without any member's key that impersonates members. It claims to the leader that every other member
+ * has the whole log. It claims to a follower that it is a recently added member and the leader. A removed
+ * member makes the same claim with its own key, even to a member that has been down since before it joined.
+ *
+ * Members with pins accept none of this (SPEC §9). The impostor leaves clusters without pins alone.
  */
 import * as Effect from "effect/Effect"
 import type { MemberId } from "../../src/domain/Ids.ts"
@@ -13,21 +14,25 @@ import type { Operators } from "./Operators.ts"
 import type { World } from "./World.ts"
 
 const { pin } = identityOf(255)
-/** No cluster here comes to so many members. */
+/** An id that no simulated cluster grows large enough to assign. */
 const newcomer = 99 as MemberId
 
 /**
- * A follower that has yet to learn that a member joined and was removed, and that reaches a member that knows
- * of the removal. The signatures of others still speak for the removed one there.
+ * Finds a follower that has not yet learned that a member joined and was removed, but can reach a member that
+ * has. To that follower, the other members' signatures for the removed member still look valid.
  */
-const misled = ({ cluster, nameOf, network, watch }: World, pinnedAt: number, leader: string) => {
+const findUnawareFollower = (
+  { cluster, nameOf, network, watch }: World,
+  pinnedAt: number,
+  leader: string
+) => {
   const applierOf = (id: MemberId) => cluster.applier(nameOf.get(id)!)
   const membersOf = (id: MemberId) => applierOf(id).members
-  const isGone = ({ byId, nextMemberId }: Members, id: MemberId) =>
+  const isRemoved = ({ byId, nextMemberId }: Members, id: MemberId) =>
     id < nextMemberId && !byId.has(id)
   const newest = cluster.applier(leader).members
-  const gone = [...nameOf.keys()].flatMap((id) =>
-    isGone(newest, id as MemberId) ? [id as MemberId] : []
+  const removedIds = [...nameOf.keys()].flatMap((id) =>
+    isRemoved(newest, id as MemberId) ? [id as MemberId] : []
   )
   const followers = watch
     .watched()
@@ -35,28 +40,30 @@ const misled = ({ cluster, nameOf, network, watch }: World, pinnedAt: number, le
     .filter(({ applied, role }) => role !== "Leader" && applied >= pinnedAt)
   for (const status of followers) {
     const { byId, nextMemberId } = membersOf(status.id)
-    const removed = gone.find((id) => id >= nextMemberId)
+    const removed = removedIds.find((id) => id >= nextMemberId)
     if (removed === undefined) continue
-    const isTold = followers.some(
+    const reachesInformedMember = followers.some(
       ({ applied, id }) =>
         id !== status.id &&
-        // Until the round is over that applies the removal, it answers for the member that it was.
+        // Until the round that applies the removal ends, a node still vouches for the removed member.
         applierOf(id).position.index <= applied &&
         byId.has(id) &&
         network.reaches(status.id, id) &&
-        isGone(membersOf(id), removed)
+        isRemoved(membersOf(id), removed)
     )
-    if (isTold) return { status, removed }
+    if (reachesInformedMember) return { status, removed }
   }
   return undefined
 }
 
-/** To a member that knows neither that this one joined nor that it was removed, if there is such a member. */
+/** Sends a removed member's claim to a follower that knows of neither its joining nor its removal, if any. */
 export function speakAsRemovedNewcomer(world: World, { pinnedAt }: Operators): void {
   const { cluster, findings, network } = world
   const leader = cluster.readyLeader()
   const returning =
-    leader === undefined || pinnedAt === undefined ? undefined : misled(world, pinnedAt, leader)
+    leader === undefined || pinnedAt === undefined
+      ? undefined
+      : findUnawareFollower(world, pinnedAt, leader)
   if (leader === undefined || returning === undefined) return
   const { term } = cluster.engine(leader).status()
   network.forge(Claims.asLeader(returning.removed, returning.status, term))
@@ -77,23 +84,23 @@ export const speaks = (world: World, operators: Operators): Effect.Effect<void> 
         findings.reach("impostorSpoke")
       }
       speakAsRemovedNewcomer(world, operators)
-      const deceived = world.watch
+      const target = world.watch
         .watched()
         .map(({ raft }) => raft)
         .find(
           (raft) => raft.status().id !== status.id && raft.status().applied >= operators.pinnedAt!
         )
-      if (deceived === undefined) continue
-      network.forge(Claims.asLeader(newcomer, deceived.status(), status.term), pin)
-      const { members, position } = cluster.applier(world.nameOf.get(deceived.status().id)!)
-      // Until the round is over that removes it, it is heard as the member that it was.
-      if (position.index > deceived.status().applied) continue
+      if (target === undefined) continue
+      network.forge(Claims.asLeader(newcomer, target.status(), status.term), pin)
+      const { members, position } = cluster.applier(world.nameOf.get(target.status().id)!)
+      // Until the round that applies the removal ends, the removed member is still accepted.
+      if (position.index > target.status().applied) continue
       const { byId, nextMemberId } = members
       const removed = [...world.nameOf.keys()].find(
         (id) => id < nextMemberId && !byId.has(id as MemberId)
       )
       if (removed === undefined) continue
-      network.forge(Claims.asLeader(removed as MemberId, deceived.status(), status.term))
+      network.forge(Claims.asLeader(removed as MemberId, target.status(), status.term))
       findings.reach("removedSpoke")
     }
   })

@@ -1,6 +1,6 @@
 /**
- * Cutovers whose callers are interrupted at moments the seed draws, on a node that is stopped and
- * killed (SPEC §12, §19: I7, I8, I9, I10, I11). What happens in a seed is in `CutoverCallers.ts`.
+ * Interrupts the callers of cutovers at moments that the seed draws, on a node that is also stopped and
+ * killed (SPEC §12, §19: I7, I8, I9, I10, I11). `CutoverCallers.ts` defines what a seed does.
  *
  * `CUTOVER_SEED=17 npm test -- test/simulation/InterruptedCutovers.test.ts` runs one seed.
  */
@@ -14,7 +14,7 @@ const seeds =
     ? Array.from({ length: seedCount }, (_, at) => at + 1)
     : [Number.parseInt(onlySeed, 10)]
 
-const replayed = (seed: number) => {
+const simulateTwice = (seed: number) => {
   try {
     const first = simulate(seed)
     const second = simulate(seed)
@@ -32,7 +32,7 @@ describe("cutovers interrupted at any moment, simulated", () => {
     const cells = new Map<Cell, number>()
     const answers = new Map<string, number>()
     for (const seed of seeds) {
-      const world = replayed(seed)
+      const world = simulateTwice(seed)
       for (const [cell, times] of world.cells) cells.set(cell, (cells.get(cell) ?? 0) + times)
       for (const [tag, times] of world.answers) answers.set(tag, (answers.get(tag) ?? 0) + times)
     }

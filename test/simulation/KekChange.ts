@@ -1,9 +1,9 @@
 /**
- * The KEK of a simulated cluster is replaced, once, while everything else goes on: a slot for the new one,
- * the new one in its place on every node, then the old one out (SPEC §18).
+ * Replaces the KEK of a running simulated cluster once: adds a slot for the new KEK, installs that KEK on
+ * every node, then removes the old slot (SPEC §18).
  *
- * What must never happen: a node that does not start again with what lies there, once every member has taken
- * the slot in; that is looked at with every start.
+ * Once every member has applied the new slot, each node must be able to restart with the installed KEK. Every
+ * start checks this.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -35,9 +35,9 @@ interface World {
 
 const next = kekValue + 1
 
-/** Of every byte of each KEK that a cluster may have had. */
+/** The fill byte of each KEK that a cluster can have, newest first. */
 export const values: ReadonlyArray<number> = [next, kekValue]
-/** Of all simulated clusters. */
+/** The KEKs that all simulated clusters share. */
 export const keks: ReadonlyArray<KeyEncryptionKey> = values.map(PrefixEncryption.kekOf)
 
 export const sourceOf = (value: () => number): Layer.Layer<KekProvider> =>
@@ -46,20 +46,20 @@ export const sourceOf = (value: () => number): Layer.Layer<KekProvider> =>
     load: Effect.sync(() => PrefixEncryption.kekOf(value()))
   })
 
-/** For who has a copy of some time, and tries one after the other. */
+/** Provides each KEK in turn, for a node that runs from a copy whose KEK is unknown. */
 export const anyOf = (): Layer.Layer<KekProvider> => {
-  let asked = 0
-  return sourceOf(() => values[asked++ % values.length]!)
+  let loadCount = 0
+  return sourceOf(() => values[loadCount++ % values.length]!)
 }
 
 const admin = <A, E>(call: (admin: EncryptionAdmin["Service"]) => Effect.Effect<A, E>) =>
   Effect.flatMap(EncryptionAdmin, call)
 
 export class KekChange {
-  /** What lies where every node takes its KEK from. */
+  /** The KEK that is currently installed on the nodes. */
   placed = kekValue
-  /** Members no more by then: nobody gives them another one. */
-  private left: ReadonlyArray<string> = []
+  /** Nodes that were removed before the new KEK was installed. They keep the old KEK. */
+  private formerMembers: ReadonlyArray<string> = []
   private isAdded = false
   private isOver = false
   private readonly world: World
@@ -68,7 +68,7 @@ export class KekChange {
     this.world = world
   }
 
-  /** No two nodes have the same wrong one. */
+  /** Returns the node's KEK provider. No two nodes get the same wrong KEK. */
   sourceOf(name: string): Layer.Layer<KekProvider> {
     const { names } = this.world
     const { kek } = this.world.node(name)
@@ -76,28 +76,28 @@ export class KekChange {
     return sourceOf(() => (kek === "right" ? this.rightOf(name) : 100 + names.indexOf(name)))
   }
 
-  /** Which KEK this node is started with unless an operator makes a mistake. */
+  /** Returns the KEK that this node starts with, unless an operator makes a mistake. */
   rightOf(name: string): number {
-    return this.left.includes(name) ? kekValue : this.placed
+    return this.formerMembers.includes(name) ? kekValue : this.placed
   }
 
-  /** One step of the way, if it can be taken now. */
+  /** Takes the next step of the change, if that is possible now. */
   get step(): Effect.Effect<void> {
     return Effect.suspend(() => {
       const { cluster } = this.world
       const name = cluster.readyLeader()
       if (name === undefined || this.isOver) return Effect.void
       if (cluster.applier(name).sidecar.keys.length === 0) return Effect.void
-      if (!this.isAdded) return this.adds(name)
-      return this.placed === kekValue ? this.places(name) : this.removes(name)
+      if (!this.isAdded) return this.addSlot(name)
+      return this.placed === kekValue ? this.installKek(name) : this.removeOldSlot(name)
     })
   }
 
-  private adds(name: string): Effect.Effect<void> {
+  private addSlot(name: string): Effect.Effect<void> {
     const publicKey = PrefixEncryption.kekOf(next).slotKey
     const slot = { name: "next", kind: "node", publicKey } as const
     return Effect.map(
-      this.asked(
+      this.tryCall(
         name,
         admin(({ addSlot }) => addSlot(slot))
       ),
@@ -107,28 +107,28 @@ export class KekChange {
     )
   }
 
-  /** Every member must have taken in that there is a slot. */
-  private places(name: string): Effect.Effect<void> {
+  /** Installs the new KEK, but only after every member has applied the new slot. */
+  private installKek(name: string): Effect.Effect<void> {
     return Effect.gen({ self: this }, function* () {
       const { cluster } = this.world
-      const { members: known, sidecar } = cluster.applier(name)
-      const members = [...known.byId.values()]
+      const { members: membership, sidecar } = cluster.applier(name)
+      const members = [...membership.byId.values()]
       const isPast = Effect.flatMap(EncryptionAdmin, ({ status }) =>
         ChangeKek.isPast(status(), sidecar.rewrappedIndex)
           ? Effect.void
           : Effect.fail({ _tag: "NotPast" })
       )
-      for (const { nodeName } of members) if (!(yield* this.asked(nodeName, isPast))) return
+      for (const { nodeName } of members) if (!(yield* this.tryCall(nodeName, isPast))) return
       this.placed = next
       const isMember = (other: string) => members.some(({ nodeName }) => nodeName === other)
-      this.left = [...this.world.nameOf.values()].filter((other) => !isMember(other))
+      this.formerMembers = [...this.world.nameOf.values()].filter((other) => !isMember(other))
       this.world.findings.reach("kekPlaced")
     })
   }
 
-  private removes(name: string): Effect.Effect<void> {
+  private removeOldSlot(name: string): Effect.Effect<void> {
     return Effect.map(
-      this.asked(
+      this.tryCall(
         name,
         admin(({ removeSlots }) => removeSlots(["kek"]))
       ),
@@ -139,7 +139,7 @@ export class KekChange {
     )
   }
 
-  private asked<A, E>(
+  private tryCall<A, E>(
     name: string,
     call: Effect.Effect<A, E, EncryptionAdmin>
   ): Effect.Effect<boolean> {

@@ -1,8 +1,8 @@
 /**
- * Who holds leases in a simulated cluster, with a key under each: keeps them alive for a while, and revokes
- * them or is not heard of any more.
+ * The lease holders of a simulated cluster. Each attaches a key to its lease and renews the lease for a
+ * while. It then either revokes the lease or lets it expire.
  *
- * A node's clock may run too fast, so a holder counts on less than it was told.
+ * A node's clock may run fast, so a holder relies on less than the TTL that it was granted.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -17,29 +17,29 @@ import { isWatchable } from "./Watchers.ts"
 import type { World } from "./World.ts"
 
 export const ttlMillis = 1_000
-/** No clock of a node is faster (`Program.ts`). */
+/** The fastest rate of any node's clock (`Program.ts`). */
 export const clockRateMax = 1.4
-/** In the end: its time by the slowest clock, again by a new leader, and the entry. */
+/** The final wait for expiry: the TTL on the slowest clock, again after a leader change, plus the entry. */
 const endMillisMax = 6_000
 
-/** A run is the same again only where also these are: the state has its rows in the order of their keys. */
+/** Lease ids come from the seed, because the state orders its rows by key and runs must be reproducible. */
 export const drawLeaseId = (numbers: SeededNumbers): LeaseId =>
   LeaseId.make(Array.from({ length: 32 }, () => numbers.below(16).toString(16)).join(""))
 
 export class LeaseHolders {
   private readonly world: World
-  private readonly kept: LeasesKept
+  private readonly checker: LeasesKept
 
   constructor(world: World) {
     this.world = world
-    this.kept = new LeasesKept(world.findings)
+    this.checker = new LeasesKept(world.findings)
   }
 
   get all(): ReadonlyArray<Effect.Effect<void>> {
     return [this.holder("l0"), this.holder("l1")]
   }
 
-  /** Nobody keeps any alive: they end, and their keys with them. */
+  /** Checks that all leases expire once renewals stop, and that their keys are deleted. */
   get end(): Effect.Effect<void> {
     return Effect.gen({ self: this }, function* () {
       const { cluster, findings } = this.world
@@ -57,9 +57,9 @@ export class LeaseHolders {
       })
       const leader = cluster.readyLeader()
       if (leader === undefined) return
-      for (const key of this.kept.keys) {
-        const isThere = tablesOf(leader).kv.get(Buffer.from(key).toString("latin1")) !== undefined
-        findings.expect(!isThere, "lease", () => `${key} outlives its lease`)
+      for (const key of this.checker.keys) {
+        const exists = tablesOf(leader).kv.get(Buffer.from(key).toString("latin1")) !== undefined
+        findings.expect(!exists, "lease", () => `${key} outlives its lease`)
       }
     })
   }
@@ -70,66 +70,72 @@ export class LeaseHolders {
       for (let number = 0; !this.world.isOver; number++) {
         yield* Effect.sleep(sim.numbers.below(200))
         const key = `${mark}${name}.${number}`
-        const leaseId = yield* this.granted(key)
+        const leaseId = yield* this.grant(key)
         if (leaseId === undefined) continue
         findings.reach("leaseGranted")
-        for (let looks = sim.numbers.below(8); looks > 0 && !this.world.isOver; looks--) {
+        for (
+          let renewalsLeft = sim.numbers.below(8);
+          renewalsLeft > 0 && !this.world.isOver;
+          renewalsLeft--
+        ) {
           yield* Effect.sleep(sim.numbers.below(300))
           yield* this.keepAlive(leaseId, key)
-          yield* this.look(key)
+          yield* this.checkKey(key)
         }
         if (sim.numbers.below(3) > 0) continue
-        const answer = yield* this.ask(Effect.flatMap(Leases, (leases) => leases.revoke(leaseId)))
+        const answer = yield* this.callLeader(
+          Effect.flatMap(Leases, (leases) => leases.revoke(leaseId))
+        )
         if (answer === undefined) continue
-        this.kept.ends(key)
-        yield* this.look(key)
+        this.checker.ends(key)
+        yield* this.checkKey(key)
       }
     })
   }
 
-  /** With that key under it. */
-  private granted(key: string): Effect.Effect<LeaseId | undefined> {
+  /** Grants a lease and attaches `key` to it. */
+  private grant(key: string): Effect.Effect<LeaseId | undefined> {
     return Effect.gen({ self: this }, function* () {
       const leaseId = drawLeaseId(this.world.sim.numbers)
-      const until = this.promise
+      const until = this.validUntil
       const granting = Effect.flatMap(Leases, (leases) => leases.grant({ leaseId, ttlMillis }))
-      if ((yield* this.ask(granting)) === undefined) return undefined
+      if ((yield* this.callLeader(granting)) === undefined) return undefined
       const value = Buffer.from("value of a holder")
       const putting = Effect.flatMap(KvStore, (store) =>
         store.put(Buffer.from(key), value, { lease: leaseId })
       )
-      if ((yield* this.ask(putting)) === undefined) return undefined
-      this.kept.keeps(key, until)
+      if ((yield* this.callLeader(putting)) === undefined) return undefined
+      this.checker.keeps(key, until)
       return leaseId
     })
   }
 
   private keepAlive(leaseId: LeaseId, key: string): Effect.Effect<void> {
     return Effect.gen({ self: this }, function* () {
-      const until = this.promise
-      const asked = yield* this.ask(Effect.flatMap(Leases, (it) => it.keepAlive(leaseId)))
-      if (asked !== undefined) this.kept.keeps(key, until)
+      const until = this.validUntil
+      const renewal = yield* this.callLeader(Effect.flatMap(Leases, (it) => it.keepAlive(leaseId)))
+      if (renewal !== undefined) this.checker.keeps(key, until)
     })
   }
 
-  /** What a holder may count on that asks now. */
-  private get promise(): number {
+  /** The time until which a holder can rely on a lease that it grants or renews now. */
+  private get validUntil(): number {
     return this.world.sim.currentTimeMillisUnsafe() + ttlMillis / clockRateMax
   }
 
-  private look(key: string): Effect.Effect<void> {
+  private checkKey(key: string): Effect.Effect<void> {
     return Effect.gen({ self: this }, function* () {
       const name = this.world.pick(this.world.cluster.openNames)
       if (name === undefined) return
       const get = Effect.flatMap(KvStore, (store) => store.get(Buffer.from(key)))
       const answer = yield* this.world.call(name, get, 700)
       if (answer === "lost" || Exit.isFailure(answer)) return
-      this.kept.seen(key, answer.value !== undefined, this.world.sim.currentTimeMillisUnsafe())
+      this.checker.seen(key, answer.value !== undefined, this.world.sim.currentTimeMillisUnsafe())
     })
   }
 
-  /** Who leads, once; `undefined` if that was no success, as far as is known. */
-  private ask<A, E>(
+  /** Calls the leader once. Returns `undefined` unless the call is known to have succeeded. */
+  private callLeader<A, E>(
     effect: Parameters<typeof this.world.call<A, E>>[1]
   ): Effect.Effect<A | undefined> {
     return Effect.gen({ self: this }, function* () {

@@ -1,6 +1,6 @@
 /**
- * One life of a cluster on disks that may be copies of another's: it is started, goes through the phases,
- * takes writes, and is stopped. Nothing is done to it beside that.
+ * One run of a cluster on disks that may be copies of another cluster's disks. The cluster starts, goes
+ * through the encryption phases, accepts writes and stops. No faults are injected.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -15,7 +15,7 @@ import type { SimulatedDisk } from "./SimulatedDisk.ts"
 
 export interface LifeOptions {
   readonly disks: ReadonlyArray<SimulatedDisk>
-  /** Of the random bytes of its nodes. */
+  /** Seeds the random bytes of the nodes. */
   readonly seed: number
 }
 
@@ -32,18 +32,18 @@ export class Life {
       kekOf: anyOf,
       makeDisk: (name) => disks.find((disk) => disk.name === name)!
     })
-    // Time passes also where two that cannot agree answer each other for ever.
+    // Delays make time pass even if two nodes that cannot agree answer each other forever.
     this.cluster.network.fate = () => [2]
     this.cluster.network.piece = () => Effect.sleep(2)
   }
 
-  /** False if it has no leader in time. */
+  /** Starts all nodes. Returns false if no leader is elected in time. */
   get start(): Effect.Effect<boolean> {
-    const started = Effect.forEach(this.names, (name) => Effect.exit(this.cluster.start(name)), {
+    const startAll = Effect.forEach(this.names, (name) => Effect.exit(this.cluster.start(name)), {
       concurrency: "unbounded"
     })
     return Effect.gen({ self: this }, function* () {
-      yield* Effect.timeoutOption(started, 2_000)
+      yield* Effect.timeoutOption(startAll, 2_000)
       return yield* this.hasLeader
     })
   }
@@ -54,13 +54,13 @@ export class Life {
     })
   }
 
-  /** True if it was done; whoever leads is asked, a few times. */
+  /** Runs the effect on the leader, with up to five attempts. Returns true if it succeeded. */
   asked<A, E>(effect: Effect.Effect<A, E, NodeServices>): Effect.Effect<boolean> {
     return Effect.gen({ self: this }, function* () {
       for (let attempt = 0; attempt < 5; attempt++) {
         if (!(yield* this.hasLeader)) return false
-        const done = Effect.exit(this.cluster.on(this.cluster.readyLeader()!, effect))
-        const exit = yield* Effect.timeoutOption(done, 1_500)
+        const call = Effect.exit(this.cluster.on(this.cluster.readyLeader()!, effect))
+        const exit = yield* Effect.timeoutOption(call, 1_500)
         if (Option.isSome(exit) && Exit.isSuccess(exit.value)) return true
         yield* Effect.sleep(50)
       }
@@ -68,7 +68,7 @@ export class Life {
     })
   }
 
-  /** Both envelopes, if it has not had them. */
+  /** Enables both envelopes, unless they are already enabled. */
   get cutsOver(): Effect.Effect<boolean> {
     return this.asked(Effect.andThen(NodeCalls.enableStorage, NodeCalls.cutOver))
   }
@@ -77,7 +77,7 @@ export class Life {
     return this.asked(NodeCalls.put(key, value))
   }
 
-  /** In a session, so that the result is recorded: it holds what stands under the key `read`. */
+  /** Writes in a session, so that the result is recorded. The result contains the value of the key `read`. */
   putOnce(
     session: SessionSequence,
     { key, read, value }: { readonly key: string; readonly read: string; readonly value: string }

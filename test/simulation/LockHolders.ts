@@ -1,6 +1,6 @@
 /**
- * Who takes a lock in a simulated cluster, one after the other: as a program does that has a client, which
- * rides out elections and goes on at another node.
+ * Clients that compete for one lock in a simulated cluster. Like a program that uses the real client, each
+ * retries through elections and fails over to another node.
  */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
@@ -28,13 +28,13 @@ const holdMillisMax = 60
 export class LockHolders {
   private readonly world: World
   private readonly isStale: boolean
-  private readonly one: OneHolder
+  private readonly checker: OneHolder
 
-  /** `isStale`: who is in line is read from what a node has applied. */
+  /** `isStale` makes the clients read the lock's queue with stale reads. */
   constructor(world: World, isStale: boolean) {
     this.world = world
     this.isStale = isStale
-    this.one = new OneHolder(world.findings)
+    this.checker = new OneHolder(world.findings)
   }
 
   get all(): ReadonlyArray<Effect.Effect<void>> {
@@ -50,9 +50,9 @@ export class LockHolders {
         const leader = this.world.cluster.readyLeader()
         if (leader === undefined || !isWatchable(this.world, leader)) continue
         const held = line.atFront(`${mark}k`, "value of a holder", ({ fencing }) =>
-          Effect.sync(() => this.one.takes(name, fencing)).pipe(
+          Effect.sync(() => this.checker.takes(name, fencing)).pipe(
             Effect.andThen(Effect.sleep(sim.numbers.below(holdMillisMax))),
-            Effect.ensuring(Effect.sync(() => this.one.leaves()))
+            Effect.ensuring(Effect.sync(() => this.checker.leaves()))
           )
         )
         const exit = yield* Effect.exit(held)
@@ -67,32 +67,32 @@ export class LockHolders {
   }
 
   private get store(): KvStore["Service"] {
-    const asked = <A, E>(
+    const send = <A, E>(
       call: (store: KvStore["Service"]) => Effect.Effect<A, E>,
       isAnywhere = false
-    ) => this.asked(Effect.flatMap(KvStore, call), isAnywhere) as Effect.Effect<A, E>
+    ) => this.callWithRetries(Effect.flatMap(KvStore, call), isAnywhere) as Effect.Effect<A, E>
     const stale = this.isStale ? { stale: true } : {}
     return KvStore.of({
-      put: (...given) => asked((store) => store.put(...given)),
-      delete: (...given) => asked((store) => store.delete(...given)),
-      get: (key) => asked((store) => store.get(key, stale)),
-      range: (options) => asked((store) => store.range({ ...options, ...stale }), this.isStale),
-      txn: (...given) => asked((store) => store.txn(...given)),
-      openSession: (...given) => asked((store) => store.openSession(...given)),
-      closeSession: (...given) => asked((store) => store.closeSession(...given))
+      put: (...args) => send((store) => store.put(...args)),
+      delete: (...args) => send((store) => store.delete(...args)),
+      get: (key) => send((store) => store.get(key, stale)),
+      range: (options) => send((store) => store.range({ ...options, ...stale }), this.isStale),
+      txn: (...args) => send((store) => store.txn(...args)),
+      openSession: (...args) => send((store) => store.openSession(...args)),
+      closeSession: (...args) => send((store) => store.closeSession(...args))
     })
   }
 
-  /** Clocks run alike where locks are used; here they do not, so a lease is granted for more. */
+  /** Locks assume that clocks run at the same rate. Simulated clocks drift, so leases get a longer TTL. */
   private get leases(): Leases["Service"] {
-    const asked = <A, E>(call: (leases: Leases["Service"]) => Effect.Effect<A, E>) =>
-      this.asked(Effect.flatMap(Leases, call)) as Effect.Effect<A, E>
+    const send = <A, E>(call: (leases: Leases["Service"]) => Effect.Effect<A, E>) =>
+      this.callWithRetries(Effect.flatMap(Leases, call)) as Effect.Effect<A, E>
     return Leases.of({
       grant: ({ leaseId, ttlMillis: own }) =>
-        asked((leases) => leases.grant({ leaseId, ttlMillis: Math.ceil(own * clockRateMax) })),
-      keepAlive: (leaseId) => asked((leases) => leases.keepAlive(leaseId)),
-      revoke: (leaseId) => asked((leases) => leases.revoke(leaseId)),
-      list: asked((leases) => leases.list)
+        send((leases) => leases.grant({ leaseId, ttlMillis: Math.ceil(own * clockRateMax) })),
+      keepAlive: (leaseId) => send((leases) => leases.keepAlive(leaseId)),
+      revoke: (leaseId) => send((leases) => leases.revoke(leaseId)),
+      list: send((leases) => leases.list)
     })
   }
 
@@ -105,14 +105,14 @@ export class LockHolders {
           yield* Effect.sleep(20)
           return [[], from] as const
         }
-        const asked = { ...options, from, marks: true, millis: 200 }
-        const heard = yield* heardFrom(this.world, name, asked)
-        if (heard?.refusal?._tag === "Compacted") return yield* heard.refusal
-        // A node that has halted says so at once.
-        if (heard === undefined || heard.refusal !== undefined) yield* Effect.sleep(20)
-        const last = heard?.sets.at(-1)
+        const request = { ...options, from, marks: true, millis: 200 }
+        const result = yield* heardFrom(this.world, name, request)
+        if (result?.refusal?._tag === "Compacted") return yield* result.refusal
+        // A halted node fails immediately, so wait before the next attempt.
+        if (result === undefined || result.refusal !== undefined) yield* Effect.sleep(20)
+        const last = result?.sets.at(-1)
         return [
-          heard?.sets ?? [],
+          result?.sets ?? [],
           last === undefined ? from : ((last.revision + 1) as Revision)
         ] as const
       })
@@ -125,8 +125,8 @@ export class LockHolders {
     })
   }
 
-  /** Whoever leads, until it has an answer or is open. */
-  private asked<A, E>(
+  /** Calls the leader, or any node. Retries only after transient failures that cannot have been applied. */
+  private callWithRetries<A, E>(
     effect: Effect.Effect<A, E, NodeServices>,
     isAnywhere = false
   ): Effect.Effect<A, unknown> {
@@ -138,8 +138,8 @@ export class LockHolders {
         if (answer === "lost") return yield* new LeaderLost({ leader: 0, cause: "no answer" })
         if (answer !== undefined) {
           if (Exit.isSuccess(answer)) return answer.value
-          const isForNow = FailureMeaning.passes({ _tag: tagOf(answer.cause) })
-          if (!isForNow || !isDefinite(answer.cause)) {
+          const isTransient = FailureMeaning.passes({ _tag: tagOf(answer.cause) })
+          if (!isTransient || !isDefinite(answer.cause)) {
             return yield* Effect.fail(Cause.squash(answer.cause))
           }
         }

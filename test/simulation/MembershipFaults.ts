@@ -1,4 +1,4 @@
-/** Members that come, go and are replaced while everything else goes on. */
+/** Faults that add, remove and replace members while the cluster is running. */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Result from "effect/Result"
@@ -19,21 +19,21 @@ import type { World } from "./World.ts"
 
 export class MembershipFaults {
   private readonly world: World
-  private joined = 0
-  /** Waits for the end of a joint configuration. */
+  private joinedCount = 0
+  /** A pending `endUnheard` fault, which waits for the end of a joint configuration. */
   private unheard: { readonly millis: number; readonly struck: Struck } | undefined
-  /** The newest entry that ends one. */
+  /** The newest entry that ends a joint configuration. */
   private end: { readonly index: number; readonly term: number } | undefined
 
   constructor(world: World) {
     this.world = world
-    world.watch.onWritten = (entries) => this.written(entries)
+    world.watch.onWritten = (entries) => this.onWritten(entries)
   }
 
-  /** In the background: it takes as long as the rest allows. */
+  /** Adds and promotes a spare in the background, for as long as the other faults make that take. */
   joins(wrongKekMillis: number, struck: Struck): Effect.Effect<void> {
     const joining = Effect.gen({ self: this }, function* () {
-      const name = yield* this.admits(wrongKekMillis)
+      const name = yield* this.admitSpare(wrongKekMillis)
       if (name === undefined) return
       struck()
       yield* Effect.sleep(this.world.sim.numbers.below(300))
@@ -43,35 +43,35 @@ export class MembershipFaults {
   }
 
   promotes(name: NodeName): Effect.Effect<void> {
-    return this.asks({
+    return this.request({
       call: Effect.flatMap(ClusterAdmin, (admin) => admin.promote(name)),
       isDone: ({ byId, configuration: { voters } }) =>
         [...byId.values()].some(({ id, nodeName }) => nodeName === name && voters.includes(id))
     })
   }
 
-  /** One that was not there yet becomes a learner; `undefined` if there is none, or no time left. */
-  private admits(wrongKekMillis: number): Effect.Effect<NodeName | undefined> {
+  /** Adds the next spare as a learner. Returns `undefined` if there is no spare or the run is over. */
+  private admitSpare(wrongKekMillis: number): Effect.Effect<NodeName | undefined> {
     return Effect.suspend(() => {
       const { founders, spares } = this.world.program
-      if (this.joined === spares) return Effect.succeed(undefined)
-      const name = this.world.names[founders + this.joined] as NodeName
-      this.joined += 1
+      if (this.joinedCount === spares) return Effect.succeed(undefined)
+      const name = this.world.names[founders + this.joinedCount] as NodeName
+      this.joinedCount += 1
       return this.admitted(name, wrongKekMillis)
     })
   }
 
-  /** This node becomes a learner; `undefined` if there is no time left. */
+  /** Adds this node as a learner. Returns `undefined` if the run ends first. */
   admitted(name: NodeName, wrongKekMillis = 0): Effect.Effect<NodeName | undefined> {
     return Effect.gen({ self: this }, function* () {
       const { world } = this
-      yield* this.begins(name, wrongKekMillis)
+      yield* this.startNewcomer(name, wrongKekMillis)
       const introduction = yield* this.introductionOf(name)
       const { address } = introduction
-      yield* this.asks({
+      yield* this.request({
         call: Effect.gen(function* () {
           const introductions = yield* Introductions
-          // As it tells whomever it asks, again and again.
+          // A real node repeats its introduction to every member that it contacts.
           introductions.answer(introduction)
           const admin = yield* ClusterAdmin
           return yield* admin.add({ nodeName: name, address, learner: true })
@@ -83,8 +83,8 @@ export class MembershipFaults {
     })
   }
 
-  /** It waits to be let in, for some time perhaps without being able to take part. */
-  private begins(name: string, wrongKekMillis: number): Effect.Effect<void> {
+  /** Starts a node that waits for admission. It has the wrong KEK for the first `wrongKekMillis`. */
+  private startNewcomer(name: string, wrongKekMillis: number): Effect.Effect<void> {
     const { world } = this
     if (wrongKekMillis > 0) world.node(name).kek = "wrong"
     world.start(name)
@@ -103,12 +103,12 @@ export class MembershipFaults {
     })
   }
 
-  /** If it is one of three voters, another one is promoted first. */
+  /** Removes the node. If there are only three voters, promotes a spare first. */
   leaves(node: SimulatedNode | undefined, struck: Struck): Effect.Effect<void> {
     if (node === undefined || this.world.program.spares === 0) return Effect.void
     const leaving = Effect.gen({ self: this }, function* () {
       if (this.world.watch.voters.length <= 3) {
-        const name = yield* this.admits(0)
+        const name = yield* this.admitSpare(0)
         if (name !== undefined) yield* this.promotes(name)
       }
       yield* this.removes(node.name, struck)
@@ -116,34 +116,37 @@ export class MembershipFaults {
     return Effect.asVoid(Effect.forkDetach(leaving))
   }
 
-  /** Learners, who are admitted first if need be, take the places of `count` voters from `node` on. */
+  /** Replaces `count` voters, starting with `node`, by learners. Admits the learners first if necessary. */
   replaces(node: SimulatedNode | undefined, count: number, struck: Struck): Effect.Effect<void> {
     if (node === undefined || this.world.program.spares < count) return Effect.void
     const replacing = Effect.gen({ self: this }, function* () {
-      while (this.joined < count) yield* this.admits(0)
+      while (this.joinedCount < count) yield* this.admitSpare(0)
       let exchange: ReadonlyArray<MembershipChange.Step> | undefined
-      yield* this.changes((members) => {
+      yield* this.proposeChanges((members) => {
         const { byId, configuration } = members
         exchange ??= exchangeOf(members, node.name, count)
         const isKnown = exchange.every(({ member }) => byId.has(member))
-        const isMade = exchange.every(
+        const isApplied = exchange.every(
           ({ action, member }) => configuration.voters.includes(member) === (action === "addVoter")
         )
-        if (isMade && exchange.length > 0) struck()
-        return isMade || !isKnown ? undefined : exchange
+        if (isApplied && exchange.length > 0) struck()
+        return isApplied || !isKnown ? undefined : exchange
       })
     })
     return Effect.asVoid(Effect.forkDetach(replacing))
   }
 
-  /** Once the end is on a quorum, its leader commits it, and is not heard by those who stay. */
+  /**
+   * Once the entry that ends a joint configuration is on a quorum, cuts the links from the leader to the
+   * remaining voters. They do not learn that the entry is committed.
+   */
   endsUnheard(millis: number, struck: Struck): Effect.Effect<void> {
     return Effect.sync(() => {
       this.unheard = { millis, struck }
     })
   }
 
-  private written(entries: LogChanges["entries"]): void {
+  private onWritten(entries: LogChanges["entries"]): void {
     if (this.unheard === undefined) return
     for (const { index, record } of entries) {
       const { data, kind, term } = Result.getOrThrow(EntryRecord.decode(groupId, index, record))
@@ -153,17 +156,17 @@ export class MembershipFaults {
         this.end = { index, term }
       }
     }
-    if (this.end !== undefined) this.leavesUnheard(this.unheard, this.end)
+    if (this.end !== undefined) this.cutOffLeader(this.unheard, this.end)
   }
 
-  private leavesUnheard(
+  private cutOffLeader(
     { millis, struck }: NonNullable<MembershipFaults["unheard"]>,
     { index, term }: NonNullable<MembershipFaults["end"]>
   ): void {
     const { nameOf, network, watch } = this.world
     const leader = watch.watched().find(({ raft }) => {
-      const { role, term: leads } = raft.standing()
-      return role === "Leader" && leads === term
+      const { role, term: leaderTerm } = raft.standing()
+      return role === "Leader" && leaderTerm === term
     })
     if (leader === undefined) return
     const { id, membership } = leader.raft.status()
@@ -179,28 +182,28 @@ export class MembershipFaults {
     }
   }
 
-  /** Asks the administration of whoever leads, until it is done. */
-  private asks({ call, isDone }: Wish): Effect.Effect<void> {
+  /** Repeats an administrative call on the leader until `isDone` holds. */
+  private request({ call, isDone }: AdminRequest): Effect.Effect<void> {
     return this.untilDone((members) => (isDone(members) ? undefined : call))
   }
 
-  /** Until it is so by the word of whoever leads, or there is no time left. */
+  /** Removes the member. Retries until the leader no longer lists it or the run is over. */
   removes(name: string, struck: Struck): Effect.Effect<void> {
-    return this.changes(({ byId, configuration: { voters } }) => {
-      const known = [...byId.values()].find(({ nodeName }) => nodeName === name)
-      // A cluster that is left with less than three voters is another test.
-      const isNeeded = known !== undefined && voters.includes(known.id) && voters.length <= 3
-      return known === undefined || isNeeded ? undefined : [{ action: "remove", member: known.id }]
+    return this.proposeChanges(({ byId, configuration: { voters } }) => {
+      const row = [...byId.values()].find(({ nodeName }) => nodeName === name)
+      // Never drop below three voters. Other tests cover smaller clusters.
+      const isNeeded = row !== undefined && voters.includes(row.id) && voters.length <= 3
+      return row === undefined || isNeeded ? undefined : [{ action: "remove", member: row.id }]
     }, struck)
   }
 
-  /** Proposes at whoever leads, past its administration, what is wanted, until nothing is. */
-  private changes(
-    wanted: (members: Members.Members) => ReadonlyArray<MembershipChange.Step> | undefined,
+  /** Proposes changes directly to the leader's engine, bypassing `ClusterAdmin`, until none is left. */
+  private proposeChanges(
+    nextSteps: (members: Members.Members) => ReadonlyArray<MembershipChange.Step> | undefined,
     done?: Struck
   ): Effect.Effect<void> {
     return this.untilDone((members, leader) => {
-      const steps = wanted(members)
+      const steps = nextSteps(members)
       if (steps === undefined) return undefined
       const change = Members.changeOf({ transition: "auto", steps }, [])
       return this.world.cluster.engine(leader).changeMembership(change)
@@ -208,8 +211,8 @@ export class MembershipFaults {
   }
 
   /**
-   * Calls whoever leads, again and again, until there is no call to make or no time left; tells of the
-   * calls that were answered.
+   * Calls the leader repeatedly until `next` returns no call or the run is over. Invokes `done` after each
+   * successful call.
    */
   private untilDone(
     next: (members: Members.Members, leader: string) => Call | undefined,
@@ -234,13 +237,13 @@ export class MembershipFaults {
 
 type Call = Effect.Effect<unknown, unknown, ClusterAdmin | Introductions>
 
-/** What is asked of the administration of a leader. */
-interface Wish {
+/** An administrative call for the leader, and the condition that shows that it took effect. */
+interface AdminRequest {
   readonly call: Call
   readonly isDone: (members: Members.Members) => boolean
 }
 
-/** Learners for as many voters, from the named one on. */
+/** Returns the steps that swap `count` learners for as many voters, starting with the named voter. */
 function exchangeOf(
   { byId, configuration: { voters } }: Members.Members,
   name: string,

@@ -1,6 +1,6 @@
 /**
- * A snapshot between two memory transports, in thousands of orders of the scheduler: it ends on both
- * sides, delivered or broken (SPEC §16).
+ * Sends a snapshot between two memory transports in thousands of scheduler orders. The transfer always ends
+ * on both sides, either delivered or broken (SPEC §16).
  */
 import * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
@@ -23,7 +23,7 @@ import { Sim } from "./Sim.ts"
 
 const pieces = [Uint8Array.of(1), Uint8Array.of(2, 3)]
 
-/** What the receiver got, how that ended for it, and how it ended for the sender. */
+/** Returns the number of bytes received, and the exits of the sender and the receiver. */
 const transfer = Effect.fnUntraced(function* (network: MemoryNetwork) {
   const open = (id: number) =>
     Layer.build(
@@ -70,9 +70,9 @@ it("a snapshot is delivered in whatever order the fibres run", () => {
 it("both sides are told of a connection that breaks at one of its pieces", () => {
   for (let seed = 1; seed <= 4_000; seed++) {
     const network = new MemoryNetwork()
-    let left = seed % pieces.length
+    let piecesLeft = seed % pieces.length
     network.piece = () =>
-      Effect.suspend(() => (left-- === 0 ? Effect.fail("broken") : Effect.yieldNow))
+      Effect.suspend(() => (piecesLeft-- === 0 ? Effect.fail("broken") : Effect.yieldNow))
     const exit = new Sim(seed, 4 + (seed % 20)).run(transfer(network))
     expect(exit, `seed ${seed}`).toEqual(
       Exit.succeed({ taken: seed % pieces.length, sent: broken(2), received: broken(1) })

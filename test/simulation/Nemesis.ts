@@ -1,4 +1,4 @@
-/** Does to a simulated cluster what its program says, one fault at a time. */
+/** Injects the faults of a program into a simulated cluster, one at a time. */
 import * as Clock from "effect/Clock"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -22,11 +22,11 @@ export class Nemesis {
   private readonly members: MembershipFaults
   private readonly removals: UnseenRemovals
   private readonly operators: Operators
-  private readonly damage: DiskFaults
-  private readonly opened: OpeningFaults
-  /** Those that wait for their step of the cutover. */
+  private readonly diskFaults: DiskFaults
+  private readonly openingFaults: OpeningFaults
+  /** Faults that are waiting for their cutover step. */
   private armed: Array<TimedFault & { readonly step: Step }> = []
-  /** It falls with what it commits next. */
+  /** The leader that will crash at its next commit. */
   private due: { readonly name: string; readonly fallen: Deferred.Deferred<void> } | undefined
 
   constructor(world: World, operators: Operators) {
@@ -34,18 +34,18 @@ export class Nemesis {
     this.members = new MembershipFaults(world)
     this.removals = new UnseenRemovals(world, operators, this.members)
     this.operators = operators
-    this.damage = new DiskFaults(world)
-    this.opened = new OpeningFaults(world)
-    world.watch.steps.onEntered = (step, name) => this.entered(step, name)
-    world.watch.onCommit = (name) => this.committed(name)
+    this.diskFaults = new DiskFaults(world)
+    this.openingFaults = new OpeningFaults(world)
+    world.watch.steps.onEntered = (step, name) => this.onStepEntered(step, name)
+    world.watch.onCommit = (name) => this.onCommit(name)
   }
 
-  /** Does one of its faults need a cluster that works to end? */
+  /** True while a removal is in progress, which needs a working cluster to finish. */
   get isRemoving(): boolean {
     return this.removals.isRunning
   }
 
-  /** All of the program, at its times and at the steps of the cutover. */
+  /** Runs all faults of the program, each at its time or at its cutover step. */
   get program(): Effect.Effect<void> {
     return Effect.gen({ self: this }, function* () {
       const { program, sim } = this.world
@@ -63,10 +63,10 @@ export class Nemesis {
   }
 
   /**
-   * A node enters this step, in the middle of its turn: what waits for that strikes right after, or waits
-   * on if it has nothing to strike there yet.
+   * Called in the middle of the turn in which a node enters `step`. Faults that wait for this step strike
+   * right after the turn, or keep waiting if they have no target yet.
    */
-  private entered(step: Step, name: string): void {
+  private onStepEntered(step: Step, name: string): void {
     const { findings, sim } = this.world
     this.world.note(`${step} ${name}`)
     findings.reach(`step ${step}`)
@@ -81,14 +81,14 @@ export class Nemesis {
     }
   }
 
-  /** At the first gates of a cluster no node has taken an epoch. */
+  /** `oldEpochs` needs an earlier epoch, and no node has one at the cluster's first gate checks. */
   private isReady(fault: Fault, entering: string): boolean {
     if (fault.kind !== "oldEpochs") return true
     const node = this.target(fault.node, entering)
-    return node !== undefined && this.opened.hasOldEpochs(node)
+    return node !== undefined && this.openingFaults.hasOldEpochs(node)
   }
 
-  /** What tells that it really strikes: of its kind each time, of the step it was aimed at once. */
+  /** Returns a callback that counts the fault's kind on every call, and its step only on the first. */
   private struckOf(kind: FaultKind, step?: Step): Struck {
     const { findings } = this.world
     let aimedAt = step
@@ -99,7 +99,7 @@ export class Nemesis {
     }
   }
 
-  /** `entering`: the node at which a step of the cutover was entered. */
+  /** `entering` is the node that entered the cutover step, for a fault that is aimed at a step. */
   private strike(fault: Fault, struck: Struck, entering?: string): Effect.Effect<void> {
     const node = "node" in fault ? this.target(fault.node, entering) : undefined
     switch (fault.kind) {
@@ -149,11 +149,11 @@ export class Nemesis {
         return this.tear(fault, node, struck)
       case "wrongKek":
       case "missingKek":
-        return this.opened.withKek(fault, node, struck)
+        return this.openingFaults.withKek(fault, node, struck)
       case "oldEpochs":
-        return this.opened.withOldEpochs(fault, node, struck)
+        return this.openingFaults.withOldEpochs(fault, node, struck)
       default:
-        return this.damage.strike(fault, node, struck)
+        return this.diskFaults.strike(fault, node, struck)
     }
   }
 
@@ -175,12 +175,12 @@ export class Nemesis {
     const crash = this.world.crash(running, kept)
     return Effect.andThen(
       crash,
-      Effect.forEach(running, (name) => this.comesBack(name, back))
+      Effect.forEach(running, (name) => this.restartLater(name, back))
     )
   }
 
-  /** As a supervisor starts it again; does not wait for it. */
-  private comesBack(name: string, back: number | undefined): Effect.Effect<void> {
+  /** Restarts the node after `back` milliseconds, as a supervisor would. Does not wait. */
+  private restartLater(name: string, back: number | undefined): Effect.Effect<void> {
     if (back === undefined) return Effect.void
     const { world } = this
     world.lasts(back)
@@ -188,20 +188,20 @@ export class Nemesis {
     return Effect.asVoid(Effect.forkDetach(later))
   }
 
-  /** In the middle of its next write, whenever that is. */
+  /** Cuts the node's power in the middle of its next write, whenever that happens. */
   private tear(
     fault: Fault & { kind: "tornWrite" },
     node: SimulatedNode,
     struck: Struck
   ): Effect.Effect<void> {
     if (node.phase !== "up") return Effect.void
-    const torn = Effect.map(this.torn(node, fault.isKept), struck)
-    const comesBack = Effect.andThen(torn, this.comesBack(node.name, fault.back))
+    const torn = Effect.map(this.tearNextWrite(node, fault.isKept), struck)
+    const comesBack = Effect.andThen(torn, this.restartLater(node.name, fault.back))
     return Effect.asVoid(Effect.forkDetach(comesBack))
   }
 
-  /** Its power goes with its next write; waits for that. */
-  private torn(node: SimulatedNode, isKept: boolean): Effect.Effect<void> {
+  /** Cuts the node's power at its next write, and waits for that. */
+  private tearNextWrite(node: SimulatedNode, isKept: boolean): Effect.Effect<void> {
     const torn = Deferred.makeUnsafe<void>()
     const onTorn = () => void Deferred.doneUnsafe(torn, Effect.void)
     node.mayHalt = true
@@ -209,7 +209,7 @@ export class Nemesis {
     return Deferred.await(torn)
   }
 
-  /** One after the other, so that entries stand on one disk alone (thesis §3.6.2, figure 3.7). */
+  /** Crashes successive leaders, so that entries exist on one disk only (thesis §3.6.2, figure 3.7). */
   private leadersFall(
     { at, back, count, pauseMillis }: Fault & { kind: "leadersFall" },
     struck: Struck
@@ -224,30 +224,30 @@ export class Nemesis {
           leader = this.target(0)
         }
         if (leader === undefined || this.isEnding) return
-        const falls = at === "commit" ? this.fallsAtCommit(leader) : this.fallsAlone(leader)
+        const falls = at === "commit" ? this.crashAtCommit(leader) : this.crashAtWrite(leader)
         if (Option.isNone(yield* Effect.timeoutOption(falls, 100))) continue
         struck()
         if (at === "commit") world.findings.reach("leaderFellAtCommit")
-        yield* this.comesBack(leader.name, back)
+        yield* this.restartLater(leader.name, back)
       }
     })
     return Effect.asVoid(Effect.forkDetach(falling))
   }
 
-  /** With its next write, of which nobody has heard: entries leave before they are written. */
-  private fallsAlone(leader: SimulatedNode): Effect.Effect<void> {
+  /** Crashes the leader at its next write. Isolates it first, since entries are sent before being written. */
+  private crashAtWrite(leader: SimulatedNode): Effect.Effect<void> {
     const { network } = this.world
     const id = network.idOf(leader.name)
-    if (id === undefined) return this.torn(leader, true)
+    if (id === undefined) return this.tearNextWrite(leader, true)
     return Effect.acquireUseRelease(
       Effect.sync(() => network.isolate(id)),
-      () => this.torn(leader, true),
+      () => this.tearNextWrite(leader, true),
       (heal) => Effect.sync(heal)
     )
   }
 
-  /** Waits until it has. */
-  private fallsAtCommit({ name }: SimulatedNode): Effect.Effect<void> {
+  /** Crashes the leader at its next commit, and waits for that. */
+  private crashAtCommit({ name }: SimulatedNode): Effect.Effect<void> {
     const fallen = Deferred.makeUnsafe<void>()
     this.due = { name, fallen }
     return Effect.ensuring(
@@ -258,7 +258,7 @@ export class Nemesis {
     )
   }
 
-  private committed(name: string): void {
+  private onCommit(name: string): void {
     const { due, world } = this
     if (due?.name !== name || this.isEnding) return
     this.due = undefined
@@ -268,13 +268,13 @@ export class Nemesis {
     })
   }
 
-  /** Between two turns, in a fibre of its own. */
+  /** Starts the effect between two turns, in its own fibre. */
   private begin(effect: Effect.Effect<void>): void {
     const { sim } = this.world
     Effect.runFork(Effect.provideService(effect, Clock.Clock, sim), { scheduler: sim })
   }
 
-  /** No new fault begins now. */
+  /** True once no new fault may start. */
   private get isEnding(): boolean {
     return this.world.sim.currentTimeMillisUnsafe() >= this.world.program.pace.horizonMillis
   }
@@ -287,9 +287,9 @@ export class Nemesis {
         halted.map(({ name }) => name),
         1
       )
-      const wanted = node?.phase === "down" ? node : undefined
+      const requested = node?.phase === "down" ? node : undefined
       const any = [...world.nameOf.values()].map((name) => world.node(name))
-      const down = wanted ?? any.find(({ phase }) => phase === "down")
+      const down = requested ?? any.find(({ phase }) => phase === "down")
       if (down === undefined) return
       struck()
       world.start(down.name)
@@ -308,7 +308,7 @@ export class Nemesis {
     return Effect.sync(() => this.world.endsAfter(fault.millis, network.isolate(id)))
   }
 
-  /** To the next node, if it would be to itself. */
+  /** Cuts one direction of a link. If both ends are the same node, cuts the link to the next node. */
   private oneWay(fault: Fault & { kind: "oneWay" }, struck: Struck): Effect.Effect<void> {
     const { nameOf, network } = this.world
     const from = this.target(fault.from)
@@ -356,5 +356,5 @@ export class Nemesis {
   }
 }
 
-/** A cell of the table of steps and faults. */
+/** Returns the name of a cell in the table of steps and faults. */
 export const cellOf = (step: Step, kind: Fault["kind"]): string => `${step} × ${kind}`

@@ -1,10 +1,12 @@
 /**
- * The whole node (driver, coordinator, cutover, applier) under a simulated scheduler, clock and disk.
+ * Runs a whole node (driver, coordinator, cutover, applier) under a simulated scheduler, clock and disk.
  *
- * Writers write, the node goes through its phases, and it is killed at moments the seed draws, with a
- * prefix of the unflushed state commits kept. After each seed: nothing acknowledged is lost, nothing
- * plain lies above the marker and nothing sealed at or below it, no nonce was used twice, and the same
- * seed does exactly the same again.
+ * While clients write and the node goes through the encryption phases, it is killed at moments that the seed
+ * draws. A prefix of the unflushed state commits survives each kill. After each seed, the test checks that:
+ * - no acknowledged write is lost;
+ * - no entry above the marker is plaintext, and no entry at or below it is sealed;
+ * - no nonce was used twice;
+ * - a second run of the seed is identical.
  */
 
 import * as Effect from "effect/Effect"
@@ -28,7 +30,7 @@ const writersPerLife = 4
 interface World {
   readonly sim: Sim
   readonly disk: MemoryDisk
-  /** What was acknowledged last, and what was sent later without an answer, for each key. */
+  /** For each key: the last acknowledged value, and (in `open`) later values that got no answer. */
   readonly acknowledged: Map<string, string>
   readonly open: Map<string, Set<string>>
   cutoverIndex: number | undefined
@@ -36,7 +38,7 @@ interface World {
   sealedValues: number
 }
 
-/** One key by a put, or two in one transaction. */
+/** Writes one key with a put, or two keys with a transaction. */
 const writer = (world: World, life: number, name: number) =>
   Effect.gen(function* () {
     const store = yield* KvStore
@@ -83,7 +85,7 @@ const operator = (world: World) =>
     }
   })
 
-/** One life of the node: from its start to a kill in mid-flight. */
+/** Runs the node from its start until it is killed under load. */
 const life = (world: World, number: number) =>
   Effect.gen(function* () {
     const { disk, sim } = world
@@ -102,7 +104,7 @@ const life = (world: World, number: number) =>
     disk.isOpen = false
   })
 
-/** The last life only reads. */
+/** Starts the node once more and only reads. */
 const verify = (world: World) =>
   Effect.gen(function* () {
     const store = yield* KvStore
@@ -111,13 +113,13 @@ const verify = (world: World) =>
       times: 1_000
     })
     yield* engineReady
-    // Also if nobody was told: a marker may have been applied by the replay after a kill.
+    // The replay after a kill may have applied a marker that no caller was informed of.
     const { raftEnvelopeCutoverIndex } = (yield* Applier).sidecar
     expect(world.cutoverIndex ?? raftEnvelopeCutoverIndex).toBe(raftEnvelopeCutoverIndex)
     world.cutoverIndex = raftEnvelopeCutoverIndex === 0 ? undefined : raftEnvelopeCutoverIndex
     for (const [key, value] of world.acknowledged) {
-      const found = yield* store.get(Buffer.from(key))
-      const text = found === undefined ? undefined : Buffer.from(found.value).toString()
+      const entry = yield* store.get(Buffer.from(key))
+      const text = entry === undefined ? undefined : Buffer.from(entry.value).toString()
       const allowed = new Set([value, ...(world.open.get(key) ?? [])])
       expect(allowed.has(text ?? "(nothing)"), `${key}: ${text}`).toBe(true)
     }

@@ -1,6 +1,6 @@
 /**
- * A simulated node that is started again with something else than it had: another KEK, none, or the
- * epochs of an older copy of its disk.
+ * Faults that restart a simulated node with the wrong KEK, with no KEK, or with the epochs of an older copy
+ * of its disk.
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
@@ -14,14 +14,14 @@ import type { World } from "./World.ts"
 
 export class OpeningFaults {
   private readonly world: World
-  /** One at a time: the others are a majority that may still lead. */
+  /** Only one node is rolled back at a time, so that the others remain a majority that can elect a leader. */
   private isRolledBack = false
 
   constructor(world: World) {
     this.world = world
   }
 
-  /** As after a mistake of an operator, who then sees it. */
+  /** Restarts the node with a wrong or missing KEK. An operator corrects the mistake after `millis`. */
   withKek(
     { kind, millis }: Fault & { kind: "missingKek" | "wrongKek" },
     node: SimulatedNode,
@@ -36,8 +36,8 @@ export class OpeningFaults {
   }
 
   /**
-   * Only its epochs are old, for so long; then they are as before. Other members refuse a node whose log is
-   * old too (`CopiedDirectories`).
+   * Rolls back only the node's epochs, and restores them after `millis`. If its log were old too, the other
+   * members would refuse the node (`CopiedDirectories`).
    */
   withOldEpochs(
     { back, millis }: Fault & { kind: "oldEpochs" },
@@ -52,19 +52,21 @@ export class OpeningFaults {
     this.world.lasts(millis)
     return Effect.gen({ self: this }, function* () {
       let newest = copy
-      yield* this.reopens(name, () => {
+      yield* this.restartWith(name, () => {
         newest = epochsOf(disk)
         setEpochs(disk, copy)
         struck()
       })
-      const ends = this.reopens(name, () => setEpochs(disk, newestOf(newest, epochsOf(disk))))
-      const over = Effect.gen({ self: this }, function* () {
+      const restoreEpochs = this.restartWith(name, () =>
+        setEpochs(disk, newestOf(newest, epochsOf(disk)))
+      )
+      const endFault = Effect.gen({ self: this }, function* () {
         yield* Effect.sleep(millis)
-        this.look(name)
-        yield* ends
+        this.recordRenunciation(name)
+        yield* restoreEpochs
         this.isRolledBack = false
       })
-      yield* Effect.forkDetach(over)
+      yield* Effect.forkDetach(endFault)
     })
   }
 
@@ -72,16 +74,16 @@ export class OpeningFaults {
     return oldEpochsOf(this.world.disk(name)).length > 0
   }
 
-  /** Has it led meanwhile, and been refused as a writer? */
-  private look(name: string): void {
+  /** Records whether the node has meanwhile become leader and been rejected as a writer. */
+  private recordRenunciation(name: string): void {
     const { cluster, findings } = this.world
     if (!cluster.openNames.includes(name)) return
     const reason = cluster.engine(name).candidacyRenounced()
     if (reason !== undefined) findings.reach(reason)
   }
 
-  /** Its disk is changed while it is down; whoever else starts it meanwhile is too early. */
-  private reopens(name: string, change: () => void): Effect.Effect<void> {
+  /** Changes the disk while the node is down. Crashes the node again if another fault restarts it first. */
+  private restartWith(name: string, change: () => void): Effect.Effect<void> {
     return Effect.gen({ self: this }, function* () {
       const node = this.world.node(name)
       do yield* this.world.crash([name], 1)
@@ -99,7 +101,7 @@ const recordOf = ({ local }: SimulatedDisk): LocalRecord.LocalRecord =>
 
 const epochsOf = (disk: SimulatedDisk): Epochs => recordOf(disk).epochs
 
-/** Oldest first; none as long as it has taken no epoch. */
+/** Returns the earlier epochs, oldest first. Empty until the node has taken an epoch. */
 const oldEpochsOf = (disk: SimulatedDisk): ReadonlyArray<Epochs> =>
   disk.epochCopies.filter((copy) => isOlder(copy, epochsOf(disk)))
 
@@ -107,7 +109,7 @@ function setEpochs(disk: SimulatedDisk, epochs: Epochs): void {
   disk.local = LocalRecord.encode({ ...recordOf(disk), epochs })
 }
 
-/** Of each key the greater one. */
+/** Returns the greater epoch for each key. */
 const newestOf = (some: Epochs, others: Epochs): Epochs =>
   new Map([...some, ...others].toSorted(([, a], [, b]) => a - b))
 

@@ -1,6 +1,6 @@
 /**
- * Who administers the encryption of a simulated cluster: goes through the phases, gives up and tries
- * again, calls while another does, and rotates keys. What must never happen: two cutover indexes.
+ * The operators of a simulated cluster. They go through the encryption phases, give up and retry, call
+ * concurrently, and rotate keys. They must never see two different cutover indexes.
  */
 import type * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
@@ -16,12 +16,12 @@ import * as Program from "./Program.ts"
 import type { World } from "./World.ts"
 
 const patienceMillis = 1_500
-/** Everything is sealed anew, its key replaced, and again, until the first one is retired. */
+/** Enough steps to rewrite all values, rotate the key, rewrite again and retire the first key. */
 const upkeepSteps = 8
 
 export class Operators {
   cutoverIndex = 0
-  /** Members have pins from an entry on that is no later than this one. */
+  /** An index at or after the entry that gave the members their pins. */
   pinnedAt: number | undefined = undefined
   private readonly world: World
 
@@ -29,14 +29,14 @@ export class Operators {
     this.world = world
   }
 
-  /** Goes through the phases, again and again, on whoever leads. */
+  /** Repeatedly goes through the encryption phases on the current leader. */
   get operator(): Effect.Effect<void> {
     return Effect.gen({ self: this }, function* () {
       const { program, sim } = this.world
       yield* Effect.sleep(program.pace.operatorMillis)
       while (!this.world.isOver) {
         yield* Effect.sleep(sim.numbers.below(150))
-        // Some calls are given up, wherever they are.
+        // Some calls are abandoned at an arbitrary point.
         const isHasty = sim.numbers.below(4) === 0
         yield* this.phases(isHasty ? sim.numbers.below(80) : patienceMillis)
         if (sim.numbers.below(2) === 0) {
@@ -51,7 +51,7 @@ export class Operators {
     })
   }
 
-  /** Finishes an upgrade at some time, of three clusters in four. */
+  /** Finishes an upgrade at a random time, in three runs out of four. */
   get upgrader(): Effect.Effect<void> {
     return Effect.gen({ self: this }, function* () {
       const { cluster, findings, program, sim } = this.world
@@ -70,7 +70,7 @@ export class Operators {
     })
   }
 
-  /** Strikes once there is a leader that is called. */
+  /** Runs the fault in the background. It counts only if there is a leader to call. */
   strike(
     fault: Program.Fault & { kind: "rotation" | "anotherOperator" },
     struck: Struck
@@ -97,20 +97,20 @@ export class Operators {
       if (name === undefined) return
       struck()
       const enable = Effect.flatMap(EncryptionAdmin, (admin) => admin.enableStorageEnvelope)
-      const enabled = yield* this.world.call(name, enable, millis)
-      if (enabled !== "lost" && Exit.isFailure(enabled)) {
-        this.refused(enabled.cause)
+      const storageAnswer = yield* this.world.call(name, enable, millis)
+      if (storageAnswer !== "lost" && Exit.isFailure(storageAnswer)) {
+        this.recordRefusal(storageAnswer.cause)
       }
       yield* Effect.sleep(this.world.sim.numbers.below(60))
       const enableRaft = Effect.flatMap(Cutover, (cutover) => cutover.enableRaftEnvelope)
       const answer = yield* this.world.call(name, enableRaft, millis)
       if (answer === "lost") this.world.findings.reach("operatorLeft")
       else if (Exit.isSuccess(answer)) this.cutOverAt(answer.value.cutoverIndex)
-      else this.refused(answer.cause)
+      else this.recordRefusal(answer.cause)
     })
   }
 
-  /** Seals everything anew, and then retires what keys nothing is under. */
+  /** Takes one step towards rewriting all values and retiring the keys that are no longer used. */
   private get upkeep(): Effect.Effect<void> {
     return Effect.gen({ self: this }, function* () {
       const { cluster, findings } = this.world
@@ -136,7 +136,7 @@ export class Operators {
     })
   }
 
-  private refused(cause: Cause.Cause<unknown>): void {
+  private recordRefusal(cause: Cause.Cause<unknown>): void {
     for (const what of [tagOf(cause), ...gateReasonsOf(cause)]) this.world.findings.reach(what)
   }
 
@@ -145,8 +145,8 @@ export class Operators {
       const name = this.world.cluster.readyLeader()
       if (name === undefined) return
       struck()
-      const rotated = Effect.flatMap(EncryptionAdmin, (admin) => admin.rotateDek({ purpose }))
-      const answer = yield* this.world.call(name, rotated)
+      const rotation = Effect.flatMap(EncryptionAdmin, (admin) => admin.rotateDek({ purpose }))
+      const answer = yield* this.world.call(name, rotation)
       if (answer !== "lost" && Exit.isSuccess(answer)) this.world.findings.reach("rotated")
     })
   }

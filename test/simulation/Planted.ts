@@ -1,4 +1,4 @@
-/** What a test assembly may put in the place of its parts. */
+/** The hooks through which a test replaces parts of a simulated node. */
 import type { Message } from "../../src/domain/raft/Message.ts"
 import type { Options } from "../../src/domain/raft/Options.ts"
 import type { PlantedBug } from "../../src/domain/raft/PlantedBug.ts"
@@ -11,34 +11,34 @@ import type { Program } from "./Program.ts"
 export interface CoreParts {
   readonly options: Options
   readonly make: (bug?: PlantedBug) => Raft
-  /** Past the engine. */
+  /** Sends a message directly, bypassing the engine. */
   readonly send: (message: Message) => void
 }
 
 export interface Planted {
   readonly makeCore: (parts: CoreParts) => Raft
   readonly stores: typeof NodeMemory.stores
-  /** In the place of those that every simulated node has. */
+  /** Overrides the default settings of the simulated nodes. */
   readonly settings?: Partial<NodeSettings>
-  /** In the place of services of the node of this name. */
+  /** Replaces services of the named node. */
   readonly swaps: (name: string) => ReadonlyArray<Swap>
-  /** Around the whole run: what is changed for it is as before afterwards. */
+  /** Wraps the whole run, and undoes its changes afterwards. */
   readonly during: <A>(run: () => A) => A
-  /** What it is planted together with, and what shows nothing by itself with the seed that catches it. */
+  /** A second bug that is planted with this one. Alone, it must violate nothing with the same seed. */
   readonly besides?: Planted
-  /** Itself, without `besides`. */
+  /** This bug without `besides`. */
   readonly alone?: Planted
-  /** A node that it gives a reason to stop. */
+  /** The name of a node that this bug may legitimately halt. */
   readonly mayHalt?: string
-  /** Narrows what a seed draws to what the bug needs; a sound cluster gets through it all the same. */
+  /** Narrows a seed's program to what the bug needs. A correct cluster still passes the narrowed program. */
   readonly program?: (drawn: Program) => Program
-  /** Reads are answered from what the node asked has applied. */
+  /** Serves reads from the local applied state. */
   readonly isStale: boolean
-  /** Who waits for a lock is read from what the node asked has applied. */
+  /** Reads a lock's queue from the local applied state. */
   readonly isLineStale?: boolean
-  /** Damage on a disk has a checksum that fits. */
+  /** Gives damaged records a valid checksum. */
   readonly isDamageUnseen: boolean
-  /** The last write to a log is lost in a crash. */
+  /** Loses the last log write in a crash. */
   readonly isUnsynced: boolean
 }
 

@@ -1,6 +1,6 @@
 /**
- * Bugs in how entries are read and applied that only a test assembly can have (SPEC §5, §11, §16): what
- * is sealed and what is not, what is done with an entry that does not open, and when a value is sealed.
+ * Test-only bugs in reading and applying entries (SPEC §5, §11, §16): which entries count as sealed, what
+ * happens to an entry that cannot be decrypted, and when a value is sealed.
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
@@ -43,19 +43,19 @@ type PayloadOf = (
 
 interface ApplierParts {
   readonly parts: ConstructorParameters<typeof Applier>[0]
-  /** As the last commit left it. */
+  /** The state as of the last commit. */
   readonly state: ReplicatedState
 }
 
-const reading = (replace: (original: PayloadOf) => PayloadOf): Planted.Planted =>
+const patchPayloadOf = (replace: (original: PayloadOf) => PayloadOf): Planted.Planted =>
   patched<PayloadOf & Method>(
     Applier,
     "payloadOf",
     (original) => replace(original) as PayloadOf & Method
   )
 
-/** Opened as if it were sealed: fails if it is not. */
-function opened(
+/** Decrypts the entry as if it were sealed. Throws if it is not. */
+function decryptEntry(
   { parts }: ApplierParts,
   { data, index, term }: Entry,
   body: Uint8Array
@@ -73,13 +73,13 @@ const plainSidecar = (sidecar: Sidecar.SidecarState): Sidecar.SidecarState => ({
   raftEnvelopeCutoverIndex: 0 as LogIndex
 })
 
-/** What the private methods of an applier look like to who replaces them on one. */
+/** The private methods of `Applier` that bugs replace on a single instance. */
 interface OpenApplier {
   payloadOf: (entry: Entry, sidecar: Sidecar.SidecarState) => Payload.Payload
   applyEntry: (entry: Entry, state: ReplicatedState, transaction: never) => AppliedOutcome
 }
 
-/** The member that holds no key to what is sealed in the log, until it is started again. */
+/** The member that lacks the keys to the sealed log until it restarts. */
 const keyless = "n2"
 
 const withoutKey: Planted.Planted = {
@@ -104,8 +104,8 @@ const withoutKey: Planted.Planted = {
   mayHalt: keyless
 }
 
-/** It goes on behind an entry that cannot be applied, and says that it has applied it. */
-const passingOver = swapped(() => [
+/** Skips an entry that cannot be applied, and reports it as applied. */
+const skipsFailures = swapped(() => [
   swap(ApplierService, (applier) => {
     const open = applier as unknown as OpenApplier
     const applyEntry = open.applyEntry.bind(open)
@@ -124,14 +124,14 @@ const passingOver = swapped(() => [
 
 type ApplyCommand = (entry: Entry, command: Command.Command, state: ReplicatedState) => unknown
 
-/** A state as it would be if there had been no cutover, whole and with its checksums. */
-function uncut(reader: StateReader): StateReader {
+/** Presents the state as if there had been no cutover, with valid checksums. */
+function withoutCutover(reader: StateReader): StateReader {
   const rowOf = (table: string, key: Uint8Array, value: Uint8Array): Uint8Array => {
-    if (table === "sidecar") return key[0] === 0 ? uncutSidecar(value) : value
+    if (table === "sidecar") return key[0] === 0 ? sidecarWithoutCutover(value) : value
     if (table !== "applied") return value
     const applied = Result.getOrThrow(AppliedRecord.decode(groupId, Buffer.from(value)))
     const [sidecar] = reader.range("sidecar", {})
-    const sidecarChecksum = Record.checksumIn(uncutSidecar(sidecar!.value))
+    const sidecarChecksum = Record.checksumIn(sidecarWithoutCutover(sidecar!.value))
     return AppliedRecord.encode(groupId, { ...applied, sidecarChecksum })
   }
   return {
@@ -145,13 +145,13 @@ function uncut(reader: StateReader): StateReader {
   }
 }
 
-function uncutSidecar(value: Uint8Array): Buffer {
+function sidecarWithoutCutover(value: Uint8Array): Buffer {
   const sidecar = Result.getOrThrow(SidecarRecord.decodeRecord(groupId, Buffer.from(value)))
   return SidecarRecord.encodeRecord(groupId, plainSidecar(sidecar))
 }
 
-/** Of each value that is put by one of these requests. */
-const puts = (payload: Payload.Payload, change: (put: KvCommand.Put) => Uint8Array) => {
+/** Replaces the value of every put in the payload. */
+const mapPuts = (payload: Payload.Payload, change: (put: KvCommand.Put) => Uint8Array) => {
   if (payload._tag !== "Requests") return payload
   const requests = payload.requests.map((request) => {
     const command = Result.getOrThrow(KvCommand.decode(request.content))
@@ -161,11 +161,11 @@ const puts = (payload: Payload.Payload, change: (put: KvCommand.Put) => Uint8Arr
   return { ...payload, requests }
 }
 
-/** A leader seals what is to be put with the revision that it expects for it. */
+/** Makes the leader seal each value when it proposes it, using the revision that it expects. */
 const sealedAtPropose = swapped(() => {
   const node: { applier?: ApplierService["Service"]; keystore?: Keystore["Service"] } = {}
   let last = 0
-  const sealed = ({ key: storeKey, value }: KvCommand.Put): Uint8Array => {
+  const seal = ({ key: storeKey, value }: KvCommand.Put): Uint8Array => {
     const { revision: applied, sidecar } = node.applier!
     const key = node.keystore!.get(sidecar.active.storage)
     if (sidecar.storageEnvelopeIndex === 0 || key === undefined) return value
@@ -184,18 +184,18 @@ const sealedAtPropose = swapped(() => {
       ...engine,
       propose: (proposal) => {
         const payload = Result.getOrThrow(Payload.decode(proposal.body))
-        return engine.propose({ ...proposal, body: Payload.encode(puts(payload, sealed)) })
+        return engine.propose({ ...proposal, body: Payload.encode(mapPuts(payload, seal)) })
       }
     }))
   ]
 })
 
-/** As `sealedAtPropose` has sealed it: the revision is in the nonce, as long as that is made of counters. */
-const openedAtApply = reading(
+/** Decrypts what `sealedAtPropose` sealed. With counter nonces, the nonce contains the revision. */
+const openedAtApply = patchPayloadOf(
   (payloadOf) =>
     function (entry, sidecar) {
       const { keys } = this.parts
-      return puts(payloadOf.call(this, entry, sidecar), ({ key: storeKey, value }) => {
+      return mapPuts(payloadOf.call(this, entry, sidecar), ({ key: storeKey, value }) => {
         if (value[0] !== 1) return value
         const revision = Buffer.from(value).readUIntBE(8, 6) as Revision
         return Result.getOrThrow(StorageEnvelope.open({ keys, groupId, revision, storeKey }, value))
@@ -204,40 +204,52 @@ const openedAtApply = reading(
 )
 
 const applyBugs = {
-  /** `>=` where it is read. */
-  readsMarkerAsSealed: reading(
+  /** The reader compares with `>=` instead of `>`, so it treats the marker as sealed. */
+  readsMarkerAsSealed: patchPayloadOf(
     (payloadOf) =>
       function (entry, sidecar) {
         const isOwn = Command.isEnableRaftEnvelope(bodyOf(entry))
         const isSealed = sidecar.raftEnvelopeCutoverIndex === 0 && isOwn
-        return payloadOf.call(this, isSealed ? opened(this, entry, bodyOf(entry)) : entry, sidecar)
+        return payloadOf.call(
+          this,
+          isSealed ? decryptEntry(this, entry, bodyOf(entry)) : entry,
+          sidecar
+        )
       }
   ),
-  /** A cutover index of 0 read as "everything is sealed". */
-  zeroMeansAll: reading(
+  /** A cutover index of 0 is read as "everything is sealed". */
+  zeroMeansAll: patchPayloadOf(
     (payloadOf) =>
       function (entry, sidecar) {
         const isNone = sidecar.raftEnvelopeCutoverIndex === 0
-        return payloadOf.call(this, isNone ? opened(this, entry, bodyOf(entry)) : entry, sidecar)
+        return payloadOf.call(
+          this,
+          isNone ? decryptEntry(this, entry, bodyOf(entry)) : entry,
+          sidecar
+        )
       }
   ),
-  unwrapsWholeEntry: reading(
+  unwrapsWholeEntry: patchPayloadOf(
     (payloadOf) =>
       function (entry, sidecar) {
         const isSealed = Sidecar.isEntrySealed(sidecar, entry.index)
-        return payloadOf.call(this, isSealed ? opened(this, entry, entry.data) : entry, sidecar)
+        return payloadOf.call(
+          this,
+          isSealed ? decryptEntry(this, entry, entry.data) : entry,
+          sidecar
+        )
       }
   ),
-  /** What the entries before say about the cutover counts from the next commit on. */
-  cutoverReadPerBatch: reading(
+  /** A marker takes effect only from the next state commit on, instead of from the next entry. */
+  cutoverReadPerBatch: patchPayloadOf(
     (payloadOf) =>
       function (entry) {
         return payloadOf.call(this, entry, this.state.sidecar)
       }
   ),
-  /** A member that cannot open what is sealed does not halt. */
-  skipsFailedEntry: { ...both(withoutKey, passingOver), besides: withoutKey },
-  /** A marker of a DEK that was rotated away cuts over all the same. */
+  /** A member that cannot decrypt an entry does not halt. */
+  skipsFailedEntry: { ...both(withoutKey, skipsFailures), besides: withoutKey },
+  /** A marker cuts over even though its data key has been rotated out. */
   staleMarkerCutsOver: {
     ...patched<ApplyCommand & Method>(
       Applier,
@@ -251,17 +263,17 @@ const applyBugs = {
     ),
     program: PlantedPrograms.rotationRacesMarker
   },
-  /** Who gets a snapshot does not know that the log is sealed. */
+  /** A node that installs a snapshot does not learn that the log is sealed. */
   snapshotWithoutCutover: inState((store) => ({
-    snapshot: Effect.map(store.snapshot, ({ reader }) => ({ reader: uncut(reader) }))
+    snapshot: Effect.map(store.snapshot, ({ reader }) => ({ reader: withoutCutover(reader) }))
   })),
-  /** A rewrite is taken for over as soon as it has begun: then a key is retired that values are under. */
+  /** A rewrite counts as finished as soon as it starts, so a key is retired while values still use it. */
   rewriteEndsAtOnce: patched<Method>(
     Applier,
     "dispatch",
     (original) =>
       function (this: unknown, entry: Entry, state: ReplicatedState, ...rest: Array<unknown>) {
-        const dispatch = original as (...given: ReadonlyArray<unknown>) => unknown
+        const dispatch = original as (...args: ReadonlyArray<unknown>) => unknown
         const outcome = dispatch.call(this, entry, state, ...rest)
         const { resealing } = state
         if (resealing?.endedIndex === 0) {
@@ -270,7 +282,7 @@ const applyBugs = {
         return outcome
       } as Method
   ),
-  /** A member that is behind is told of as if it had taken in which KEKs there are. */
+  /** A lagging member reports that it has applied the current KEK slots. */
   kekPlacedTooEarly: swapped(() => [
     swap(EncryptionAdmin, (admin) => ({
       ...admin,
@@ -283,7 +295,7 @@ const applyBugs = {
       }
     }))
   ]),
-  /** Sealed for a place that is not its own before it is committed, with a nonce of that place. */
+  /** A value is sealed before it is committed, with the nonce of a revision that it may not get. */
   sealsBeforeCommitted: together(noncesOfCounters, both(sealedAtPropose, openedAtApply))
 } satisfies Readonly<Record<string, Planted.Planted>>
 

@@ -1,11 +1,13 @@
 /**
- * Which invariants a planted bug breaks: it is caught if one of these names it. Another one that breaks
- * first in some run, or a simulation that fails by itself, shows nothing of the bug.
+ * The invariants that each planted bug breaks. A bug counts as caught only if one of them is violated. A run
+ * that first violates another invariant, or in which the simulation itself fails, does not count.
  *
  * Proof: `PlantedBugs.test.ts`.
  */
 
-/** Of SPEC §19, and what else the simulator looks at; not its own failures. */
+/**
+ * The invariants of SPEC §19 and the simulator's other checks, excluding failures of the simulator itself.
+ */
 export type Invariant =
   | `I${1 | 2 | 3 | 4 | 5 | 6 | 7 | 8 | 9 | 10 | 11 | 12 | 13}`
   | "epochs"
@@ -20,9 +22,9 @@ export type Invariant =
 
 type Broken = ReadonlyArray<Invariant>
 
-/** What is committed is lost, or another entry is committed in its place. */
+/** A committed entry is lost, or another entry is committed at its index. */
 const lost: Broken = ["I3", "I4", "I5"]
-/** A value in clear above the marker. */
+/** A plaintext value above the marker. */
 const plain: Broken = ["I7", "I12"]
 
 export const breaks: Readonly<Record<string, Broken>> = {
@@ -78,14 +80,14 @@ export const breaks: Readonly<Record<string, Broken>> = {
   answersBeforeSync: lost,
   swallowsWriteErrors: lost,
   swallowsStateErrors: ["I6"],
-  /** A log that begins above its state does not open. */
+  /** A node cannot open a log that starts after its applied state. */
   compactsTooFar: ["halt"],
   sendsBeforePersisting: lost,
   appliesOutOfOrder: ["I6"],
   leavesOutEntry: ["I6"],
   readsBeforeApplied: ["I10"],
   servesStaleReads: ["I10"],
-  /** What is damaged is not what anybody has written, and cannot be applied. */
+  /** A damaged entry differs from every entry that was written, and cannot be applied. */
   ignoresChecksums: ["I6", "halt"],
   appliesRetriedTwice: ["linearizable", "once"],
   ignoresCompares: ["linearizable"],

@@ -1,11 +1,11 @@
 /**
- * The simulator notices each planted bug by an invariant that it breaks, and finds nothing with the same
- * seed if there is no bug (SPEC §19).
+ * The simulator detects each planted bug through an invariant that the bug breaks, and the same seed passes
+ * without the bug (SPEC §19).
  *
- * Up to three seeds are recorded for each bug, and the first one that still catches it is enough. Any
- * change of the product may move what a seed draws, so it is no failure if all show nothing any more. Then
- * the test searches other seeds and prints the command that records them; a bug that survives them all is
- * a failure. `TEST_TIER=usual` leaves this search out: the bug is skipped, with that command as the reason.
+ * Up to three seeds are recorded for each bug, and one that still catches it is enough. Any change to the
+ * product can alter what a seed does, so all recorded seeds may stop catching a bug. The test then searches
+ * other seeds and prints the command that records them. It fails only if the bug survives the search.
+ * `TEST_TIER=usual` skips the bug instead of searching, and gives that command as the reason.
  */
 import { describe, expect, it } from "vitest"
 import { isSearching } from "../support/SeedSearch.ts"
@@ -15,12 +15,12 @@ import { seeds } from "./PlantedBugSeeds.ts"
 import * as PlantedBugs from "./PlantedBugs.ts"
 
 const nodes = 3
-/** Seeds that are searched for a bug whose recorded seeds do not catch it any more. */
+/** The number of seeds to search when no recorded seed catches a bug. */
 const seedsMax = 400
 
 const commandOf = (bug: string) => `npm run -s simulate -- --planted --bug ${bug}`
 
-function searched(bug: string): Catching.Measured | undefined {
+function searchSeeds(bug: string): Catching.Measured | undefined {
   for (let seed = 1; seed <= seedsMax; seed++) {
     const caught = Catching.caughtBy(bug, { seed, nodes })
     if (caught === undefined) continue
@@ -35,7 +35,7 @@ describe("a planted bug is caught", () => {
     const recorded = seeds[bug] ?? []
     if (recorded.some((seed) => Catching.caughtBy(bug, seed) !== undefined)) return
     context.skip(!isSearching, `no recorded seed catches it any more; run ${commandOf(bug)}`)
-    expect(searched(bug), `${bug} survives ${seedsMax} seeds`).toBeDefined()
+    expect(searchSeeds(bug), `${bug} survives ${seedsMax} seeds`).toBeDefined()
   })
 
   it("by what is said of each, as the seeds that are recorded", () => {

@@ -1,8 +1,8 @@
 /**
- * Bugs that only a test assembly can have, each of which the simulator must notice: in the core, by
- * its own switches; around it and in the stores, by what is put in their place.
+ * Test-only bugs that the simulator must detect. Bugs in the Raft core use the core's own switches. Bugs
+ * around the core and in the stores replace the affected part.
  *
- * Which seed catches which: `PlantedBugSeeds.ts`. Proof: `PlantedBugs.test.ts`.
+ * `PlantedBugSeeds.ts` lists the seeds that catch each bug. Proof: `PlantedBugs.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
@@ -35,7 +35,7 @@ const inCore = (bug: PlantedBug): Planted.Planted => ({
   makeCore: ({ make }) => make(bug)
 })
 
-/** Changes what the core of the second member, or of every one, hands out. */
+/** Changes the `Ready` that the core returns, on the second member or on all members. */
 const inReady = (
   change: (ready: Ready, parts: Planted.CoreParts) => Partial<Ready>,
   isEveryone = false
@@ -46,15 +46,15 @@ const inReady = (
     if (!isEveryone && parts.options.id !== 2) return raft
     const ready = raft.ready.bind(raft)
     raft.ready = () => {
-      const handedOut = ready()
-      return Object.assign(handedOut, change(handedOut, parts))
+      const batch = ready()
+      return Object.assign(batch, change(batch, parts))
     }
     return raft
   }
 })
 
-/** Two requests take effect in each other's place. */
-function swapped(entries: ReadonlyArray<Entry>): ReadonlyArray<Entry> {
+/** Swaps the contents of the first two normal entries. */
+function swapFirstTwo(entries: ReadonlyArray<Entry>): ReadonlyArray<Entry> {
   const [first, second] = entries.filter(({ kind }) => kind === "normal")
   if (first === undefined || second === undefined) return entries
   return entries.map((entry) => {
@@ -63,7 +63,7 @@ function swapped(entries: ReadonlyArray<Entry>): ReadonlyArray<Entry> {
   })
 }
 
-/** Every fifth request does nothing. */
+/** Turns every normal entry whose index is a multiple of five into a no-op. */
 const withGaps = (entries: ReadonlyArray<Entry>): ReadonlyArray<Entry> =>
   entries.map((entry) =>
     entry.kind === "normal" && entry.index % 5 === 0 ? { ...entry, kind: "noop" as const } : entry
@@ -72,7 +72,7 @@ const withGaps = (entries: ReadonlyArray<Entry>): ReadonlyArray<Entry> =>
 type Deliver = (message: Message, caller?: Caller) => boolean
 type Commit = (changes: Changes) => Error | undefined
 
-/** A leader that proposes something else than it is asked for. */
+/** Makes the leader alter each request before proposing it. */
 const proposing = (change: (request: Request) => Request): Planted.Planted => ({
   ...Planted.none,
   makeCore: ({ make }) => {
@@ -82,14 +82,15 @@ const proposing = (change: (request: Request) => Request): Planted.Planted => ({
       propose(
         drafts.map(({ data, kind }) => ({
           kind,
-          data: typeof data === "function" ? (position) => changed(data(position), change) : data
+          data:
+            typeof data === "function" ? (position) => changeRequests(data(position), change) : data
         }))
       )
     return raft
   }
 })
 
-function changed(data: Uint8Array, change: (request: Request) => Request): Uint8Array {
+function changeRequests(data: Uint8Array, change: (request: Request) => Request): Uint8Array {
   const body = ProposalEnvelope.bodyOf(data)
   const payload = body === undefined ? undefined : Payload.decode(body)
   if (payload?._tag !== "Success" || payload.success._tag !== "Requests") return data
@@ -101,7 +102,7 @@ function changed(data: Uint8Array, change: (request: Request) => Request): Uint8
   })
 }
 
-/** The same for what the state machine is told to do. */
+/** Like `proposing`, but alters the state machine command inside the request. */
 const commanding = (change: (command: Command.Command) => Command.Command): Planted.Planted =>
   proposing((request) => {
     const command = Result.getOrThrow(Command.decode(request.content))
@@ -109,10 +110,10 @@ const commanding = (change: (command: Command.Command) => Command.Command): Plan
   })
 
 /**
- * Not `countsItselfUnpersisted`: the driver writes what is ready before it takes anything else in, so a
- * whole node cannot show it; nor `snapshotLosesTail`: no leader of a whole cluster sends such a snapshot,
- * unless an old refusal reaches it late. The core's own simulation shows both
- * (`test/domain/raft/Simulation.test.ts`).
+ * A whole node cannot reveal two of the core's bugs, so only the core's own simulation covers them
+ * (`test/domain/raft/Simulation.test.ts`):
+ * - `countsItselfUnpersisted`: the driver persists each `Ready` before it handles any other input.
+ * - `snapshotLosesTail`: a leader sends such a snapshot only if an old rejection reaches it late.
  */
 const core: ReadonlyArray<PlantedBug> = [
   "votesTwice",
@@ -147,7 +148,7 @@ export const all: Readonly<Record<string, Planted.Planted>> = {
   ...PlantedNonceBugs.all,
   ...PlantedWriterBugs.all,
   ...PlantedWatchBugs.all,
-  /** Who says to be a member is taken for it, whatever key it has shown. */
+  /** A member accepts any caller that claims to be a member, whatever key it presents. */
   hearsAnyKey: patched<Deliver & Method>(
     MemoryNetwork,
     "deliver",
@@ -167,19 +168,19 @@ export const all: Readonly<Record<string, Planted.Planted>> = {
   ),
   /** A member forgets how often the directories of others were opened, so it accepts an old copy. */
   acceptsOldCopy: patched<Method>(MemoryNetwork, "seenOf", () => (() => undefined) as Method),
-  /** Who says to be newer than the others know is heard, though nobody has signed for it. */
+  /** A member accepts a caller that claims to have joined recently, although no member has signed for it. */
   hearsAnyNewcomer: patched<Method>(
     MemoryNetwork,
     "signersOf",
     () => (() => ({ has: () => true })) as Method
   ),
-  /** A newcomer is accepted for its signatures alone, though the members say that it was removed. */
+  /** A member accepts a newcomer for its signatures alone, although other members report its removal. */
   followsRemovedNewcomer: patched<Method>(
     MemoryNetwork,
     "isConfirmed",
     () => (() => true) as Method
   ),
-  /** A vote is not written with the term it was given in. */
+  /** The hard state is persisted without the vote. */
   forgetsVote: {
     ...inLog((store) => ({
       persist: (write) =>
@@ -190,13 +191,13 @@ export const all: Readonly<Record<string, Planted.Planted>> = {
     })),
     program: PlantedPrograms.voterFalls
   },
-  /** A write is called durable that a crash may take. */
+  /** A write is reported as durable although a crash can still lose it. */
   answersBeforeSync: { ...Planted.none, isUnsynced: true },
-  /** A failed write of the log is taken for done. */
+  /** A failed log write is treated as successful. */
   swallowsWriteErrors: inLog((store) => ({
     persist: (write) => Effect.ignore(store.persist(write))
   })),
-  /** The same of the state: a commit that failed is missing, and the next one is made. */
+  /** A failed state commit is treated as successful, and later commits build on the gap. */
   swallowsStateErrors: {
     ...patched<Commit & Method>(
       MemoryDisk,
@@ -208,18 +209,18 @@ export const all: Readonly<Record<string, Planted.Planted>> = {
     ),
     program: PlantedPrograms.stateCommitsFail
   },
-  /** The log forgets what the state has not got. */
+  /** The log is compacted beyond what the state has applied. */
   compactsTooFar: inLog((store) => ({
     compact: (compaction) =>
       store.compact({ ...compaction, through: store.reader.lastIndex() as LogIndex })
   })),
-  /** What a member vouches for leaves it before it is durable. */
+  /** A member sends messages before the data that they acknowledge is durable. */
   sendsBeforePersisting: inReady(({ messages }, { send }) => {
     for (const message of messages) if (message._tag !== "InstallSnapshot") send(message)
     return {}
   }, true),
   appliesOutOfOrder: inReady(({ committedEntries }) => ({
-    committedEntries: swapped(committedEntries)
+    committedEntries: swapFirstTwo(committedEntries)
   })),
   leavesOutEntry: inReady(({ committedEntries }) => ({
     committedEntries: withGaps(committedEntries)
@@ -231,23 +232,23 @@ export const all: Readonly<Record<string, Planted.Planted>> = {
     }),
     true
   ),
-  /** A read that is to be linearizable is answered from what is there. */
+  /** A linearizable read is served from the local state. */
   servesStaleReads: { ...Planted.none, isStale: true },
-  /** Damage at rest is not noticed by who reads it. */
+  /** Readers do not detect damaged records on disk. */
   ignoresChecksums: {
     ...Planted.none,
     isDamageUnseen: true,
     program: PlantedPrograms.newestAreDamaged
   },
   appliesRetriedTwice: proposing((request) => ({ ...request, session: undefined })),
-  /** A transaction writes whatever it finds. */
+  /** A transaction ignores its comparisons and always writes. */
   ignoresCompares: commanding((command) =>
     command._tag === "Txn" ? { ...command, compares: [] } : command
   ),
   deletesAnotherKey: commanding((command) =>
     command._tag === "Delete" ? { ...command, key: Buffer.from("another") } : command
   ),
-  /** Who gets a snapshot does not know which writes were applied. */
+  /** A node that installs a snapshot does not learn which writes of sessions were applied. */
   snapshotWithoutSessions: inState((store) => ({
     snapshot: Effect.map(store.snapshot, ({ reader }) => ({
       reader: {

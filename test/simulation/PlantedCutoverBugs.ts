@@ -1,9 +1,10 @@
 /**
- * Bugs in the rules of the cutover that only a test assembly can have (SPEC §6, §10–§16): in services, by
- * what is put in their place; in the classes of the domain, by methods that are replaced for a run.
+ * Test-only bugs in the cutover rules (SPEC §6, §10–§16). They replace services, or patch methods of domain
+ * classes for the duration of a run.
  *
- * The append guard alone keeps plaintext from above the marker. So a rule of the second line is broken
- * together with it (`besides`), by a seed that shows nothing when the guard alone is off.
+ * The append guard alone keeps plaintext out of the log above the marker. A rule of the second line of
+ * defence is therefore broken together with the guard (`besides`). Its seed must violate nothing when only
+ * the guard is off.
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
@@ -30,7 +31,7 @@ const guardOff: Planted.Planted = {
   program: PlantedPrograms.administrationRacesMarker
 }
 
-/** Broken together with the guard, which alone shows nothing with the same seed. */
+/** Plants `bug` together with a disabled guard, which alone must violate nothing with the same seed. */
 const behindGuard = (
   bug: Planted.Planted,
   program?: (drawn: Program) => Program
@@ -42,7 +43,7 @@ const behindGuard = (
 const isMarker = ({ body, toBeSealed }: Proposal): boolean =>
   !toBeSealed && Command.isEnableRaftEnvelope(body)
 
-/** What the engine of a node does with a marker that it is to propose. */
+/** Changes how a node's engine proposes a marker. */
 const proposingMarker = (
   change: (
     propose: RaftEngine["Service"]["propose"],
@@ -60,7 +61,7 @@ const proposingMarker = (
     }))
   ])
 
-/** The flag of each node, to be set by who must not. */
+/** Gives a bug access to each node's wrap flag, so that it can set the flag at the wrong time. */
 function withFlag(plant: (flag: (name: string) => WrapFlag["Service"]) => Planted.Planted) {
   const flags = new Map<string, WrapFlag["Service"]>()
   const bug = plant((name) => flags.get(name)!)
@@ -71,7 +72,7 @@ function withFlag(plant: (flag: (name: string) => WrapFlag["Service"]) => Plante
   return { ...bug, swaps: (name: string) => [keep(name), ...bug.swaps(name)] }
 }
 
-/** A node whose flag is set only if the first cause it is told of is one that counts. */
+/** A node sets its wrap flag only if `counts` accepts the first cause that it receives. */
 const flagSetIf = (
   counts: (cause: Parameters<WrapFlag["Service"]["set"]>[0], node: FlagNode) => boolean
 ): Planted.Planted =>
@@ -97,7 +98,7 @@ interface FlagNode {
   readonly engine: RaftEngine["Service"] | undefined
 }
 
-/** The barrier of a node, as all that use it see it. */
+/** Replaces methods of a node's barrier for all of its users. */
 const barrierOf = (
   change: (barrier: QuiescenceBarrier["Service"]) => Partial<QuiescenceBarrier["Service"]>
 ): Planted.Planted =>
@@ -114,68 +115,68 @@ type Appended = (entries: ReadonlyArray<Entry>) => void
 
 const truncated = new WeakSet<object>()
 
-/** How long a run goes without a look at whether its node leads. */
-const looksEveryMillis = 1_500
+/** The interval at which a cutover polls whether its node still leads. */
+const pollIntervalMillis = 1_500
 
-/** Told of what becomes of its marker as somebody who asks, now and then, whether this node leads. */
-function lookingAtRole(
+/** Replaces the marker's events, except `Applied` and `Stopped`, with polling of the node's role. */
+function pollRole(
   engine: RaftEngine["Service"],
   onEvent: Proposal["onEvent"]
 ): { readonly onEvent: Proposal["onEvent"]; readonly looking: Effect.Effect<void> } {
   let isOver = false
-  const tell = (event: ProposalEvent) => {
+  const emit = (event: ProposalEvent) => {
     if (!isOver) onEvent(event)
     isOver = true
   }
-  const look = Effect.sync(() => {
-    if (engine.status().role !== "Leader") tell({ _tag: "TermLeft" })
+  const checkRole = Effect.sync(() => {
+    if (engine.status().role !== "Leader") emit({ _tag: "TermLeft" })
     return isOver
   })
   return {
     onEvent: (event) => {
-      if (event._tag === "Applied" || event._tag === "Stopped") tell(event)
+      if (event._tag === "Applied" || event._tag === "Stopped") emit(event)
     },
     looking: Effect.asVoid(
-      Effect.repeat(Effect.andThen(Effect.sleep(looksEveryMillis), look), { until: Boolean })
+      Effect.repeat(Effect.andThen(Effect.sleep(pollIntervalMillis), checkRole), { until: Boolean })
     )
   }
 }
 
-/** Every so many batches of users, one reaches the engine only so long after its flag was read. */
+/** One in `onceIn` user batches reaches the engine `millis` after the wrap flag was read for it. */
 const lateBatches = { onceIn: 4, millis: 300 }
 
-const isOfUsers = ({ body, toBeSealed }: Proposal): boolean => {
+const isUserBatch = ({ body, toBeSealed }: Proposal): boolean => {
   const payload = Payload.decode(body)
   return !toBeSealed && Result.isSuccess(payload) && payload.success._tag === "Requests"
 }
 
 /**
- * No bug: nothing says how soon the fibre that hands batches over is run. In one term the drain waits for
- * what was handed over late; what an earlier term has admitted nobody waits for.
+ * Delays some user batches. This is not a bug: nothing bounds how soon the fibre that submits batches runs.
+ * Within a term, the drain waits for a late batch. Nothing waits for a batch admitted in an earlier term.
  */
-const handedOverLate = swapped(() => {
+const delayedBatches = swapped(() => {
   let count = 0
   return [
     swap(RaftEngine, (engine) => ({
       ...engine,
       propose: (proposal) => {
         const proposed = engine.propose(proposal)
-        if (!isOfUsers(proposal) || ++count % lateBatches.onceIn !== 0) return proposed
+        if (!isUserBatch(proposal) || ++count % lateBatches.onceIn !== 0) return proposed
         return Effect.andThen(Effect.sleep(lateBatches.millis), proposed)
       }
     }))
   ]
 })
 
-/** No bug: an operator's wait ends long before the marker is on a majority of slow disks. */
+/** Not a bug: the operator's call times out long before the marker reaches a majority of slow disks. */
 const callersHaveNoTime: Planted.Planted = {
   ...Planted.none,
   settings: { cutoverTimeoutMillis: 10 }
 }
 
 /**
- * Whose time is over once the marker was proposed opens the barrier behind itself. The run goes on: it has
- * not been told what became of the marker, and its caller is no longer awaited.
+ * A caller that times out after the marker was proposed opens the barrier. The cutover keeps running, because
+ * it has not learned the marker's outcome, although no caller waits for it any more.
  */
 const openedOnTimeOut = swapped(() => {
   const node: { barrier?: QuiescenceBarrier["Service"] } = {}
@@ -198,7 +199,7 @@ const openedOnTimeOut = swapped(() => {
 
 type Propose = (proposal: Proposal, ...rest: ReadonlyArray<never>) => void
 
-/** The engine takes a proposal in whatever term it leads. */
+/** The engine accepts a proposal in any term in which it leads. */
 const inAnyTerm = patched<Propose & Method>(
   Driver,
   "propose",
@@ -208,9 +209,9 @@ const inAnyTerm = patched<Propose & Method>(
     } as Propose & Method
 )
 
-/** Those that are planted together with the guard. */
+/** The bugs that are planted together with the disabled guard. */
 export const secondLine: Readonly<Record<string, Planted.Planted>> = {
-  /** `>=` where it is written: the marker is sealed like what follows it. */
+  /** The writer compares with `>=` instead of `>`, so it seals the marker like the entries after it. */
   sealsMarkerItself: behindGuard(
     proposingMarker((propose, marker) => propose({ ...marker, toBeSealed: true }))
   ),
@@ -259,8 +260,8 @@ export const secondLine: Readonly<Record<string, Planted.Planted>> = {
     )
   ),
   proposalNotBoundToTerm: {
-    ...together(both(guardOff, handedOverLate), inAnyTerm),
-    alone: both(inAnyTerm, handedOverLate),
+    ...together(both(guardOff, delayedBatches), inAnyTerm),
+    alone: both(inAnyTerm, delayedBatches),
     program: PlantedPrograms.leadershipGoesRound
   },
   drainNotAwaited: behindGuard(
@@ -269,11 +270,11 @@ export const secondLine: Readonly<Record<string, Planted.Planted>> = {
   ),
   barrierLetsUsersIn: behindGuard(
     barrierOf((barrier) => ({
-      letIn: (asked) => {
+      letIn: (request) => {
         const { isClosed } = barrier.state()
-        if (!isClosed || asked.source !== "user") return barrier.letIn(asked)
+        if (!isClosed || request.source !== "user") return barrier.letIn(request)
         barrier.open()
-        barrier.letIn(asked)
+        barrier.letIn(request)
         barrier.close()
         return true
       }
@@ -287,10 +288,10 @@ export const secondLine: Readonly<Record<string, Planted.Planted>> = {
 }
 
 const cutoverBugs = {
-  /** Nothing but the second line: what is administered passes the barrier, and lands in clear. */
+  /** Only the second line remains: administrative entries pass the barrier and are written in plaintext. */
   guardOff,
   ...secondLine,
-  /** The marker waits for the barrier that waits for it. */
+  /** The marker waits for the barrier, which waits for the marker. */
   barrierGatesMarker: swapped(() => {
     const node: { barrier?: QuiescenceBarrier["Service"] } = {}
     return [
@@ -306,14 +307,14 @@ const cutoverBugs = {
       }))
     ]
   }),
-  /** A run ends when its node does not lead: not when it leads again, in a later term. */
+  /** A cutover ends when it sees its node not leading, but misses a re-election in a later term. */
   releaseNotBoundToTerm: {
     ...swapped(() => [
       swap(RaftEngine, (engine) => ({
         ...engine,
         propose: (proposal) => {
           if (!isMarker(proposal)) return engine.propose(proposal)
-          const { looking, onEvent } = lookingAtRole(engine, proposal.onEvent)
+          const { looking, onEvent } = pollRole(engine, proposal.onEvent)
           const proposed = engine.propose({ ...proposal, onEvent })
           return Effect.tap(proposed, () => Effect.forkDetach(looking))
         }
@@ -321,7 +322,7 @@ const cutoverBugs = {
     ]),
     program: PlantedPrograms.markerIsTruncated
   },
-  /** A marker that was cut off with the tail of the log counts for ever: nothing is taken in. */
+  /** A marker that was truncated with the log's tail counts forever, so the node accepts no proposals. */
   truncatedMarkerCounts: {
     ...both(
       patched<Appended & Method>(
@@ -346,8 +347,8 @@ const cutoverBugs = {
     program: PlantedPrograms.markerIsTruncated
   },
   /**
-   * Only a log in which it still stands tells a guard of a marker. It refuses what is to be sealed then;
-   * a leader that has forgotten its flag as well writes plaintext.
+   * The guard knows of a marker only while the marker is still in the log. After compaction it rejects
+   * entries that must be sealed. A leader that has also lost its wrap flag writes plaintext.
    */
   compactedMarkerForgotten: together(
     flagUnsetAtStart,

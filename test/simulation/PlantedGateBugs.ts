@@ -1,4 +1,4 @@
-/** Bugs in the capability gate that only a test assembly can have (SPEC §14). */
+/** Test-only bugs in the capability gate (SPEC §14). */
 import * as Effect from "effect/Effect"
 import * as CapabilityRefusal from "../../src/layers/encryption/CapabilityRefusal.ts"
 import { CapabilityGate } from "../../src/services/encryption/CapabilityGate.ts"
@@ -9,7 +9,7 @@ import type * as Planted from "./Planted.ts"
 import * as PlantedPrograms from "./PlantedPrograms.ts"
 import { swapped } from "./PlantedServices.ts"
 
-/** Who votes is asked, and nobody else counts. */
+/** The gate checks only voters and ignores learners. */
 const learnersLeftOut = swapped(() => {
   const node: { applied?: AppliedState["Service"] } = {}
   const isVoter = (nodeName: string) => {
@@ -31,7 +31,7 @@ const learnersLeftOut = swapped(() => {
 
 export const all: Readonly<Record<string, Planted.Planted>> = {
   gateLeavesLearnersOut: { ...learnersLeftOut, program: PlantedPrograms.learnerHasWrongKek },
-  /** A node that does not have a key makes its proof up, and is believed. */
+  /** A node that lacks a key invents its proof, and the proof is accepted. */
   gateTakesAnyProof: swapped(() => [
     swap(Keystore, (keystore) => ({
       ...keystore,

@@ -1,7 +1,7 @@
 /**
- * Nonces that leave something out of what they seal, as only a test assembly can make them (SPEC §6).
+ * Test-only bugs in which a nonce does not depend on everything that it seals (SPEC §6).
  *
- * One cluster alone never shows that its nonces are made of places or of counters: its copies do.
+ * Nonces derived from positions or counters never collide within one cluster. Only copies of it reveal them.
  */
 
 import { SealedValueStore } from "../../src/domain/apply/SealedValueStore.ts"
@@ -15,10 +15,10 @@ import { both, type Method, patched } from "./PlantedServices.ts"
 type NonceOf = (aad: Uint8Array, plaintext: Uint8Array) => Uint8Array
 
 const nothing = Buffer.alloc(0)
-/** Of all keys. */
+/** The base class of all keys. */
 const secretKey = { prototype: Object.getPrototypeOf(DataKey.prototype) as object }
 
-const making = (replace: (original: NonceOf) => NonceOf): Planted.Planted =>
+const patchNonceOf = (replace: (original: NonceOf) => NonceOf): Planted.Planted =>
   patched<NonceOf & Method>(
     secretKey,
     "nonceOf",
@@ -29,8 +29,8 @@ const making = (replace: (original: NonceOf) => NonceOf): Planted.Planted =>
       } as NonceOf & Method
   )
 
-/** Numbers in so many bytes each. */
-const joined = (...parts: ReadonlyArray<readonly [value: number, bytes: number]>): Buffer =>
+/** Concatenates numbers, each big-endian in the given number of bytes. */
+const concatNumbers = (...parts: ReadonlyArray<readonly [value: number, bytes: number]>): Buffer =>
   Buffer.concat(
     parts.map(([value, size]) => {
       const bytes = Buffer.alloc(size)
@@ -39,7 +39,7 @@ const joined = (...parts: ReadonlyArray<readonly [value: number, bytes: number]>
     })
   )
 
-/** Where the seal that is being made stands among those of its writer, and of its request. */
+/** The counters of the seal in progress: its position within its writer, and within its request. */
 const count: { entry: Uint8Array; operation: number } = { entry: nothing, operation: 0 }
 const entries = new WeakMap<object, number>()
 const operations = new WeakMap<object, number>()
@@ -57,7 +57,7 @@ const countsEntries = patched<Sealed & Method>(
       const epoch = opening.currentEpoch(applier.sidecar.active.raft)!
       const writeCount = (entries.get(this) ?? 0) + 1
       entries.set(this, writeCount)
-      count.entry = joined([writerId, 2], [epoch, 2], [writeCount, 8])
+      count.entry = concatNumbers([writerId, 2], [epoch, 2], [writeCount, 8])
       return original.apply(this, parts)
     } as Sealed & Method
 )
@@ -77,8 +77,8 @@ const countsOperations = patched<Put & Method>(
     } as Put & Method
 )
 
-/** Of an entry the counters of its writer, of a value `group ‖ revision ‖ operation`, else the place. */
-const counted = making((original) => (aad, plaintext) => {
+/** Uses the writer's counters for an entry, `group ‖ revision ‖ operation` for a value, else the position. */
+const counterNonces = patchNonceOf((original) => (aad, plaintext) => {
   const place = Buffer.from(aad)
   switch (place.toString("latin1", 0, 1)) {
     case "R":
@@ -87,7 +87,7 @@ const counted = making((original) => (aad, plaintext) => {
       return Buffer.concat([
         place.subarray(23, 25),
         place.subarray(27, 33),
-        joined([count.operation, 4])
+        concatNumbers([count.operation, 4])
       ])
     case "Q":
       return Buffer.concat([place.subarray(23, 25), place.subarray(27, 37)])
@@ -96,18 +96,18 @@ const counted = making((original) => (aad, plaintext) => {
   }
 })
 
-export const noncesOfCounters = both(counted, both(countsEntries, countsOperations))
+export const noncesOfCounters = both(counterNonces, both(countsEntries, countsOperations))
 
 const nonceBugs = {
-  /** Unique in a cluster, until somebody copies it. */
+  /** These nonces are unique within a cluster, but not across its copies. */
   noncesOfCounters: { ...noncesOfCounters, program: PlantedPrograms.clusterIsCopied },
-  /** The same for whatever stands in one place: of two copies of a cluster. */
+  /** The nonce depends only on the position, so two copies of a cluster reuse it. */
   nonceWithoutContent: {
-    ...making((original) => (aad) => original(aad, nothing)),
+    ...patchNonceOf((original) => (aad) => original(aad, nothing)),
     program: PlantedPrograms.clusterIsCopied
   },
-  /** The same for equal values, wherever they stand. */
-  nonceWithoutPlace: making((original) => (_, plaintext) => original(nothing, plaintext))
+  /** The nonce depends only on the plaintext, so equal values at different positions share it. */
+  nonceWithoutPlace: patchNonceOf((original) => (_, plaintext) => original(nothing, plaintext))
 } satisfies Readonly<Record<string, Planted.Planted>>
 
 export const all: Readonly<Record<string, Planted.Planted>> = nonceBugs

@@ -1,21 +1,21 @@
 /**
- * What a seed draws, narrowed to what a planted bug needs to show itself: only some kinds of faults, and
- * some aimed where they matter. A sound cluster gets through each of them.
+ * Narrows a seed's program to what a planted bug needs: only some kinds of faults, with some of them aimed at
+ * the critical moment. A correct cluster passes every narrowed program.
  *
- * Proof: `PlantedBugs.test.ts`, which runs each without the bug too.
+ * Proof: `PlantedBugs.test.ts`, which also runs each program without its bug.
  */
 import { type SeededNumbers, seededNumbers } from "../support/SeededNumbers.ts"
 import type { Step } from "./CutoverSteps.ts"
 import type { Fault, FaultKind, Pace, Program, TimedFault } from "./Program.ts"
 
 interface Narrowing {
-  /** What else is drawn is left out. */
+  /** The kinds of drawn faults to keep. All others are dropped. */
   readonly keeps: ReadonlyArray<FaultKind>
   readonly adds: (numbers: SeededNumbers) => ReadonlyArray<TimedFault>
   readonly pace?: (numbers: SeededNumbers) => Partial<Pace>
 }
 
-const narrowed =
+const narrow =
   ({ adds, keeps, pace }: Narrowing) =>
   (drawn: Program): Program => {
     const numbers = seededNumbers(drawn.seed ^ 0xbad)
@@ -27,7 +27,7 @@ const narrowed =
     }
   }
 
-/** So often, a moment more or less. */
+/** Schedules one fault at a random time in each interval of `millis`. */
 const every = (
   millis: number,
   untilMillis: number,
@@ -44,8 +44,8 @@ const every = (
 const writeMillis = (numbers: SeededNumbers, most: number) =>
   Array.from({ length: 7 }, () => numbers.below(most))
 
-/** A rotation is on its way while a cutover makes up its mind. */
-export const rotationRacesMarker = narrowed({
+/** A rotation of the Raft key is in flight while a cutover prepares its marker. */
+export const rotationRacesMarker = narrow({
   keeps: ["slowDisk", "delay"],
   pace: (numbers) => ({
     horizonMillis: 1_500,
@@ -60,10 +60,10 @@ export const rotationRacesMarker = narrowed({
 })
 
 /**
- * The same of a key that the marker does not name, while disks are slow: it is decided before, and written
- * behind.
+ * Rotates the storage key, which the marker does not name, while disks are slow. The rotation is decided
+ * before the marker and written after it.
  */
-export const administrationRacesMarker = narrowed({
+export const administrationRacesMarker = narrow({
   keeps: ["slowDisk", "delay"],
   pace: (numbers) => ({
     horizonMillis: 1_500,
@@ -77,10 +77,10 @@ export const administrationRacesMarker = narrowed({
 })
 
 /**
- * Nobody hears anybody, so that all campaign; then two ask a third one for its vote, which loses its power
- * between the one and the other.
+ * Cuts all links, so that every node campaigns. Two candidates then ask the third node for its vote, and that
+ * node loses power between the two requests.
  */
-export const voterFalls = narrowed({
+export const voterFalls = narrow({
   keeps: [],
   pace: () => ({ horizonMillis: 2_500, preVote: false, writeMillis: Array(7).fill(0) }),
   adds: (numbers) =>
@@ -98,8 +98,8 @@ export const voterFalls = narrowed({
     ])
 })
 
-/** Whoever appends a marker is cut off with it, and leads again later. */
-export const markerIsTruncated = narrowed({
+/** The leader that appends a marker is partitioned away with it, and leads again later. */
+export const markerIsTruncated = narrow({
   keeps: [],
   pace: () => ({ horizonMillis: 2_500, operatorMillis: 0 }),
   adds: (numbers) => [
@@ -115,11 +115,11 @@ export const markerIsTruncated = narrowed({
 })
 
 /**
- * An entry on the disk of one leader that fell, another entry there on that of the next; then the first
- * one leads again, has its old entry on a majority, takes it for committed, and falls before anybody has
- * heard of its new term's (thesis §3.6.2, figure 3.7).
+ * Two successive leaders each crash with a different entry at the same index, on their own disk only. The
+ * first then leads again, replicates its old entry to a majority and considers it committed. It crashes
+ * before any node has an entry of its new term (thesis §3.6.2, figure 3.7).
  */
-export const leadersFallWithTails = narrowed({
+export const leadersFallWithTails = narrow({
   keeps: [],
   pace: (numbers) => ({
     horizonMillis: 2_500,
@@ -145,10 +145,10 @@ export const leadersFallWithTails = narrowed({
 })
 
 /**
- * An entry on the disk of a leader that fell, another one committed in its place; then it is back, nobody
- * hears who leads, and it campaigns.
+ * A leader crashes with an entry on its disk, and another entry is committed at that index. The old leader
+ * then restarts and campaigns while the new leader is partitioned away.
  */
-export const tailCampaigns = narrowed({
+export const tailCampaigns = narrow({
   keeps: [],
   pace: (numbers) => ({
     horizonMillis: 2_500,
@@ -167,8 +167,8 @@ export const tailCampaigns = narrowed({
     })
 })
 
-/** Leaders are cut off with what they were asked for, soon after they have begun to lead. */
-export const leadersAreCutOff = narrowed({
+/** Leaders are partitioned away soon after their election, with proposals pending. */
+export const leadersAreCutOff = narrow({
   keeps: [],
   pace: () => ({ horizonMillis: 1_500, writeMillis: Array(7).fill(0) }),
   adds: (numbers) =>
@@ -179,8 +179,8 @@ export const leadersAreCutOff = narrowed({
     }))
 })
 
-/** Who leads hands over, and leads again soon; the operator cuts over somewhere between. */
-export const leadershipGoesRound = narrowed({
+/** Leadership moves back and forth between two nodes while the operator cuts over. */
+export const leadershipGoesRound = narrow({
   keeps: [],
   pace: (numbers) => ({
     horizonMillis: 1_500,
@@ -191,8 +191,8 @@ export const leadershipGoesRound = narrowed({
     every(60, 1_500, numbers, () => ({ kind: "transfer", to: 1 + numbers.below(2) }))
 })
 
-/** A commit of a state fails, and some time later its node loses its power. */
-export const stateCommitsFail = narrowed({
+/** A state commit fails, and the node loses power some time later. */
+export const stateCommitsFail = narrow({
   keeps: [],
   pace: () => ({ horizonMillis: 1_500 }),
   adds: (numbers) =>
@@ -206,10 +206,8 @@ export const stateCommitsFail = narrowed({
     })
 })
 
-/**
- * One of the newest entries of a node is damaged, and the node starts again: it reads what it has to apply.
- */
-export const newestAreDamaged = narrowed({
+/** One of a node's newest entries is damaged. The node then restarts and reads the entries it must apply. */
+export const newestAreDamaged = narrow({
   keeps: [],
   pace: () => ({ horizonMillis: 2_500 }),
   adds: (numbers) =>
@@ -226,8 +224,8 @@ export const newestAreDamaged = narrowed({
 
 export const clusterIsCopied = (drawn: Program): Program => ({ ...drawn, isCopied: true })
 
-/** Voters are replaced all the time, and leaders are cut off meanwhile. */
-const replaced = narrowed({
+/** Voters are replaced continually while nodes are partitioned away. */
+const replaceVoters = narrow({
   keeps: [],
   pace: (numbers) => ({ horizonMillis: 2_500, writeMillis: writeMillis(numbers, 20) }),
   adds: (numbers) => [
@@ -243,10 +241,10 @@ const replaced = narrowed({
 })
 
 export const votersAreReplaced = (drawn: Program): Program =>
-  replaced({ ...drawn, spares: 2, mode: "safety" })
+  replaceVoters({ ...drawn, spares: 2, mode: "safety" })
 
-/** Two voters are replaced in one change, whose end those alone hear who leave: the others must learn it. */
-const replacedUnheard = narrowed({
+/** One change replaces two voters. Only the outgoing voters see it end, so the others must learn it later. */
+const replaceVotersUnheard = narrow({
   keeps: [],
   pace: () => ({ horizonMillis: 3_500, writeMillis: Array(7).fill(0) }),
   adds: (numbers) =>
@@ -257,10 +255,10 @@ const replacedUnheard = narrowed({
 })
 
 export const votersAreReplacedUnheard = (drawn: Program): Program =>
-  replacedUnheard({ ...drawn, spares: 2, mode: "safety" })
+  replaceVotersUnheard({ ...drawn, spares: 2, mode: "safety" })
 
-/** One that joins has the wrong KEK for as long as it learns. */
-const learning = narrowed({
+/** A joining node has the wrong KEK while it is a learner. */
+const joinWithWrongKek = narrow({
   keeps: ["slowDisk", "delay"],
   pace: () => ({ horizonMillis: 1_500 }),
   adds: (numbers) => [
@@ -271,10 +269,11 @@ const learning = narrowed({
   ]
 })
 
-export const learnerHasWrongKek = (drawn: Program): Program => learning({ ...drawn, spares: 1 })
+export const learnerHasWrongKek = (drawn: Program): Program =>
+  joinWithWrongKek({ ...drawn, spares: 1 })
 
-/** Proposals wait for the disk while the barrier is closed behind them. */
-export const slowDisks = narrowed({
+/** Proposals are still waiting for the disk when the barrier closes. */
+export const slowDisks = narrow({
   keeps: [],
   pace: (numbers) => ({
     horizonMillis: 900,

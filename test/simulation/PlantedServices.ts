@@ -1,15 +1,15 @@
 /**
- * How a bug gets into a node that is assembled as in production: in services, by what is put in their
- * place; in the classes of the domain, by methods that are replaced while a run lasts.
+ * Plants bugs in a node that is assembled as in production, by replacing services or by patching methods of
+ * domain classes.
  *
- * What must never happen: a class that stays changed after the run.
+ * Every patched class must be restored after the run.
  */
 import type { Swap } from "../support/SwappedLayers.ts"
 import * as Planted from "./Planted.ts"
 
 export type Method = (...parts: ReadonlyArray<never>) => unknown
 
-/** A method of all objects of a class is another one while a run lasts. */
+/** Replaces a method or getter on a class's prototype for the duration of a run. */
 export function patched<M extends Method>(
   { prototype }: { readonly prototype: object },
   name: string,
@@ -19,9 +19,9 @@ export function patched<M extends Method>(
     const original = Object.getOwnPropertyDescriptor(prototype, name)
     if (original === undefined) throw new Error(`there is no ${name} to be replaced`)
     const method = original.get ?? original.value
-    const other = replace(method as M)
-    const replaced = original.get === undefined ? { value: other } : { get: other }
-    Object.defineProperty(prototype, name, { ...original, ...replaced })
+    const replacement = replace(method as M)
+    const descriptor = original.get === undefined ? { value: replacement } : { get: replacement }
+    Object.defineProperty(prototype, name, { ...original, ...descriptor })
     try {
       return run()
     } finally {
@@ -36,7 +36,7 @@ export const swapped = (swaps: (name: string) => ReadonlyArray<Swap>): Planted.P
   swaps
 })
 
-/** One bug in two places. */
+/** Combines two changes into one bug. */
 export const both = (first: Planted.Planted, second: Planted.Planted): Planted.Planted => ({
   ...first,
   settings: { ...first.settings, ...second.settings },
@@ -44,7 +44,7 @@ export const both = (first: Planted.Planted, second: Planted.Planted): Planted.P
   during: (run) => first.during(() => second.during(run))
 })
 
-/** Planted together with another, which alone shows nothing with the seed that catches both. */
+/** Plants `bug` together with `besides`, which alone must violate nothing with the seed that catches both. */
 export const together = (besides: Planted.Planted, bug: Planted.Planted): Planted.Planted => ({
   ...both(bug, besides),
   besides,

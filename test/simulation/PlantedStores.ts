@@ -1,4 +1,4 @@
-/** Stores of a node that a planted bug has changed. */
+/** Plants bugs in a node's log store or state store. */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as NodeMemory from "../../src/layers/node/NodeMemory.ts"

@@ -1,4 +1,4 @@
-/** Bugs in what watchers, leases and locks rely on, that only a test assembly can have (SPEC §22, §23). */
+/** Test-only bugs in the mechanisms behind watches, leases and locks (SPEC §22, §23). */
 import * as Effect from "effect/Effect"
 import type { LeaseId, Revision } from "../../src/domain/Ids.ts"
 import type { KnownLease } from "../../src/domain/lease/LeaseTable.ts"
@@ -16,9 +16,9 @@ type PlaceOf = (revision: Revision) => number
 type Know = (leases: ReadonlyArray<KnownLease>) => void
 
 export const all: Readonly<Record<string, Planted.Planted>> = {
-  /** Whoever waits for a change is not told that it came. */
+  /** A change does not wake the watchers that wait for it. */
   wakesNobody: patched<Method>(Interests, "changed", () => () => {}),
-  /** Whoever goes on from a revision misses it. */
+  /** A watch that resumes from a revision skips that revision. */
   beginsBehindRevision: patched<PlaceOf & Method>(
     ChangeFeed,
     "placeOf",
@@ -27,7 +27,7 @@ export const all: Readonly<Record<string, Planted.Planted>> = {
         return (original.call(this, revision) as number) + 1
       } as PlaceOf & Method
   ),
-  /** Who gets a snapshot has no changes from before. */
+  /** A node that installs a snapshot has no history from before it. */
   snapshotWithoutHistory: inState((store) => ({
     snapshot: Effect.map(store.snapshot, ({ reader }) => ({
       reader: {
@@ -36,22 +36,22 @@ export const all: Readonly<Record<string, Planted.Planted>> = {
       }
     }))
   })),
-  /** A new leader takes the time of every lease for over. */
+  /** A new leader treats every lease as expired. */
   newLeaderEndsLeases: patched<Know & Method>(
     LeaseTimes,
     "know",
     (original) =>
       function (this: LeaseTimes, leases: ReadonlyArray<KnownLease>) {
         const isNew = ({ leaseId }: KnownLease) => this.remainingMillis(leaseId) === undefined
-        const begun = leases.filter(isNew).map((lease) => ({ ...lease, ttlMillis: 0 }))
-        original.call(this, [...leases.filter((lease) => !isNew(lease)), ...begun])
+        const expired = leases.filter(isNew).map((lease) => ({ ...lease, ttlMillis: 0 }))
+        original.call(this, [...leases.filter((lease) => !isNew(lease)), ...expired])
       } as Know & Method
   ),
   leasesNeverEnd: patched<Method>(LeaseTimes, "over", () => (): ReadonlyArray<LeaseId> => []),
-  /** A holder is told that its lease was kept alive, and nobody has noted it. */
+  /** A renewal is acknowledged but not recorded. */
   keepAliveForgotten: swapped(() => [
     swap(Leases, (leases) => ({ ...leases, keepAlive: () => Effect.succeed({ ttlMillis }) }))
   ]),
-  /** Who stands before somebody in the line for a lock is read at a node that may be behind. */
+  /** A lock's queue is read from a node that may be behind. */
   readsLineStale: { ...Planted.none, isLineStale: true }
 }

@@ -1,9 +1,9 @@
 /**
- * Bugs in what tells a writer from a copy of its disk, and a caller's answer from another's, that only a
- * test assembly can have (SPEC §6, §7).
+ * Test-only bugs in distinguishing a writer from a copy of its disk, and one caller's answer from another's
+ * (SPEC §6, §7).
  *
- * Two rules keep an epoch from being used twice: it is durable before it is used, and an equal one of
- * another opening is refused. So either is broken together with the other.
+ * Two rules prevent the reuse of an epoch: it is durable before it is used, and an equal epoch from another
+ * opening is rejected. Each covers for the other, so they are broken together.
  */
 import * as Result from "effect/Result"
 import { Applier } from "../../src/domain/apply/Applier.ts"
@@ -28,7 +28,7 @@ const epochNotWritten = swapped(() => [
   }))
 ])
 
-/** Each opening finds the epochs of the one before the last. */
+/** Each opening reads the epochs from two openings ago. */
 const oldDisk = swapped(() => [
   swap(LocalStore, (store) => ({
     ...store,
@@ -45,7 +45,7 @@ const oldDisk = swapped(() => [
 
 type Dispatch = (entry: Entry, state: ReplicatedState, transaction: unknown) => AppliedOutcome
 
-/** An equal epoch is taken for that of the same opening, whoever registers it. */
+/** An equal epoch is attributed to the same opening, whichever opening registers it. */
 const anyOpening = patched<Dispatch & Method>(
   Applier,
   "dispatch",
@@ -83,7 +83,7 @@ type PendingApplied = (
   outcome: AppliedOutcome
 ) => void
 
-/** Whoever waits for a proposal of this id is told, wherever its own was appended. */
+/** Answers every pending proposal with this id, regardless of the index at which it was appended. */
 const answeredById = patched<PendingApplied & Method>(
   PendingProposals,
   "applied",
@@ -97,40 +97,40 @@ const answeredById = patched<PendingApplied & Method>(
       if (proposalId === undefined) return original.call(this, entry, proposalId, outcome)
       const { index, term } = entry
       for (const [at, waiting] of [...this.byIndex]) {
-        const asked = waiting.filter((pending) => pending.proposalId === proposalId)
-        if (asked.length === 0) continue
+        const matches = waiting.filter((pending) => pending.proposalId === proposalId)
+        if (matches.length === 0) continue
         this.byIndex.set(
           at,
-          waiting.filter((pending) => !asked.includes(pending))
+          waiting.filter((pending) => !matches.includes(pending))
         )
-        this.pendingCount -= asked.length
-        for (const { onEvent } of asked) {
+        this.pendingCount -= matches.length
+        for (const { onEvent } of matches) {
           onEvent({ _tag: "Applied", position: { term, index }, outcome })
         }
       }
     } as PendingApplied & Method
 )
 
-const begun = new WeakSet<object>()
+const startedDrivers = new WeakSet<object>()
 
 type Propose = (this: { nextProposalId: ProposalId }, ...parts: ReadonlyArray<never>) => void
 
-/** In every opening they begin with the same one. */
+/** Every opening starts with the same proposal id. */
 const equalIds = patched<Propose & Method>(
   Driver,
   "propose",
   (original) =>
     function (this: { nextProposalId: ProposalId }, ...parts: ReadonlyArray<never>) {
-      if (!begun.has(this)) this.nextProposalId = 1n as ProposalId
-      begun.add(this)
+      if (!startedDrivers.has(this)) this.nextProposalId = 1n as ProposalId
+      startedDrivers.add(this)
       original.call(this, ...parts)
     } as Propose & Method
 )
 
 const writerBugs = {
-  /** An epoch that is not on disk before it is used. */
+  /** An epoch is used before it is on disk. */
   epochNotDurable: together(anyOpening, epochNotWritten),
-  /** The epoch of another opening, of which the disk is an old copy. */
+  /** A node with an old copy of its disk reuses the epoch of another opening. */
   equalEpochAccepted: together(oldDisk, anyOpening),
   reusedProposalId: {
     ...both(equalIds, answeredById),

@@ -1,6 +1,6 @@
 /**
- * The model of what a prefix of the log says of encryption agrees with the replicated state over random
- * commands, refused and accepted ones (SPEC §11, §19: what makes a marker effective).
+ * The model of a log prefix's encryption state agrees with the replicated state for random commands, both
+ * accepted and rejected (SPEC §11, §19: what makes a marker effective).
  */
 import * as Result from "effect/Result"
 import { describe, expect, it } from "vitest"
@@ -22,8 +22,8 @@ const delivery = (id: number, purpose: KeyPurpose): Command.KeyDelivery => {
   return { keyId, wrapped: WrappedDek.wrap(cluster.keks[0]!, dek) }
 }
 
-/** Of few ids, so that many are refused. */
-function drawn(numbers: SeededNumbers): Command.Command {
+/** Draws a command. There are few key ids, so many commands are rejected. */
+function drawCommand(numbers: SeededNumbers): Command.Command {
   const keyId = (1 + numbers.below(5)) as KeyId
   switch (numbers.below(6)) {
     case 0:
@@ -55,7 +55,7 @@ describe("what a prefix of the log says of encryption", () => {
       let sidecar = Sidecar.initial(clusterId)
       let prefix = PrefixEncryption.initial
       for (let index = 1; index <= 30; index++) {
-        const command = drawn(numbers)
+        const command = drawCommand(numbers)
         const at = { index: index as LogIndex, revision: 0 as Revision }
         sidecar = Sidecar.apply(sidecar, command, at).state
         prefix = PrefixEncryption.after(

@@ -1,9 +1,9 @@
 /**
- * What the entries up to a position say of encryption, as a function of them alone (SPEC §19): which
- * keys there are, which raft DEK is active, and where the marker that counts stands.
+ * Computes the encryption state from a prefix of the log alone (SPEC §19): which keys exist, which Raft DEK
+ * is active, and the index of the effective marker.
  *
- * A model beside `SidecarState`, not a use of it: so a mistake there shows as a log that is sealed
- * otherwise than this says. Proof: `PrefixEncryption.test.ts`.
+ * This model is independent of `SidecarState`, so a bug there shows up as a log that is sealed differently
+ * from what the model predicts. Proof: `PrefixEncryption.test.ts`.
  */
 import * as Result from "effect/Result"
 import * as Command from "../../src/domain/encryption/Command.ts"
@@ -19,13 +19,13 @@ import * as Limits from "../../src/domain/Limits.ts"
 
 export interface PrefixEncryption {
   readonly known: ReadonlySet<number>
-  /** For reading: also of keys that are not known any more. */
+  /** Keys for decrypting entries, including retired keys. */
   readonly raftKeys: ReadonlyMap<number, DataKey>
   readonly active: { readonly storage: number; readonly raft: number }
   readonly isStorageSealed: boolean
-  /** Of the first marker that names the raft DEK that is active there; 0 = none. */
+  /** The index of the first marker that names the Raft DEK active at that index; 0 if there is none. */
   readonly cutoverIndex: number
-  /** Of the last entry that has wrapped all keys anew; 0 = none. */
+  /** The index of the last entry that rewrapped all keys; 0 if there is none. */
   readonly rewrappedIndex: number
 }
 
@@ -38,7 +38,7 @@ export const initial: PrefixEncryption = {
   rewrappedIndex: 0
 }
 
-/** Whose KEKs they are: one of them opens each key. */
+/** A cluster and its KEKs. Each data key can be unwrapped with one of the KEKs. */
 export interface Cluster {
   readonly keks: ReadonlyArray<KeyEncryptionKey>
   readonly clusterId: ClusterId
@@ -50,17 +50,17 @@ export const kekOf = (value: number): KeyEncryptionKey => {
   return new KeyEncryptionKey(bytes)
 }
 
-/** Throws if none of them opens it. */
+/** Unwraps a data key. Throws if none of the KEKs fits. */
 export const unwrapped = (
   keks: ReadonlyArray<KeyEncryptionKey>,
   identity: DataKeyIdentity,
   wrapped: Uint8Array
 ): DataKey => {
-  const opened = keks.map((kek) => SlottedDek.unwrap({ kek, identity }, wrapped))
-  return Result.getOrThrow(opened.find(Result.isSuccess) ?? opened[0]!)
+  const results = keks.map((kek) => SlottedDek.unwrap({ kek, identity }, wrapped))
+  return Result.getOrThrow(results.find(Result.isSuccess) ?? results[0]!)
 }
 
-/** After one more entry of this payload, in clear; the same object if it says nothing of encryption. */
+/** Returns the state after one more plaintext payload, or `before` itself if the payload changes nothing. */
 export function after(
   before: PrefixEncryption,
   { index, payload }: { readonly index: number; readonly payload: Uint8Array },
@@ -69,10 +69,10 @@ export function after(
   const { bootstrap, keyLifecycle } = Command.opcodes
   if (payload[0] !== bootstrap && payload[0] !== keyLifecycle) return before
   const decoded = Command.decode(payload)
-  return Result.isSuccess(decoded) ? commanded(before, decoded.success, index, cluster) : before
+  return Result.isSuccess(decoded) ? applyCommand(before, decoded.success, index, cluster) : before
 }
 
-function commanded(
+function applyCommand(
   before: PrefixEncryption,
   command: Command.Command,
   index: number,
@@ -84,8 +84,8 @@ function commanded(
     case "Bootstrap": {
       const { raft, storage } = command
       if (known.size > 0 || raft.keyId === storage.keyId) return before
-      const first = created(before, "storage", storage, cluster)
-      return created(first, "raft", raft, cluster)
+      const first = addKey(before, "storage", storage, cluster)
+      return addKey(first, "raft", raft, cluster)
     }
     case "Rotate":
       if (!isBootstrapped || known.has(command.keyId)) return before
@@ -93,17 +93,17 @@ function commanded(
       if ((command.since ?? 0) !== rewrappedIndex) return before
       return known.size >= Limits.dataKeysMax
         ? before
-        : created(before, command.purpose, command, cluster)
+        : addKey(before, command.purpose, command, cluster)
     case "Retire": {
       const isActive = command.keyId === active.raft || command.keyId === active.storage
-      const left = [...known].filter((id) => id !== command.keyId)
-      return isActive ? before : { ...before, known: new Set(left) }
+      const remaining = [...known].filter((id) => id !== command.keyId)
+      return isActive ? before : { ...before, known: new Set(remaining) }
     }
     case "Rewrap": {
-      const named = new Set<number>(command.keys.map(({ keyId }) => keyId))
-      const isOfThese = named.size === known.size && [...known].every((id) => named.has(id))
+      const keyIds = new Set<number>(command.keys.map(({ keyId }) => keyId))
+      const coversAllKeys = keyIds.size === known.size && [...known].every((id) => keyIds.has(id))
       const isInTime = (command.since ?? 0) === rewrappedIndex
-      return isOfThese && isInTime ? { ...before, rewrappedIndex: index } : before
+      return coversAllKeys && isInTime ? { ...before, rewrappedIndex: index } : before
     }
     case "EnableStorageEnvelope":
       return isBootstrapped && command.storageKeyId === active.storage
@@ -116,7 +116,7 @@ function commanded(
   }
 }
 
-function created(
+function addKey(
   before: PrefixEncryption,
   purpose: "storage" | "raft",
   { keyId, wrapped }: { readonly keyId: KeyId; readonly wrapped: Uint8Array },

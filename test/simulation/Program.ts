@@ -1,35 +1,35 @@
 /**
- * What happens to a simulated cluster, as data: drawn from the seed before the run, so that it can be
- * printed, and shortened while it still fails.
+ * The faults of a simulated run, as data. The program is drawn from the seed before the run, so that it can
+ * be printed, and shrunk while it still fails.
  */
 import type { KeyPurpose } from "../../src/domain/encryption/DataKey.ts"
 import { type SeededNumbers, seededNumbers } from "../support/SeededNumbers.ts"
 import { type Step, steps } from "./CutoverSteps.ts"
 
-/** A node by its number, or 0 for whoever leads when it comes to that. */
+/** A node number, or 0 for the node that leads when the fault strikes. */
 type Target = number
 
-/** It is started again after so many milliseconds, as by a supervisor; else only by another fault. */
+/** Milliseconds until a supervisor restarts the node. If `undefined`, only another fault restarts it. */
 type Back = number | undefined
 
 export type Fault =
-  /** `kept`: which share of the commits of the state that were not flushed survives. */
+  /** `kept` is the share of unflushed state commits that survives. */
   | { readonly kind: "crash"; readonly node: Target; readonly kept: number; readonly back: Back }
   | { readonly kind: "crashOfAll"; readonly kept: number }
-  /** In the middle of its next write to the log, which is there afterwards, or is not. */
+  /** The node loses power during its next log write. `isKept` says whether the write survives. */
   | {
       readonly kind: "tornWrite"
       readonly node: Target
       readonly isKept: boolean
       readonly back: Back
     }
-  /** Whoever leads loses its power, and after it whoever leads next. */
+  /** The leader loses power, and so do its successors, `count` leaders in all. */
   | {
       readonly kind: "leadersFall"
       readonly count: number
       readonly pauseMillis: number
       readonly back: Back
-      /** As its next write is there, or as it next commits: what it has just sent is lost with it then. */
+      /** Crash right after the next write, or at the next commit. Messages that were just sent are lost. */
       readonly at: "write" | "commit"
     }
   | { readonly kind: "restart"; readonly node: Target }
@@ -40,7 +40,7 @@ export type Fault =
   | { readonly kind: "duplication"; readonly share: number; readonly millis: number }
   | { readonly kind: "partition"; readonly node: Target; readonly millis: number }
   | { readonly kind: "oneWay"; readonly from: Target; readonly to: number; readonly millis: number }
-  /** After so many more pieces of snapshots, even once the others have ended: most are sent then. */
+  /** A transfer breaks after `pieces` more pieces. Stays armed after the faults end, when most are sent. */
   | { readonly kind: "snapshotBreaks"; readonly pieces: number }
   | { readonly kind: "lostAnswers"; readonly millis: number }
   | { readonly kind: "logWriteError"; readonly node: Target }
@@ -48,18 +48,18 @@ export type Fault =
   | { readonly kind: "flippedBit"; readonly node: Target; readonly at: number }
   | { readonly kind: "drift"; readonly node: Target; readonly rate: number }
   | { readonly kind: "slowDisk"; readonly node: Target; readonly writeMillis: number }
-  /** For so long it has less room than users leave free, or than the administration leaves. */
+  /** For `millis`, free space is at the limit for user writes, or at the limit for administration. */
   | {
       readonly kind: "fullDisk"
       readonly node: Target
       readonly millis: number
       readonly isForAdmin: boolean
     }
-  /** It is started again with a KEK that is not that of the cluster, and after so long with the right one. */
+  /** The node restarts with the wrong KEK, and after `millis` with the right KEK. */
   | { readonly kind: "wrongKek"; readonly node: Target; readonly millis: number }
-  /** The same without any KEK. */
+  /** Like `wrongKek`, but with no KEK at all. */
   | { readonly kind: "missingKek"; readonly node: Target; readonly millis: number }
-  /** It is started again with the epochs of so many changes ago, and after so long with the newest. */
+  /** The node restarts with its epochs from `back` changes ago, and after `millis` with the newest. */
   | {
       readonly kind: "oldEpochs"
       readonly node: Target
@@ -67,21 +67,21 @@ export type Fault =
       readonly back: number
     }
   | { readonly kind: "transfer"; readonly to: number }
-  /** For so long it has a KEK that is not that of the cluster. */
+  /** A spare joins. It has the wrong KEK for the first `wrongKekMillis`. */
   | { readonly kind: "memberJoins"; readonly wrongKekMillis: number }
   | { readonly kind: "memberLeaves"; readonly node: Target }
-  /** Nodes that have joined take the place of as many others, in one change: a joint configuration. */
+  /** Nodes that have joined replace as many voters in a single change, using a joint configuration. */
   | { readonly kind: "membersReplaced"; readonly node: Target; readonly count: number }
-  /** Of the end of the next joint configuration only those hear who leave with it. */
+  /** Only the outgoing members learn that the next joint configuration has ended. */
   | { readonly kind: "endUnheard"; readonly millis: number }
   /**
-   * While this member is off another one is removed, which it meets when it returns: one that has joined
-   * meanwhile, or one that it knows.
+   * While member `away` is off, another member is removed, and the two meet when `away` returns. The removed
+   * member either joined in the meantime (`isNewcomer`) or was already known to `away`.
    */
   | { readonly kind: "removedUnseen"; readonly away: number; readonly isNewcomer: boolean }
-  /** Of the DEK of this purpose. */
+  /** Rotates the DEK with this purpose. */
   | { readonly kind: "rotation"; readonly purpose: KeyPurpose }
-  /** Cuts over as well, and leaves after so long. */
+  /** A second operator also cuts over, and gives up after `patienceMillis`. */
   | { readonly kind: "anotherOperator"; readonly patienceMillis: number }
 
 export type FaultKind = Fault["kind"]
@@ -89,24 +89,24 @@ export type FaultOfNode = Extract<Fault, { readonly node: Target }>
 
 export interface TimedFault {
   readonly atMillis: number
-  /** It waits, from then on, until this step of the cutover is entered on some node. */
+  /** If set, the fault waits from `atMillis` until some node enters this cutover step. */
   readonly step?: Step | undefined
   readonly fault: Fault
 }
 
-/** How this run goes about it. Some bugs need a fast pace, some a slow one: so each seed has its own. */
+/** The timing of a run. Some bugs need a fast pace and others a slow pace, so each seed draws its own. */
 export interface Pace {
-  /** The faults come in this time. */
+  /** Faults start within this time. */
   readonly horizonMillis: number
-  /** A fibre is stopped after one in so many operations. */
+  /** A fibre is preempted after one in this many operations, on average. */
   readonly preemptedOnceIn: number
-  /** Entries that go into one append; at least one does. */
+  /** The size limit of one append message, which always carries at least one entry. */
   readonly messageBytesMax: number
-  /** Without it two candidates of one term meet more often. */
+  /** Without pre-vote, a term has two candidates more often. */
   readonly preVote: boolean
   /** How long each node's disk takes for a write, in milliseconds. */
   readonly writeMillis: ReadonlyArray<number>
-  /** When the operator begins, at the earliest. */
+  /** The earliest time at which the operator starts. */
   readonly operatorMillis: number
 }
 
@@ -114,11 +114,11 @@ export interface Program {
   readonly seed: number
   readonly founders: number
   readonly spares: number
-  /** Does everything work again in the end, or a quorum only? */
+  /** In `safety` mode all nodes recover at the end. In `liveness` mode only a quorum does. */
   readonly mode: "safety" | "liveness"
   readonly pace: Pace
   readonly faults: ReadonlyArray<TimedFault>
-  /** Do copies of all disks live on beside it? */
+  /** Whether all disks are copied, and the copies run as clusters too. */
   readonly isCopied: boolean
 }
 
@@ -135,7 +135,7 @@ const share = (numbers: SeededNumbers) => numbers.below(3) / 2
 const back = (numbers: SeededNumbers): Back =>
   oneOf(numbers, [undefined, numbers.below(20), numbers.below(400)])
 
-/** Each kind as often as it stands here. */
+/** The kinds of faults, each with its weight. */
 const draws: ReadonlyArray<readonly [count: number, draw: Draw]> = [
   [4, (n, nodes) => ({ kind: "crash", node: target(n, nodes), kept: share(n), back: back(n) })],
   [1, (n) => ({ kind: "crashOfAll", kept: share(n) })],
@@ -213,11 +213,11 @@ const kindOf = (draw: Draw): FaultKind => draw(seededNumbers(1), 3).kind
 
 export const kinds: ReadonlyArray<FaultKind> = draws.map(([, draw]) => kindOf(draw))
 
-/** In one run of two all kinds are in the urn, in the other some: rare ones meet more often then. */
+/** Half of the runs draw from all kinds. The rest draw from a subset, so rare kinds coincide more often. */
 function urnOf(numbers: SeededNumbers): ReadonlyArray<Draw> {
-  const isWhole = numbers.below(2) === 0
+  const usesAllKinds = numbers.below(2) === 0
   const some = draws.filter(([, draw]) => kindOf(draw) === "restart" || numbers.below(3) === 0)
-  return (isWhole ? draws : some).flatMap(([count, draw]) =>
+  return (usesAllKinds ? draws : some).flatMap(([count, draw]) =>
     Array.from({ length: count }, () => draw)
   )
 }
@@ -242,25 +242,25 @@ const longCrash = (numbers: SeededNumbers, founders: number): Fault => ({
 })
 
 /**
- * A minority that is more than the leader needs a fourth voter: where members can change it is aimed at as
- * often as all other steps together.
+ * A minority larger than the leader alone needs a fourth voter. If membership can change, `onMinority` is
+ * therefore targeted as often as all other steps together.
  */
 const aimsOf = (canChange: boolean): ReadonlyArray<Step> => {
   const others = steps.filter((step) => step !== "onMinority")
   return canChange ? [...others, ...others.map(() => "onMinority" as const)] : steps
 }
-const ofMembers: ReadonlyArray<FaultKind> = ["memberJoins", "memberLeaves", "membersReplaced"]
+const membershipKinds: ReadonlyArray<FaultKind> = ["memberJoins", "memberLeaves", "membersReplaced"]
 
 /**
- * Faults that wait for steps of the cutover. The first two go by the seed, so that a row of seeds
- * aims at each step with each kind in turn; there are more in four runs of five.
+ * Draws faults that wait for cutover steps. The first two follow from the seed number, so that consecutive
+ * seeds aim each kind at each step in turn. Four runs in five have additional faults.
  */
 function aimedOf(
   numbers: SeededNumbers,
   { founders, seed, spares }: Pick<Program, "founders" | "seed" | "spares">
 ): ReadonlyArray<TimedFault> {
   const canChange = spares > 0
-  const possible = draws.filter(([, draw]) => canChange || !ofMembers.includes(kindOf(draw)))
+  const possible = draws.filter(([, draw]) => canChange || !membershipKinds.includes(kindOf(draw)))
   const aims = aimsOf(canChange)
   const aimedAt = (number: number): TimedFault => {
     const [, draw] = possible[Math.floor(number / steps.length) % possible.length]!
@@ -274,23 +274,23 @@ function aimedOf(
     return { atMillis, step: oneOf(numbers, aims), fault: another(numbers, founders) }
   })
   const aimed = [...first, ...others]
-  // A snapshot is sent to who was away for long.
-  const away = aimed.flatMap(({ atMillis, fault, step }) =>
+  // Only a node that was down for a long time needs a snapshot.
+  const longCrashes = aimed.flatMap(({ atMillis, fault, step }) =>
     fault.kind === "snapshotBreaks" ? [{ atMillis, step, fault: longCrash(numbers, founders) }] : []
   )
   const fourth: ReadonlyArray<TimedFault> =
     canChange && aimed.some(({ step }) => step === "onMinority")
       ? [{ atMillis: 0, fault: { kind: "memberJoins", wrongKekMillis: 0 } }]
       : []
-  return [...aimed, ...away, ...fourth]
+  return [...aimed, ...longCrashes, ...fourth]
 }
 
-/** Does somebody finish an upgrade in this run? Members get their pins with that. */
+/** Returns whether an operator finishes an upgrade in this run, which gives the members their pins. */
 export const hasPins = (seed: number): boolean => seed % 4 !== 0
 
 /**
- * In two of three runs in which every node works again in the end. From a stream of its own: what else the
- * seed draws does not depend on it.
+ * Adds a `removedUnseen` fault to two in three `safety` runs. It uses a separate random stream, so the seed's
+ * other draws do not depend on it.
  */
 function removedUnseenOf({
   founders,
@@ -300,17 +300,17 @@ function removedUnseenOf({
 }: Pick<Program, "founders" | "mode" | "pace" | "seed">): ReadonlyArray<TimedFault> {
   const numbers = seededNumbers(seed ^ 0x4e3e)
   if (mode === "liveness" || numbers.below(3) === 0) return []
-  const away = 1 + numbers.below(founders)
+  const longCrashes = 1 + numbers.below(founders)
   // Without pins, members accept any newcomer.
   const isNewcomer = hasPins(seed) && numbers.below(4) > 0
-  const fault = { kind: "removedUnseen", away, isNewcomer } as const
+  const fault = { kind: "removedUnseen", away: longCrashes, isNewcomer } as const
   return [{ atMillis: numbers.below(pace.horizonMillis), fault }]
 }
 
 export function drawn(seed: number, founders: number): Program {
-  // Not the stream that the run itself draws from.
+  // A separate stream from the one that the run itself uses.
   const numbers = seededNumbers(seed ^ 0x5eed)
-  // What a quorum is must be known beforehand.
+  // Membership is fixed in `liveness` mode, because the quorum must be known in advance.
   const mode = numbers.below(2) === 0 ? "safety" : "liveness"
   const spares = mode === "liveness" || numbers.below(3) === 0 ? 0 : 2
   const nodes = founders + spares
@@ -334,7 +334,7 @@ export function drawn(seed: number, founders: number): Program {
   }
 }
 
-/** One fault on a line. */
+/** Formats a fault as one line. */
 export const text = ({ atMillis, fault, step }: TimedFault): string => {
   const { kind, ...rest } = fault
   const fields = Object.entries(rest).map(([name, value]) => `${name} ${roundedText(value)}`)

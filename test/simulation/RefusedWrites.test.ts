@@ -1,6 +1,6 @@
 /**
- * A node whose write was refused must stop (SPEC §8): one that is never said to have stopped is found,
- * whether anything else shows it or not.
+ * A node must stop after a failed write (SPEC §8). The simulator detects a node that never reports having
+ * stopped, even if no other invariant is violated.
  */
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
@@ -17,7 +17,7 @@ const neverStops = swapped(() => [
 
 const kinds = ["logWriteError", "stateWriteError"] as const
 
-/** One write is refused, and nothing else happens. */
+/** Runs a program whose only fault is one failed write. */
 function violationOf(kind: (typeof kinds)[number], planted?: Planted.Planted) {
   // A seed with a short simulation.
   const program = Program.drawn(5, 3)

@@ -1,7 +1,7 @@
 /**
- * What the disks of one cluster must have in common (SPEC §19: I2, I3, I6, I9).
+ * Checks what the disks of one cluster must have in common (SPEC §19: I2, I3, I6, I9).
  *
- * Reads bytes, and knows nothing of the nodes that wrote them.
+ * The checks read raw bytes and do not depend on the nodes that wrote them.
  */
 import assert from "node:assert/strict"
 import * as ProposalEnvelope from "../../src/domain/log/ProposalEnvelope.ts"
@@ -13,7 +13,7 @@ const tables = [
   ...(["leases", "history"] as const)
 ]
 
-/** What two of them know to be committed is the same, byte by byte. */
+/** Checks that an entry is byte-identical in all logs that consider it committed. */
 export function checkEqualLogs(
   logs: ReadonlyArray<{ readonly disk: MemoryDisk; readonly commit: number }>
 ): void {
@@ -28,7 +28,7 @@ export function checkEqualLogs(
   }
 }
 
-/** All have applied the same index: their states are equal, byte by byte. */
+/** Checks that the states are byte-identical. All nodes must have applied the same index. */
 export function checkEqualStates(disks: ReadonlyArray<MemoryDisk>): void {
   const rowsOf = (disk: MemoryDisk) =>
     tables.flatMap((table) =>
@@ -43,7 +43,7 @@ export function checkEqualStates(disks: ReadonlyArray<MemoryDisk>): void {
   for (const other of others) assert.deepEqual(other, first)
 }
 
-/** No nonce of the log was used for two different entries, on whatever disk they are. */
+/** Checks that no nonce seals two different entries on any disks. Returns the number of nonces. */
 export function checkNoncesOfLogs(disks: ReadonlyArray<MemoryDisk>, cutoverIndex: number): number {
   const sealed = new Map<string, string>()
   for (const disk of disks) {

@@ -1,6 +1,6 @@
 /**
- * What an operator makes of the disk of one member that is left: its log is taken for committed, its state
- * saved and restored into a cluster of its own, which lives on (SPEC §16).
+ * Recovers a cluster from the disk of a single surviving member (SPEC §16). Treats the whole log as
+ * committed, saves the state, and restores it into a new cluster, which then accepts writes.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -28,14 +28,14 @@ import { anyOf, values } from "./KekChange.ts"
 import type { SimulatedDisk } from "./SimulatedDisk.ts"
 
 export interface Restoring {
-  /** Of the member that is left. */
+  /** The disk of the surviving member. */
   readonly left: SimulatedDisk
-  /** An empty one. */
+  /** An empty disk for the new cluster. */
   readonly disk: SimulatedDisk
   readonly seed: number
 }
 
-/** Everything in the store, one text for each key. */
+/** The contents of the store, one line per key. */
 const content = Effect.gen(function* () {
   const store = yield* KvStore
   const { entries } = yield* store.range({ span: Span.all, limit: 10_000, stale: true })
@@ -47,18 +47,18 @@ const content = Effect.gen(function* () {
   )
 })
 
-/** Returns what is wrong with it; `undefined` if nothing is. */
-export const restores = Effect.fnUntraced(function* ({ disk, left, seed }: Restoring) {
+/** Returns a description of what went wrong, or `undefined` if the restore is correct. */
+export const restores = Effect.fnUntraced(function* ({ disk, left: survivor, seed }: Restoring) {
   const parts = Layer.mergeAll(csprng(seed), NodeConfigLive.layer(settings), Logger.layer([]))
   const { nodeName } = yield* Effect.scoped(
     Effect.provide(
       Recovery.takenForCommitted,
-      Layer.provide(NodeMemory.stores({ disk: left }), parts)
+      Layer.provide(NodeMemory.stores({ disk: survivor }), parts)
     )
   )
   const cutOff = Node.replicaKv({ nodeName }).pipe(
     Layer.provideMerge(Layer.mergeAll(TransportNone.cutOff, AdmissionAlone.layer())),
-    Layer.provideMerge(NodeMemory.stores({ disk: left })),
+    Layer.provideMerge(NodeMemory.stores({ disk: survivor })),
     Layer.provide(anyOf()),
     Layer.provideMerge(parts)
   )
@@ -71,7 +71,7 @@ export const restores = Effect.fnUntraced(function* ({ disk, left, seed }: Resto
 
   const input = { name: "a snapshot", bytes: Stream.fromIterable(saved.file), isRepeatable: true }
   const own = Layer.mergeAll(KeystoreLive.layer, Layer.succeed(NodeIdentity, identityOf(9)))
-  const restoredWith = (value: number) =>
+  const restoreWith = (value: number) =>
     SnapshotRestore.restoreHere({ input, nodeName: "new" as NodeName, keepsAccess: false }).pipe(
       Effect.provide(
         Layer.fresh(own).pipe(
@@ -82,15 +82,15 @@ export const restores = Effect.fnUntraced(function* ({ disk, left, seed }: Resto
       ),
       Effect.scoped
     )
-  // The operator does not know which of his KEKs it is.
+  // The operator does not know which KEK the snapshot needs.
   const [newest, first] = values
-  yield* Effect.catchTag(restoredWith(newest!), "KekMismatch", () => restoredWith(first!))
+  yield* Effect.catchTag(restoreWith(newest!), "KekMismatch", () => restoreWith(first!))
   return yield* Effect.gen(function* () {
     yield* ready
     const after = yield* content
     if (after.join("\n") !== saved.before.join("\n")) return "it has not what was saved"
     const last = Math.max(0, ...after.map((line) => Number(line.split(" ").at(-1))))
-    // Clients have patience in front: a leader registers before it seals.
+    // A leader must register before it seals. For real clients, the node's front does this retry.
     const { revision } = yield* Effect.retry(put("after", "the restore"), {
       while: ({ _tag }) => _tag === "LeaderNotReady",
       schedule: Schedule.spaced(10),

@@ -1,7 +1,7 @@
 /**
- * What a log on disk must look like around the cutover marker (SPEC §19: I7, I8, I9).
+ * Checks a log on disk against the rules around the cutover marker (SPEC §19: I7, I8, I9).
  *
- * Reads the records that are there, as bytes, and knows nothing of the node that wrote them.
+ * The check reads raw records and does not depend on the node that wrote them.
  */
 import assert from "node:assert/strict"
 import type { GroupId, LogIndex } from "../../src/domain/Ids.ts"
@@ -20,21 +20,21 @@ export const entryAt = (disk: MemoryDisk, index: number): Entry => {
   return entry.success
 }
 
-/** Of a plaintext log, or up to the first marker of one that is not. */
+/** Returns the index of the first marker, or `undefined` if the log has none. */
 export function firstMarker(disk: MemoryDisk): number | undefined {
   const last = Math.max(0, ...disk.entries.keys())
   for (let index = 1; index <= last; index++) if (isMarker(entryAt(disk, index))) return index
   return undefined
 }
 
-/** `plainText` is in every value that was written. */
+/** `plainText` must be a substring of every value that was written. */
 export function checkSealedLog(
   disk: MemoryDisk,
   { cutoverIndex, plainText }: { cutoverIndex: number | undefined; plainText: string }
 ): void {
   const nonces = new Set<string>()
   const last = Math.max(0, ...disk.entries.keys())
-  // What was compacted was looked at by an earlier check, or on another disk.
+  // Compacted entries were covered by an earlier check, or on another disk.
   const first = Math.min(last + 1, ...disk.entries.keys())
   for (let index = first; index <= last; index++) {
     const { data, kind } = entryAt(disk, index)

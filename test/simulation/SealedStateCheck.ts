@@ -1,15 +1,15 @@
 /**
- * What every commit of the state must look like, those of earlier lives and of replays too (SPEC §19:
- * I9 for stored values).
+ * Checks the nonces in every state commit, including commits from before a restart and from replays
+ * (SPEC §19: I9 for stored values).
  *
- * Reads the commits that reached the disk, as bytes, and knows nothing of the node that wrote them.
+ * The check reads the raw commits that reached the disk and does not depend on the node that wrote them.
  */
 import * as Result from "effect/Result"
 import { expect } from "vitest"
 import * as Value from "../../src/domain/kv/Value.ts"
 import type { MemoryDisk } from "../../src/layers/storage/MemoryDisk.ts"
 
-/** How many different values were sealed. */
+/** Returns the number of distinct sealed values. */
 export function checkSealedState(disk: MemoryDisk): number {
   const sealed = new Map<string, string>()
   for (const record of disk.journal) {

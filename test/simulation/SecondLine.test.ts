@@ -1,9 +1,8 @@
 /**
- * What a broken rule of the second line does while the append guard stands: nothing to safety, and to
- * availability just what is claimed here: appends that are refused, and in some cases a cluster that does
- * not go on (SPEC §10).
+ * With the append guard on, a broken rule of the second line of defence does not affect safety. It costs only
+ * the availability listed here: rejected appends and, in some cases, a stalled cluster (SPEC §10).
  *
- * `PlantedBugs.test.ts` shows that each of them is unsafe without the guard.
+ * `PlantedBugs.test.ts` shows that each of these bugs is unsafe without the guard.
  */
 import { describe, expect, it } from "vitest"
 import { AppendGuard } from "../../src/domain/engine/AppendGuard.ts"
@@ -15,29 +14,29 @@ import { both, type Method, patched } from "./PlantedServices.ts"
 import { simulate } from "./Simulation.ts"
 
 const nodes = 3
-/** Tried if no recorded seed shows what a bug costs any more. */
+/** The number of seeds to search when no recorded seed shows a bug's cost. */
 const seedsMax = 1_000
 
 interface Cost {
-  /** At least so many appends in a run. */
+  /** The minimum number of rejected appends in a run that shows the cost. */
   readonly refused: number
-  /** Does the cluster not go on? Else it does, in every run. */
+  /** Whether the cluster stalls. If false, it must make progress in every run. */
   readonly standsStill: boolean
 }
 
 const some: Cost = { refused: 1, standsStill: false }
-/** The guard refuses what a flag that is wrong leaves plain, or seals, until somebody mends it. */
+/** With a wrong flag, the guard rejects every wrongly sealed or plaintext entry until the flag is fixed. */
 const all: Cost = { refused: 1_000, standsStill: true }
 
-/** With seeds that show it, the shortest simulation first. */
+/** The cost of each bug, with seeds that show it, shortest simulation first. */
 const costs: Readonly<Record<string, Cost & { readonly seeds: ReadonlyArray<number> }>> = {
-  /** Each attempt: there is no cutover. */
+  /** Every attempt is rejected, so the cutover never happens. */
   sealsMarkerItself: { refused: 50, standsStill: true, seeds: [6, 2, 4] },
   flagUnsetAtStart: { ...all, seeds: [17, 6, 2] },
   flagSetByLeaderOnly: { ...all, seeds: [7, 28, 25] },
   snapshotLeavesFlag: { ...all, seeds: [53, 141, 183] },
   flagSetBeforeApply: { ...all, seeds: [3, 1, 10] },
-  /** Until there is a cutover, for which all members must be there. */
+  /** Lasts until a cutover succeeds, which requires all members to be up. */
   staleMarkerSetsFlag: { refused: 10, standsStill: true, seeds: [45, 118, 32] },
   secondMarkerLetIn: { ...some, seeds: [6, 4, 2] },
   intakeBeforeNoop: { ...some, seeds: [7, 20, 22] },
@@ -47,7 +46,7 @@ const costs: Readonly<Record<string, Cost & { readonly seeds: ReadonlyArray<numb
   barrierOpensOnTimeOut: { ...some, seeds: [5, 1, 8] }
 }
 
-/** How a run ends, and how often the guard refused anything in it. */
+/** Returns the run's violation, if any, and the number of appends that the guard rejected. */
 function run(bug: Planted, seed: number) {
   let refused = 0
   type Admits = (proposal: unknown) => boolean
@@ -65,12 +64,12 @@ function run(bug: Planted, seed: number) {
   return { violation, refused }
 }
 
-/** Does this seed show what it costs? It costs no more in any. */
+/** Returns whether this seed shows the cost. Also asserts that the seed violates nothing beyond it. */
 function isShownBy(seed: number, bug: Planted, { refused, standsStill }: Cost): boolean {
-  const ended = run(bug, seed)
-  const end = ended.violation?.split(":")[0]
-  expect(standsStill ? [undefined, "liveness"] : [undefined], ended.violation).toContain(end)
-  return ended.refused >= refused && (end === "liveness") === standsStill
+  const outcome = run(bug, seed)
+  const end = outcome.violation?.split(":")[0]
+  expect(standsStill ? [undefined, "liveness"] : [undefined], outcome.violation).toContain(end)
+  return outcome.refused >= refused && (end === "liveness") === standsStill
 }
 
 describe("with the guard on, a broken rule of the second line takes nothing but availability", () => {
@@ -82,9 +81,9 @@ describe("with the guard on, a broken rule of the second line takes nothing but 
     const command = `npm test -- test/simulation/SecondLine.test.ts -t ${name}`
     context.skip(!isSearching, `no recorded seed shows its cost any more; run ${command}`)
     const others = Array.from({ length: seedsMax }, (_, at) => 1 + at)
-    const shown = others.find((seed) => isShownBy(seed, bug, cost))
-    expect(shown, `no seed shows what ${name} costs`).toBeDefined()
-    console.log(`${name}: seed ${shown} shows its cost now; record it in SecondLine.test.ts`)
+    const matchingSeed = others.find((seed) => isShownBy(seed, bug, cost))
+    expect(matchingSeed, `no seed shows what ${name} costs`).toBeDefined()
+    console.log(`${name}: seed ${matchingSeed} shows its cost now; record it in SecondLine.test.ts`)
   })
 
   it("and it is said of each what", () => {

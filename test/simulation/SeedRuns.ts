@@ -1,10 +1,10 @@
-/** Runs many seeds, for tests: all findings, and what is violated in them. */
+/** Runs many seeds for a test, and formats their violations. */
 import { availableParallelism } from "node:os"
 import * as Failure from "./campaign/Failure.ts"
 import type { Finding } from "./campaign/Seed.ts"
 import { findingsOf, SimulateThread } from "./campaign/SimulateThread.ts"
 
-/** On as many threads as there are processors, two of them at most: other tests run meanwhile. */
+/** Uses one thread per processor, but at most two, because other tests run at the same time. */
 export const run = async (
   nodes: number,
   seeds: ReadonlyArray<number>
@@ -18,7 +18,7 @@ export const run = async (
   }
 }
 
-/** Each with the fewest faults that show it. */
+/** Formats each violation with the fewest faults that reproduce it. */
 export const violations = (
   nodes: number,
   findings: ReadonlyArray<Finding>

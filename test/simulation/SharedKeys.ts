@@ -1,10 +1,12 @@
 /**
- * Clients of a simulated cluster that write the same few keys: gets and ranges, puts, deletes, and
- * transactions that create a key or replace what was read, on whatever node.
+ * Clients of a simulated cluster that share a few keys. They send gets, ranges, puts, deletes and
+ * transactions to any node. A transaction creates a key or replaces the value that the client read.
  *
- * No value is written twice, so a read tells which write it saw. One has a session and repeats a write
- * until it is answered; one asks once and may not know what became of it. What must never happen: a
- * write noted as refused that may be applied. Who judges: `invariants/Linearizable.ts`.
+ * No value is written twice, so a read identifies the write that it saw. One client has a session and retries
+ * a write until it gets an answer. The other client has none, and may never learn the outcome.
+ *
+ * A write that may have been applied must never be recorded as rejected. `invariants/Linearizable.ts` checks
+ * the history.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -18,14 +20,14 @@ import type { Linearizable } from "./invariants/Linearizable.ts"
 import type { World } from "./World.ts"
 
 const keys = ["s0", "s1"] as const
-/** Refused so often, a client gives up. */
+/** A client gives up after this many rejections. */
 const refusalsMax = 6
 const pauseMillisMax = 250
 
 type Store = KvStore["Service"]
 type Write = Exclude<KvModel.Input, { readonly _tag: "Get" }>
 
-/** Why there is no answer; `_tag` as in the refusals of a store. */
+/** The reason for a missing answer. `_tag` uses the store's error tags. */
 interface Unanswered {
   readonly _tag: string
   readonly message: string
@@ -44,9 +46,9 @@ export class SharedKeys {
     return [this.client("plain", false), this.client("session", true)]
   }
 
-  /** All keys on this node: what is there in the end. `undefined` if it does not answer. */
+  /** Reads all shared keys on this node. Returns `undefined` if the node does not answer. */
   scan(name: string): Effect.Effect<Answer | undefined> {
-    const scan = this.asked(name, (store) => Calls.scan(Calls.ofStore(store), "s", keys), 700)
+    const scan = this.callNode(name, (store) => Calls.scan(Calls.ofStore(store), "s", keys), 700)
     return this.history.run({ client: name, writes: [], isInSession: false }, scan)
   }
 
@@ -67,15 +69,16 @@ export class SharedKeys {
         const value = `value ${name}.${number}`
         const answer = isRead
           ? yield* this.read(name, key)
-          : yield* this.write(name, this.drawn(key, value, revisions.get(key) ?? 0), once)
-        // What became of the last write of a session is not asked for again: another one begins.
+          : yield* this.write(name, this.drawWrite(key, value, revisions.get(key) ?? 0), once)
+        // After an unanswered write, the client opens a new session instead of asking for the outcome.
         if (answer === undefined && !isRead) session = undefined
-        for (const { input, output } of answer?.parts ?? []) note(revisions, input.key, output)
+        for (const { input, output } of answer?.parts ?? [])
+          rememberRevision(revisions, input.key, output)
       }
     })
   }
 
-  private drawn(key: string, value: string, revision: number): Write {
+  private drawWrite(key: string, value: string, revision: number): Write {
     const choice = this.world.sim.numbers.below(10)
     if (choice < 3) return { _tag: "Put", key, value }
     if (choice < 5) return { _tag: "Delete", key }
@@ -86,25 +89,25 @@ export class SharedKeys {
     const name = this.world.pick(this.world.cluster.openNames)
     if (name === undefined) return Effect.succeed(undefined)
     if (this.world.sim.numbers.below(4) === 0) return this.scan(name)
-    const get = this.asked(name, (store) => Calls.get(Calls.ofStore(store), key), 700)
+    const get = this.callNode(name, (store) => Calls.get(Calls.ofStore(store), key), 700)
     return this.history.run({ client, writes: [], isInSession: false }, get)
   }
 
   private write(client: string, input: Write, session: SessionSequence | undefined) {
-    const asked = { client, writes: [input], isInSession: session !== undefined }
-    return this.history.run(asked, this.answered(input, session))
+    const invocation = { client, writes: [input], isInSession: session !== undefined }
+    return this.history.run(invocation, this.writeWithRetries(input, session))
   }
 
-  /** With a session it is asked for again until there is an answer. */
-  private answered(input: Write, session: SessionSequence | undefined) {
+  /** Sends a write. After an unknown outcome, only a write with a session is retried. */
+  private writeWithRetries(input: Write, session: SessionSequence | undefined) {
     return Effect.gen({ self: this }, function* () {
       let isOpen = false
       let last: Unanswered = { _tag: "NotLeader", message: "nobody was there to be asked" }
       for (let refusals = 0; refusals < refusalsMax && !this.world.isOver; ) {
         const name = this.target
-        const call = (store: Store) => written(Calls.ofStore(store, session), input)
+        const call = (store: Store) => sendWrite(Calls.ofStore(store, session), input)
         const exit = yield* Effect.exit(
-          name === undefined ? Effect.fail(last) : this.asked(name, call)
+          name === undefined ? Effect.fail(last) : this.callNode(name, call)
         )
         if (Exit.isSuccess(exit)) return exit.value
         const isRefused = isDefinite(exit.cause)
@@ -118,8 +121,8 @@ export class SharedKeys {
     })
   }
 
-  /** On one node, once. */
-  private asked<E>(
+  /** Calls one node once. */
+  private callNode<E>(
     name: string,
     call: (store: Store) => Effect.Effect<Answer, E>,
     timeoutMillis?: number
@@ -131,7 +134,7 @@ export class SharedKeys {
     })
   }
 
-  /** Mostly who leads, for the others refuse. */
+  /** Usually picks the leader, because the other nodes reject writes. */
   private get target(): string | undefined {
     const { cluster, sim } = this.world
     const leader = sim.numbers.below(4) === 0 ? undefined : cluster.readyLeader()
@@ -139,7 +142,7 @@ export class SharedKeys {
   }
 }
 
-/** By whoever is chosen; `undefined` if it is not known to be there. */
+/** Opens a session on the chosen node. Returns `undefined` unless the session is known to exist. */
 export const openSession = (
   world: World,
   choose: () => string | undefined
@@ -155,7 +158,7 @@ export const openSession = (
     return answer !== "lost" && Exit.isSuccess(answer) ? id : undefined
   })
 
-function written(writing: Calls.Writing, input: Write): Effect.Effect<Answer, Unanswered> {
+function sendWrite(writing: Calls.Writing, input: Write): Effect.Effect<Answer, Unanswered> {
   switch (input._tag) {
     case "Put":
       return Calls.put(writing, input.key, input.value)
@@ -166,8 +169,12 @@ function written(writing: Calls.Writing, input: Write): Effect.Effect<Answer, Un
   }
 }
 
-/** The revision to be replaced by the next one. */
-function note(revisions: Map<string, number>, key: string, output: KvModel.Output): void {
+/** Remembers the revision that the client's next conditional write will compare against. */
+function rememberRevision(
+  revisions: Map<string, number>,
+  key: string,
+  output: KvModel.Output
+): void {
   const revision = output._tag === "NotFound" || output._tag === "Deleted" ? 0 : output.revision
   if (revision !== undefined) revisions.set(key, revision)
 }

@@ -1,19 +1,19 @@
-/** Fewer faults that still fail: what a reader of a failure wants to see. */
+/** Reduces a failing program to fewer faults that still fail, which makes the failure easier to read. */
 import type { Program } from "./Program.ts"
 
-/** Runs it is worth. */
+/** The maximum number of runs to spend on shrinking. */
 const triesMax = 60
 
 export interface Failing {
-  /** Of the whole program. */
+  /** The violation of the full program. */
   readonly violation: string
   readonly violationOf: (program: Program) => string | undefined
 }
 
 /**
- * The positions of the faults that are left, when no single one, and no run of them, can go any more
- * or the tries are used up. What is left violates the same invariant: fewer faults that break another
- * one are another failure.
+ * Returns the positions of the remaining faults. Stops when no single fault or range of faults can be
+ * removed, or when the tries are used up. The remaining faults violate the same invariant, because a
+ * violation of another invariant is a different failure.
  */
 export function shrink(program: Program, failing: Failing): ReadonlyArray<number> {
   const invariant = invariantOf(failing.violation)
@@ -31,7 +31,7 @@ export function shrink(program: Program, failing: Failing): ReadonlyArray<number
   return kept
 }
 
-/** Which one is violated; what follows in the text is how. */
+/** Returns the invariant's name, which precedes the details in a violation's text. */
 export const invariantOf = (violation: string): string => violation.split(":")[0]!
 
 export const only = (program: Program, positions: ReadonlyArray<number>): Program => ({

@@ -1,9 +1,10 @@
 /**
- * One thread of virtual time: scheduler, clock and chance of an Effect program, all from one seed.
+ * A single thread of virtual time. The scheduler, clock and randomness of an Effect program all derive from
+ * one seed.
  *
- * Everything that is ready runs in an order the seed draws, with preemption; time passes only when
- * nothing is ready. What must never happen: a real timer, promise or random number in what it runs,
- * because then a seed would no longer be a replay. Proof: `OneNode.test.ts` runs each seed twice.
+ * Runnable tasks run in an order that the seed draws, with preemption. Time passes only when nothing is
+ * runnable. The program must not use a real timer, promise or random number, or its seed would not be
+ * reproducible. Proof: `OneNode.test.ts` runs each seed twice.
  */
 import * as Clock from "effect/Clock"
 import * as Duration from "effect/Duration"
@@ -22,7 +23,7 @@ interface Timer {
   readonly run: () => void
 }
 
-/** Operations of a fibre before it yields in any case, as in Effect's own scheduler. */
+/** A fibre always yields after this many operations, as in Effect's own scheduler. */
 const operationsMax = 2_048
 
 export class Sim implements Scheduler.Scheduler, Scheduler.SchedulerDispatcher, Clock.Clock {
@@ -30,9 +31,9 @@ export class Sim implements Scheduler.Scheduler, Scheduler.SchedulerDispatcher, 
   readonly numbers: SeededNumbers
   /** Turns of the scheduler so far. */
   steps = 0
-  /** It halts by itself after so many. */
+  /** The simulation halts after this many turns. */
   stepsMax = Number.POSITIVE_INFINITY
-  /** A fibre yields after one in so many operations. */
+  /** A fibre yields after one in this many operations, on average. */
   private readonly preemptedOnceIn: number
   private readonly tasks: Array<() => void> = []
   private readonly next: Array<() => void> = []
@@ -47,17 +48,17 @@ export class Sim implements Scheduler.Scheduler, Scheduler.SchedulerDispatcher, 
     this.preemptedOnceIn = preemptedOnceIn
   }
 
-  /** Of everything that ran, in order: equal seeds must give equal hashes. */
+  /** A hash of everything that ran, in order. Equal seeds must produce equal hashes. */
   get traceHash(): number {
     return this.hash
   }
 
-  /** Nothing runs any more: what was seen is enough. */
+  /** Stops the simulation. No further task runs. */
   halt(): void {
     this.isHalted = true
   }
 
-  /** Runs it when so much time has passed. */
+  /** Schedules `run` after `millis` of virtual time. Returns a function that cancels it. */
   after(millis: number, run: () => void): () => void {
     const timer = { at: this.nowMillis + Math.max(0, millis), order: this.timerCount++, run }
     this.timers.push(timer)
@@ -83,7 +84,7 @@ export class Sim implements Scheduler.Scheduler, Scheduler.SchedulerDispatcher, 
     this.tasks.push(task)
   }
 
-  /** Runs it as soon as the turn that is being taken is over, before any other. */
+  /** Runs the task right after the current turn, before any other turn. */
   afterTurn(task: () => void): void {
     this.next.push(task)
   }
@@ -124,19 +125,19 @@ export class Sim implements Scheduler.Scheduler, Scheduler.SchedulerDispatcher, 
     })
   }
 
-  /** Runs a program to its end. Fails if nothing is ready and no time is left to pass. */
+  /** Runs a program to its end. Throws on a deadlock, when nothing is runnable and no timer is pending. */
   run<A, E>(program: Effect.Effect<A, E>): Exit.Exit<A, E> {
     const exit = this.runUnlessHalted(program)
     if (exit === undefined) throw new Error("the simulation was halted")
     return exit
   }
 
-  /** The same; `undefined` if it was halted first. */
+  /** Like `run`, but returns `undefined` if the simulation halts first. */
   runUnlessHalted<A, E>(program: Effect.Effect<A, E>): Exit.Exit<A, E> | undefined {
     const fiber = Effect.runFork(
       program.pipe(
         Effect.provideService(Clock.Clock, this),
-        // Also what this release still changes.
+        // Also allow the level whose format this release may still change.
         Effect.provideService(LevelLimit, Level.open),
         Effect.provideService(Random.Random, {
           nextIntUnsafe: () => this.numbers.below(2 ** 31),
@@ -154,7 +155,7 @@ export class Sim implements Scheduler.Scheduler, Scheduler.SchedulerDispatcher, 
     }
   }
 
-  /** Runs all that is due until then, for a run beside it whose time counts. */
+  /** Runs everything that is due by `untilMillis`, to keep up with the clock of another simulation. */
   advance(untilMillis: number): void {
     this.flush()
     while (!this.isHalted && this.timers.some(({ at }) => at <= untilMillis)) {

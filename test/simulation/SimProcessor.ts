@@ -1,8 +1,8 @@
 /**
- * Where the fibres of one node run: a share of the simulated thread, with a clock of its own.
+ * Runs the fibres of one node on the simulated thread, with a separate clock.
  *
- * Paused, as by SIGSTOP, none of its fibres takes a step, while time and the network go on; then all
- * that was due runs, and its clock has jumped. Its clock may also run too fast or too slow.
+ * While the processor is paused, as by SIGSTOP, its fibres take no step, but time and the network continue.
+ * On resume, its clock has jumped and all overdue tasks run. The clock can also run fast or slow.
  */
 import * as Clock from "effect/Clock"
 import * as Duration from "effect/Duration"
@@ -47,13 +47,13 @@ export class SimProcessor
     for (const task of held) this.scheduleTask(task)
   }
 
-  /** Seconds of its clock in a second. */
+  /** Sets the clock's rate, in seconds per simulated second. */
   drift(rate: number): void {
     this.origin = { own: this.currentTimeMillisUnsafe(), simulated: this.simulatedMillis }
     this.rate = rate
   }
 
-  /** A fibre of this node: all that it forks runs here too. */
+  /** Forks a fibre on this node. Its child fibres run on this node too. */
   fork<A, E>(effect: Effect.Effect<A, E>): Fiber.Fiber<A, E> {
     return Effect.runFork(
       effect.pipe(
@@ -67,7 +67,9 @@ export class SimProcessor
     )
   }
 
-  /** Runs it here, for who is elsewhere; whoever stops waiting is not waited for. */
+  /**
+   * Runs the effect on this node for an outside caller. An interrupted caller does not wait for it to end.
+   */
   run<A, E>(effect: Effect.Effect<A, E>): Effect.Effect<A, E> {
     return Effect.callback((resume) => {
       const fiber = this.fork(effect)

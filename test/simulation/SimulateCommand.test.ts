@@ -1,6 +1,6 @@
 /**
- * `npm run simulate`: its last line, its exit code, what it says of a failure, and that a campaign which
- * was stopped goes on. Real processes, with as few seeds as show it.
+ * Tests `npm run simulate`: its last line, its exit code, its failure reports, and resuming a stopped
+ * campaign. Uses real processes, with as few seeds as possible.
  */
 import { spawnSync } from "node:child_process"
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs"
@@ -41,10 +41,10 @@ const stateFile = () => {
   return join(folder, "state.json")
 }
 
-/** It shows itself in each seed, and needs no fault: every fifth write does nothing on one node. */
+/** Every seed reveals this bug, without any fault: one node skips every fifth write. */
 const bug = "leavesOutEntry"
 
-/** What counts as unreached is named, and nothing else. */
+/** Checks that the output lists exactly what it counts as unreached. */
 const expectNothingHidden = (lines: ReadonlyArray<string>) => {
   const [, , , kinds, unreached] = countsOf(lines.at(-1))!
   const counted = new Map(lines[0]!.split(", ").map((each) => each.split(" ") as [string, string]))
@@ -67,9 +67,9 @@ describe("a campaign", () => {
     const file = stateFile()
     const first = run("--seeds", "1", "--seed", "35", "--resume", file)
     expect(countsOf(first.lastLine)!.slice(0, 3)).toEqual([1, 0, 0])
-    // Seeds left out or run again would show in what was reached.
+    // Skipped or repeated seeds would change the reached counts.
     expect(run("--seeds", "2", "--seed", "35", "--resume", file).stdout).toBe(whole.stdout)
-    // Asked for fewer than there are, it counts those that there are.
+    // If more seeds are done than requested, the output counts all of them.
     const done = run("--seeds", "1", "--seed", "35", "--resume", file)
     expect(done).toMatchObject({ status: 0, stdout: whole.stdout })
     const other = run("--seeds", "2", "--seed", "7", "--resume", file)
@@ -118,10 +118,10 @@ describe("one seed alone", () => {
     expect(status).toBe(1)
     expect(countsOf(lastLine)!.slice(0, 3)).toEqual([1, 1, 0])
     const enough = lines.find((line) => line.includes("faults is needed: "))
-    // What it says is a command that shows the same.
-    const told = enough!.split(" simulate -- ")[1]!.split(" ")
-    expect(told.slice(-2)).toEqual(["--only", "none"])
-    const again = run(...told)
+    // The printed command reproduces the violation.
+    const printedArgs = enough!.split(" simulate -- ")[1]!.split(" ")
+    expect(printedArgs.slice(-2)).toEqual(["--only", "none"])
+    const again = run(...printedArgs)
     expect(again.status).toBe(1)
     expect(countsOf(again.lastLine)!.slice(0, 2)).toEqual([1, 1])
     const invariants = [lines, again.lines].map((each) => / I\d+: /.exec(each.join("\n"))?.[0])
@@ -135,7 +135,7 @@ describe("one seed alone", () => {
 })
 
 describe("what is told of a failure", () => {
-  const found: Finding = {
+  const finding: Finding = {
     seed: 7,
     violation: "I1: two leaders in term 3",
     isMismatch: false,
@@ -150,7 +150,7 @@ describe("what is told of a failure", () => {
   it("is the violation, its command, and the faults that are enough", () => {
     const { faults } = Program.drawn(7, 5)
     const again = "npm run -s simulate -- --seed 7 --nodes 5"
-    expect(Failure.textsOf({ seed: 7, nodes: 5 }, found)).toEqual([
+    expect(Failure.textsOf({ seed: 7, nodes: 5 }, finding)).toEqual([
       [
         "seed 7: I1: two leaders in term 3",
         `  again: ${again}`,
@@ -162,7 +162,7 @@ describe("what is told of a failure", () => {
   })
 
   it("is that a seed was not the same twice, which fails as well", () => {
-    const mismatch = { ...found, violation: undefined, isMismatch: true, kept: [] }
+    const mismatch = { ...finding, violation: undefined, isMismatch: true, kept: [] }
     expect(Failure.textsOf({ seed: 7, nodes: 3 }, mismatch)).toEqual([
       "seed 7: not the same twice; again: npm run -s simulate -- --seed 7 --nodes 3"
     ])
@@ -192,8 +192,8 @@ describe("what makes no sense", () => {
     ["--bug none", /none is no planted bug/],
     ["--planted --bug none", /none is no planted bug/],
     ["--sed 4", /Unknown option/]
-  ])("is %s", (args, says) => {
-    expect(() => Arguments.parse(args.split(" "))).toThrow(says)
+  ])("is %s", (args, message) => {
+    expect(() => Arguments.parse(args.split(" "))).toThrow(message)
   })
 
   it("is nothing else", () => {

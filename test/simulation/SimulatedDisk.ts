@@ -1,4 +1,4 @@
-/** A memory disk that tells what is written to it, and can lose its power in the middle of a write. */
+/** A memory disk that reports every write to an observer, and can lose power in the middle of a write. */
 import * as Result from "effect/Result"
 import * as AppliedRecord from "../../src/domain/apply/AppliedRecord.ts"
 import type { GroupId, StateGeneration } from "../../src/domain/Ids.ts"
@@ -15,23 +15,23 @@ import {
 
 export const groupId = 0 as GroupId
 
-/** An entry as it was written; the checksum is of all of it. */
+/** An entry as it was written. The checksum covers the whole record. */
 export interface Written {
   readonly term: number
   readonly checksum: number
 }
 
 export interface DiskWatch {
-  /** Before it is known whether they get there. */
+  /** Called before the write, whether or not it will succeed. */
   readonly logGiven: (disk: SimulatedDisk, changes: LogChanges) => void
-  /** `replaced`: what stood at an index that holds another entry now, or none. */
+  /** `replaced` holds the previous entries at the indexes that were overwritten or removed. */
   readonly logChanged: (
     disk: SimulatedDisk,
     changes: LogChanges,
     replaced: ReadonlyMap<number, Written>
   ) => void
   readonly stateChanges: (disk: SimulatedDisk, changes: Changes) => void
-  /** Something else than the last commit counts now. */
+  /** Called when a crash or a snapshot replaces the state of the last commit. */
   readonly stateReplaced: (disk: SimulatedDisk) => void
 }
 
@@ -60,24 +60,24 @@ export const appliedIn = (tables: Tables): AppliedRecord.AppliedRecord | undefin
 
 export class SimulatedDisk extends MemoryDisk {
   readonly name: string
-  /** What was written, whatever damage has come to it since. */
+  /** The entries as they were written, ignoring later damage. */
   readonly written = new Map<number, Written>()
-  /** What the log begins after, and of which term that was. */
+  /** The index and the term of the entry that precedes the log's first entry. */
   beginsAfter = 0
   beginsAfterTerm = 0
   nextTear: Tear | undefined = undefined
-  /** A bit of it was flipped, and not flipped back. */
+  /** True while a flipped bit has not been repaired. */
   isDamaged = false
-  /** Told when a fault has refused a write. */
+  /** Called once, when an injected fault fails a write. */
   refused: () => void = () => {}
-  /** The same, of those that its node must not outlive. */
+  /** Called for every failed write, after which the node must stop. */
   onRefused: () => void = () => {}
-  /** The epochs of its node as they were, oldest first. */
+  /** The history of the node's epochs, oldest first. */
   readonly epochCopies: Array<LocalRecord.LocalRecord["epochs"]> = []
   private readonly watch: DiskWatch
   private readonly isUnsynced: boolean
   private readonly staged = new Map<StateGeneration, MemoryState>()
-  /** All but the last write, of a disk that is planted to lose that. */
+  /** The log before its last write. Only kept if a planted bug makes the disk lose that write. */
   private synced: Synced | undefined = undefined
 
   constructor(name: string, watch: DiskWatch, isUnsynced = false) {
@@ -90,19 +90,19 @@ export class SimulatedDisk extends MemoryDisk {
   override writeLog(opening: number, changes: LogChanges): Error | undefined {
     if (opening === this.opening) this.watch.logGiven(this, changes)
     const tear = opening === this.opening ? this.nextTear : undefined
-    if (tear?.isKept === false) return this.torn(tear)
+    if (tear?.isKept === false) return this.tearWrite(tear)
     const fault =
       opening === this.opening && this.nextLogFault === undefined
         ? this.writeThrough(opening, changes)
         : super.writeLog(opening, changes)
-    if (opening === this.opening && fault !== undefined) this.hasRefused()
-    return tear === undefined ? fault : this.torn(tear)
+    if (opening === this.opening && fault !== undefined) this.reportRefusal()
+    return tear === undefined ? fault : this.tearWrite(tear)
   }
 
   override commit(changes: Changes): Error | undefined {
     this.watch.stateChanges(this, changes)
     const fault = super.commit(changes)
-    if (fault !== undefined) this.hasRefused()
+    if (fault !== undefined) this.reportRefusal()
     return fault
   }
 
@@ -120,10 +120,7 @@ export class SimulatedDisk extends MemoryDisk {
     return state
   }
 
-  /**
-   * What somebody has who copies it in this moment, while it is used or not: all of the log, and of the
-   * state what was flushed.
-   */
+  /** Copies the disk now, even if it is in use: the whole log, and the flushed part of the state. */
   copy(watch: DiskWatch, name = this.name): SimulatedDisk {
     const copy = new SimulatedDisk(name, watch)
     for (const part of ["entries", "meta", "written"] as const) {
@@ -144,12 +141,12 @@ export class SimulatedDisk extends MemoryDisk {
 
   override openState(generation: StateGeneration): boolean {
     const isOther = generation !== this.generation
-    const isThere = super.openState(generation)
-    if (isOther && isThere) this.watch.stateReplaced(this)
-    return isThere
+    const exists = super.openState(generation)
+    if (isOther && exists) this.watch.stateReplaced(this)
+    return exists
   }
 
-  /** Of the entry at this index, or of where the log begins; 0 if neither is known. */
+  /** Returns the term of the entry at this index, or of the entry that precedes the log; 0 if unknown. */
   termAt(index: number): number {
     if (index === this.beginsAfter) return this.beginsAfterTerm
     return this.written.get(index)?.term ?? 0
@@ -160,7 +157,7 @@ export class SimulatedDisk extends MemoryDisk {
     return index <= beginsAfter || written.get(index)?.term === term
   }
 
-  private hasRefused(): void {
+  private reportRefusal(): void {
     this.refused()
     this.refused = () => {}
     this.onRefused()
@@ -223,7 +220,7 @@ export class SimulatedDisk extends MemoryDisk {
     this.synced = undefined
   }
 
-  private torn(tear: Tear): Error {
+  private tearWrite(tear: Tear): Error {
     this.nextTear = undefined
     this.nextLogFault = new Error("the power went in the middle of a write")
     tear.onTorn()

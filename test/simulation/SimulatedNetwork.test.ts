@@ -3,7 +3,7 @@ import { MemoryNetwork } from "../../src/layers/peer/MemoryNetwork.ts"
 import { Sim } from "./Sim.ts"
 import { SimulatedNetwork } from "./SimulatedNetwork.ts"
 
-const made = () => {
+const makeNetwork = () => {
   const nameOf = new Map([1, 2, 3].map((id) => [id, `n${id}`]))
   const node = () => {
     throw new Error("no node is asked")
@@ -12,7 +12,7 @@ const made = () => {
 }
 
 it("a cut that ends after the network was healed opens nothing that is cut since", () => {
-  const network = made()
+  const network = makeNetwork()
   const join = network.isolate(1)
   network.heal(["n3"])
   expect(network.reaches(1, 2)).toBe(true)

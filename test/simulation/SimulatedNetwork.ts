@@ -1,6 +1,6 @@
 /**
- * What is between the nodes of a simulated cluster: links that are cut, and the weather on all others.
- * All chance comes from the seed; what nodes send each other still goes through a `MemoryNetwork`.
+ * The network of a simulated cluster: cut links, and loss, delay and duplication ("weather") on the others.
+ * All randomness comes from the seed. Messages still pass through a `MemoryNetwork`.
  */
 import * as Effect from "effect/Effect"
 import type { Pin } from "../../src/domain/Ids.ts"
@@ -16,32 +16,32 @@ import type { Struck } from "./Findings.ts"
 import type { Sim } from "./Sim.ts"
 import type { SimulatedNode } from "./SimulatedNode.ts"
 
-/** Who is at the ends of its links. */
+/** The nodes that the network connects. */
 export interface Ends {
   readonly node: (name: string) => SimulatedNode
-  /** By member id; a spare has one once it was admitted. */
+  /** Node names by member id. A spare gets an id when it is admitted. */
   readonly nameOf: ReadonlyMap<number, string>
   readonly sim: Sim
 }
 
-/** What may become of a message or of an answer; as a number each. */
+/** The current strength of each fault that affects messages and answers. */
 export type Weather = Record<"loss" | "repeat" | "delayMillis" | "reorder" | "answers", number>
 
 const calm: Weather = { loss: 0, repeat: 0, delayMillis: 1, reorder: 0, answers: 0 }
-/** Five founders at most, two spares and a guest, each admitted once. */
+/** Enough ids for five founders, two spares and a guest, each admitted once. */
 const ids = [1, 2, 3, 4, 5, 6, 7, 8]
 
 export class SimulatedNetwork {
   readonly weather: Weather = { ...calm, delayMillis: 2 }
-  /** Told of each message, or answer, that meets it. */
+  /** Callbacks for each message or answer that a kind of weather affects. */
   readonly meets: { [Kind in keyof Weather]?: Struck } = {}
-  /** Pieces of snapshots, until a connection breaks. */
+  /** The number of snapshot pieces left until a connection breaks. */
   private breaking = { pieces: Number.POSITIVE_INFINITY, struck: (): void => {} }
-  /** How many have cut it, by "from to"; a cut that ends after `heal` finds a map that nothing uses. */
+  /** Active cuts per link, keyed by "from to". A cut that ends after `heal` updates a discarded map. */
   private cuts = new Map<string, number>()
-  /** By "receiver sender": messages that were accepted, and the newest life of the sender among them. */
+  /** Keyed by "receiver sender": the number of accepted messages, and the sender's newest life among them. */
   private readonly accepted = new Map<string, { readonly count: number; readonly life: number }>()
-  /** The node that a sender reaches in the place of a member that is off. */
+  /** Returns the node that receives messages instead of a member that is off. */
   standIn: (ends: Pick<Message, "from" | "to">) => Station | undefined = () => undefined
   private readonly network: MemoryNetwork
   private readonly ends: Ends
@@ -49,7 +49,7 @@ export class SimulatedNetwork {
   constructor(network: MemoryNetwork, ends: Ends) {
     this.network = network
     this.ends = ends
-    network.exchange = (exchange, answer) => this.exchanged(exchange, answer)
+    network.exchange = (exchange, answer) => this.exchange(exchange, answer)
     network.piece = (message) => this.piece(message)
     const stationOf = network.stationOf.bind(network)
     network.stationOf = (message, caller) =>
@@ -59,7 +59,7 @@ export class SimulatedNetwork {
     network.reaches = (from, to) => this.reaches(from, to)
     network.fate = (message) => {
       const from = this.member(message.from)
-      // It has no power any more.
+      // A node without power sends nothing.
       if (from === undefined || from.isOff) return []
       const { life } = from
       for (const millis of this.delays(message)) {
@@ -69,17 +69,17 @@ export class SimulatedNetwork {
     }
   }
 
-  /** `undefined` of one that is no member yet: nothing is cut between it and others. */
+  /** Returns `undefined` for a node that is not a member yet. The links of such a node are never cut. */
   idOf(name: string): number | undefined {
     return [...this.ends.nameOf].find(([, other]) => other === name)?.[0]
   }
 
-  /** Neither way is cut. */
+  /** Returns true if neither direction is cut. */
   reaches(one: number, other: number): boolean {
     return !this.isCut(one, other) && !this.isCut(other, one)
   }
 
-  /** What is sent from the one to the other is lost, until the function that it returns is called. */
+  /** Drops all messages from `from` to `to` until the returned function is called. */
   cut(from: number, to: number): () => void {
     const link = `${from} ${to}`
     const { cuts } = this
@@ -88,7 +88,7 @@ export class SimulatedNetwork {
     return () => void add(-1)
   }
 
-  /** The same both ways, between it and everybody. */
+  /** Like `cut`, but in both directions and between this node and all others. */
   isolate(id: number): () => void {
     const others = ids.filter((other) => other !== id)
     const joins = others.flatMap((other) => [this.cut(id, other), this.cut(other, id)])
@@ -97,7 +97,7 @@ export class SimulatedNetwork {
     }
   }
 
-  /** Nothing is lost or late any more, but for those who are not to work. */
+  /** Ends all loss, delays and cuts, then isolates the given nodes. */
   heal(isolated: ReadonlyArray<string>): void {
     Object.assign(this.weather, calm)
     this.cuts = new Map()
@@ -107,22 +107,24 @@ export class SimulatedNetwork {
     }
   }
 
-  /** The connection of a snapshot breaks after so many pieces. */
+  /** Breaks a snapshot's connection after this many more pieces. */
   breaksAfter(pieces: number, struck: Struck): void {
     this.breaking = { pieces, struck }
   }
 
-  /** Arrives now, from a node with this key that says to be its sender; without one it has the true key. */
-  forge(message: Message, shown?: Pin): void {
+  /**
+   * Delivers a forged message now. The caller presents the key `pin`, or the sender's real key by default.
+   */
+  forge(message: Message, pin?: Pin): void {
     const { from } = message
-    const known = this.network.callerOf(from) ?? Claims.callerOf(from)
-    const caller = shown === undefined ? known : { ...known, pin: shown }
+    const sender = this.network.callerOf(from) ?? Claims.callerOf(from)
+    const caller = pin === undefined ? sender : { ...sender, pin: pin }
     this.member(message.to)?.processor.scheduleTask(
       () => void this.network.deliver(message, caller)
     )
   }
 
-  /** Arrives now, outside the turns of the receiver: if that refuses the caller, nothing has happened. */
+  /** Delivers a message now, outside the receiver's turns, so a refused caller leaves no trace in the run. */
   speak(message: Message, caller: Caller): boolean {
     return this.network.deliver(message, caller)
   }
@@ -139,27 +141,28 @@ export class SimulatedNetwork {
   private delays(message: Message): ReadonlyArray<number> {
     const { numbers } = this.ends.sim
     const { delayMillis, loss, reorder, repeat } = this.weather
-    if (this.isCut(message.from, message.to) || this.met("loss", numbers.next() < loss)) return []
-    const copies = this.met("repeat", numbers.next() < repeat) ? 2 : 1
+    if (this.isCut(message.from, message.to) || this.recordHit("loss", numbers.next() < loss))
+      return []
+    const copies = this.recordHit("repeat", numbers.next() < repeat) ? 2 : 1
     return Array.from({ length: copies }, () => {
-      const isLate = this.met("reorder", reorder > 0 && numbers.below(3) === 0)
+      const isLate = this.recordHit("reorder", reorder > 0 && numbers.below(3) === 0)
       const millis = numbers.below(delayMillis + 1)
-      this.met("delayMillis", millis > 2)
+      this.recordHit("delayMillis", millis > 2)
       return millis + (isLate ? numbers.below(60) : 0)
     })
   }
 
-  private met(kind: keyof Weather, isMet: boolean): boolean {
+  private recordHit(kind: keyof Weather, isMet: boolean): boolean {
     if (isMet) this.meets[kind]?.()
     return isMet
   }
 
-  /** In this life of the sender, or a later one, this member has accepted a message of it. */
+  /** Returns whether `member` has accepted a message that `from` sent in this life or a later one. */
   hasAccepted(member: number, from: number, life: number): boolean {
     return (this.accepted.get(`${member} ${from}`)?.life ?? 0) >= life
   }
 
-  /** How many messages this member has accepted of another one. */
+  /** Returns the number of messages that `member` has accepted from `from`. */
   acceptedCount(member: number, from: number): number {
     return this.accepted.get(`${member} ${from}`)?.count ?? 0
   }
@@ -182,29 +185,29 @@ export class SimulatedNetwork {
     this.accepted.set(ends, { count: before.count + 1, life: Math.max(before.life, life) })
   }
 
-  /** The node that is asked answers in its own time, if it does. */
-  private exchanged<A>({ from, to }: Exchange, answer: Effect.Effect<A>): Effect.Effect<A> {
+  /** Carries a request and its answer. The answer runs on the receiver's processor, and may never arrive. */
+  private exchange<A>({ from, to }: Exchange, answer: Effect.Effect<A>): Effect.Effect<A> {
     return Effect.gen({ self: this }, function* () {
-      yield* this.carried(from, to)
+      yield* this.carry(from, to)
       const node = this.ends.node(to)
       if (node.isOff) return yield* Effect.never
-      const given = yield* node.processor.run(answer)
-      yield* this.carried(to, from)
-      return given
+      const response = yield* node.processor.run(answer)
+      yield* this.carry(to, from)
+      return response
     })
   }
 
-  /** As long as a message takes; never ends if it is lost. */
-  private carried(from: string, to: string): Effect.Effect<void> {
+  /** Waits for one message's delay. Never completes if the message is lost. */
+  private carry(from: string, to: string): Effect.Effect<void> {
     return Effect.suspend(() => {
       const { numbers } = this.ends.sim
       const isCut = this.isCut(this.idOf(from), this.idOf(to))
-      const isLost = isCut || this.met("loss", numbers.next() < this.weather.loss)
-      return isLost ? Effect.never : this.late
+      const isLost = isCut || this.recordHit("loss", numbers.next() < this.weather.loss)
+      return isLost ? Effect.never : this.delay
     })
   }
 
-  /** Of a snapshot, sent when its sender has a turn. Nothing of a stream is lost: it breaks instead. */
+  /** Sends a snapshot piece on the sender's next turn. A stream never loses a piece; it breaks instead. */
   private piece({ from, to }: InstallSnapshot): Effect.Effect<void, "broken"> {
     return Effect.gen({ self: this }, function* () {
       const sender = this.member(from)!
@@ -214,11 +217,11 @@ export class SimulatedNetwork {
         this.breaking.struck()
         return yield* Effect.fail("broken" as const)
       }
-      yield* this.late
+      yield* this.delay
     })
   }
 
-  private get late(): Effect.Effect<void> {
+  private get delay(): Effect.Effect<void> {
     return Effect.suspend(() =>
       Effect.sleep(this.ends.sim.numbers.below(this.weather.delayMillis + 1))
     )

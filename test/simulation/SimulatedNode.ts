@@ -1,4 +1,4 @@
-/** A node of a simulated cluster from outside: its processor, how far it has come, and what it can do. */
+/** The simulator's view of a node: its processor, its phase, and whether it can take part in encryption. */
 import type * as Fiber from "effect/Fiber"
 import type { Struck } from "./Findings.ts"
 import type { Sim } from "./Sim.ts"
@@ -10,15 +10,15 @@ export class SimulatedNode {
   readonly processor: SimProcessor
   phase: "down" | "starting" | "up" | "halted" | "crashing" = "down"
   watched: Watched | undefined = undefined
-  /** It has been given a reason to stop. */
+  /** True once a fault has given the node a reason to stop. */
   mayHalt = false
-  /** Which KEK it is opened with, from its next start on. */
+  /** The KEK that the node uses from its next start on. */
   kek: "right" | "wrong" | "missing" = "right"
-  /** Told when it refuses a request because its disk is nearly full; `undefined` if it never was. */
+  /** Called when the node rejects a request for lack of space. `undefined` if its disk was never filled. */
   refusesForSpace: Struck | undefined = undefined
-  /** What it has sent and nobody has got yet goes with its power. */
+  /** Whether a power loss also drops the node's messages that are still in flight. */
   losesSent = false
-  /** Lives that it began or ended. */
+  /** Counts the node's starts and crashes. */
   life = 0
   private inability: string | undefined = "is down"
   opening: Fiber.Fiber<void, unknown> | undefined = undefined
@@ -30,22 +30,22 @@ export class SimulatedNode {
     })
   }
 
-  /** It has no power. */
+  /** True while the node has no power. */
   get isOff(): boolean {
     return this.phase === "down" || this.phase === "crashing"
   }
 
-  /** What it sent in that life is gone. */
+  /** Returns whether the messages that the node sent in that life are lost. */
   hasLost(life: number): boolean {
     return this.losesSent && life !== this.life
   }
 
-  /** Why it cannot take part in encryption, another word in each life; `undefined`: it can. */
+  /** Why the node cannot take part in encryption, or `undefined` if it can. The text differs in each life. */
   get unable(): string | undefined {
     return this.inability === undefined ? undefined : `${this.inability} (life ${this.life})`
   }
 
-  /** A life begins, or ends. */
+  /** Records a start or a crash. */
   lives(inability: string | undefined): void {
     this.life += 1
     this.inability = inability

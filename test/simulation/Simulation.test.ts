@@ -1,7 +1,7 @@
 /**
- * Whole clusters under programs of faults (SPEC §19, §20): nothing is violated, each seed is a replay of
- * itself, and faults and states are reached. The seeds are drawn from the commit; `SIMULATION_SEED=17`
- * begins with that one. `npm run -s simulate` runs as many as wanted.
+ * Runs whole clusters under fault programs (SPEC §19, §20). No invariant is violated, every seed is
+ * reproducible, and the expected faults and states are reached. The seeds derive from the commit, and
+ * `SIMULATION_SEED=17` sets the first seed. `npm run -s simulate` runs any number of seeds.
  */
 import { describe, expect, it } from "vitest"
 import { firstSeed } from "../support/CommitSeed.ts"
@@ -13,11 +13,11 @@ import * as Shrink from "./Shrink.ts"
 import { cells, simulate, states } from "./Simulation.ts"
 
 const first = Number(process.env.SIMULATION_SEED ?? firstSeed())
-/** Enough that each step meets each fault once, and a tenth more: not each fault gets its chance. */
+/** Enough seeds to aim each fault at each step once, plus a tenth, because not every fault gets to strike. */
 const seedsOfThree = Array.from({ length: 360 }, (_, at) => first + at)
 const seedsOfFive = seedsOfThree.slice(0, 30)
 
-/** One seed of 25 reaches them, or fewer; tests of their own make them happen. */
+/** At most one seed in 25 reaches these states. Dedicated tests cover them. */
 const seldomStates: ReadonlyArray<string> = [
   "CutoverInFlight",
   "DrainTimedOut",
@@ -32,9 +32,8 @@ const seldomStates: ReadonlyArray<string> = [
 ]
 
 /**
- * Steps of the cutover with the faults that begin there, without the rare ones: three voters have no
- * minority but the leader, few programs have members to change, and a restart needs a node that is down
- * just then.
+ * The steps and faults that rarely meet. With three voters, the leader is the only possible minority. Few
+ * programs change the membership. A restart needs a node that is down at that moment.
  */
 const seldom: ReadonlyArray<string> = [
   "onMinority",
@@ -50,8 +49,8 @@ describe("a simulated cluster", () => {
     const findings = await run(3, seedsOfThree)
     expect(violations(3, findings)).toEqual([])
     const reached = new Set(findings.flatMap((finding) => finding.reached.map(([what]) => what)))
-    const wanted = [...Program.kinds, ...states].filter((what) => !seldomStates.includes(what))
-    expect(wanted.filter((what) => !reached.has(what))).toEqual([])
+    const expected = [...Program.kinds, ...states].filter((what) => !seldomStates.includes(what))
+    expect(expected.filter((what) => !reached.has(what))).toEqual([])
     for (const step of steps) expect(reached.has(`step ${step}`), step).toBe(true)
     const missed = common.filter(({ name }) => !reached.has(name)).map(({ name }) => name)
     expect(missed.length, missed.join(", ")).toBeLessThanOrEqual(common.length / 3)
@@ -59,12 +58,12 @@ describe("a simulated cluster", () => {
       findings.reduce((sum, finding) => sum + of(finding), 0) / findings.length
     expect(mean(({ acknowledged }) => acknowledged)).toBeGreaterThan(50)
     expect(mean(({ reads }) => reads)).toBeGreaterThan(50)
-    // What matters most is not left to one lucky seed.
+    // The most important states must be reached by a share of the seeds, not by one lucky seed.
     for (const [what, least] of [
       ["leaderChanged", 0.5],
       ["crash", 0.3],
       ["entrySealed", 0.5],
-      // Every run in which all nodes come back (it fails if not), and others before one stays away.
+      // Every run in which all nodes recover must cut over. Other runs may do so before a node stays down.
       ["cutOver", 0.6],
       ["rotated", 0.01],
       ["snapshotInstalled", 0.1],

@@ -1,6 +1,6 @@
 /**
- * One run of a simulated cluster: its program, then a time in which it must go on, then a look at all
- * of its disks (SPEC §19, §20). Never throws because of what it finds: that is its report.
+ * One run of a simulated cluster: inject the program's faults, require progress after they end, then check
+ * all disks (SPEC §19, §20). Violations are returned in the report and never thrown.
  */
 import * as Cause from "effect/Cause"
 import * as Context from "effect/Context"
@@ -26,7 +26,7 @@ import * as Strangers from "./Strangers.ts"
 import { Watchers } from "./Watchers.ts"
 import { World } from "./World.ts"
 
-/** States beside the faults that a campaign wants to have seen. */
+/** The states that a campaign should reach, in addition to the faults. */
 export const states = [
   "refusedToStart",
   "halted",
@@ -81,11 +81,11 @@ export const states = [
   "restored"
 ] as const
 
-/** What the cutover is crossed with: each of its steps with each fault that begins there. */
+/** A combination of a cutover step and a fault that starts at that step. */
 export interface Cell {
   readonly step: Step
   readonly kind: FaultKind
-  /** Its name in what was reached. */
+  /** The cell's key in `Report.reached`. */
   readonly name: string
 }
 
@@ -102,7 +102,7 @@ export interface Report {
   readonly reached: ReadonlyMap<string, number>
 }
 
-/** Some times what a run takes: members that answer each other for ever are a finding. */
+/** Several times the length of a normal run. Members that exchange messages forever are a violation. */
 const stepsMax = 3_000_000
 
 export function simulate(program: Program, planted: Planted.Planted = Planted.none): Report {
@@ -133,7 +133,7 @@ export function simulate(program: Program, planted: Planted.Planted = Planted.no
   }
 }
 
-/** What is thrown between the turns of fibres is a finding too. */
+/** Runs the simulation. An exception between the turns of fibres is also reported as a violation. */
 function attempt(
   world: World,
   copies: Copies,
@@ -157,17 +157,18 @@ const run = (
     new CopiedDirectories(world).start()
     for (const name of names) world.start(name)
     yield* world.until(() => names.every((name) => world.node(name).phase === "up"), "a beginning")
-    // Until the founder has told the others, nobody else can go on without it.
-    const knows = (name: string) => world.node(name).watched?.raft.status().membership.voters.length
+    // Until the founder has replicated the membership, the other nodes cannot make progress without it.
+    const voterCountOf = (name: string) =>
+      world.node(name).watched?.raft.status().membership.voters.length
     if (mode === "liveness") {
-      yield* world.until(() => names.every((name) => knows(name) === founders), "a founding")
+      yield* world.until(() => names.every((name) => voterCountOf(name) === founders), "a founding")
     }
     Strangers.speak(world)
     const clients = new Clients(world, isStale)
     const operators = new Operators(world)
     const watchers = new Watchers(world)
     const leases = new LeaseHolders(world)
-    const everybody = [
+    const actors = [
       ...clients.all,
       ...watchers.all,
       ...leases.all,
@@ -177,17 +178,17 @@ const run = (
       Impostor.speaks(world, operators)
     ]
     const nemesis = new Nemesis(world, operators)
-    const fibres = yield* Effect.forEach(everybody, (client) => Effect.forkChild(client))
+    const fibres = yield* Effect.forEach(actors, (client) => Effect.forkChild(client))
     yield* nemesis.program
     yield* world.sleepUntil(world.program.pace.horizonMillis)
     if (world.program.isCopied) copies.take()
-    // Who is admitted late is one of them too.
+    // A function, so that it includes nodes that are admitted later.
     const quorum = mode === "safety" ? undefined : quorumOf(world)
     const healed = () => quorum ?? [...world.nameOf.values()]
     yield* heal(world, healed())
     world.watch.barriers.works()
     yield* clients.progress
-    // Whoever stays away keeps the gate shut; if nobody does, the operator gets through.
+    // A member that stays down keeps the gate closed. If all members recover, the cutover must succeed.
     if (mode === "safety") yield* world.until(() => operators.cutoverIndex !== 0, "a cutover")
     yield* world.until(() => !nemesis.isRemoving, "the end of a removal")
     world.isOver = true
@@ -198,7 +199,7 @@ const run = (
     yield* settle(world, { clients, operators, healed })
   })
 
-/** A majority of the founders, by the luck of the seed; nothing else is repaired. */
+/** Picks a random majority of the founders. Only these nodes are repaired. */
 function quorumOf(world: World): ReadonlyArray<string> {
   const { founders } = world.program
   const first = world.sim.numbers.below(founders)
@@ -206,7 +207,7 @@ function quorumOf(world: World): ReadonlyArray<string> {
   return Array.from({ length: count }, (_, at) => `n${((first + at) % founders) + 1}`)
 }
 
-/** These work again, and what is between them. */
+/** Repairs these nodes and the links between them. */
 const heal = (world: World, names: ReadonlyArray<string>): Effect.Effect<void> =>
   Effect.gen(function* () {
     const { names: all, network, nodes, program } = world
@@ -232,7 +233,7 @@ const heal = (world: World, names: ReadonlyArray<string>): Effect.Effect<void> =
     yield* world.until(() => names.every((name) => world.node(name).phase === "up"), "all are up")
   })
 
-/** I11 of whoever works, also of a node that does not lead: a run may end before any turn shows it. */
+/** Checks I11 on every working node, including followers, because a run may end before a turn reveals it. */
 function barriersOpen(world: World, names: ReadonlyArray<string>): Effect.Effect<void> {
   const isOpen = (name: string) => world.node(name).watched?.barrier?.().isClosed === false
   const what = "in the end, the barrier of every node is open"
@@ -246,7 +247,7 @@ interface Settling {
   readonly healed: () => ReadonlyArray<string>
 }
 
-/** All that work have applied the same; then nothing acknowledged is missing, and the disks agree. */
+/** Waits until all working nodes have caught up, then checks the acknowledged writes and the disks. */
 const settle = (world: World, { clients, healed, operators }: Settling) =>
   Effect.gen(function* () {
     const { cluster, watch } = world
@@ -267,8 +268,8 @@ const settle = (world: World, { clients, healed, operators }: Settling) =>
       const { lastIndex } = cluster.engine(name).status()
       return members().every((other) => applied(other) === lastIndex)
     }
-    const together = world.until(haveAppliedAll, "all have applied the same")
-    yield* together
+    const catchUp = world.until(haveAppliedAll, "all have applied the same")
+    yield* catchUp
     const names = members()
     for (const name of names) {
       for (const key of watch.reads.keys) {
@@ -293,8 +294,8 @@ const settle = (world: World, { clients, healed, operators }: Settling) =>
       if (reason !== undefined)
         world.findings.violated("liveness", `${name} has renounced: ${reason}`)
     }
-    // A node may have gone on meanwhile, as one that seals its state anew does.
-    while (!haveAppliedAll()) yield* together
+    // A node may have applied more entries in the meantime, for example during a rewrite.
+    while (!haveAppliedAll()) yield* catchUp
     checkDisks(world, operators.cutoverIndex, names)
   })
 

@@ -1,12 +1,12 @@
 /**
- * SPEC §19: some seeds of the simulator, for `npm test`. `Simulation.test.ts` runs many, and looks at what
+ * Runs a few simulator seeds for `npm test` (SPEC §19). `Simulation.test.ts` runs many more, and checks what
  * they reach.
  */
 import { expect, it } from "vitest"
 import { firstSeed } from "../support/CommitSeed.ts"
 import { run, violations } from "./SeedRuns.ts"
 
-/** Not those of `Simulation.test.ts`, which begin at the same one. */
+/** The offset avoids the seeds of `Simulation.test.ts`, which starts at `firstSeed()`. */
 const first = Number(process.env.SIMULATION_SEED ?? firstSeed() + 1_000)
 const seeds = Array.from({ length: 40 }, (_, at) => first + at)
 

@@ -1,10 +1,10 @@
 /**
- * Nodes that are not members and speak to members: a node of another cluster, whose ids and names are the
- * same ones, and a node without a cluster, which introduces itself. Members accept no message of the first,
- * with pins or without (SPEC §3), and admit the second only once an operator has added it (SPEC §15).
+ * Non-members that contact members: a node of another cluster that has the same ids and names, and a node
+ * without a cluster that introduces itself. Members accept no message from the first, with or without pins
+ * (SPEC §3). They admit the second only after an operator has added it (SPEC §15).
  *
- * They draw from a stream of their own and take no turn of the scheduler. So a run in which members refuse
- * them is the same as a run without them.
+ * Strangers use a separate random stream and take no scheduler turn. A run in which the members refuse them
+ * is therefore identical to a run without them.
  */
 import * as Context from "effect/Context"
 import type { ClusterId, MemberId, NodeName, Term } from "../../src/domain/Ids.ts"
@@ -16,10 +16,10 @@ import * as Claims from "./Claims.ts"
 import type { World } from "./World.ts"
 
 const otherCluster = "d".repeat(32) as ClusterId
-/** Of another cluster that has more members. */
+/** The other cluster has more members than the simulated cluster. */
 const idsMax = 9
 
-/** Until the run is over. */
+/** Sends messages and introductions until the run is over. */
 export function speak(world: World): void {
   const numbers = seededNumbers(world.program.seed ^ 0x57a46e)
   const next = () => {

@@ -1,11 +1,12 @@
 /**
- * A member is removed while another one is off; then the other one returns and meets it (SPEC §9).
+ * Removes a member while another member is off. The second member then returns and meets the removed one
+ * (SPEC §9).
  *
- * - *A newcomer* had joined meanwhile too. The returning member has no row of it and asks those that it
- *   knows. So it must not believe the removed newcomer, whatever that claims.
- * - *A known member*: the returning one has its row, and accepts it until it has applied the removal. A liar
- *   could mislead it then, which nothing prevents. So the removed member only goes on as it is: the two are
- *   alone for a while, and must not get anything committed.
+ * - *A newcomer* joined and was removed in the meantime. The returning member has no row for it and asks the
+ *   members that it knows. It must not trust the removed newcomer, whatever the newcomer claims.
+ * - *A known member* still has a row on the returning member, which accepts it until it applies the removal.
+ *   Nothing prevents a lying node from misleading it in that window, so the removed member behaves honestly
+ *   here. The two are isolated together for a while and must not commit anything.
  */
 import * as Effect from "effect/Effect"
 import type { NodeName } from "../../src/domain/Ids.ts"
@@ -16,11 +17,11 @@ import type { Operators } from "./Operators.ts"
 import type { Fault } from "./Program.ts"
 import type { World } from "./World.ts"
 
-/** The other faults last so long at least. What has not ended by then goes on in a cluster that works. */
+/** The fault period lasts at least this long. An unfinished removal then continues in a healthy cluster. */
 const faultyMillis = 1_500
-/** A cluster that is not ready for it by then is left alone. */
+/** The fault is skipped if the cluster is not ready for it within this time. */
 const readyMillisMax = 5_000
-/** How long the returning member hears the removed one and not the leader. */
+/** How long the returning member receives messages from the removed member but not from the leader. */
 const meetingMillis = 300
 
 export class UnseenRemovals {
@@ -35,32 +36,34 @@ export class UnseenRemovals {
     this.members = members
   }
 
-  /** In the background: it takes as long as the rest allows. */
+  /** Runs the fault in the background, for as long as the other faults make it take. */
   strikes(
     { away, isNewcomer }: Fault & { kind: "removedUnseen" },
     struck: Struck
   ): Effect.Effect<void> {
     this.world.lasts(faultyMillis)
     this.isRunning = true
-    const removing = isNewcomer ? this.newcomer(away, struck) : this.known(away, struck)
-    const ended = Effect.sync(() => {
+    const removing = isNewcomer
+      ? this.removeNewcomer(away, struck)
+      : this.removeKnownMember(away, struck)
+    const markEnded = Effect.sync(() => {
       this.isRunning = false
     })
-    return Effect.asVoid(Effect.forkDetach(Effect.ensuring(removing, ended)))
+    return Effect.asVoid(Effect.forkDetach(Effect.ensuring(removing, markEnded)))
   }
 
-  private newcomer(away: number, struck: Struck): Effect.Effect<void> {
+  private removeNewcomer(away: number, struck: Struck): Effect.Effect<void> {
     return Effect.gen({ self: this }, function* () {
       const { members, world } = this
-      yield* this.waitsFor(() => this.hasPins(this.followerFrom(away)))
+      yield* this.waitFor(() => this.hasPins(this.followerFrom(away)))
       const name = this.followerFrom(away)
       if (!this.hasPins(name)) return
       yield* world.crash([name], 1)
-      const joined = yield* members.admitted(world.guest as NodeName)
-      if (joined === undefined) return world.start(name)
-      // Members sign for it once it has answered.
+      const guest = yield* members.admitted(world.guest as NodeName)
+      if (guest === undefined) return world.start(name)
+      // Members sign for the newcomer once it has answered.
       yield* Effect.sleep(50)
-      yield* members.removes(joined, struck)
+      yield* members.removes(guest, struck)
       const leader = world.cluster.readyLeader()
       if (leader === undefined || world.isOver) return world.start(name)
       const { network } = world
@@ -74,17 +77,17 @@ export class UnseenRemovals {
     })
   }
 
-  private known(away: number, struck: Struck): Effect.Effect<void> {
+  private removeKnownMember(away: number, struck: Struck): Effect.Effect<void> {
     return Effect.gen({ self: this }, function* () {
       const { members, world } = this
       const { network, watch } = world
       if (watch.voters.length <= 3) {
-        const joined = yield* members.admitted(world.guest as NodeName)
-        if (joined === undefined) return
-        yield* members.promotes(joined)
+        const guest = yield* members.admitted(world.guest as NodeName)
+        if (guest === undefined) return
+        yield* members.promotes(guest)
       }
       const another = () => this.followerFrom(away + 1, this.followerFrom(away))
-      yield* this.waitsFor(() => another() !== undefined)
+      yield* this.waitFor(() => another() !== undefined)
       const [name, removed] = [this.followerFrom(away), another()]
       if (name === undefined || removed === undefined) return
       yield* world.crash([name], 1)
@@ -104,7 +107,7 @@ export class UnseenRemovals {
     })
   }
 
-  private waitsFor(holds: () => boolean): Effect.Effect<void> {
+  private waitFor(holds: () => boolean): Effect.Effect<void> {
     return Effect.gen({ self: this }, function* () {
       for (let millis = 0; millis < readyMillisMax && !holds(); millis += 10) {
         if (this.world.isOver) return
@@ -113,7 +116,7 @@ export class UnseenRemovals {
     })
   }
 
-  /** A voter that is up and does not lead: the one of this number, or one after it. */
+  /** Returns the first running follower among the voters, starting at this member id and wrapping around. */
   private followerFrom(number: number, except?: string): string | undefined {
     const { cluster, nameOf, up, watch } = this.world
     const leader = cluster.leader()

@@ -1,4 +1,4 @@
-/** What a node is said to have taken for committed while its core is ahead of its disk. */
+/** Tests which entries `Watch` records as committed while a node's core is ahead of its disk. */
 import { describe, expect, it } from "vitest"
 import * as EntryRecord from "../../src/domain/log/EntryRecord.ts"
 import * as HardStateRecord from "../../src/domain/log/HardStateRecord.ts"
@@ -13,8 +13,8 @@ import { Watch } from "./Watch.ts"
 
 const { append, at, draft, entry, index, term } = Fixture
 
-/** A leader of term 1 with an entry of its own on its disk, that a leader of term 2 replaces. */
-function deposed(replacing: Entry) {
+/** Sets up a leader of term 1 whose entry on disk a leader of term 2 replaces. Returns the violation. */
+function deposeLeader(replacing: Entry) {
   const findings = new Findings(() => {})
   const disks: Array<SimulatedDisk> = []
   const watch = new Watch({
@@ -42,7 +42,7 @@ function deposed(replacing: Entry) {
     barrier: undefined
   }
   const previous = at(1, 1)
-  // In the turn in which it steps down: nothing of this is on its disk yet.
+  // This is the turn in which the node steps down, so nothing of the append is on its disk yet.
   node.raft.step({
     ...append(2, 2, { previous, entries: [replacing], commit: index(2) }),
     to: node.id
@@ -66,10 +66,10 @@ function deposed(replacing: Entry) {
 
 describe("a leader that steps down, and takes in the same turn what the next one has committed", () => {
   it("is taken at what its core holds, not at what that is about to replace on its disk", () => {
-    expect(deposed(entry(2, 2, "of term 2"))).toBeUndefined()
+    expect(deposeLeader(entry(2, 2, "of term 2"))).toBeUndefined()
   })
 
   it("is reported if that is something else", () => {
-    expect(deposed(entry(2, 2, "another one"))).toMatch(/^I3: 2 is committed in term 2 at n1/)
+    expect(deposeLeader(entry(2, 2, "another one"))).toMatch(/^I3: 2 is committed in term 2 at n1/)
   })
 })

@@ -1,6 +1,6 @@
 /**
- * Looks at every node through all invariants: after each of its turns (who leads, what is committed),
- * with each write to its log and each commit of its state (what is there), and with each answer.
+ * Feeds every node's activity to the invariant checkers: each turn (leadership and commit index), each log
+ * write, each state commit, and each answer to a client.
  */
 
 import * as Result from "effect/Result"
@@ -39,13 +39,13 @@ import {
   writtenOf
 } from "./SimulatedDisk.ts"
 
-/** The running core of a node, as far as it was looked at. */
+/** A node's running Raft core, and how much of its progress has been checked. */
 export interface Watched {
   readonly name: string
   readonly raft: Raft
   commitSeen: number
   wasLeader: boolean
-  /** Once it is up. */
+  /** Set once the node is up. */
   barrier: (() => Barrier) | undefined
 }
 
@@ -72,13 +72,13 @@ export class Watch implements DiskWatch {
   private readonly applied: AppliedInOrder
   private readonly states: EqualStates
   private readonly epochs: EpochsOnce
-  /** The configuration whose quorum has committed an entry: a later one may need more. */
+  /** The configuration whose quorum committed each entry. A later configuration may need a larger quorum. */
   private readonly committedWith = new Map<number, Membership>()
-  /** By index, whatever they did. */
+  /** The indexes of all applied markers, effective or not. */
   private readonly appliedMarkers = new Set<number>()
   private isMarkerTruncated = false
   private readonly diskOf: (member: number) => SimulatedDisk | undefined
-  /** Of the newest configuration that has committed anything. */
+  /** The voters of the newest configuration that has committed an entry. */
   voters: ReadonlyArray<number> = []
 
   constructor({ cluster, diskOf, findings, sim }: Parts) {
@@ -102,12 +102,12 @@ export class Watch implements DiskWatch {
   }
 
   /**
-   * For the disk of a node that runs from a copy of a member's directory: all that it takes for committed
-   * and has applied must be what members have.
+   * Observes the disk of a node that runs from a copy of a member's directory. Everything that the node
+   * considers committed or has applied must match the members.
    */
   readonly ofCopies: DiskWatch = {
     logGiven: () => {},
-    logChanged: (disk, { records }) => this.claimsIn(disk, records),
+    logChanged: (disk, { records }) => this.recordClaims(disk, records),
     stateChanges: (disk, changes) => {
       this.states.commits(disk, changes)
       changes.forEach((table, _, { value }) => {
@@ -121,27 +121,27 @@ export class Watch implements DiskWatch {
 
   readonly nameOf = (member: number): string | undefined => this.diskOf(member)?.name
 
-  /** A node has taken a turn. */
+  /** Called after each turn of a node. */
   turned(watched: Watched): void {
     const { name, raft } = watched
     const { role, term } = raft.standing()
     const isLeader = role === "Leader"
-    // What it has learned of an earlier leader was that one's to show, with its configuration.
+    // Entries that an earlier leader committed were checked for that leader, under its configuration.
     if (isLeader && !watched.wasLeader) watched.commitSeen = raft.status().commit
     watched.wasLeader ||= isLeader
     if (isLeader) this.leaders.leads(name, term)
-    this.committedBy(watched)
+    this.checkCommits(watched)
     watched.wasLeader = isLeader
     if (watched.barrier !== undefined) this.barriers.turned(name, watched.barrier())
   }
 
-  /** A client was told that its write is done. */
+  /** Called when a client's write is acknowledged. */
   answered({ name, raft }: Watched): void {
     const { applied } = raft.status()
     const entry = this.committed.at(applied)
     const membership = this.committedWith.get(applied)
     if (entry === undefined || membership === undefined) return
-    this.quorumHolds(name, { index: applied, term: entry.term, membership })
+    this.checkQuorum(name, { index: applied, term: entry.term, membership })
   }
 
   logGiven(disk: SimulatedDisk, { entries }: LogChanges): void {
@@ -158,7 +158,7 @@ export class Watch implements DiskWatch {
       this.committed.lost(disk.name, index, before, disk.beginsAfter)
     }
     if (operation === "persist" && replaced.size > 0) this.findings.reach("tailTruncated")
-    if (operation === "persist") this.truncated(replaced)
+    if (operation === "persist") this.recordTruncation(replaced)
     if (operation === "install") this.snapshotInstalled(disk)
     for (const { index, record } of entries) {
       const written = writtenOf(record)
@@ -166,7 +166,7 @@ export class Watch implements DiskWatch {
       this.steps.written(disk.name, { index, term: written.term }, this)
     }
     this.onWritten(entries)
-    this.claimsIn(disk, records)
+    this.recordClaims(disk, records)
   }
 
   stateChanges(disk: SimulatedDisk, changes: Changes): void {
@@ -177,7 +177,7 @@ export class Watch implements DiskWatch {
     changes.forEach((table, _, { value }) => {
       if (table !== "applied" || value === undefined) return
       const { index, term } = Result.getOrThrow(AppliedRecord.decode(groupId, value))
-      for (const watched of this.watched()) this.committedBy(watched)
+      for (const watched of this.watched()) this.checkCommits(watched)
       this.applied.appliedThrough(disk.name, index, term)
       this.states.compare(disk.name, index)
       for (const at of this.steps.indexes) {
@@ -205,7 +205,7 @@ export class Watch implements DiskWatch {
     }
   }
 
-  private truncated(replaced: ReadonlyMap<number, Written>): void {
+  private recordTruncation(replaced: ReadonlyMap<number, Written>): void {
     for (const [index, { term }] of replaced) {
       if (!this.steps.isMarker({ index, term })) continue
       this.isMarkerTruncated = true
@@ -213,24 +213,24 @@ export class Watch implements DiskWatch {
     }
   }
 
-  /** Is the last entry that it stands for the marker that counts? */
+  /** Records whether an installed snapshot covers the effective marker, or ends exactly at it. */
   private snapshotInstalled({ beginsAfter, beginsAfterTerm }: SimulatedDisk): void {
     const at = this.sealing.at({ index: beginsAfter, term: beginsAfterTerm })
     if (at !== undefined && at.cutoverIndex === beginsAfter) this.findings.reach("snapshotAtMarker")
     if (at !== undefined && at.cutoverIndex !== 0) this.findings.reach("snapshotOverMarker")
   }
 
-  /** A leader has taken more for committed, in the turn that is being taken. */
+  /** Called during the turn in which a leader advances its commit index. */
   onCommit: (name: string) => void = () => {}
 
-  /** Entries are on a disk. */
+  /** Called after entries are written to a disk. */
   onWritten: (entries: LogChanges["entries"]) => void = () => {}
 
-  /** The cores that run; set by who runs them. */
+  /** Returns the running cores. `World` sets it. */
   watched: () => ReadonlyArray<Watched> = () => []
 
-  /** Also by one that led when its turn began, and has stepped down in it. */
-  private committedBy(watched: Watched): void {
+  /** Checks a leader's new commits, also if the node stepped down during this turn. */
+  private checkCommits(watched: Watched): void {
     const { name, raft } = watched
     if (!watched.wasLeader) return
     const { commit, id, membership, role } = raft.status()
@@ -244,20 +244,20 @@ export class Watch implements DiskWatch {
       this.voters = membership.voters
       this.steps.committed(name, { index, term: entry.term })
       if (index === commit && role === "Leader")
-        this.quorumHolds(name, { index, term: entry.term, membership })
+        this.checkQuorum(name, { index, term: entry.term, membership })
     }
     watched.commitSeen = commit
     this.onCommit(name)
   }
 
-  private quorumHolds(name: string, claim: Pick<Claim, "index" | "membership" | "term">): void {
+  private checkQuorum(name: string, claim: Pick<Claim, "index" | "membership" | "term">): void {
     const { index, term } = claim
     const holds = (member: number) => this.diskOf(member)?.holds(index, term) ?? false
     this.durable.committed({ name, holds, ...claim })
   }
 
-  /** Everything that this disk holds and the hard state among the records takes for committed. */
-  private claimsIn(disk: SimulatedDisk, records: LogChanges["records"]): void {
+  /** Records every entry on this disk that the hard state in `records` marks as committed. */
+  private recordClaims(disk: SimulatedDisk, records: LogChanges["records"]): void {
     const hardState = records.find(({ name }) => name === "hardState")
     if (hardState === undefined) return
     const { commit } = Result.getOrThrow(HardStateRecord.decode(groupId, hardState.record))
@@ -269,15 +269,16 @@ export class Watch implements DiskWatch {
 }
 
 /**
- * What the core has there: of a leader, which replaces nothing, what it has written, if it has; of one that
- * has stepped down first what is about to replace that.
+ * Returns the core's entry at this index. A leader never replaces entries, so its written entry is used if
+ * there is one. For a node that has stepped down, the core's entry takes precedence over the written entry
+ * that it is about to replace.
  */
 function heldBy(raft: Raft, written: Written | undefined, index: number): Written | undefined {
   const { role } = raft.standing()
   return role === "Leader" && written !== undefined ? written : (inCore(raft, index) ?? written)
 }
 
-/** `undefined` too if the core would stumble over a record that was damaged since. */
+/** Also returns `undefined` if the core would have to read a damaged record. */
 function inCore(raft: Raft, index: number): Written | undefined {
   try {
     const entry = raft.entriesFrom(index as LogIndex, 1)?.[0]

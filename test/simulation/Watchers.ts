@@ -1,7 +1,8 @@
 /**
- * Who watches everything in a simulated cluster: at one node after the other, from where he was.
+ * Clients that watch all keys of a simulated cluster. Each moves from node to node and resumes where it left
+ * off.
  *
- * Little is kept, so that whoever was away is told that it is forgotten.
+ * The history is short, so a watcher that falls behind gets `Compacted`.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -20,20 +21,20 @@ import { mark } from "./invariants/ChangesTold.ts"
 import type { World } from "./World.ts"
 
 const bytesKept = 2_048
-/** In the end, whoever waits is told of a write within so long. */
-const toldMillisMax = 2_000
+/** At the end of a run, a waiting watcher must receive a write within this time. */
+const deliveryMillisMax = 2_000
 
-interface Heard {
+interface WatchResult {
   readonly sets: ReadonlyArray<ChangeSet>
   readonly refusal: WatchFailure | undefined
 }
 
-/** What a node tells in so long; `undefined` if it is not heard. */
+/** Watches a node for `options.millis` and returns what it sent, or `undefined` if the call fails. */
 export const heardFrom = (
   world: World,
   name: string,
   options: WatchOptions & { readonly millis: number }
-): Effect.Effect<Heard | undefined> => {
+): Effect.Effect<WatchResult | undefined> => {
   const watching = Effect.gen(function* () {
     const { changes } = yield* Watch
     const sets: Array<ChangeSet> = []
@@ -60,33 +61,33 @@ export class Watchers {
     return [this.keeper, this.watcher, this.watcher]
   }
 
-  /** Everybody who has a history tells of a write that is made now. */
+  /** Checks that every node with a history reports a new write to its watchers. */
   judge(names: ReadonlyArray<string>): Effect.Effect<void> {
     return Effect.gen({ self: this }, function* () {
       const { cluster, findings } = this.world
       const waiting = names.filter((name) => isWatchable(this.world, name))
       if (waiting.length === 0) return
       const from = (name: string) => (cluster.applier(name).revision + 1) as Revision
-      const begun = waiting.map(from)
-      const told = yield* Effect.forEach(waiting, (name) => {
+      const startRevisions = waiting.map(from)
+      const watches = yield* Effect.forEach(waiting, (name) => {
         const watching = Effect.flatMap(Watch, ({ changes }) =>
           changes({ span: Span.all, from: from(name) }).pipe(Stream.take(1), Stream.runCollect)
         )
-        return Effect.forkChild(this.world.call(name, watching, toldMillisMax))
+        return Effect.forkChild(this.world.call(name, watching, deliveryMillisMax))
       })
-      yield* this.written
-      for (const [at, fibre] of told.entries()) {
+      yield* this.writeUntilAcknowledged
+      for (const [at, fibre] of watches.entries()) {
         const answer = yield* Fiber.join(fibre)
-        const isTold = answer !== "lost" && Exit.isSuccess(answer)
+        const isDelivered = answer !== "lost" && Exit.isSuccess(answer)
         const name = waiting[at]!
-        // Nothing comes to one that was removed.
-        const hasNone = from(name) === begun[at]
-        findings.expect(isTold || hasNone, "watch", () => `${name} does not tell of a write`)
+        // A removed member receives no more entries.
+        const hasNone = from(name) === startRevisions[at]
+        findings.expect(isDelivered || hasNone, "watch", () => `${name} does not tell of a write`)
       }
     })
   }
 
-  private get written(): Effect.Effect<void> {
+  private get writeUntilAcknowledged(): Effect.Effect<void> {
     return Effect.gen({ self: this }, function* () {
       const put = Effect.flatMap(KvStore, (store) =>
         store.put(Buffer.from(`${mark}watched`), Buffer.from("value of the end"))
@@ -102,7 +103,7 @@ export class Watchers {
     })
   }
 
-  /** Has changes kept, once all know what that is. */
+  /** Enables the history, once the cluster's level supports it. */
   private get keeper(): Effect.Effect<void> {
     return Effect.gen({ self: this }, function* () {
       const { cluster } = this.world
@@ -111,8 +112,8 @@ export class Watchers {
         const name = cluster.readyLeader()
         if (name === undefined) continue
         if (cluster.applier(name).members.level < Level.watchable) continue
-        const kept = Effect.flatMap(Coordinator, (it) => it.keepHistory(bytesKept))
-        const answer = yield* this.world.call(name, kept)
+        const keepHistory = Effect.flatMap(Coordinator, (it) => it.keepHistory(bytesKept))
+        const answer = yield* this.world.call(name, keepHistory)
         if (answer !== "lost" && Exit.isSuccess(answer)) return
       }
     })
@@ -128,22 +129,22 @@ export class Watchers {
         if (name === undefined || !isWatchable(this.world, name)) continue
         const options = { span: Span.all, marks: true, millis: 30 + sim.numbers.below(200) }
         const from = next as Revision | undefined
-        const heard = yield* heardFrom(this.world, name, { ...options, from })
-        const [first] = heard?.sets ?? []
-        if (heard === undefined) continue
+        const result = yield* heardFrom(this.world, name, { ...options, from })
+        const [first] = result?.sets ?? []
+        if (result === undefined) continue
         if (first !== undefined)
-          next = watch.told.heard(name, next ?? first.revision + 1, heard.sets)
-        if (heard.sets.some(({ changes }) => changes.length > 0)) findings.reach("changesTold")
-        if (heard.refusal?._tag !== "Compacted") continue
+          next = watch.told.heard(name, next ?? first.revision + 1, result.sets)
+        if (result.sets.some(({ changes }) => changes.length > 0)) findings.reach("changesTold")
+        if (result.refusal?._tag !== "Compacted") continue
         findings.reach("Compacted")
         const newest = Math.max(...cluster.openNames.map((open) => cluster.applier(open).revision))
         watch.told.forgotten(next ?? 0, newest, bytesKept / 2)
-        next = heard.refusal.oldest
+        next = result.refusal.oldest
       }
     })
   }
 }
 
-/** Does that node know of a history? Whoever asks before has the level of the cluster raised. */
+/** Returns whether the node keeps a history. Watching any earlier would raise the cluster's level. */
 export const isWatchable = ({ cluster }: World, name: string): boolean =>
   History.isKept(cluster.applier(name).history)

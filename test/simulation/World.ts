@@ -1,7 +1,4 @@
-/**
- * The nodes of a simulated cluster, each on a processor and a disk of its own, and how anybody outside
- * calls one.
- */
+/** The nodes of a simulated cluster, each with its own processor and disk, and the way clients call them. */
 import * as Cause from "effect/Cause"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -28,13 +25,13 @@ import { SimulatedNetwork } from "./SimulatedNetwork.ts"
 import { SimulatedNode } from "./SimulatedNode.ts"
 import { Watch } from "./Watch.ts"
 
-/** What somebody outside gets of a call. */
+/** The outcome of a call, as a client sees it. */
 export type Answer<A> = Exit.Exit<A, unknown> | "lost"
 
-/** A node whose write was refused has stopped by then. */
+/** A node must stop within this time after a failed write. */
 const stopMillisMax = 500
 
-/** How long is waited for something, and what is violated if it does not come. */
+/** How long to wait for a condition, and the invariant that a timeout violates. */
 interface Patience {
   readonly invariant: string
   readonly millisMax: number
@@ -49,13 +46,13 @@ export class World {
   readonly cluster: MemoryCluster
   readonly kek: KekChange = new KekChange(this)
   readonly nodes = new Map<string, SimulatedNode>()
-  /** By member id; a spare has one once it was admitted. */
+  /** Node names by member id. A spare gets an id when it is admitted. */
   readonly nameOf = new Map<number, string>()
   readonly network: SimulatedNetwork
   isOver = false
-  /** A node that is down is about to be started. */
+  /** Called just before a node that is down is started. */
   onStart: (node: SimulatedNode) => void = () => {}
-  /** By then everything that was begun for a time has ended. */
+  /** The time by which all temporary faults have ended. */
   calmAtMillis = 0
   private readonly planted: Planted
   private readonly disks = new Map<string, SimulatedDisk>()
@@ -138,18 +135,18 @@ export class World {
     this.sim.note(text)
   }
 
-  /** Ends in so many milliseconds what was begun. */
+  /** Schedules the end of a temporary fault. */
   endsAfter(millis: number, end: () => void): void {
     this.lasts(millis)
     this.sim.after(millis, end)
   }
 
-  /** It is not calm before so many milliseconds have passed. */
+  /** Extends the fault period to at least `millis` from now. */
   lasts(millis: number): void {
     this.calmAtMillis = Math.max(this.calmAtMillis, this.sim.currentTimeMillisUnsafe() + millis)
   }
 
-  /** Does not wait. */
+  /** Starts the node if it is down. Does not wait for it. */
   start(name: string): void {
     const node = this.node(name)
     if (node.phase !== "down") return
@@ -157,20 +154,20 @@ export class World {
     node.phase = "starting"
     node.lives(node.kek === "right" ? undefined : `has a KEK that is ${node.kek}`)
     node.mayHalt = this.disk(name).isDamaged || node.kek !== "right"
-    const makeCore: MakeCore = (given) => {
+    const makeCore: MakeCore = (coreOptions) => {
       const { messageBytesMax, preVote } = this.program.pace
-      const log = withWholeFounding(given.log, this.program.founders)
-      const options = { ...given, log, messageBytesMax, preVote }
+      const log = withWholeFounding(coreOptions.log, this.program.founders)
+      const options = { ...coreOptions, log, messageBytesMax, preVote }
       const raft = this.planted.makeCore({
         options,
         make: (bug) => Raft.make(options, bug),
         send: (message) => this.cluster.network.fate(message)
       })
-      // What a hard state says, and so what a founding does, was looked at when it was written.
+      // The hard state's commit index, including that of a founding, was checked when it was written.
       const { commit: commitSeen } = raft.status()
       const watched = { name, raft, commitSeen, wasLeader: false, barrier: undefined }
       node.watched = watched
-      // What was committed was so by the configuration before.
+      // Check commits first, because they were made under the previous configuration.
       const applyChange = raft.applyMembershipChange.bind(raft)
       raft.applyMembershipChange = (change) => {
         this.watch.turned(watched)
@@ -180,12 +177,12 @@ export class World {
     }
     const starting = Effect.provideService(this.cluster.start(name), RaftCore, makeCore)
     node.opening = node.processor.fork(starting)
-    node.opening.addObserver((exit) => this.hasStarted(node, exit))
+    node.opening.addObserver((exit) => this.onStarted(node, exit))
   }
 
   /**
-   * Their power goes in one moment; `kept` is the share of unflushed commits that survives. A node that
-   * is losing it already does so first: two of them would leave a disk with two openings.
+   * Cuts the power of these nodes at the same instant. `kept` is the share of unflushed commits that
+   * survives. Waits for any crash in progress first, because overlapping crashes would open a disk twice.
    */
   crash(names: ReadonlyArray<string>, kept: number): Effect.Effect<void> {
     return Effect.gen({ self: this }, function* () {
@@ -199,11 +196,11 @@ export class World {
         node.phase = "crashing"
         node.lives("is down")
         disk.crash({ keptCommits: Math.floor(kept * disk.unflushedCommits) })
-        // Held, until nothing of the opening that was cut short is left.
+        // Keep the disk locked until the interrupted opening is completely gone.
         disk.isOpen = true
         node.processor.resume()
       }
-      // It may have been struck in the middle of a turn.
+      // The crash may have struck in the middle of a turn.
       yield* Effect.yieldNow
       for (const node of nodes) {
         if (node.opening !== undefined) yield* Fiber.interrupt(node.opening)
@@ -215,7 +212,7 @@ export class World {
     })
   }
 
-  /** What is down or has halted is started again. */
+  /** Restarts the node if it is down or has halted. */
   revive(name: string): Effect.Effect<void> {
     return Effect.gen({ self: this }, function* () {
       if (this.node(name).phase === "halted") yield* this.crash([name], 1)
@@ -223,20 +220,20 @@ export class World {
     })
   }
 
-  /** After so long it is started again with the KEK of the cluster, unless it was; does not wait. */
+  /** Restarts the node with the right KEK after `millis`, unless it already has it. Does not wait. */
   givesRightKek(name: string, millis: number): Effect.Effect<void> {
     this.lasts(millis)
-    const repaired = Effect.gen({ self: this }, function* () {
+    const repair = Effect.gen({ self: this }, function* () {
       const node = this.node(name)
       if (node.kek === "right") return
       node.kek = "right"
       if (!node.isOff) yield* this.crash([name], 1)
       this.start(name)
     })
-    return Effect.asVoid(Effect.forkDetach(Effect.andThen(Effect.sleep(millis), repaired)))
+    return Effect.asVoid(Effect.forkDetach(Effect.andThen(Effect.sleep(millis), repair)))
   }
 
-  /** Asks a node, and waits for so long. */
+  /** Calls a node. Returns "lost" if no answer arrives within the timeout. */
   call<A, E>(
     name: string,
     effect: Effect.Effect<A, E, NodeServices>,
@@ -244,43 +241,43 @@ export class World {
   ): Effect.Effect<Answer<A>> {
     return Effect.gen({ self: this }, function* () {
       const node = this.node(name)
-      // One that is losing its power has memory still, beside a disk that has forgotten some of it.
+      // A crashing node still has its memory, although its disk has already lost some of that data.
       if (node.isOff || !this.cluster.openNames.includes(name)) return "lost" as const
       const { opening } = this.disk(name)
       const services = this.cluster.services(name)
-      const asked = node.processor.run(Effect.provideContext(effect, services))
-      const answer = yield* Effect.timeoutOption(Effect.exit(asked), timeoutMillis)
-      // Nobody hears a node whose power is gone; what it still says is of memory that is not its own.
-      const isHeard = this.disk(name).opening === opening
-      if (!isHeard || Option.isNone(answer)) return "lost" as const
+      const request = node.processor.run(Effect.provideContext(effect, services))
+      const answer = yield* Effect.timeoutOption(Effect.exit(request), timeoutMillis)
+      // Drop the answer of a node that has lost power since. It comes from memory that should be gone.
+      const isSameOpening = this.disk(name).opening === opening
+      if (!isSameOpening || Option.isNone(answer)) return "lost" as const
       if (this.network.weather.answers > 0 && this.sim.numbers.below(2) === 0) {
         this.network.meets.answers?.()
         return "lost" as const
       }
       const isForSpace = Exit.isFailure(answer.value) && tagOf(answer.value.cause) === "SpaceLow"
-      if (isForSpace) this.refusedForSpace(node)
-      const isSealedForEver =
+      if (isForSpace) this.checkSpaceRefusal(node)
+      const isUndecryptable =
         Exit.isFailure(answer.value) && tagOf(answer.value.cause) === "ValueCorrupted"
-      if (isSealedForEver) this.findings.violated("I13", `${name} has a value that does not open`)
+      if (isUndecryptable) this.findings.violated("I13", `${name} has a value that does not open`)
       return answer.value
     })
   }
 
-  private refusedForSpace(node: SimulatedNode): void {
+  private checkSpaceRefusal(node: SimulatedNode): void {
     this.findings.reach("SpaceLow")
     if (node.refusesForSpace !== undefined) return node.refusesForSpace()
     this.findings.violated("space", `${node.name} never wanted room, and refuses for that`)
   }
 
-  /** Not a moment before: a duration is rounded to nanoseconds, so one more is waited. */
+  /** Never wakes early: durations are rounded to nanoseconds, so a fractional wait gets one extra. */
   sleepUntil(millis: number): Effect.Effect<void> {
     return Effect.suspend(() => {
-      const left = millis - this.sim.currentTimeMillisUnsafe()
-      return Effect.sleep(Math.max(0, Number.isInteger(left) ? left : left + 1e-6))
+      const remaining = millis - this.sim.currentTimeMillisUnsafe()
+      return Effect.sleep(Math.max(0, Number.isInteger(remaining) ? remaining : remaining + 1e-6))
     })
   }
 
-  /** Waits; a violation if it takes longer. */
+  /** Waits until `holds` returns true, and reports a violation on timeout. */
   until(
     holds: () => boolean,
     what: string,
@@ -297,12 +294,12 @@ export class World {
     })
   }
 
-  /** As the checksum would have it, if nobody were to look at it. */
+  /** Gives a damaged record a valid checksum, if the planted bug asks for that. */
   disguised(index: number, record: Buffer): Buffer {
-    return this.planted.isDamageUnseen ? resealed(index, record) : record
+    return this.planted.isDamageUnseen ? withValidChecksum(index, record) : record
   }
 
-  private hasStarted(node: SimulatedNode, exit: Exit.Exit<void, unknown>): void {
+  private onStarted(node: SimulatedNode, exit: Exit.Exit<void, unknown>): void {
     node.opening = undefined
     if (node.phase !== "starting") return
     if (node.kek === "missing") {
@@ -313,7 +310,7 @@ export class World {
       this.nameOf.set(this.cluster.memberId(node.name), node.name)
       this.watchBarrier(node)
       const { stopped } = this.cluster.engine(node.name)
-      node.processor.fork(stopped).addObserver((end) => this.hasStopped(node, end))
+      node.processor.fork(stopped).addObserver((end) => this.onStopped(node, end))
       return
     }
     node.phase = "down"
@@ -333,28 +330,28 @@ export class World {
     })
   }
 
-  private hasStopped(node: SimulatedNode, exit: Exit.Exit<never, unknown>): void {
+  private onStopped(node: SimulatedNode, exit: Exit.Exit<never, unknown>): void {
     if (node.phase !== "up" || Exit.isSuccess(exit) || Cause.hasInterruptsOnly(exit.cause)) return
     node.phase = "halted"
     this.mustHaveReason(node, exit.cause, "halted")
   }
 
-  /** Whoever cannot write must not go on (SPEC §8). */
+  /** Checks that the node stops after a failed write (SPEC §8). */
   private mustStop(name: string): void {
     const node = this.node(name)
     const { life } = node
-    const look = () => {
+    const check = () => {
       if (node.life !== life || node.phase === "halted" || node.isOff) return
-      if (node.processor.isPaused) return this.endsAfter(stopMillisMax, look)
+      if (node.processor.isPaused) return this.endsAfter(stopMillisMax, check)
       this.findings.violated(
         "halt",
         `${name} goes on for ${stopMillisMax} ms after a refused write`
       )
     }
-    this.endsAfter(stopMillisMax, look)
+    this.endsAfter(stopMillisMax, check)
   }
 
-  /** A node stops because a fault made it, and for no other reason. */
+  /** Reports a violation if the node stopped without a fault that explains it. */
   private mustHaveReason(node: SimulatedNode, cause: Cause.Cause<unknown>, state: string): void {
     const mayHalt = node.mayHalt || node.name === this.planted.mayHalt
     if (mayHalt || node.watched === undefined) this.findings.reach(state)
@@ -367,19 +364,21 @@ export class World {
   }
 }
 
-/** However small the appends of a run are, the first holds the founding, as that of a node does (SPEC §3). */
+/**
+ * Makes the first append carry all founding entries, as on a real node, whatever the size limit (SPEC §3).
+ */
 const withWholeFounding = (log: LogReader, founders: number): LogReader => ({
   ...log,
   entries: (from, until, bytesMax) => {
-    const found = log.entries(from, until, bytesMax)
+    const entries = log.entries(from, until, bytesMax)
     const foundingEnd = Math.min(until, founders + 1) as LogIndex
-    return from === 1 && found.length < foundingEnd - from
+    return from === 1 && entries.length < foundingEnd - from
       ? log.entries(from, foundingEnd, Number.POSITIVE_INFINITY)
-      : found
+      : entries
   }
 })
 
-const resealed = (index: number, record: Buffer): Buffer => {
+const withValidChecksum = (index: number, record: Buffer): Buffer => {
   const term = record.readUIntBE(2, 6) as Term
   const data = record.subarray(9, record.length - 4)
   return EntryRecord.encode(groupId, { term, index: index as LogIndex, kind: "normal", data })

@@ -1,4 +1,4 @@
-/** What is asked of `npm run simulate`; whatever makes no sense is refused with a sentence. */
+/** Parses the arguments of `npm run simulate`. */
 import { parseArgs } from "node:util"
 import * as PlantedBugs from "../PlantedBugs.ts"
 import type * as Campaign from "./Campaign.ts"
@@ -10,7 +10,7 @@ export type Asked =
   | { readonly _tag: "Planting"; readonly options: Planting.Options }
   | { readonly _tag: "Replay"; readonly options: Seed.Asked }
 
-/** Throws a sentence. */
+/** Throws an error with a one-line message if the arguments are invalid. */
 export function parse(args: ReadonlyArray<string>): Asked {
   const { values } = parseArgs({
     args: [...args],
@@ -32,7 +32,7 @@ export function parse(args: ReadonlyArray<string>): Asked {
   if (nodes !== 3 && nodes !== 5) throw new Error("--nodes must be 3 or 5")
   const seeds = values.seeds === undefined ? undefined : wholeNumber("seeds", values.seeds, 1)
   const workers = wholeNumber("workers", values.workers, 1)
-  // It throws if there is no such bug.
+  // Throws if there is no such bug.
   PlantedBugs.named(bug)
   const isReplay = !values.planted && seeds === undefined
   if (values.only !== undefined && !isReplay) throw new Error("--only is for one seed alone")

@@ -1,4 +1,4 @@
-/** Many seeds, on as many threads as asked for; what was done stands in a file, if one is named. */
+/** Runs many seeds on several threads, and saves its progress in a state file if one is given. */
 import * as Failure from "./Failure.ts"
 import { findingsOf, SimulateThread } from "./SimulateThread.ts"
 import * as StateFile from "./StateFile.ts"
@@ -9,24 +9,24 @@ export interface Options {
   readonly seeds: number
   readonly nodes: number
   readonly workers: number
-  /** Planted in every cluster. */
+  /** The bug to plant in every cluster. */
   readonly bug: string | undefined
   readonly stateFile: string | undefined
 }
 
-/** Seeds between two writes of the state file, for each thread. */
+/** The number of seeds per thread between two writes of the state file. */
 const seedsPerBatch = 25
 
-/** False if anything was found, now or before it was resumed. */
+/** Returns false if any seed failed, including seeds from before the campaign was resumed. */
 export async function run(options: Options): Promise<boolean> {
   const { bug, nodes, seed, seeds, stateFile, workers } = options
   const resumed = stateFile === undefined ? undefined : StateFile.read(stateFile, options)
   const failures = [...(resumed?.failures ?? [])]
   for (const text of failures) console.log(text)
   let totals = resumed?.totals ?? Totals.none
-  const before = totals.seeds
-  if (before > 0) console.error(`simulate: ${before} seeds were done before`)
-  const began = performance.now()
+  const resumedCount = totals.seeds
+  if (resumedCount > 0) console.error(`simulate: ${resumedCount} seeds were done before`)
+  const startMillis = performance.now()
   const threads = Array.from({ length: workers }, () => new SimulateThread({ nodes, bug }))
   try {
     while (totals.seeds < seeds) {
@@ -40,7 +40,7 @@ export async function run(options: Options): Promise<boolean> {
         failures.push(...texts)
       }
       if (stateFile !== undefined) StateFile.write(stateFile, options, { totals, failures })
-      const perSecond = ((totals.seeds - before) * 1_000) / (performance.now() - began)
+      const perSecond = ((totals.seeds - resumedCount) * 1_000) / (performance.now() - startMillis)
       console.error(`simulate: ${totals.seeds} of ${seeds} seeds, ${perSecond.toFixed(1)} a second`)
     }
   } finally {

@@ -1,34 +1,34 @@
 /**
- * What a reader of a failure needs: what is violated, the command that shows it again, and the fewest
- * faults that do. Proof: `test/simulation/SimulateCommand.test.ts`.
+ * Formats a failure: the violation, the command that reproduces it, and the fewest faults that still cause
+ * it. Proof: `test/simulation/SimulateCommand.test.ts`.
  */
 import * as Program from "../Program.ts"
 import * as Seed from "./Seed.ts"
 
-/** The command that runs just this. No faults at all are `none`. */
+/** Returns the command that runs exactly this seed. An empty list of faults is written as `none`. */
 export function commandOf({ bug, nodes, only, seed }: Seed.Asked): string {
   const planted = bug === undefined ? "" : ` --bug ${bug}`
   const faults = only && ` --only ${only.length === 0 ? "none" : only}`
   return `npm run -s simulate -- --seed ${seed} --nodes ${nodes}${planted}${faults ?? ""}`
 }
 
-/** One for a violation, one for a mismatch. */
-export const textsOf = (asked: Seed.Asked, finding: Seed.Finding): ReadonlyArray<string> => [
-  ...(finding.isMismatch ? [mismatchOf(asked)] : []),
-  ...(finding.violation === undefined ? [] : [violationOf(asked, finding)])
+/** Returns one text for a replay mismatch and one for a violation, where they occurred. */
+export const textsOf = (request: Seed.Asked, finding: Seed.Finding): ReadonlyArray<string> => [
+  ...(finding.isMismatch ? [mismatchOf(request)] : []),
+  ...(finding.violation === undefined ? [] : [violationOf(request, finding)])
 ]
 
-const mismatchOf = (asked: Seed.Asked): string =>
-  `seed ${asked.seed}: not the same twice; again: ${commandOf(asked)}`
+const mismatchOf = (request: Seed.Asked): string =>
+  `seed ${request.seed}: not the same twice; again: ${commandOf(request)}`
 
-function violationOf(asked: Seed.Asked, { kept, violation }: Seed.Finding): string {
-  const { faults } = Seed.programOf(asked)
+function violationOf(request: Seed.Asked, { kept, violation }: Seed.Finding): string {
+  const { faults } = Seed.programOf(request)
   const enough = kept.length === 0 ? `none of ${faults.length} faults is needed` : undefined
   return [
-    `seed ${asked.seed}: ${violation}`,
-    `  again: ${commandOf(asked)}`,
+    `seed ${request.seed}: ${violation}`,
+    `  again: ${commandOf(request)}`,
     `  ${enough ?? `${kept.length} of ${faults.length} faults are enough`}: ` +
-      commandOf({ ...asked, only: kept }),
+      commandOf({ ...request, only: kept }),
     ...kept.map((at) => `  ${Program.text(faults[at]!)}`)
   ].join("\n")
 }

@@ -1,7 +1,7 @@
-/** A thread that does one task after another: the longer it lives, the faster its code is. */
+/** A worker thread that is reused for many tasks, so that its code stays optimized. */
 import { Worker } from "node:worker_threads"
 
-/** Most of what a run leaves behind is garbage soon: with more room it is collected less often. */
+/** Most objects of a run are short-lived, so a larger young generation means fewer collections. */
 const maxYoungGenerationSizeMb = 64
 
 export class LivingThread<Task, Answer> {
@@ -9,18 +9,18 @@ export class LivingThread<Task, Answer> {
   /** Rejects if the thread ends by itself. */
   private readonly ended: Promise<never>
 
-  /** `workerData`: what all its tasks have in common. */
+  /** `workerData` holds the settings that all tasks share. */
   constructor(script: URL, workerData: unknown) {
     this.worker = new Worker(script, { workerData, resourceLimits: { maxYoungGenerationSizeMb } })
     this.ended = new Promise((_, reject) => {
       this.worker.once("error", reject)
       this.worker.once("exit", (code) => reject(new Error(`a thread ended with ${code}`)))
     })
-    // It is told to whoever waits for an answer.
+    // `answer` reports the failure, so it must not count as an unhandled rejection.
     this.ended.catch(() => {})
   }
 
-  /** One at a time. */
+  /** Runs a task. Only one task may be in progress at a time. */
   answer(task: Task): Promise<Answer> {
     const answer = new Promise<Answer>((resolve) => this.worker.once("message", resolve))
     this.worker.postMessage(task)

@@ -1,9 +1,9 @@
 /**
- * Searches, for each planted bug, three seeds that catch it and are quiet without it, on as many threads
- * as asked for; writes them into `test/simulation/PlantedBugSeeds.ts`, which the tests try.
+ * Searches for three seeds per planted bug that catch the bug and pass without it. Runs on several threads,
+ * and writes the seeds to `test/simulation/PlantedBugSeeds.ts` for the tests.
  *
- * Seeds whose simulations are short come first, so that the tests that use them are fast. The length is
- * counted in turns of the scheduler: the same search always finds the same.
+ * Short simulations are tried first, to keep the tests fast. Length is measured in scheduler turns, so the
+ * search is deterministic.
  */
 import { writeFileSync } from "node:fs"
 import type { Caught, Measured } from "../Catching.ts"
@@ -13,35 +13,35 @@ import { LivingThread } from "./LivingThread.ts"
 import type { Answer, Task } from "./PlantingWorker.ts"
 
 export interface Options {
-  /** Where the search begins. */
+  /** The first seed to try. */
   readonly seed: number
   readonly nodes: number
   readonly workers: number
-  /** One bug alone. */
+  /** Restricts the search to this bug. */
   readonly bug: string | undefined
   readonly seedsMax: number
-  /** One new seed for each bug is enough, and nothing is written. */
+  /** Stops at one new seed per bug, and writes nothing. */
   readonly isTrial: boolean
 }
 
 const table = new URL("../PlantedBugSeeds.ts", import.meta.url)
 const worker = new URL("./PlantingWorker.ts", import.meta.url)
 
-/** All of them must move before a test has to search. */
+/** A test has to search only after all of these seeds have stopped catching the bug. */
 const seedsPerBug = 3
-/** So many seeds are sorted by the length of their simulations, and tried before the next ones. */
+/** Seeds are tried in rounds of this size, each sorted by simulation length. */
 const seedsPerRound = 40
 
 export async function search(options: Options): Promise<boolean> {
   const { bug, workers } = options
-  const wanted = Object.keys(PlantedBugs.all).filter((each) => bug === undefined || each === bug)
-  const searching = new Searching(options)
+  const bugs = Object.keys(PlantedBugs.all).filter((each) => bug === undefined || each === bug)
+  const searching = new Search(options)
   const threads = Array.from({ length: workers }, () => searching.thread())
   try {
-    const caught = await Promise.all(wanted.map((each) => searching.record(each)))
+    const caught = await Promise.all(bugs.map((each) => searching.record(each)))
     const count = caught.filter((isCaught) => isCaught).length
-    console.log(`planted ${wanted.length}, caught ${count}`)
-    return count === wanted.length
+    console.log(`planted ${bugs.length}, caught ${count}`)
+    return count === bugs.length
   } finally {
     for (const thread of threads) thread.end()
   }
@@ -49,13 +49,15 @@ export async function search(options: Options): Promise<boolean> {
 
 type Thread = LivingThread<Task, Answer>
 
-/** All bugs are searched at once, one seed of each in turn, so that a rare one holds up no other. */
-class Searching {
+/**
+ * Searches for all bugs concurrently, one seed each in turn, so that a rare bug does not delay the others.
+ */
+class Search {
   private readonly options: Options
   private readonly recorded: Record<string, ReadonlyArray<Caught>>
   private readonly free: Array<Thread> = []
   private readonly waiting: Array<(thread: Thread) => void> = []
-  /** By the first seed of a round. */
+  /** The sorted seeds of each round, keyed by the round's first seed. */
   private readonly rounds = new Map<number, Promise<ReadonlyArray<number>>>()
 
   constructor(options: Options) {
@@ -70,26 +72,26 @@ class Searching {
     return thread
   }
 
-  /** The recorded seeds come first. False if no seed catches the bug. */
+  /** Finds and records seeds for a bug, trying the recorded seeds first. Returns false if none catches it. */
   async record(bug: string): Promise<boolean> {
     const { isTrial, nodes, seedsMax } = this.options
     const wantedCount = isTrial ? 1 : seedsPerBug
-    const found: Array<Measured> = []
+    const catches: Array<Measured> = []
     for await (const seed of this.seedsFor(bug)) {
-      if (found.some((caught) => caught.seed === seed)) continue
+      if (catches.some((caught) => caught.seed === seed)) continue
       const { caught } = await this.answer({ bug, seed })
-      if (caught !== undefined) found.push(caught)
-      if (found.length === wantedCount) break
+      if (caught !== undefined) catches.push(caught)
+      if (catches.length === wantedCount) break
     }
-    const recorded = found.toSorted((a, b) => a.steps - b.steps || a.seed - b.seed)
+    const recorded = catches.toSorted((a, b) => a.steps - b.steps || a.seed - b.seed)
     if (recorded.length === 0) delete this.recorded[bug]
     else this.recorded[bug] = recorded
     if (!isTrial) writeFileSync(table, text(this.recorded))
     const each = recorded.map(({ invariant, seed }) => `${seed} (${invariant})`)
-    const isRare = found.length < wantedCount
+    const isRare = catches.length < wantedCount
     const tried = isRare ? `; no other of ${seedsMax} seeds catches it` : ""
     console.log(`${bug}: seeds ${each.join(", ") || "none"} of ${nodes} nodes${tried}`)
-    return found.length > 0
+    return catches.length > 0
   }
 
   private async *seedsFor(bug: string): AsyncGenerator<number> {
@@ -97,14 +99,14 @@ class Searching {
     const recorded = isTrial ? [] : (this.recorded[bug] ?? [])
     for (const caught of recorded) if (caught.nodes === nodes) yield caught.seed
     for (let from = seed; from < seed + seedsMax; from += seedsPerRound) {
-      const round = this.rounds.get(from) ?? this.sorted(from)
+      const round = this.rounds.get(from) ?? this.sortRound(from)
       this.rounds.set(from, round)
       yield* await round
     }
   }
 
-  /** The seeds of a round, the shortest simulation of a sound cluster first. */
-  private async sorted(from: number): Promise<ReadonlyArray<number>> {
+  /** Returns the seeds of a round, sorted by the length of their simulation without a bug. */
+  private async sortRound(from: number): Promise<ReadonlyArray<number>> {
     const { seed, seedsMax } = this.options
     const count = Math.min(seedsPerRound, seed + seedsMax - from)
     const seeds = Array.from({ length: count }, (_, at) => from + at)
@@ -114,7 +116,7 @@ class Searching {
     return measured.toSorted((a, b) => a.steps - b.steps || a.seed - b.seed).map(({ seed }) => seed)
   }
 
-  /** By the next thread that is free. */
+  /** Runs the task on the next free thread. */
   private async answer(task: Task): Promise<Answer> {
     const thread =
       this.free.pop() ?? (await new Promise<Thread>((resolve) => this.waiting.push(resolve)))
@@ -126,13 +128,13 @@ class Searching {
   }
 }
 
-/** In the order in which they are planted. */
+/** Returns the source of `PlantedBugSeeds.ts`, with the bugs in the order of `PlantedBugs.all`. */
 const text = (recorded: Record<string, ReadonlyArray<Caught>>): string => {
   const rows = Object.keys(PlantedBugs.all).flatMap((bug) => {
-    const ofBug = recorded[bug]
-    if (ofBug === undefined) return []
-    const [only, ...others] = ofBug.map(seedText)
-    // As the formatter wants it.
+    const bugSeeds = recorded[bug]
+    if (bugSeeds === undefined) return []
+    const [only, ...others] = bugSeeds.map(seedText)
+    // Match the formatter's output.
     if (others.length === 0) return [`  ${bug}: [${only}]`]
     return [`  ${bug}: [\n    ${[only, ...others].join(",\n    ")}\n  ]`]
   })

@@ -1,10 +1,10 @@
-/** What runs in a thread of a search for planted bugs: one seed at a time, with a bug or without. */
+/** The worker thread of the search for planted bugs. It runs one seed at a time, with or without a bug. */
 import { parentPort, workerData } from "node:worker_threads"
 import * as Catching from "../Catching.ts"
 
 export interface Task {
   readonly seed: number
-  /** The cluster is sound without it. */
+  /** If absent, the worker only measures the seed's length without a bug. */
   readonly bug?: string
 }
 
@@ -14,7 +14,7 @@ export interface Answer {
   readonly caught?: Catching.Measured | undefined
 }
 
-// Errors are answers here, by the thousand.
+// A run creates thousands of expected errors, so skip their stack traces.
 Error.stackTraceLimit = 0
 
 const { nodes } = workerData as { nodes: number }

@@ -1,4 +1,4 @@
-/** A thread that runs one seed after another, and what several of them find. */
+/** A thread that runs seeds one after another, and a function that spreads seeds over such threads. */
 import { pathToFileURL } from "node:url"
 import * as BuiltPrograms from "../../processes/BuiltPrograms.ts"
 import { LivingThread } from "./LivingThread.ts"
@@ -14,7 +14,7 @@ export class SimulateThread extends LivingThread<number, Finding> {
   }
 }
 
-/** Of these seeds, in their order: whichever thread is free takes the next. */
+/** Runs each seed on the next free thread. Returns the findings sorted by seed. */
 export async function findingsOf(
   seeds: ReadonlyArray<number>,
   threads: ReadonlyArray<SimulateThread>

@@ -1,10 +1,10 @@
-/** What runs in a thread of a campaign: each seed it is told, with what all of them have in common. */
+/** The worker thread of a campaign. It runs each seed that it receives with the campaign's settings. */
 import { parentPort, workerData } from "node:worker_threads"
 import * as Seed from "./Seed.ts"
 
 export type Assignment = Omit<Seed.Asked, "seed">
 
-// Errors are answers here, by the thousand; a replay of the seed shows where they come from.
+// A run creates thousands of expected errors, so skip their stack traces. A replay of the seed has them.
 Error.stackTraceLimit = 0
 
 const assignment = workerData as Assignment

@@ -1,15 +1,15 @@
 /**
- * What a campaign has done, in a file, so that one that was stopped goes on.
+ * Saves a campaign's progress in a file, so that a stopped campaign can resume.
  *
- * What must never happen: seeds of another campaign counted as its own; a file cut off by a stop in the
- * middle of its writing. Proof: `test/simulation/SimulateCommand.test.ts`.
+ * A campaign must never count the seeds of another campaign. A stop during a write must never leave a
+ * truncated file. Proof: `test/simulation/SimulateCommand.test.ts`.
  */
 import { existsSync, readFileSync, renameSync, writeFileSync } from "node:fs"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import type { Totals } from "./Totals.ts"
 
-/** Which campaign it is: two that differ have nothing in common. */
+/** Identifies a campaign. Campaigns that differ in any field cannot share a file. */
 export interface Campaign {
   readonly seed: number
   readonly nodes: number
@@ -17,15 +17,15 @@ export interface Campaign {
 }
 
 export interface Progress {
-  /** Of the seeds from the first one on. */
+  /** The totals of all finished seeds, from the first seed on. */
   readonly totals: Totals
-  /** What was printed of seeds that failed. */
+  /** The output printed for the seeds that failed. */
   readonly failures: ReadonlyArray<string>
 }
 
 const Count = Schema.Int.check(Schema.isGreaterThanOrEqualTo(0))
 
-const Written = Schema.fromJsonString(
+const StateJson = Schema.fromJsonString(
   Schema.Struct({
     seed: Count,
     nodes: Count,
@@ -39,29 +39,29 @@ const Written = Schema.fromJsonString(
   })
 )
 
-/** Nothing if the file is not there yet. Throws if it is of another campaign, or of none. */
+/** Returns `undefined` if the file does not exist. Throws if it is invalid or belongs to another campaign. */
 export function read(path: string, { bug, nodes, seed }: Campaign): Progress | undefined {
   if (!existsSync(path)) return undefined
-  const written = Option.getOrUndefined(
-    Schema.decodeUnknownOption(Written)(readFileSync(path, "utf8"))
+  const state = Option.getOrUndefined(
+    Schema.decodeUnknownOption(StateJson)(readFileSync(path, "utf8"))
   )
-  if (written === undefined || written.next < written.seed) {
+  if (state === undefined || state.next < state.seed) {
     throw new Error(`${path} is not what a campaign has written: take another file`)
   }
-  if (written.seed !== seed || written.nodes !== nodes || written.bug !== bug) {
-    const of = `--seed ${written.seed} --nodes ${written.nodes}`
-    const planted = written.bug === undefined ? "" : ` --bug ${written.bug}`
+  if (state.seed !== seed || state.nodes !== nodes || state.bug !== bug) {
+    const of = `--seed ${state.seed} --nodes ${state.nodes}`
+    const planted = state.bug === undefined ? "" : ` --bug ${state.bug}`
     throw new Error(`${path} is of another campaign, ${of}${planted}: take another file`)
   }
-  const { failures = [], mismatches, next, reached, violations } = written
+  const { failures = [], mismatches, next, reached, violations } = state
   return { totals: { seeds: next - seed, violations, mismatches, reached }, failures }
 }
 
 export function write(path: string, campaign: Campaign, { failures, totals }: Progress): void {
   const { bug, nodes, seed } = campaign
   const { seeds, ...counts } = totals
-  const written = { seed, nodes, bug, next: seed + seeds, ...counts, failures }
-  const beside = `${path}.new`
-  writeFileSync(beside, `${JSON.stringify(written)}\n`)
-  renameSync(beside, path)
+  const state = { seed, nodes, bug, next: seed + seeds, ...counts, failures }
+  const temporaryPath = `${path}.new`
+  writeFileSync(temporaryPath, `${JSON.stringify(state)}\n`)
+  renameSync(temporaryPath, path)
 }

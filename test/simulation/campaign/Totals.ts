@@ -1,8 +1,7 @@
 /**
- * What was run, reached and found in all, and the line that says so.
+ * Sums up and formats what a campaign ran, reached and found.
  *
- * What must never happen: a seed that is counted and was not run. Proof:
- * `test/simulation/SimulateCommand.test.ts`.
+ * A seed must never be counted unless it was run. Proof: `test/simulation/SimulateCommand.test.ts`.
  */
 import { steps } from "../CutoverSteps.ts"
 import * as Program from "../Program.ts"
@@ -32,16 +31,16 @@ export function withFinding(totals: Totals, finding: Finding): Totals {
 export const isGood = ({ mismatches, violations }: Totals): boolean =>
   violations === 0 && mismatches === 0
 
-/** Counts, the table of the cutover, and all that was never reached. */
+/** Returns the counts, the table of cutover steps and faults, and the list of everything never reached. */
 export function linesOf(totals: Totals): ReadonlyArray<string> {
   const count = (what: string) => totals.reached[what] ?? 0
   const unreached = unreachedOf(totals)
   return [
-    wanted.map((what) => `${what} ${count(what)}`).join(", "),
+    targets.map((what) => `${what} ${count(what)}`).join(", "),
     ["step of the cutover: entered", ...Program.kinds].join(" "),
     ...steps.map((step) => {
-      const ofStep = cells.filter((cell) => cell.step === step)
-      return `${step}: ${[`step ${step}`, ...ofStep.map(({ name }) => name)].map(count).join(" ")}`
+      const stepCells = cells.filter((cell) => cell.step === step)
+      return `${step}: ${[`step ${step}`, ...stepCells.map(({ name }) => name)].map(count).join(" ")}`
     }),
     ...(unreached.length === 0 ? [] : [`never reached: ${unreached.join(", ")}`])
   ]
@@ -56,7 +55,7 @@ export function lastLineOf(totals: Totals): string {
   )
 }
 
-const wanted: ReadonlyArray<string> = [...new Set([...Program.kinds, ...states])]
+const targets: ReadonlyArray<string> = [...new Set([...Program.kinds, ...states])]
 
 const unreachedOf = ({ reached }: Totals): ReadonlyArray<string> =>
-  [...wanted, ...cells.map(({ name }) => name)].filter((what) => (reached[what] ?? 0) === 0)
+  [...targets, ...cells.map(({ name }) => name)].filter((what) => (reached[what] ?? 0) === 0)

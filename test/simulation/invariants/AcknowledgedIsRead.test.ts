@@ -1,12 +1,12 @@
-/** The checker of reads on histories made by hand (SPEC §19, I10). */
+/** Tests the read checker with fixed histories (SPEC §19, I10). */
 import { describe, expect, it } from "vitest"
 import { Findings } from "../Findings.ts"
 import { AcknowledgedIsRead } from "./AcknowledgedIsRead.ts"
 
 const key = "w0"
 
-/** A register, and how its reads go. */
-function made() {
+/** Returns a checker for one register, with helpers that record writes and reads. */
+function makeChecker() {
   const findings = new Findings(() => {})
   const reads = new AcknowledgedIsRead(findings)
   const written = (fate: "open" | "acknowledged" | "failed") =>
@@ -19,7 +19,7 @@ const isWrong = { violation: expect.stringMatching(/^I10: /) }
 
 describe("an acknowledged write is read", () => {
   it("until a later one is, and 0 before any", () => {
-    const { findings, read, written } = made()
+    const { findings, read, written } = makeChecker()
     read(0)
     written("acknowledged")
     read(1)
@@ -30,7 +30,7 @@ describe("an acknowledged write is read", () => {
   })
 
   it("so what came before it is stale", () => {
-    const { findings, read, written } = made()
+    const { findings, read, written } = makeChecker()
     written("acknowledged")
     written("acknowledged")
     read(1)
@@ -38,14 +38,14 @@ describe("an acknowledged write is read", () => {
   })
 
   it("so there is a key", () => {
-    const { findings, read, written } = made()
+    const { findings, read, written } = makeChecker()
     written("acknowledged")
     read(0)
     expect(findings).toMatchObject(isWrong)
   })
 
   it("by who asked after it was, and not before", () => {
-    const { findings, reads, written } = made()
+    const { findings, reads, written } = makeChecker()
     written("acknowledged")
     const early = reads.begin(key)
     written("acknowledged")
@@ -54,7 +54,7 @@ describe("an acknowledged write is read", () => {
   })
 
   it("and what was read is not unread", () => {
-    const { findings, read, written } = made()
+    const { findings, read, written } = makeChecker()
     written("acknowledged")
     written("open")
     read(2)
@@ -65,17 +65,17 @@ describe("an acknowledged write is read", () => {
 
 describe("what nobody wrote", () => {
   it("is not there", () => {
-    const { findings, read } = made()
+    const { findings, read } = makeChecker()
     read(1)
     expect(findings).toMatchObject(isWrong)
   })
 
   it("nor what was refused, read after that or before", () => {
-    const after = made()
+    const after = makeChecker()
     after.written("failed")
     after.read(1)
     expect(after.findings).toMatchObject(isWrong)
-    const before = made()
+    const before = makeChecker()
     const number = before.reads.next(key)
     before.read(number)
     expect(before.findings.violation).toBeUndefined()
@@ -86,7 +86,7 @@ describe("what nobody wrote", () => {
 
 describe("a write whose outcome nobody knows", () => {
   it("may take effect late, over a later one, and stay", () => {
-    const { findings, read, written } = made()
+    const { findings, read, written } = makeChecker()
     written("open")
     written("acknowledged")
     read(2)
@@ -96,7 +96,7 @@ describe("a write whose outcome nobody knows", () => {
   })
 
   it("takes effect once: what has overwritten it was acknowledged", () => {
-    const { findings, read, written } = made()
+    const { findings, read, written } = makeChecker()
     written("open")
     read(1)
     written("acknowledged")
@@ -105,7 +105,7 @@ describe("a write whose outcome nobody knows", () => {
   })
 
   it("takes effect once: what has overwritten it was read", () => {
-    const { findings, read, written } = made()
+    const { findings, read, written } = makeChecker()
     written("open")
     written("open")
     read(2)
@@ -116,7 +116,7 @@ describe("a write whose outcome nobody knows", () => {
   })
 
   it("and has overwritten what was acknowledged, if it is read after that", () => {
-    const { findings, read, written } = made()
+    const { findings, read, written } = makeChecker()
     written("open")
     written("acknowledged")
     read(1)
@@ -126,7 +126,7 @@ describe("a write whose outcome nobody knows", () => {
   })
 
   it("may take effect between a later one and the answer to that", () => {
-    const { findings, read, reads, written } = made()
+    const { findings, read, reads, written } = makeChecker()
     written("open")
     const later = reads.next(key)
     read(1)
@@ -137,7 +137,7 @@ describe("a write whose outcome nobody knows", () => {
   })
 
   it("may be read by two at a time, of which one was asked before the other's answer", () => {
-    const { findings, read, reads, written } = made()
+    const { findings, read, reads, written } = makeChecker()
     written("open")
     written("open")
     const early = reads.begin(key)

@@ -1,10 +1,10 @@
 /**
- * I10 of SPEC §19: an acknowledged write is read back, and no read is stale.
+ * I10 of SPEC §19: an acknowledged write is read back, and no read is stale. Checked on every read.
  *
- * Of keys that one client each writes with growing numbers. A linearizable read that began after a
- * write was acknowledged, or after a number was read, shows it or what came later; never what was
- * refused for good. A write whose outcome nobody knows may take effect at any later time, but once, as
- * every other: what was overwritten by then never comes back. Looked at with each read.
+ * Each key has one client, which writes increasing numbers. A linearizable read that starts after a number
+ * was acknowledged or read must return that number or a later write. It must never return a write that was
+ * definitely rejected. A write with an unknown outcome may take effect at any later time, but only once, so
+ * an overwritten value never comes back.
  *
  * Proof: `AcknowledgedIsRead.test.ts`.
  */
@@ -12,19 +12,19 @@ import type { Findings } from "../Findings.ts"
 
 type Fate = "open" | "acknowledged" | "failed"
 
-/** Counts what was told of a register: an answer to a read, or that a write is done. */
+/** A register's logical clock, which advances when a read returns a value or a write is acknowledged. */
 type Moment = number
 
 interface Register {
   readonly fates: Map<number, Fate>
   readonly invoked: Map<number, Moment>
   readonly seen: Set<number>
-  /** What has taken effect by that moment, and is not known to be overwritten. */
+  /** Writes that had taken effect by the given moment and are not known to be overwritten. */
   readonly standing: Map<number, Moment>
-  /** By that moment it was. */
+  /** Writes that had been overwritten by the given moment. */
   readonly overwritten: Map<number, Moment>
   now: Moment
-  /** What every later read must show, or something newer. */
+  /** Every later read must return this number or a newer write. */
   floor: number
 }
 
@@ -59,8 +59,8 @@ export class AcknowledgedIsRead {
     const register = this.register(key)
     register.fates.set(number, fate)
     this.counts[fate] += 1
-    if (fate === "acknowledged") tookEffect(register, number, register.invoked.get(number)!)
-    if (fate === "failed" && register.seen.has(number)) this.refusedAndThere(key, number)
+    if (fate === "acknowledged") recordEffect(register, number, register.invoked.get(number)!)
+    if (fate === "failed" && register.seen.has(number)) this.reportRejectedWrite(key, number)
   }
 
   begin(key: string): Reading {
@@ -68,7 +68,7 @@ export class AcknowledgedIsRead {
     return { key, floor, began: now }
   }
 
-  /** 0: there is no such key. */
+  /** Checks the result of a read. `number` is 0 if the key does not exist. */
   end({ began, floor, key }: Reading, number: number, name: string): void {
     const register = this.register(key)
     const fate = register.fates.get(number)
@@ -84,19 +84,19 @@ export class AcknowledgedIsRead {
     if (fate === undefined) {
       this.findings.violated("I10", `${key}: ${number} read at ${name}, and never written`)
     }
-    if (fate === "failed") this.refusedAndThere(key, number)
+    if (fate === "failed") this.reportRejectedWrite(key, number)
     register.seen.add(number)
-    tookEffect(register, number, began)
+    recordEffect(register, number, began)
   }
 
-  private refusedAndThere(key: string, number: number): void {
+  private reportRejectedWrite(key: string, number: number): void {
     this.findings.violated("I10", `${key}: ${number} was refused, and is there`)
   }
 
   private register(key: string): Register {
-    const known = this.registers.get(key) ?? newRegister()
-    this.registers.set(key, known)
-    return known
+    const register = this.registers.get(key) ?? newRegister()
+    this.registers.set(key, register)
+    return register
   }
 }
 
@@ -111,10 +111,10 @@ const newRegister = (): Register => ({
 })
 
 /**
- * It stood there at some time since `since`: what had taken effect before that is overwritten, since
- * nothing takes effect twice.
+ * Records that `number` was the value at some time after `since`. Every write that took effect before `since`
+ * is then overwritten, because no write takes effect twice.
  */
-function tookEffect(register: Register, number: number, since: Moment): void {
+function recordEffect(register: Register, number: number, since: Moment): void {
   const { overwritten, standing } = register
   register.now += 1
   for (const [other, moment] of standing) {

@@ -1,7 +1,7 @@
 /**
- * I5 of SPEC §19: what is applied is committed, in order, and each opening goes on where its state
- * stands. Looked at with each commit of each state; that nothing is applied twice or left out shows in
- * the state (I6), and in the revisions of the writes (`AppliedOnce`).
+ * I5 of SPEC §19: only committed entries are applied, in order, and each opening resumes from its state's
+ * index. Checked on every state commit. An entry that is applied twice or skipped shows up in the state (I6)
+ * and in the revisions of the writes (`AppliedOnce`).
  */
 import type { Findings } from "../Findings.ts"
 import type { CommittedStays } from "./CommittedStays.ts"
@@ -16,22 +16,22 @@ export class AppliedInOrder {
     this.committed = committed
   }
 
-  /** A commit of the state of this node says so. */
+  /** Called when a state commit of this node records this applied position. */
   appliedThrough(name: string, index: number, term: number): void {
     const before = this.applied.get(name) ?? 0
     this.applied.set(name, index)
     const { findings, committed } = this
-    const goesOn = `${name} has applied ${index} after ${before}`
-    if (!findings.expect(index >= before, "I5", () => goesOn)) return
+    const backwardsText = `${name} has applied ${index} after ${before}`
+    if (!findings.expect(index >= before, "I5", () => backwardsText)) return
     const isCommitted = index <= committed.through
-    const early = `${name} has applied ${index}; committed is ${committed.through}`
-    if (!findings.expect(isCommitted, "I5", () => early)) return
-    const known = committed.at(index)
-    const other = `${name} has applied ${term}/${index}; committed is ${known?.term}/${index}`
-    findings.expect(known === undefined || known.term === term, "I5", () => other)
+    const earlyText = `${name} has applied ${index}; committed is ${committed.through}`
+    if (!findings.expect(isCommitted, "I5", () => earlyText)) return
+    const entry = committed.at(index)
+    const otherTermText = `${name} has applied ${term}/${index}; committed is ${entry?.term}/${index}`
+    findings.expect(entry === undefined || entry.term === term, "I5", () => otherTermText)
   }
 
-  /** Another state counts: of a snapshot, or what a crash has left. */
+  /** Called when a snapshot or a crash replaces the node's state. */
   begins(name: string, index: number): void {
     this.applied.set(name, index)
   }

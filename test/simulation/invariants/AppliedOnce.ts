@@ -1,6 +1,6 @@
 /**
- * Exactly once (SPEC §7): a write of a session takes one revision, however often it was asked for.
- * Looked at with each answer to a write and each read.
+ * Exactly once (SPEC §7): a write in a session gets one revision, however often it is retried. Checked on
+ * every answer to a write and on every read.
  */
 import type { Findings } from "../Findings.ts"
 
@@ -12,13 +12,13 @@ export class AppliedOnce {
     this.findings = findings
   }
 
-  /** This number of this key was seen to have this revision. */
+  /** Records the revision that a client observed for this write of this key. */
   seen(key: string, number: number, revision: number): void {
     const write = `${key}: ${number}`
-    const known = this.revisions.get(write)
-    if (known === undefined) this.revisions.set(write, revision)
-    else if (known !== revision) {
-      this.findings.violated("once", `${write} has revision ${known} and ${revision}`)
+    const previous = this.revisions.get(write)
+    if (previous === undefined) this.revisions.set(write, revision)
+    else if (previous !== revision) {
+      this.findings.violated("once", `${write} has revision ${previous} and ${revision}`)
     }
   }
 }

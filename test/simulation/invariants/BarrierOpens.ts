@@ -1,16 +1,16 @@
 /**
- * I11 of SPEC §19: a barrier that is closed has a run that will open it; and once the cluster can make
- * progress again, it is open again in bounded time. Looked at after each turn of each node, and in the
- * end of each run by `Simulation.ts`.
+ * I11 of SPEC §19: a closed barrier always has a running cutover that will open it. Once the cluster can make
+ * progress again, the barrier opens within a bounded time. Checked after every turn of every node, and by
+ * `Simulation.ts` at the end of a run.
  */
 import type { Findings } from "../Findings.ts"
 
-/** The drain may take half a second; then a marker must be committed, or its term left. */
+/** Allows half a second for the drain, and then time for the marker to commit or its term to end. */
 export const closedMillisMax = 3_000
 
 export interface Barrier {
   readonly isClosed: boolean
-  /** Is a cutover in hand on this node? */
+  /** Whether a cutover is running on this node. */
   readonly isRunning: boolean
 }
 
@@ -25,12 +25,12 @@ export class BarrierOpens {
     this.now = now
   }
 
-  /** From here on the cluster can make progress. */
+  /** Records that the cluster can make progress from now on. */
   works(): void {
     this.worksSince ??= this.now()
   }
 
-  /** Its barrier is gone with it. */
+  /** Forgets the barrier of a node that has stopped. */
   stopped(name: string): void {
     this.closedSince.delete(name)
   }

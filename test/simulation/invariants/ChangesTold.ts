@@ -1,9 +1,9 @@
 /**
- * Watching (SPEC §22): whoever watches everything is told each revision once, in order, all of it, and the
- * same as everybody else.
+ * Watches (SPEC §22): a client that watches all keys receives each revision once, in order and complete. All
+ * watchers receive the same changes.
  *
- * Looked at with each answer to a watcher, and with each commit of each state: what is stored under a
- * revision was told with it, whoever has written it.
+ * Checked on every answer to a watcher and on every state commit. A key that is stored with a revision must
+ * appear in that revision's changes, whichever client wrote it.
  */
 import * as Result from "effect/Result"
 import * as Value from "../../../src/domain/kv/Value.ts"
@@ -12,17 +12,17 @@ import type { ChangeSet } from "../../../src/domain/watch/Change.ts"
 import * as HistoryRecord from "../../../src/domain/watch/HistoryRecord.ts"
 import type { Findings } from "../Findings.ts"
 
-/** Keys of clients that are judged by what is told of them begin with it. */
+/** The prefix of keys whose revisions are taken from the history instead of from the clients' answers. */
 export const mark = "~"
-/** Before the key of a row of the history. */
+/** The length of the revision that precedes the key in a history row. */
 const revisionBytes = 8
 
-/** No request of a simulated client changes more than so many bytes. */
+/** No request of a simulated client changes more than this many bytes. */
 const requestBytesMax = 512
 
 export class ChangesTold {
-  /** By revision: keys and values in the order in which they were told; none: nothing has this revision. */
-  private readonly told = new Map<number, ReadonlyMap<string, string>>()
+  /** The delivered keys and values of each revision, in order. Empty if the revision changed nothing. */
+  private readonly delivered = new Map<number, ReadonlyMap<string, string>>()
   private readonly stored = new Map<number, Set<string>>()
   /** Revisions that have changed a key with the {@link mark}. */
   readonly marked = new Set<number>()
@@ -32,26 +32,28 @@ export class ChangesTold {
     this.findings = findings
   }
 
-  /** Somebody was told these by `name`, from `next` on; returns from where he goes on. */
+  /**
+   * Checks change sets that node `name` sent from revision `next` on. Returns the revision to resume from.
+   */
   heard(name: string, next: number, sets: ReadonlyArray<ChangeSet>): number {
     let from = next
     for (const { changes, revision } of sets) {
-      // A mark may say again what he knows.
+      // A progress mark may repeat the last revision that the watcher received.
       const isNew = revision >= from || (changes.length === 0 && revision === from - 1)
       this.findings.expect(isNew, "watch", () => `${name} tells ${revision}, ${from} comes next`)
-      for (; from < revision; from++) this.is(name, from, [])
-      if (from === revision) this.is(name, from++, changes)
+      for (; from < revision; from++) this.checkRevision(name, from, [])
+      if (from === revision) this.checkRevision(name, from++, changes)
     }
     return from
   }
 
-  /** Changes from `from` on are forgotten by somebody who keeps so many bytes, and knows `newest`. */
+  /** Checks that a history of `bytesKept` bytes that ends at `newest` can have dropped revision `from`. */
   forgotten(from: number, newest: number, bytesKept: number): void {
     const isTooMuch = (newest - from + 1) * requestBytesMax > bytesKept
     this.findings.expect(isTooMuch, "watch", () => `${from} is forgotten, ${newest} is the newest`)
   }
 
-  /** A state is about to commit these. */
+  /** Called before a state commits these changes. */
   committed(changes: Changes): void {
     changes.forEach((table, key, { value }) => {
       if (table === "history" && value !== undefined && key[revisionBytes] === mark) {
@@ -61,31 +63,31 @@ export class ChangesTold {
       const { revision } = Result.getOrThrow(Value.decode(value))
       const keys = this.stored.get(revision) ?? new Set()
       this.stored.set(revision, keys.add(key))
-      const told = this.told.get(revision)
-      if (told !== undefined) this.mustHave(told, revision, key)
+      const delivered = this.delivered.get(revision)
+      if (delivered !== undefined) this.mustHave(delivered, revision, key)
     })
   }
 
-  private is(name: string, revision: number, changes: ChangeSet["changes"]): void {
-    const now = new Map(
+  private checkRevision(name: string, revision: number, changes: ChangeSet["changes"]): void {
+    const current = new Map(
       changes.map((change) => [
         Buffer.from(change.key).toString("latin1"),
         change._tag === "Delete" ? "-" : `+${Buffer.from(change.value).toString("latin1")}`
       ])
     )
-    const text = (told: ReadonlyMap<string, string>) => [...told].join(" ")
-    const before = this.told.get(revision) ?? now
+    const text = (delivered: ReadonlyMap<string, string>) => [...delivered].join(" ")
+    const before = this.delivered.get(revision) ?? current
     this.findings.expect(
-      text(before) === text(now),
+      text(before) === text(current),
       "watch",
-      () => `revision ${revision} is (${text(before)}), and (${text(now)}) at ${name}`
+      () => `revision ${revision} is (${text(before)}), and (${text(current)}) at ${name}`
     )
-    this.told.set(revision, now)
-    for (const key of this.stored.get(revision) ?? []) this.mustHave(now, revision, key)
+    this.delivered.set(revision, current)
+    for (const key of this.stored.get(revision) ?? []) this.mustHave(current, revision, key)
   }
 
-  private mustHave(told: ReadonlyMap<string, string>, revision: number, key: string): void {
-    const isThere = told.get(key)?.startsWith("+") === true
-    this.findings.expect(isThere, "watch", () => `revision ${revision} was told without ${key}`)
+  private mustHave(delivered: ReadonlyMap<string, string>, revision: number, key: string): void {
+    const isIncluded = delivered.get(key)?.startsWith("+") === true
+    this.findings.expect(isIncluded, "watch", () => `revision ${revision} was told without ${key}`)
   }
 }

@@ -1,8 +1,8 @@
 /**
- * I3 of SPEC §19: what is committed never changes, and no disk that had it loses it, also over crashes.
+ * I3 of SPEC §19: a committed entry never changes, and no disk that held it loses it, even in a crash.
  *
- * Remembers every committed entry that a leader's core or a durable hard state has named. Looked at
- * when a leader commits, and with each write to each log.
+ * Remembers every entry that a leader's core or a durable hard state has marked as committed. Checked when a
+ * leader commits, and on every log write.
  */
 import type { Findings } from "../Findings.ts"
 import type { Written } from "../SimulatedDisk.ts"
@@ -10,7 +10,7 @@ import type { Written } from "../SimulatedDisk.ts"
 export class CommittedStays {
   private readonly committed = new Map<number, Written & { readonly name: string }>()
   private readonly findings: Findings
-  /** The highest index that anybody has taken for committed. */
+  /** The highest index that any node has considered committed. */
   through = 0
 
   constructor(findings: Findings) {
@@ -21,23 +21,23 @@ export class CommittedStays {
     return this.committed.get(index)
   }
 
-  /** A node takes it for committed. */
+  /** Records that a node considers this entry committed. */
   claimed(name: string, index: number, entry: Written): void {
-    const known = this.committed.get(index)
-    if (known === undefined) {
+    const recorded = this.committed.get(index)
+    if (recorded === undefined) {
       this.committed.set(index, { ...entry, name })
       this.through = Math.max(this.through, index)
       return
     }
-    if (known.term === entry.term && known.checksum === entry.checksum) return
-    const text = `${index} is committed in term ${known.term} at ${known.name}`
+    if (recorded.term === entry.term && recorded.checksum === entry.checksum) return
+    const text = `${index} is committed in term ${recorded.term} at ${recorded.name}`
     this.findings.violated("I3", `${text}, and in term ${entry.term} at ${name}`)
   }
 
-  /** A disk that held it holds it no more; `beginsAfter`: through here it is in the state instead. */
+  /** Called when a disk no longer holds the entry. Entries through `beginsAfter` are in its state instead. */
   lost(name: string, index: number, entry: Written, beginsAfter: number): void {
-    const known = this.committed.get(index)
-    if (known?.term !== entry.term || index <= beginsAfter) return
+    const recorded = this.committed.get(index)
+    if (recorded?.term !== entry.term || index <= beginsAfter) return
     this.findings.violated("I3", `${name} has lost ${index}, which was committed`)
   }
 }

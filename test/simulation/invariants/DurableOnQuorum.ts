@@ -1,6 +1,6 @@
 /**
- * I4 of SPEC §19: what is committed, and so whatever is acknowledged, is durable on a quorum at that
- * moment. Looked at when a leader's commit index goes up, and when a client gets its answer.
+ * I4 of SPEC §19: an entry is durable on a quorum at the moment it is committed, and therefore when it is
+ * acknowledged. Checked when a leader's commit index advances, and when a client gets its answer.
  */
 import type { Membership } from "../../../src/domain/raft/Membership.ts"
 import type { Findings } from "../Findings.ts"
@@ -10,7 +10,7 @@ export interface Claim {
   readonly index: number
   readonly term: number
   readonly membership: Membership
-  /** By member id: does the disk of this member hold it? */
+  /** Returns whether the disk of the member with this id holds the entry. */
   readonly holds: (member: number) => boolean
 }
 

@@ -1,6 +1,6 @@
 /**
- * An epoch of a writer under a raft DEK belongs to one opening (SPEC §6), else nobody notices a disk that
- * is an old copy or a clone. Looked at with each commit of a state, over all nodes and openings.
+ * A writer's epoch under a Raft DEK belongs to one opening (SPEC §6). Otherwise an old copy or a clone of a
+ * disk would go unnoticed. Checked on every state commit, across all nodes and openings.
  */
 import type { Changes } from "../../../src/domain/state/Changes.ts"
 import type { Findings } from "../Findings.ts"
@@ -15,7 +15,7 @@ export class EpochsOnce {
     this.findings = findings
   }
 
-  /** A state is about to commit these. */
+  /** Called before a state commits these changes. */
   committed(changes: Changes): void {
     changes.forEach((table, key, { value }) => {
       if (table !== "writers" || value === undefined || key.charCodeAt(0) !== rowPrefix) return
@@ -30,7 +30,7 @@ export class EpochsOnce {
   registered(epoch: string, opening: string): void {
     const before = this.openings.get(epoch)
     this.openings.set(epoch, opening)
-    const isIts = before === undefined || before === opening
-    this.findings.expect(isIts, "epochs", () => `${epoch} belongs to two openings`)
+    const isSameOpening = before === undefined || before === opening
+    this.findings.expect(isSameOpening, "epochs", () => `${epoch} belongs to two openings`)
   }
 }

@@ -1,9 +1,9 @@
 /**
- * I6 of SPEC §19: replicas that have applied as much are equal, byte by byte.
+ * I6 of SPEC §19: replicas at the same applied index are byte-identical.
  *
- * Keeps a sum over the rows of each state as they change, and compares it with that of every other
- * node, and of the same node before its crash, wherever two of them ever stand at one applied index
- * between commits. Looked at with each commit of each state.
+ * Maintains a running checksum over the rows of each state. Whenever two states commit at the same applied
+ * index, their checksums must match. This also compares a node with itself before a crash. Checked on every
+ * state commit.
  */
 import { crc32 } from "node:zlib"
 import type { Changes } from "../../../src/domain/state/Changes.ts"
@@ -24,7 +24,7 @@ export class EqualStates {
     this.findings = findings
   }
 
-  /** Before the commit is made. */
+  /** Updates the checksum. Call it before the commit is made. */
   commits(disk: SimulatedDisk, changes: Changes): void {
     let sum = this.sums.get(disk.name) ?? 0
     changes.forEach((table, key, { value }) => {
@@ -36,7 +36,7 @@ export class EqualStates {
     this.sums.set(disk.name, sum)
   }
 
-  /** All of it is another one now. */
+  /** Recomputes the checksum after the whole state was replaced. */
   replaced(disk: SimulatedDisk): void {
     let sum = 0
     for (const table of replicated) {
@@ -49,7 +49,7 @@ export class EqualStates {
     if (applied !== undefined) this.compare(disk.name, applied.index)
   }
 
-  /** The state of this node stands at this index now. */
+  /** Compares the node's state, now at this index, with the first state that reached the index. */
   compare(name: string, index: number): void {
     const sum = this.sums.get(name) ?? 0
     const other = this.sumAt.get(index)
@@ -60,6 +60,6 @@ export class EqualStates {
   }
 }
 
-/** A whole number that a sum of some thousands keeps exactly. */
+/** A 32-bit integer, so that the sum over thousands of rows stays exact. */
 const sumOf = (table: string, key: string, value: Uint8Array): number =>
   crc32(value, crc32(`${table} ${key}`))

@@ -1,19 +1,19 @@
 /**
- * SPEC §14: nobody passes the capability gate who could not take part. Whoever was unable from before the
- * question until the answer, by what the simulator itself knows, must not have been let through.
+ * SPEC §14: the capability gate must not pass a node that cannot take part in encryption. A node counts as
+ * unable if the simulator knows that it was unable from before the check until its answer.
  */
 import * as Effect from "effect/Effect"
 import { CapabilityGate } from "../../../src/services/encryption/CapabilityGate.ts"
 import { type Swap, swap } from "../../support/SwappedLayers.ts"
 import type { Findings } from "../Findings.ts"
 
-/** Who cannot take part and why, by name; another reason whenever it was started anew. */
+/** Why each unable node cannot take part, by name. The reason's text changes with every restart. */
 export type Unable = ReadonlyMap<string, string>
 
 interface Parts {
   readonly findings: Findings
   readonly unable: () => Unable
-  /** Voters and learners, by the word of this node. */
+  /** Returns the voters and learners according to this node. */
   readonly membersOf: (name: string) => ReadonlyArray<string>
 }
 
@@ -28,20 +28,20 @@ export class GateKeepsOut {
     return [
       swap(CapabilityGate, (gate) => ({
         ...gate,
-        check: this.watched(gate.check, () => this.parts.membersOf(name)),
-        checkNode: (node) => this.watched(gate.checkNode(node), () => [node.nodeName])
+        check: this.observe(gate.check, () => this.parts.membersOf(name)),
+        checkNode: (node) => this.observe(gate.checkNode(node), () => [node.nodeName])
       }))
     ]
   }
 
-  private watched<E>(check: Effect.Effect<void, E>, whom: () => ReadonlyArray<string>) {
+  private observe<E>(check: Effect.Effect<void, E>, checkedNames: () => ReadonlyArray<string>) {
     return Effect.suspend(() => {
       const before = this.parts.unable()
-      return Effect.map(check, () => this.passed(before, whom()))
+      return Effect.map(check, () => this.checkPassed(before, checkedNames()))
     })
   }
 
-  private passed(before: Unable, names: ReadonlyArray<string>): void {
+  private checkPassed(before: Unable, names: ReadonlyArray<string>): void {
     const { findings, unable } = this.parts
     const now = unable()
     for (const name of names) {

@@ -1,6 +1,6 @@
 /**
- * Each checker of the simulator says nothing of what is right, and names its invariant where that is
- * broken (SPEC §19). Some are rarely broken first in a simulated cluster, so each is shown here.
+ * Each checker of the simulator accepts correct behaviour, and names its invariant when that is violated
+ * (SPEC §19). Some invariants are rarely the first to fail in a simulated cluster, so each is tested here.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -29,7 +29,7 @@ import { none, shows } from "./Shown.ts"
 
 const entry = (term: number, checksum: number) => ({ term, checksum })
 
-const nobody = {
+const noopWatch = {
   logGiven: () => {},
   logChanged: () => {},
   stateChanges: () => {},
@@ -177,7 +177,7 @@ describe("the state", () => {
       disk.commit(changes)
       states.compare(disk.name, index)
     }
-    const [first, second] = ["n1", "n2"].map((name) => new SimulatedDisk(name, nobody))
+    const [first, second] = ["n1", "n2"].map((name) => new SimulatedDisk(name, noopWatch))
     shows("I6", {
       findings,
       right: () => {
@@ -215,8 +215,8 @@ describe("the state", () => {
       now += 1
       const output = { _tag: "Found", value, revision } as const
       const answer = { parts: [{ input, output }], seen: revision }
-      const asked = { client: "c", writes: [], isInSession: false }
-      return Effect.runPromise(history.run(asked, Effect.succeed(answer)))
+      const invocation = { client: "c", writes: [], isInSession: false }
+      return Effect.runPromise(history.run(invocation, Effect.succeed(answer)))
     }
     const put = (value: string, taken: number) => {
       const write = { _tag: "Put", key: "k", value } as const

@@ -1,7 +1,7 @@
 /**
- * Leases (SPEC §23): a key is there for as long as its holder was told, and gone when its lease is.
+ * Leases (SPEC §23): a key exists for as long as its holder was promised, and is gone once its lease ends.
  *
- * Looked at with each read of such a key, and in the end.
+ * Checked on every read of such a key, and at the end of a run.
  */
 import type { Findings } from "../Findings.ts"
 
@@ -17,22 +17,22 @@ export class LeasesKept {
     return [...this.promised.keys()]
   }
 
-  /** Its holder was told that it has this time. */
+  /** Records that the holder was promised the key until this time. */
   keeps(key: string, untilMillis: number): void {
     this.promised.set(key, Math.max(untilMillis, this.promised.get(key) ?? 0))
   }
 
-  /** Its holder was told that it has ended. */
+  /** Records that the revocation of the key's lease was acknowledged. */
   ends(key: string): void {
     this.promised.set(key, Number.NEGATIVE_INFINITY)
   }
 
-  /** A read that was answered by then saw it, or saw that it is gone. */
-  seen(key: string, isThere: boolean, atMillis: number): void {
+  /** Checks a read that was answered at `atMillis`. */
+  seen(key: string, exists: boolean, atMillis: number): void {
     const until = this.promised.get(key) ?? Number.NEGATIVE_INFINITY
-    const isRight = isThere ? until !== Number.NEGATIVE_INFINITY : atMillis > until
+    const isRight = exists ? until !== Number.NEGATIVE_INFINITY : atMillis > until
     this.findings.expect(isRight, "lease", () =>
-      isThere
+      exists
         ? `${key} outlives its lease`
         : `${key} is gone at ${atMillis}, promised until ${until}`
     )

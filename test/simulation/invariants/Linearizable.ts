@@ -1,9 +1,9 @@
 /**
- * I10 of SPEC §19 for keys that many write: what clients saw is linearizable, revisions included, and
- * the revisions of all writes are those of one store (SPEC §7).
+ * I10 of SPEC §19 for keys with several writers: the clients' history is linearizable, including its
+ * revisions, and all writes have the revisions that a single store would assign (SPEC §7).
  *
- * Notes calls by simulated time; looked at when a run is over, by the judge of the nemesis. A history
- * that is too much work is a finding: nobody has shown that it is right.
+ * Records calls in simulated time. When the run is over, the nemesis tests' `Judge` checks them. A history
+ * that is too expensive to check is reported too, because it has not been shown to be correct.
  */
 import * as Effect from "effect/Effect"
 import type { Answer, Asked, Call } from "../../nemesis/History.ts"
@@ -11,7 +11,7 @@ import * as Judge from "../../nemesis/Judge.ts"
 import { Recorder } from "../../nemesis/Recorder.ts"
 import type { Findings } from "../Findings.ts"
 
-/** Some hundred milliseconds. */
+/** A few hundred milliseconds of work. */
 const workMax = 1_000_000
 
 export class Linearizable {
@@ -23,18 +23,18 @@ export class Linearizable {
     this.recorder = new Recorder(undefined, now)
   }
 
-  /** Runs the call and notes it; `undefined` if there was no answer. */
-  run(asked: Asked, call: Effect.Effect<Answer, unknown>): Effect.Effect<Answer | undefined> {
+  /** Runs and records the call. Returns `undefined` if there was no answer. */
+  run(invocation: Asked, call: Effect.Effect<Answer, unknown>): Effect.Effect<Answer | undefined> {
     const calling = Effect.mapError(call, (error) => error as { _tag: string; message: string })
-    return Effect.map(this.recorder.run(asked, calling), ({ answer }) => answer)
+    return Effect.map(this.recorder.run(invocation, calling), ({ answer }) => answer)
   }
 
-  /** A write of a key that is judged elsewhere: of it only the revision counts here. */
+  /** Records a write to a key that is checked elsewhere. Only its revision matters here. */
   note(call: Call): void {
     this.recorder.calls.push(call)
   }
 
-  /** `lastRevision`: of the store when all clients were gone. */
+  /** `lastRevision` is the store's revision after all clients have finished. */
   judge(lastRevision: number | undefined): void {
     const { isUndecided, violations } = Judge.judge(this.recorder.calls, lastRevision, { workMax })
     const [first] = violations

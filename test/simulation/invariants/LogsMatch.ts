@@ -1,30 +1,30 @@
 /**
- * I2 of SPEC §19: two entries of one index and term are the same, and so is what precedes them. Looked
- * at with each write to each log, for which it is enough to compare one entry and the term before it.
+ * I2 of SPEC §19: two entries with the same index and term are identical, and so are all entries before them.
+ * Checked on every log write. By induction, comparing the entry and the previous term is enough.
  */
 import type { Findings } from "../Findings.ts"
 import type { Written } from "../SimulatedDisk.ts"
 
-interface Known {
+interface RecordedEntry {
   readonly checksum: number
   readonly previousTerm: number | undefined
   readonly name: string
 }
 
 export class LogsMatch {
-  private readonly known = new Map<string, Known>()
+  private readonly entries = new Map<string, RecordedEntry>()
   private readonly findings: Findings
 
   constructor(findings: Findings) {
     this.findings = findings
   }
 
-  /** `previous`: the entry before it on the same disk; `undefined` if that is compacted. */
+  /** `previous` is the preceding entry on the same disk, or `undefined` if it was compacted. */
   written(name: string, index: number, entry: Written, previous: Written | undefined): void {
     const position = `${entry.term}/${index}`
-    const other = this.known.get(position)
+    const other = this.entries.get(position)
     const previousTerm = previous?.term ?? other?.previousTerm
-    this.known.set(position, { checksum: entry.checksum, previousTerm, name })
+    this.entries.set(position, { checksum: entry.checksum, previousTerm, name })
     if (other === undefined) return
     const isSame =
       other.checksum === entry.checksum &&

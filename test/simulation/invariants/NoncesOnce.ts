@@ -1,10 +1,10 @@
 /**
- * I9 of SPEC §19: under one key a nonce is used for one thing, over all nodes, openings and disks, and over
- * all copies of them. One table of every use: of the entries that logs are given, of wrapped DEKs and of
- * values that are sealed in them, of stored values and of recorded results.
+ * I9 of SPEC §19: under one key, a nonce encrypts only one thing, across all nodes, openings, disks and
+ * copies. One table records every use: log entries, the wrapped DEKs and sealed values inside them, stored
+ * values, and recorded results.
  *
- * Replicas seal values and results each for itself, so the same thing may come again: equal bytes in
- * an equal place. Looked at with each write to a log and each commit of a state.
+ * Each replica seals values and results itself, so a nonce may repeat for the same bytes at the same
+ * position. Checked on every log write and every state commit.
  */
 import * as Result from "effect/Result"
 import type * as Command from "../../../src/domain/encryption/Command.ts"
@@ -19,13 +19,13 @@ import * as HistoryRecord from "../../../src/domain/watch/HistoryRecord.ts"
 import type { Findings } from "../Findings.ts"
 import { groupId } from "../SimulatedDisk.ts"
 
-/** Each has keys of its own; that of results is derived from a storage DEK, that of DEKs is the KEK. */
+/** Each use has its own keys. The key for results derives from a storage DEK, and DEKs use the KEK. */
 export type Use = "raft" | "value" | "result" | "dek"
 
-/** That stand before the key of a change. */
+/** The length of the revision that precedes the key in a history row. */
 const revisionBytes = 8
 
-/** No client writes such a value. */
+/** No client writes a value that looks like an envelope. */
 const isEnvelope = (value: Uint8Array): boolean =>
   value.length >= Envelope.overheadBytes && value[0] === 0x01 && value[1] === 0x00
 
@@ -41,13 +41,13 @@ export class NoncesOnce {
     return this.used.size
   }
 
-  /** `place`: what the envelope is bound to beside the key. */
+  /** Records an envelope. `place` describes the position that the envelope is bound to. */
   sealed(use: Use, envelope: Uint8Array, place: () => string): void {
     const bytes = Buffer.from(envelope.buffer, envelope.byteOffset, envelope.length)
     this.note(use, { keyAndNonce: bytes.subarray(2, 18), sealed: bytes.subarray(18), place })
   }
 
-  /** A state is about to commit these. */
+  /** Called before a state commits these changes. */
   committed(changes: Changes): void {
     changes.forEach((table, key, { value }) => {
       if (value === undefined) return
@@ -58,24 +58,24 @@ export class NoncesOnce {
     })
   }
 
-  /** A log is given this, in clear or sealed, whatever becomes of the entry. */
+  /** Records the nonces inside a payload that is sent to a log, sealed or not, even if it never commits. */
   proposed(payload: Payload.Payload): void {
     switch (payload._tag) {
       case "Bootstrap":
-        return this.delivered([payload.storage, payload.raft])
+        return this.recordKeys([payload.storage, payload.raft])
       case "Rotate":
-        return this.delivered([payload])
+        return this.recordKeys([payload])
       case "Rewrap":
-        return this.delivered(payload.keys)
+        return this.recordKeys(payload.keys)
       case "Requests":
-        for (const { content } of payload.requests) this.requested(content)
+        for (const { content } of payload.requests) this.recordRequest(content)
     }
   }
 
-  private delivered(keys: ReadonlyArray<Command.KeyDelivery>): void {
+  private recordKeys(keys: ReadonlyArray<Command.KeyDelivery>): void {
     const place = (keyId: number) => () => `DEK ${keyId}`
     for (const { keyId, wrapped } of keys) {
-      // Each slot has a key of its own, which the two public keys agree on.
+      // Each slot has its own key, derived from the two key pairs.
       const slotted = Result.getOrUndefined(SlottedDek.decode(wrapped))
       const parts = slotted?.wrapped.map((bytes, at) => ({
         bytes,
@@ -88,8 +88,11 @@ export class NoncesOnce {
     }
   }
 
-  /** A value that is sealed already, as only a planted bug does it; its revision is in the nonce. */
-  private requested(content: Uint8Array): void {
+  /**
+   * Records a value that is proposed already sealed, which only a planted bug does. Its nonce holds the
+   * revision.
+   */
+  private recordRequest(content: Uint8Array): void {
     const command = Result.getOrThrow(KvCommand.decode(content))
     if (command._tag !== "Put" || !isEnvelope(command.value)) return
     const key = Buffer.from(command.key).toString("latin1")
@@ -120,7 +123,7 @@ export class NoncesOnce {
     if (isSealed) this.sealed("value", bytes, () => `${key} of revision ${revision}`)
   }
 
-  /** It is stored as it is in the store, and bound to the same place. */
+  /** A history row holds the same bytes as the stored value, bound to the same position. */
   private change(key: string, stored: Uint8Array): void {
     if (!HistoryRecord.isRemoval(stored)) this.value(key.slice(revisionBytes), stored)
   }

@@ -1,7 +1,8 @@
 /**
- * Locks (SPEC §23): one holds it at a time, by a number that is greater than that of any before.
+ * Locks (SPEC §23): a lock has one holder at a time, and each holder's fencing number is greater than all
+ * earlier numbers.
  *
- * Looked at when somebody begins and ends what he does with it.
+ * Checked whenever a client enters or leaves its critical section.
  */
 import type { Findings } from "../Findings.ts"
 

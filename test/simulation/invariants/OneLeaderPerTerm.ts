@@ -1,4 +1,4 @@
-/** I1 of SPEC §19: a term has at most one leader. Looked at after each turn of each node. */
+/** I1 of SPEC §19: a term has at most one leader. Checked after every turn of every node. */
 import type { Findings } from "../Findings.ts"
 
 export class OneLeaderPerTerm {
@@ -10,10 +10,10 @@ export class OneLeaderPerTerm {
   }
 
   leads(name: string, term: number): void {
-    const known = this.leaders.get(term)
-    if (known === name) return
-    if (known === undefined) this.leaders.set(term, name)
-    else this.findings.violated("I1", `${known} and ${name} both lead term ${term}`)
+    const leader = this.leaders.get(term)
+    if (leader === name) return
+    if (leader === undefined) this.leaders.set(term, name)
+    else this.findings.violated("I1", `${leader} and ${name} both lead term ${term}`)
   }
 
   of(term: number): string | undefined {

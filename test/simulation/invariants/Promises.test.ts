@@ -1,6 +1,6 @@
 /**
- * The checkers of what watchers, holders of leases and of locks are promised say nothing of what is right,
- * and name what is broken (SPEC §22, §23).
+ * The checkers for watches, leases and locks accept correct behaviour, and name the guarantee that is
+ * violated (SPEC §22, §23).
  */
 import { describe, expect, it } from "vitest"
 import type { Revision } from "../../../src/domain/Ids.ts"
@@ -30,28 +30,28 @@ describe("what is promised", () => {
       return changes
     }
     const both = [put("a", "1"), put("b", "1")]
-    const wrongs: ReadonlyArray<(told: ChangesTold) => void> = [
-      (told) => told.heard("n1", 5, [set(4, ...both)]),
-      (told) => told.heard("n2", 4, [set(4, put("a", "1"))]),
-      (told) => told.heard("n2", 4, [set(4, put("a", "2"), put("b", "1"))]),
-      (told) => told.heard("n2", 3, [set(5)]),
-      (told) => told.committed(stored("c", 4)),
-      (told) => told.committed(stored("c", 3)),
-      (told) => told.forgotten(4, 5, 10_000)
+    const violations: ReadonlyArray<(checker: ChangesTold) => void> = [
+      (checker) => checker.heard("n1", 5, [set(4, ...both)]),
+      (checker) => checker.heard("n2", 4, [set(4, put("a", "1"))]),
+      (checker) => checker.heard("n2", 4, [set(4, put("a", "2"), put("b", "1"))]),
+      (checker) => checker.heard("n2", 3, [set(5)]),
+      (checker) => checker.committed(stored("c", 4)),
+      (checker) => checker.committed(stored("c", 3)),
+      (checker) => checker.forgotten(4, 5, 10_000)
     ]
-    for (const wrong of wrongs) {
+    for (const wrong of violations) {
       const findings = none()
-      const told = new ChangesTold(findings)
+      const checker = new ChangesTold(findings)
       shows("watch", {
         findings,
         right: () => {
-          told.committed(stored("a", 4))
-          expect(told.heard("n1", 3, [set(2), set(4, ...both), set(6)])).toBe(7)
-          expect(told.heard("n2", 4, [set(4, ...both)])).toBe(5)
-          told.committed(stored("b", 4))
-          told.forgotten(4, 60, 10_000)
+          checker.committed(stored("a", 4))
+          expect(checker.heard("n1", 3, [set(2), set(4, ...both), set(6)])).toBe(7)
+          expect(checker.heard("n2", 4, [set(4, ...both)])).toBe(5)
+          checker.committed(stored("b", 4))
+          checker.forgotten(4, 60, 10_000)
         },
-        wrong: () => wrong(told)
+        wrong: () => wrong(checker)
       })
     }
   })
@@ -78,16 +78,16 @@ describe("what is promised", () => {
   it("lock: one holds it at a time, each by a greater number", () => {
     for (const isHeld of [true, false]) {
       const findings = none()
-      const one = new OneHolder(findings)
+      const checker = new OneHolder(findings)
       shows("lock", {
         findings,
         right: () => {
-          one.takes("a", 3)
-          one.leaves()
-          one.takes("b", 5)
-          if (!isHeld) one.leaves()
+          checker.takes("a", 3)
+          checker.leaves()
+          checker.takes("b", 5)
+          if (!isHeld) checker.leaves()
         },
-        wrong: () => one.takes("a", isHeld ? 7 : 4)
+        wrong: () => checker.takes("a", isHeld ? 7 : 4)
       })
     }
   })

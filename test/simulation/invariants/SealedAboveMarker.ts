@@ -1,10 +1,10 @@
 /**
- * I7, I8 and I12 of SPEC §19: above the marker that counts every normal entry is sealed, and no bytes
- * that a client wrote are there in clear; at and below it none is. Looked at with each write that any
- * log is given, also if the write is refused or torn.
+ * I7, I8 and I12 of SPEC §19: above the effective marker, every normal entry is sealed and no client data
+ * appears in plaintext. At and below the marker, no entry is sealed. Checked on every log write, including
+ * writes that fail or are torn.
  *
- * Which marker counts is a function of the log's prefix, so what is known of encryption is kept for
- * each position (term, index): positions are shared by all logs (I2), and each is looked at once.
+ * The log's prefix determines which marker is effective, so the encryption state is stored per position
+ * (term, index). All logs agree on a position (I2), so each position is checked once.
  */
 import * as Result from "effect/Result"
 import * as Command from "../../../src/domain/encryption/Command.ts"
@@ -19,22 +19,22 @@ import * as PrefixEncryption from "../PrefixEncryption.ts"
 import { groupId, type Written, writtenOf } from "../SimulatedDisk.ts"
 import type { NoncesOnce } from "./NoncesOnce.ts"
 
-/** In every value that a client writes. */
+/** A substring of every value that a client writes. */
 export const canary = Buffer.from("value ")
 
-interface Known {
+interface CheckedEntry {
   readonly checksum: number
   readonly encryption: PrefixEncryption.PrefixEncryption
 }
 
 export class SealedAboveMarker {
-  private readonly known = new Map<string, Known>()
+  private readonly checkedEntries = new Map<string, CheckedEntry>()
   private readonly findings: Findings
   private readonly nonces: NoncesOnce
   private readonly cluster: PrefixEncryption.Cluster
-  /** Some log is given a marker, effective or not. */
+  /** Called when a marker is sent to any log, whether or not it is effective. */
   onMarker: (position: { readonly term: number; readonly index: number }) => void = () => {}
-  /** Entries that were found sealed. */
+  /** The number of sealed entries seen. */
   sealedCount = 0
 
   constructor(findings: Findings, nonces: NoncesOnce, cluster: PrefixEncryption.Cluster) {
@@ -43,13 +43,13 @@ export class SealedAboveMarker {
     this.cluster = cluster
   }
 
-  /** What the log says up to this position; `undefined` if nobody was ever given it. */
+  /** Returns the encryption state at this position, or `undefined` if no log ever received the entry. */
   at(position: { readonly term: number; readonly index: number }) {
     if (position.index === 0) return PrefixEncryption.initial
-    return this.known.get(`${position.term}/${position.index}`)?.encryption
+    return this.checkedEntries.get(`${position.term}/${position.index}`)?.encryption
   }
 
-  /** `previousTerm`: of the entry before the first one in this log. */
+  /** `previousTerm` is the term of the entry that precedes `entries` in this log. */
   given(
     name: string,
     entries: ReadonlyArray<{ readonly index: LogIndex; readonly record: Buffer }>,
@@ -59,29 +59,30 @@ export class SealedAboveMarker {
     for (const { index, record } of entries) {
       const written = writtenOf(record)
       const position = { term: written.term, index }
-      this.entryGiven(name, { index, record, written }, before)
+      this.recordEntry(name, { index, record, written }, before)
       before = position
     }
   }
 
-  private entryGiven(
+  private recordEntry(
     name: string,
     { index, record, written }: { index: LogIndex; record: Buffer; written: Written },
     before: { readonly term: number; readonly index: number }
   ): void {
     const position = `${written.term}/${index}`
-    const known = this.known.get(position)
-    if (known?.checksum === written.checksum) return
+    const checked = this.checkedEntries.get(position)
+    if (checked?.checksum === written.checksum) return
     const prefix = this.at(before)
     const unknown = `${name} is given ${position} behind ${before.term}/${before.index}, unknown`
     if (!this.findings.expect(prefix !== undefined, "I2", () => unknown)) return
     const entry = Result.getOrThrow(EntryRecord.decode(groupId, index, record))
-    const encryption = this.judged(name, entry, record, prefix!)
-    if (known === undefined) this.known.set(position, { checksum: written.checksum, encryption })
+    const encryption = this.checkEntry(name, entry, record, prefix!)
+    if (checked === undefined)
+      this.checkedEntries.set(position, { checksum: written.checksum, encryption })
   }
 
-  /** What is known of encryption after this entry. */
-  private judged(
+  /** Checks the entry and returns the encryption state after it. */
+  private checkEntry(
     name: string,
     { data, index, kind, term }: Entry,
     record: Buffer,
@@ -90,8 +91,8 @@ export class SealedAboveMarker {
     const { cutoverIndex, raftKeys } = prefix
     const isAbove = cutoverIndex !== 0 && index > cutoverIndex
     const where = () => `at ${term}/${index} in the log of ${name}, marker at ${cutoverIndex}`
-    const isClear = !isAbove || !record.includes(canary)
-    this.findings.expect(isClear, "I12", () => `a value in clear ${where()}`)
+    const hasNoPlaintext = !isAbove || !record.includes(canary)
+    this.findings.expect(hasNoPlaintext, "I12", () => `a value in clear ${where()}`)
     if (kind !== "normal") return prefix
     const body = ProposalEnvelope.bodyOf(data)!
     const keys = (id: number) => raftKeys.get(id)
@@ -100,18 +101,18 @@ export class SealedAboveMarker {
       this.sealedCount += 1
       this.nonces.sealed("raft", body, () => `${term}/${index}`)
       this.findings.expect(isAbove, "I8", () => `sealed ${where()}`)
-      this.proposed(Payload.decode(opened.success))
+      this.recordNonces(Payload.decode(opened.success))
       return PrefixEncryption.after(prefix, { index, payload: opened.success }, this.cluster)
     }
     if (Command.isEnableRaftEnvelope(body)) this.onMarker({ term, index })
     this.findings.expect(!isAbove, "I7", () => `not sealed (${opened.failure.reason}) ${where()}`)
     const payload = Payload.decode(body)
-    this.proposed(payload)
+    this.recordNonces(payload)
     this.findings.expect(payload._tag === "Success", "I8", () => `no payload in clear ${where()}`)
     return PrefixEncryption.after(prefix, { index, payload: body }, this.cluster)
   }
 
-  private proposed(payload: ReturnType<typeof Payload.decode>): void {
+  private recordNonces(payload: ReturnType<typeof Payload.decode>): void {
     if (Result.isSuccess(payload)) this.nonces.proposed(payload.success)
   }
 }

@@ -1,9 +1,8 @@
 /**
- * I9 of SPEC §19 over all lives of a cluster that was copied: what the disks of each are given goes into
- * one table of nonces.
+ * I9 of SPEC §19 across all copies of a cluster: every write to their disks goes into one nonce table.
  *
- * Knows nothing of what such a log should look like, because the logs of two lives do not match: an entry
- * is sealed if one of the raft DEKs opens it that any of their states has named.
+ * The logs of two copies diverge, so this checker assumes nothing about their structure. An entry counts as
+ * sealed if a Raft DEK from any copy's state decrypts it.
  */
 import * as Result from "effect/Result"
 import type { DataKey } from "../../../src/domain/encryption/DataKey.ts"
@@ -20,7 +19,7 @@ import { type DiskWatch, groupId, type SimulatedDisk } from "../SimulatedDisk.ts
 import type { NoncesOnce } from "./NoncesOnce.ts"
 
 export class SealedInAnyLife implements DiskWatch {
-  /** Entries that were found sealed. */
+  /** The number of sealed entries seen. */
   sealedCount = 0
   private readonly nonces: NoncesOnce
   private readonly cluster: Cluster
@@ -31,31 +30,31 @@ export class SealedInAnyLife implements DiskWatch {
     this.cluster = cluster
   }
 
-  /** A life begins with what is on this disk. */
+  /** Records the keys and entries that this disk starts with. */
   begins({ entries, tables }: SimulatedDisk): void {
-    for (const { value } of tables.sidecar.range({ limit: 1 })) this.learn(value)
-    for (const [index, record] of entries) this.given(index, record)
+    for (const { value } of tables.sidecar.range({ limit: 1 })) this.learnKeys(value)
+    for (const [index, record] of entries) this.recordEntry(index, record)
   }
 
   logGiven(_: SimulatedDisk, { entries }: LogChanges): void {
-    for (const { index, record } of entries) this.given(index, record)
+    for (const { index, record } of entries) this.recordEntry(index, record)
   }
 
   logChanged(): void {}
 
   stateChanges(_: SimulatedDisk, changes: Changes): void {
     changes.forEach((table, key, { value }) => {
-      // The other records of the table name no key that is wrapped.
-      if (table === "sidecar" && key === "\0" && value !== undefined) this.learn(value)
+      // The table's other records contain no wrapped keys.
+      if (table === "sidecar" && key === "\0" && value !== undefined) this.learnKeys(value)
     })
     this.nonces.committed(changes)
   }
 
   stateReplaced(): void {}
 
-  private given(index: number, record: Buffer): void {
+  private recordEntry(index: number, record: Buffer): void {
     const decoded = EntryRecord.decode(groupId, index as LogIndex, record)
-    // A damaged one, on the disk that was copied.
+    // The copied disk may contain a damaged entry.
     if (Result.isFailure(decoded) || decoded.success.kind !== "normal") return
     const { data, term } = decoded.success
     const body = ProposalEnvelope.bodyOf(data)!
@@ -68,7 +67,7 @@ export class SealedInAnyLife implements DiskWatch {
     this.nonces.sealed("raft", body, () => `${term}/${index}`)
   }
 
-  private learn(record: Uint8Array): void {
+  private learnKeys(record: Uint8Array): void {
     const { keys } = Result.getOrThrow(SidecarRecord.decodeRecord(groupId, record))
     const { keks } = this.cluster
     for (const row of keys) {
