@@ -1,6 +1,6 @@
 /**
- * SPEC §9: whether a caller is a member follows from its connection. A client that marks a request as members
- * do gets nothing into the log that a node cannot apply.
+ * SPEC §9: the connection determines whether a caller is a member. A client that sets the members' forwarding
+ * header cannot get an entry into the log that a node cannot apply.
  */
 
 import { readFileSync } from "node:fs"
@@ -26,23 +26,23 @@ import * as ProcessCluster from "../support/ProcessCluster.ts"
 import { founded } from "../support/ProcessFoundedCluster.ts"
 import { fresh, sealog, temporaryDirectory } from "../support/ProcessSealog.ts"
 
-/** Bytes that no state machine knows, marked as a member marks what it forwards. */
+/** Proposes bytes that no state machine understands, with the header of a forwarded request. */
 const forge = (connection: RpcConnection.RpcConnection) =>
   Effect.gen(function* () {
     const addressee = yield* connection.ask((rpc) => rpc.AdminStatus())
-    const marked = { [ForwardedHeader.name]: ForwardedHeader.valueFor(addressee) }
+    const headers = { [ForwardedHeader.name]: ForwardedHeader.valueFor(addressee) }
     return yield* Effect.flip(
       connection.ask((rpc) =>
-        RpcClient.withHeaders(rpc.ReplicaPropose({ request: Uint8Array.of(0xff, 1, 2) }), marked)
+        RpcClient.withHeaders(rpc.ReplicaPropose({ request: Uint8Array.of(0xff, 1, 2) }), headers)
       )
     )
   })
 
-/** What only a member can say: that a node has proven this key to it. */
+/** Claims that a node has proven its key, which only a member may do. */
 const vouchForNode = (connection: RpcConnection.RpcConnection) =>
   Effect.gen(function* () {
     const addressee = yield* connection.ask((rpc) => rpc.AdminStatus())
-    const marked = { [ForwardedHeader.name]: ForwardedHeader.valueFor(addressee) }
+    const headers = { [ForwardedHeader.name]: ForwardedHeader.valueFor(addressee) }
     const introduced = {
       ...{ incarnation: Incarnation.make("ab".repeat(16)), pin: Pin.make("cd".repeat(32)) },
       ...{ hasKek: true, softwareVersion: "1.0.0" }
@@ -50,7 +50,7 @@ const vouchForNode = (connection: RpcConnection.RpcConnection) =>
     const newcomer = { nodeName: NodeName.make("n9"), address: "127.0.0.1:9", learner: true }
     return yield* Effect.flip(
       connection.ask((rpc) =>
-        RpcClient.withHeaders(rpc.MemberAdd({ ...newcomer, introduced }), marked)
+        RpcClient.withHeaders(rpc.MemberAdd({ ...newcomer, introduced }), headers)
       )
     )
   })
@@ -102,11 +102,11 @@ describe("a client that marks its request as a member does", () => {
         const file = AccessFile.parse(readFileSync(out))!
         for (const endpoint of file.endpoints) {
           const dialled = ClientTls.dialled(file, endpoint)
-          // A node shows the key of the cluster once it has applied the data keys.
+          // A node presents the cluster's key once it has applied the data keys.
           const connection = yield* answered(RpcConnection.open(Endpoint.format(endpoint), dialled))
           assert.strictEqual((yield* forge(connection))._tag, "NotLeader")
-          const refused = (yield* vouchForNode(connection))._tag
-          assert.include(["NodeNotIntroduced", "NotLeader"], refused)
+          const errorTag = (yield* vouchForNode(connection))._tag
+          assert.include(["NodeNotIntroduced", "NotLeader"], errorTag)
         }
         const put = yield* sealog("kv", "put", "after", "it", "--access", out)
         assert.strictEqual(put.code, 0, put.stderr)
@@ -116,11 +116,11 @@ describe("a client that marks its request as a member does", () => {
   )
 })
 
-/** Three programs of one cluster without pins, each with a member in it. */
+/** Three programs, each with an embedded member of one cluster without pins. */
 const programs = Effect.gen(function* () {
   const all = yield* ProcessCluster.places(3)
   const bootstrap = Object.fromEntries(all.map(({ nodeName, peer }) => [nodeName, peer]))
-  const opened = yield* Effect.forEach(
+  const contexts = yield* Effect.forEach(
     all,
     ({ directory, listen, nodeName }) =>
       Layer.build(
@@ -130,7 +130,7 @@ const programs = Effect.gen(function* () {
       ),
     { concurrency: "unbounded" }
   )
-  return opened
+  return contexts
 })
 
 describe("members without pins", () => {
@@ -146,8 +146,8 @@ describe("members without pins", () => {
         }
       })
       yield* addAtEach
-      const upgraded = Effect.flatMap(ClusterAdmin, ({ raiseLevel }) => raiseLevel)
-      yield* Effect.provideContext(upgraded, all[0]!)
+      const upgrade = Effect.flatMap(ClusterAdmin, ({ raiseLevel }) => raiseLevel)
+      yield* Effect.provideContext(upgrade, all[0]!)
       yield* addAtEach
     }).pipe(Effect.scoped, Effect.provideService(References.MinimumLogLevel, "Error"))
   )

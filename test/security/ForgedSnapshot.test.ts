@@ -1,6 +1,7 @@
 /**
- * SPEC §16: someone who can write to the place where backups are kept cannot make one that the KEK accepts:
- * neither in plaintext, nor encrypted for the slots, which are public keys that every backup contains.
+ * SPEC §16: an attacker who can write to the backup location cannot create a backup that the KEK accepts.
+ * This holds for a plaintext backup and for one encrypted for the slots, whose public keys are in every
+ * backup.
  */
 import { randomBytes } from "node:crypto"
 import { existsSync, readFileSync, writeFileSync } from "node:fs"
@@ -20,8 +21,8 @@ import * as SnapshotProof from "../../src/domain/snapshot/SnapshotProof.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import { assertRefused, json, sealog, succeed } from "../support/ProcessSealog.ts"
 
-/** The content of `clear`, encrypted for the KEKs that open `backup`; it takes no key to make it. */
-function forged(backup: Buffer, clear: Buffer): Buffer {
+/** Encrypts the content of `plaintext` for the KEKs that open `backup`. This needs no secret key. */
+function forge(backup: Buffer, plaintext: Buffer): Buffer {
   const reader = new SnapshotFileReader()
   reader.push(backup)
   const head = Result.getOrThrow(reader.head())!
@@ -30,12 +31,12 @@ function forged(backup: Buffer, clear: Buffer): Buffer {
   const identity = { id: 7 as KeyId, purpose: "storage", clusterId } as const
   const key = new DataKey(identity, Uint8Array.from(randomBytes(32)))
   const slot = { keyId: key.id, wrapped: SlottedDek.seal({ slots, isExposed: false }, key) }
-  // The proofs of the backup come along: they are as public as the rest. The signature is the attacker's.
+  // The backup's proofs are public too, so they are copied. The signature is the attacker's.
   const signature = SnapshotProof.sign(NodeKey.ofSeed(randomBytes(32)), provable({ ...head, slot }))
   const origin = { ...head.origin, signature }
   const writer = new SnapshotFileWriter({ ...head, slot, origin }, key)
   const own = new SnapshotFileReader()
-  own.push(clear)
+  own.push(plaintext)
   Result.getOrThrow(own.head())
   const parts = [writer.begin]
   for (;;) {
@@ -55,15 +56,15 @@ it.live("a backup that was not made with the KEK is refused, unless a flag allow
     const slot = ["encryption", "slot", "add", "safe", "--recovery", "--json"]
     const added = json(yield* sealog(...slot, ...cluster)) as Record<string, string>
     writeFileSync(at("paper"), added.recoveryKey!, { mode: 0o600 })
-    const onPaper = ["--kek-file", at("paper"), "--fingerprint", added.fingerprint!]
+    const recoveryFlags = ["--kek-file", at("paper"), "--fingerprint", added.fingerprint!]
     yield* succeed("kv", "put", "price", "100", ...cluster)
     yield* succeed("snapshot", "save", "--out", at("backup"), ...cluster)
-    // A node of the attacker, which has no key of the victim.
+    // The attacker's node, which has none of the victim's keys.
     yield* ProcessCluster.serveAt(own)
     yield* succeed("kv", "put", "price", "1", "--endpoint", own.listen)
     yield* succeed("snapshot", "save", "--out", at("clear"), "--endpoint", own.listen)
-    const [backup, clear] = [readFileSync(at("backup")), readFileSync(at("clear"))]
-    writeFileSync(at("forged"), forged(backup, clear))
+    const [backup, plaintext] = [readFileSync(at("backup")), readFileSync(at("clear"))]
+    writeFileSync(at("forged"), forge(backup, plaintext))
 
     const uses = (name: string) => [
       ["verify", at(name), ...kek],
@@ -73,26 +74,27 @@ it.live("a backup that was not made with the KEK is refused, unless a flag allow
     for (const name of ["clear", "forged"]) {
       for (const use of uses(name)) {
         const hasNoKek = name === "clear" && use[0] === "rewrap"
-        const sentence = hasNoKek
+        const message = hasNoKek
           ? /is not encrypted, so it has no KEK to replace.*SnapshotInClear/
           : /who made .*--allow-unauthenticated .*SnapshotNotAuthenticated/
-        assertRefused(yield* sealog("snapshot", ...use), sentence)
+        assertRefused(yield* sealog("snapshot", ...use), message)
       }
       assert.isFalse(existsSync(at(`from-${name}`)) || existsSync(at(`again-${name}`)))
       const allowed = ["--allow-unauthenticated", "--json", ...kek]
-      const found = json(yield* sealog("snapshot", "verify", at(name), ...allowed))
-      expect(found).toMatchObject({ keyCount: 1, authenticated: false })
+      const report = json(yield* sealog("snapshot", "verify", at(name), ...allowed))
+      expect(report).toMatchObject({ keyCount: 1, authenticated: false })
     }
-    const verifiedOnPaper = (name: string) => sealog("snapshot", "verify", at(name), ...onPaper)
+    const verifyWithRecoveryKey = (name: string) =>
+      sealog("snapshot", "verify", at(name), ...recoveryFlags)
     assertRefused(
-      yield* verifiedOnPaper("forged"),
+      yield* verifyWithRecoveryKey("forged"),
       /no signature by a cluster with the fingerprint/
     )
-    assertRefused(yield* verifiedOnPaper("clear"), /it is not encrypted/)
-    assert.strictEqual((yield* verifiedOnPaper("backup")).code, 0)
+    assertRefused(yield* verifyWithRecoveryKey("clear"), /it is not encrypted/)
+    assert.strictEqual((yield* verifyWithRecoveryKey("backup")).code, 0)
     for (const use of uses("backup")) {
-      const found = json(yield* sealog("snapshot", ...use, "--json"))
-      expect(found).toMatchObject({ authenticated: true })
+      const report = json(yield* sealog("snapshot", ...use, "--json"))
+      expect(report).toMatchObject({ authenticated: true })
     }
   })
 )

@@ -1,4 +1,4 @@
-/** SPEC §21: whoever asks one member to change the cluster is in the log of the member that does it, too. */
+/** SPEC §21: an administrative request that one member forwards is also logged by the member that runs it. */
 import { createPrivateKey } from "node:crypto"
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
@@ -28,7 +28,7 @@ it.live(
       const follower = all[(leaderAt + 1) % all.length]!
       const finished = yield* sealog("upgrade", "finish", "--endpoint", follower.listen)
       assert.strictEqual(finished.code, 0, finished.stderr)
-      // A member that was removed may still be one for the follower, and must not speak in its name.
+      // The follower may still accept a removed member, so it must not forward requests for other members.
       const third = all[(leaderAt + 2) % all.length]!
       const privateKey = createPrivateKey(readFileSync(join(third.directory, "NODE-KEY")))
       const toId = ((leaderAt + 1) % all.length) + 1
@@ -40,10 +40,10 @@ it.live(
         toId
       })
       const asOperator = { "sealog-caller": "operator" }
-      const refused = yield* Effect.flip(
+      const failure = yield* Effect.flip(
         rpc!.ask((node) => RpcClient.withHeaders(node.UpgradeFinish(), asOperator))
       )
-      assert.strictEqual(refused._tag, "NotLeader")
+      assert.strictEqual(failure._tag, "NotLeader")
 
       const log = yield* nodes[leaderAt]!.said(/by way of a member/)
       assert.match(log, /event=Administered request=UpgradeFinish .*outcome="was so already"/)

@@ -1,4 +1,4 @@
-/** SPEC §9, §18: after a change of the KEK each member starts with the new one, its own key included. */
+/** SPEC §9, §18: after a KEK change, every member starts with the new KEK, which also opens its node key. */
 import { copyFileSync, renameSync } from "node:fs"
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -12,21 +12,23 @@ it.live("members that are killed right after `rotate-kek` start with the new KEK
     const { kekFile } = yield* fresh
     const { flags, nodes } = yield* founded(all, () => ["--kek-file", kekFile])
     const at = ["--endpoint", all.map(({ listen }) => listen).join()]
-    const done = (...line: ReadonlyArray<string>) =>
-      Effect.map(sealog(...line, ...at), (ended) => assert.strictEqual(ended.code, 0, ended.stderr))
-    yield* done("encryption", "enable-storage-envelope")
-    yield* done("kv", "put", "k", "v")
+    const runOk = (...line: ReadonlyArray<string>) =>
+      Effect.map(sealog(...line, ...at), (result) =>
+        assert.strictEqual(result.code, 0, result.stderr)
+      )
+    yield* runOk("encryption", "enable-storage-envelope")
+    yield* runOk("kv", "put", "k", "v")
     const [oldFile, newFile] = [`${kekFile}.old`, `${kekFile}.new`]
     copyFileSync(kekFile, oldFile)
     assert.strictEqual((yield* sealog("kek", "generate", "--out", newFile)).code, 0)
-    yield* done("encryption", "slot", "add", "2027", "--kek-file", newFile)
+    yield* runOk("encryption", "slot", "add", "2027", "--kek-file", newFile)
     renameSync(newFile, kekFile)
-    yield* done("encryption", "rotate-kek", "2027", "--kek-file", kekFile)
+    yield* runOk("encryption", "rotate-kek", "2027", "--kek-file", kekFile)
     yield* Effect.forEach(nodes, (node) => stop(node, "SIGKILL"))
 
     const withOld = [...flags, "--kek-file", oldFile]
-    const refused = yield* ProcessCluster.startAt(all[0]!, withOld)
-    assertRefused(yield* refused.end, /KekMismatch/)
+    const oldKekNode = yield* ProcessCluster.startAt(all[0]!, withOld)
+    assertRefused(yield* oldKekNode.end, /KekMismatch/)
     yield* Effect.forEach(
       all,
       (place) => ProcessCluster.serveAt(place, [...flags, "--kek-file", kekFile]),

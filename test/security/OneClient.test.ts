@@ -1,6 +1,6 @@
 /**
- * SPEC §9, §21: one client cannot take what all clients need, and what it holds ends when its access is
- * removed.
+ * SPEC §9, §21: one client cannot exhaust resources that all clients need, and it loses what it holds when
+ * its access is removed.
  */
 import { randomBytes } from "node:crypto"
 import { readFileSync } from "node:fs"
@@ -17,20 +17,20 @@ import * as RpcConnection from "../../src/layers/wire/Connection.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import { fresh, json, sealog, temporaryDirectory } from "../support/ProcessSealog.ts"
 
-const drawnLease = () => randomBytes(16).toString("hex") as LeaseId
+const randomLeaseId = () => randomBytes(16).toString("hex") as LeaseId
 const monthMillis = 30 * 24 * 3_600_000
 const bytes = (text: string) => new TextEncoder().encode(text)
 
 /** A node with keys and access control. */
-const begun = Effect.gen(function* () {
+const startNode = Effect.gen(function* () {
   const [place] = (yield* ProcessCluster.places(1)) as [ProcessCluster.Place]
   const { kekFile } = yield* fresh
   yield* ProcessCluster.serveAt(place, ["--kek-file", kekFile])
   const operator = ["--endpoint", join(place.directory, "SOCKET")]
   const done = (...line: ReadonlyArray<string>) =>
-    Effect.map(sealog(...line, ...operator, "--json"), (ended) => {
-      assert.strictEqual(ended.code, 0, ended.stderr)
-      return json(ended) as Readonly<Record<string, unknown>>
+    Effect.map(sealog(...line, ...operator, "--json"), (result) => {
+      assert.strictEqual(result.code, 0, result.stderr)
+      return json(result) as Readonly<Record<string, unknown>>
     })
   yield* done("encryption", "enable-storage-envelope")
   const directory = yield* temporaryDirectory
@@ -46,10 +46,10 @@ const begun = Effect.gen(function* () {
 describe("one client", () => {
   it.live("loses its leases within a minute when its access is removed", () =>
     Effect.gen(function* () {
-      const { connected, done } = yield* begun
+      const { connected, done } = yield* startNode
       const greedy = yield* connected("greedy", "write", "tiny/")
       const { leaseId } = yield* greedy.ask((rpc) =>
-        rpc.LeaseGrant({ leaseId: drawnLease(), ttlMillis: monthMillis })
+        rpc.LeaseGrant({ leaseId: randomLeaseId(), ttlMillis: monthMillis })
       )
       yield* greedy.ask((rpc) =>
         rpc.KvPut({ key: bytes("tiny/a"), value: bytes("1"), lease: leaseId })
@@ -66,12 +66,12 @@ describe("one client", () => {
 
   it.live("sees the leases of others only if it is an administrator", () =>
     Effect.gen(function* () {
-      const { connected } = yield* begun
+      const { connected } = yield* startNode
       const holder = yield* connected("holder", "write", "tiny/")
       const other = yield* connected("other", "write", "")
       const administrator = yield* connected("administrator", "admin", "")
       const { leaseId } = yield* holder.ask((rpc) =>
-        rpc.LeaseGrant({ leaseId: drawnLease(), ttlMillis: monthMillis })
+        rpc.LeaseGrant({ leaseId: randomLeaseId(), ttlMillis: monthMillis })
       )
       const seenBy = (client: typeof holder) =>
         Effect.map(
@@ -86,7 +86,7 @@ describe("one client", () => {
 
   it.live("writes nothing to the log if it may only read, and is cut off at once", () =>
     Effect.gen(function* () {
-      const { connected, done, place } = yield* begun
+      const { connected, done, place } = yield* startNode
       const reader = yield* connected("reader", "read", "tiny/")
       const lastIndex = Effect.map(done("status"), (status) => status.lastIndex as number)
       yield* reader.ask((rpc) => rpc.WatchKeep({ isRenewed: true }))

@@ -1,6 +1,6 @@
 /**
- * SPEC §21: what a client may do at a node that has not applied the newest grants: a new client is served
- * there, and a removed one is not served by a member that was removed before it.
+ * SPEC §21: access control on a node that has not applied the newest grants. A lagging node serves a new
+ * client. A removed member does not serve a client whose access was removed later.
  */
 import { readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
@@ -13,20 +13,20 @@ import { assertRefused, sealog, temporaryDirectory } from "../support/ProcessSea
 it.live("a node that lags serves a new client, and one that was removed serves no client", () =>
   Effect.gen(function* () {
     const { placeOf, ...cluster } = yield* SealedCluster.start()
-    // With access control no node says who leads.
+    // Find the leader now. With access control on, nodes no longer reveal it to clients without access.
     const name = yield* cluster.follower
     const operator = ["--endpoint", join(placeOf(yield* cluster.leader).directory, "SOCKET")]
-    const done = (...line: ReadonlyArray<string>) =>
-      Effect.map(sealog(...line), (ended) => {
-        assert.strictEqual(ended.code, 0, ended.stderr)
-        return ended.stdout
+    const runOk = (...line: ReadonlyArray<string>) =>
+      Effect.map(sealog(...line), (result) => {
+        assert.strictEqual(result.code, 0, result.stderr)
+        return result.stdout
       })
-    yield* done("encryption", "enable-storage-envelope", ...operator)
-    // The first grant raises the level, for which every member has to answer.
+    yield* runOk("encryption", "enable-storage-envelope", ...operator)
+    // The first grant raises the level, which needs an answer from every member.
     const directory = yield* temporaryDirectory
     const fileOf = (name: string) => join(directory, name)
     const add = (name: string) =>
-      done("access", "add", name, "--role", "write", "--out", fileOf(name), ...operator)
+      runOk("access", "add", name, "--role", "write", "--out", fileOf(name), ...operator)
     yield* add("first")
 
     const at = placeOf(name).listen
@@ -36,24 +36,24 @@ it.live("a node that lags serves a new client, and one that was removed serves n
     const large = fileOf("large")
     writeFileSync(large, Buffer.alloc(1024 * 1024 - 1, "v"))
     const app = ["--access", fileOf("app"), "--endpoint", at]
-    yield* done("kv", "put", "k", "--file", large, ...app)
+    yield* runOk("kv", "put", "k", "--file", large, ...app)
     assert.lengthOf(
-      yield* done("kv", "get", "k", "--stale", ...app),
+      yield* runOk("kv", "get", "k", "--stale", ...app),
       readFileSync(large).length + 1
     )
 
-    yield* done("member", "remove", name, ...operator)
-    yield* done("access", "remove", "app", ...operator)
+    yield* runOk("member", "remove", name, ...operator)
+    yield* runOk("access", "remove", "app", ...operator)
     const socket = ["--endpoint", join(placeOf(name).directory, "SOCKET")]
-    // The others tell it when it speaks to them next.
+    // The node learns of its removal the next time it contacts the other members.
     yield* answered(
       Effect.map(sealog("status", "--json", ...socket), ({ stdout }) =>
         JSON.parse(stdout).unready?.reason === "Removed" ? true : undefined
       )
     )
-    const refused = yield* sealog("kv", "get", "k", "--stale", ...app)
-    assertRefused(refused, /was removed from the cluster; stop it.*\(NotLeader\)$/m)
-    // Its operator can still read what it has.
-    yield* done("kv", "get", "k", "--stale", ...socket)
+    const staleRead = yield* sealog("kv", "get", "k", "--stale", ...app)
+    assertRefused(staleRead, /was removed from the cluster; stop it.*\(NotLeader\)$/m)
+    // The node's operator can still read its local data.
+    yield* runOk("kv", "get", "k", "--stale", ...socket)
   })
 )

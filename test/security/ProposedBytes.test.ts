@@ -1,6 +1,4 @@
-/**
- * SPEC §9, §11: whatever a caller sends by any operation, nothing is proposed that the applier cannot apply.
- */
+/** SPEC §9, §11: no payload of any operation makes a node propose an entry that it cannot apply. */
 import { assert, describe, expect, it } from "@effect/vitest"
 import * as Arbitrary from "effect/Arbitrary"
 import * as Context from "effect/Context"
@@ -32,14 +30,14 @@ import { memoryNode, replicaNode } from "../support/MemoryNode.ts"
 import { put, ready } from "../support/NodeCalls.ts"
 import { seededNumbers } from "../support/SeededNumbers.ts"
 
-/** They propose nothing, or are sent apart. */
+/** Operations that propose nothing, or that the test sends separately. */
 const withoutEntries = ["KvGetAll", "KvWriteAll", "SnapshotSave", "Watch"]
 const runs = 40
 
 type Call = (payload: unknown) => Effect.Effect<unknown, unknown>
 
-/** A node on a memory disk, and its requests as another member of the cluster sends them. */
-const served = Effect.gen(function* () {
+/** Starts a node on a memory disk, and sends it requests as another member would. */
+const startNode = Effect.gen(function* () {
   const members = new MemoryMembers()
   const connection = MemberConnectionMemory.layer({ members })
   const node = yield* Layer.build(memoryNode({ disk: new MemoryDisk() }))
@@ -55,7 +53,7 @@ const served = Effect.gen(function* () {
   return {
     node,
     status: status.read,
-    /** Whatever it answers: it goes on. */
+    /** Sends a request, ignores the answer, and asserts that the node has not halted. */
     send: (tag: string, payload: unknown) =>
       RpcConnection.marked({ clusterId, memberId }, calls[tag]!(payload)).pipe(
         Effect.timeoutOption(1_000),
@@ -73,21 +71,21 @@ const served = Effect.gen(function* () {
   }
 })
 
-/** What callers may send, as the schemas of the protocol have it. */
+/** Generates payloads from the operation's schema. */
 const payloadsOf = (tag: string) => {
   const { payloadSchema } = SealogApi.requests.get(tag)!
   const payload = Arbitrary.schema(payloadSchema as unknown as Schema.Codec<unknown>)
   return Arbitrary.sampleEffect(payload, { count: runs, seed: tag })
 }
 
-/** What a member says of a node that it has invited. */
+/** What a member reports about a node that it has invited. */
 const introduced = {
   ...{ incarnation: "ab".repeat(16), pin: "cd".repeat(32) },
   ...{ hasKek: true, softwareVersion: "1.0.0" }
 }
 
-/** At the limits of keys, values, numbers and texts, and beyond them. */
-const awkward: ReadonlyArray<readonly [string, unknown]> = [
+/** Payloads at and beyond the limits of keys, values, numbers and strings. */
+const boundaryPayloads: ReadonlyArray<readonly [string, unknown]> = [
   ...[0, 1_024, 1_025, 70_000].flatMap((length) => {
     const key = Buffer.alloc(length, "k")
     const onSuccess = [{ _tag: "Delete", key }]
@@ -117,7 +115,7 @@ const awkward: ReadonlyArray<readonly [string, unknown]> = [
   ].map((address) => ["MemberAdd", { nodeName: "n2", address, learner: true, introduced }] as const)
 ]
 
-/** Frames of writes, each with some bytes changed; only what a node would decode. */
+/** Write frames with a few random bytes changed. Only frames that still decode are kept. */
 const framesOfWrites = Effect.gen(function* () {
   const numbers = seededNumbers(1)
   const deletion: Command.Command = { _tag: "Delete", key: Buffer.from("a") }
@@ -147,11 +145,11 @@ const framesOfWrites = Effect.gen(function* () {
 describe("what a caller sends", () => {
   it.live("by any operation never halts a node", () =>
     Effect.gen(function* () {
-      const { node, send } = yield* served
+      const { node, send } = yield* startNode
       const tags = [...SealogApi.requests.keys()].filter((tag) => !withoutEntries.includes(tag))
       for (const isEncrypted of [false, true]) {
         if (isEncrypted) yield* Context.get(node, EncryptionAdmin).enableStorageEnvelope
-        for (const [tag, payload] of awkward) yield* send(tag, payload)
+        for (const [tag, payload] of boundaryPayloads) yield* send(tag, payload)
         for (const writes of yield* framesOfWrites) yield* send("KvWriteAll", { writes })
         for (const tag of tags) {
           for (const payload of yield* payloadsOf(tag)) yield* send(tag, payload)
@@ -163,7 +161,7 @@ describe("what a caller sends", () => {
 
   it.live("names no lease in an entry before every member can read it", () =>
     Effect.gen(function* () {
-      const { node, send, status } = yield* served
+      const { node, send, status } = yield* startNode
       const { lastIndex, level } = status()
       assert.isBelow(level!, Level.watchable)
       const write = { key: Buffer.from("k"), value: Buffer.from("v"), lease: "1e".repeat(16) }
@@ -202,7 +200,7 @@ describe("what a caller sends", () => {
   )
 })
 
-/** Throws at what it does not know, as the state machines of programs do. */
+/** Throws on an unknown request, as the state machine of a real program would. */
 const strictCounter = Layer.effect(
   StateMachine,
   Effect.map(StateMachine, ({ apply, read }) => ({

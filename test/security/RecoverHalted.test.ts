@@ -1,6 +1,6 @@
 /**
- * `sealog recover` of a member whose log has an entry that cannot be applied: it saves what stands before
- * that entry, says what is missing, and fails.
+ * Runs `sealog recover` on a member whose log contains an entry that cannot be applied. The command saves
+ * everything before that entry, reports what is missing, and fails.
  */
 import { assert, describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -11,8 +11,8 @@ import * as ProcessCluster from "../support/ProcessCluster.ts"
 import { json, sealog, stop, temporaryDirectory } from "../support/ProcessSealog.ts"
 import * as StoppedDirectory from "../support/StoppedDirectory.ts"
 
-/** With a payload that no release knows. */
-const damaged = (entry: Entry): Entry => ({
+/** Replaces the entry's payload with one that no release understands. */
+const corrupt = (entry: Entry): Entry => ({
   ...entry,
   data: ProposalEnvelope.encode({ proposalId: 1n as ProposalId, body: Uint8Array.of(0xff) })
 })
@@ -21,27 +21,28 @@ describe("recover", () => {
   it.live("claims nothing behind an entry that cannot be applied", () =>
     Effect.scoped(
       Effect.gen(function* () {
-        const [one] = (yield* ProcessCluster.places(1)) as [ProcessCluster.Place]
-        const node = yield* ProcessCluster.serveAt(one)
-        yield* ProcessCluster.put([one], "first", "1")
+        const [place] = (yield* ProcessCluster.places(1)) as [ProcessCluster.Place]
+        const node = yield* ProcessCluster.serveAt(place)
+        yield* ProcessCluster.put([place], "first", "1")
         yield* stop(node, "SIGTERM")
-        const { state } = StoppedDirectory.environments(one.directory)
+        const { state } = StoppedDirectory.environments(place.directory)
         yield* StoppedDirectory.replace(`${state}-old`, state)
-        const again = yield* ProcessCluster.serveAt(one)
-        for (const key of ["second", "third", "fourth"]) yield* ProcessCluster.put([one], key, "1")
-        yield* stop(again, "SIGTERM")
-        // The state of a crash: these writes are replayed.
+        const restartedNode = yield* ProcessCluster.serveAt(place)
+        for (const key of ["second", "third", "fourth"])
+          yield* ProcessCluster.put([place], key, "1")
+        yield* stop(restartedNode, "SIGTERM")
+        // Restore the old state, as after a crash, so that these writes are replayed.
         yield* StoppedDirectory.replace(state, `${state}-old`)
         let last: ReadonlyArray<Entry> = []
         const isHalting = ({ data }: Entry) => Buffer.from(data).includes("third")
-        yield* StoppedDirectory.rewriteLastEntries(one.directory, 6, (entries) => {
+        yield* StoppedDirectory.rewriteLastEntries(place.directory, 6, (entries) => {
           last = entries
-          return Effect.succeed(entries.map((entry) => (isHalting(entry) ? damaged(entry) : entry)))
+          return Effect.succeed(entries.map((entry) => (isHalting(entry) ? corrupt(entry) : entry)))
         })
         const halting = last.find(isHalting)!
         const end = last.at(-1)!
 
-        const recover = ["recover", "--data-dir", one.directory, "--into"]
+        const recover = ["recover", "--data-dir", place.directory, "--into"]
         const into = `${yield* temporaryDirectory}/new`
         const recovered = yield* sealog(...recover, into)
         assert.strictEqual(recovered.code, 1, recovered.stdout)
@@ -54,9 +55,9 @@ describe("recover", () => {
           ...{ lastIndex: halting.index - 1, missingTo: end.index }
         })
 
-        yield* ProcessCluster.serveAt({ ...one, directory: into })
-        assert.strictEqual(yield* ProcessCluster.get(one, "second"), "1")
-        const third = yield* sealog("kv", "get", "third", "--endpoint", one.listen)
+        yield* ProcessCluster.serveAt({ ...place, directory: into })
+        assert.strictEqual(yield* ProcessCluster.get(place, "second"), "1")
+        const third = yield* sealog("kv", "get", "third", "--endpoint", place.listen)
         assert.strictEqual(third.code, 1)
       })
     )

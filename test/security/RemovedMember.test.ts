@@ -1,6 +1,6 @@
 /**
- * SPEC §9: a member that was removed stays removed, also for a member that was away from before the removed
- * one joined until after its removal. Other members' signatures for its key are still valid there.
+ * SPEC §9: a removed member stays removed, even for a member that was down from before it joined until after
+ * its removal. On that member, the other members' signatures for its key are still valid.
  */
 import { createPrivateKey } from "node:crypto"
 import { copyFileSync, readFileSync } from "node:fs"
@@ -29,9 +29,9 @@ interface Status {
 }
 
 const statusOf = ({ listen }: Place) =>
-  Effect.map(sealog("status", "--json", "--endpoint", listen), (ended) => json(ended) as Status)
+  Effect.map(sealog("status", "--json", "--endpoint", listen), (result) => json(result) as Status)
 
-/** Whoever has copied these files can greet as that member. */
+/** Copies the member's key files, which are enough to greet other members in its name. */
 const thiefOf = Effect.fnUntraced(function* (place: Place) {
   const stolen = yield* temporaryDirectory
   for (const name of ["NODE-KEY", "PEER-KEYS"]) {
@@ -47,7 +47,7 @@ const thiefOf = Effect.fnUntraced(function* (place: Place) {
     ...{ memberId, nodeName: place.nodeName, incarnation, bootCount: bootCount + 1 },
     ...{ openingId: "cd".repeat(16), endpoint: "", address: place.peer }
   }
-  /** Returns how the member answers; `undefined` if it closes the connection. */
+  /** Returns the member's answer, or `undefined` if it closes the connection. */
   const greet = (to: Place, id: number) =>
     Effect.gen(function* () {
       const peer = Endpoint.parse(to.peer)!

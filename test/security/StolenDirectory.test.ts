@@ -1,6 +1,6 @@
 /**
- * SPEC §9: a copy of a member's data directory, without the KEK, opens nothing. Neither does a copy of its
- * key from before the cluster was encrypted.
+ * SPEC §9: without the KEK, a copy of a member's data directory grants no access. Neither does a copy of the
+ * member's key from before the cluster was encrypted.
  */
 import { createPrivateKey } from "node:crypto"
 import { readFileSync } from "node:fs"
@@ -15,16 +15,16 @@ import * as ProcessCluster from "../support/ProcessCluster.ts"
 import { founded } from "../support/ProcessFoundedCluster.ts"
 import { assertRefused, fresh, sealog, stop } from "../support/ProcessSealog.ts"
 
-/** What a member answers to a node that has this key and greets as n3: a value, or "refused". */
+/** Connects to a member as n3 with this key and reads a value. Returns the value, or "refused". */
 const readAs = Effect.fnUntraced(function* (
   identity: MemberRequests.Identity,
   by: Parameters<typeof MemberRequests.connected>[1]
 ) {
   const rpc = yield* MemberRequests.connected(identity, by)
   if (rpc === undefined) return "refused"
-  const asked = { clusterId: identity.clusterId, memberId: by.toId } as never
+  const addressee = { clusterId: identity.clusterId, memberId: by.toId } as never
   const { found } = yield* rpc.ask((node) =>
-    RpcConnection.marked(asked, node.KvGet({ key: Buffer.from("secret"), stale: true }))
+    RpcConnection.marked(addressee, node.KvGet({ key: Buffer.from("secret"), stale: true }))
   )
   return Buffer.from(found!.value).toString()
 }, Effect.scoped)
@@ -41,20 +41,20 @@ describe("the data directory of a member, without the KEK", () => {
       const { kekFile } = yield* fresh
       const { flags, nodes } = yield* founded(all, () => ["--kek-file", kekFile])
       const operator = ["--endpoint", join(first.directory, "SOCKET")]
-      const done = (...line: ReadonlyArray<string>) =>
-        Effect.map(sealog(...line, ...operator), (ended) =>
-          assert.strictEqual(ended.code, 0, ended.stderr)
+      const runOk = (...line: ReadonlyArray<string>) =>
+        Effect.map(sealog(...line, ...operator), (result) =>
+          assert.strictEqual(result.code, 0, result.stderr)
         )
       const keyFile = join(third.directory, "NODE-KEY")
       const stolen = createPrivateKey(readFileSync(keyFile))
       const identity = yield* MemberRequests.identityOf(third)
-      yield* done("kv", "put", "secret", "the value")
+      yield* runOk("kv", "put", "secret", "the value")
       const ask = readAs(identity, { from: third, privateKey: stolen, to: second, toId: 2 })
       assert.strictEqual(yield* ProcessCluster.get(second, "secret"), "the value")
-      // The key is good while nothing is sealed, so that the attempts below show something.
+      // The key works before encryption, which shows that the later refusals are meaningful.
       assert.strictEqual(yield* ask, "the value")
 
-      yield* done("encryption", "enable-storage-envelope")
+      yield* runOk("encryption", "enable-storage-envelope")
       const refused = Effect.map(Effect.option(ask), (answer) =>
         answer._tag === "Some" && answer.value === "refused" ? true : undefined
       )
@@ -64,11 +64,11 @@ describe("the data directory of a member, without the KEK", () => {
       assert.isFalse(sealed.includes(NodeKey.seedOf(stolen)))
 
       yield* stop(nodes[2]!, "SIGTERM")
-      const without = yield* ProcessCluster.startAt(third, flags)
-      assertRefused(yield* without.end, /KEK/)
+      const nodeWithoutKek = yield* ProcessCluster.startAt(third, flags)
+      assertRefused(yield* nodeWithoutKek.end, /KEK/)
       assert.isTrue(sealed.equals(readFileSync(keyFile)), "it is not replaced")
       yield* ProcessCluster.serveAt(third, [...flags, "--kek-file", kekFile])
-      yield* done("kv", "put", "secret", "another one")
+      yield* runOk("kv", "put", "secret", "another one")
       assert.strictEqual(yield* ProcessCluster.get(third, "secret"), "another one")
     })
   )

@@ -38,11 +38,11 @@ describe("strangers at the client port", () => {
       ]
       const node = yield* ProcessCluster.serveAt(everywhere, flags)
       const operator = ["--endpoint", join(place.directory, "SOCKET")]
-      const done = (...line: ReadonlyArray<string>) =>
-        Effect.map(sealog(...line), (ended) => assert.strictEqual(ended.code, 0, ended.stderr))
-      yield* done("encryption", "enable-storage-envelope", ...operator)
+      const runOk = (...line: ReadonlyArray<string>) =>
+        Effect.map(sealog(...line), (result) => assert.strictEqual(result.code, 0, result.stderr))
+      yield* runOk("encryption", "enable-storage-envelope", ...operator)
       const out = join(yield* temporaryDirectory, "app")
-      yield* done("access", "add", "app", "--role", "write", "--out", out, ...operator)
+      yield* runOk("access", "add", "app", "--role", "write", "--out", out, ...operator)
 
       const sockets: Array<tls.TLSSocket> = []
       yield* Effect.addFinalizer(() =>
@@ -72,7 +72,7 @@ describe("strangers at the client port", () => {
       assert.isBelow(residentMebibytes(node.pid) - before, 200)
 
       yield* Effect.forEach(Array(1_100).keys(), dial, { concurrency: 16 })
-      yield* done("kv", "put", "k", "v", "--access", out)
+      yield* runOk("kv", "put", "k", "v", "--access", out)
       const open = sockets.filter(({ destroyed }) => !destroyed).length
       assert.isAtLeast(open, 1)
       assert.isAtMost(open, 300)

@@ -1,4 +1,4 @@
-/** Text from a stranger stays text: in a command that an operator copies, and on his terminal. */
+/** Untrusted text cannot inject anything into a command that an operator copies, or into a terminal. */
 import { connect } from "node:net"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -9,7 +9,7 @@ import { start } from "../processes/NodeProcess.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import { sealog } from "../support/ProcessSealog.ts"
 
-/** Returns when the node has hung up, or answered. */
+/** Sends an introduction, and returns when the node has answered or closed the connection. */
 const introduce = (peer: string, host: string) =>
   Effect.callback<void>((resume) => {
     const body = Introduction.encode({
@@ -30,7 +30,7 @@ const introduce = (peer: string, host: string) =>
 
 const control = /(?![\r\n\t])[\p{Cc}\p{Bidi_Control}]/u
 
-/** What a terminal gets on stdout; progress on stderr has sequences of its own. */
+/** Returns a command's stdout on a terminal. Drops stderr, where progress uses control sequences. */
 const onTerminal = Effect.fnUntraced(function* (...line: ReadonlyArray<string>) {
   const wrapper = ["sh", "-c", 'exec script -qec "$* 2>/dev/null" /dev/null', "sh"]
   const running = yield* start(line, { wrapper })
@@ -41,18 +41,18 @@ describe("text from elsewhere", () => {
   it.live("is no part of a command line, and controls no terminal", () =>
     Effect.scoped(
       Effect.gen(function* () {
-        const [one] = (yield* ProcessCluster.places(1)) as [ProcessCluster.Place]
-        yield* ProcessCluster.serveAt(one, ProcessCluster.bootstrapFlags([one]))
-        yield* introduce(one.peer, "$(id)\u001bc")
-        yield* introduce(one.peer, "$(id)")
-        const at = ["--endpoint", one.listen]
+        const [place] = (yield* ProcessCluster.places(1)) as [ProcessCluster.Place]
+        yield* ProcessCluster.serveAt(place, ProcessCluster.bootstrapFlags([place]))
+        yield* introduce(place.peer, "$(id)\u001bc")
+        yield* introduce(place.peer, "$(id)")
+        const at = ["--endpoint", place.listen]
         const status = yield* sealog("status", ...at)
         assert.strictEqual(status.code, 0, status.stderr)
         assert.notInclude(status.stdout, "$(id)")
 
-        // Both ways to begin a control sequence, and one that turns the line around.
+        // Both ways to start a control sequence, and a character that reverses the text direction.
         const value = "\u001b]0;title\u0007\u009b2J\u202e\nnext"
-        yield* ProcessCluster.put([one], "k\u009b2J", value)
+        yield* ProcessCluster.put([place], "k\u009b2J", value)
         const piped = yield* sealog("kv", "get", "k\u009b2J", ...at)
         assert.strictEqual(piped.stdout, `${value}\n`, "a script gets the value as it is")
         for (const line of [
@@ -61,9 +61,9 @@ describe("text from elsewhere", () => {
           ["kv", "range"],
           ["kv", "range", "--json"]
         ]) {
-          const shown = yield* onTerminal(...line, ...at)
-          assert.include(shown, "2J", line.join(" "))
-          assert.notMatch(shown, control, line.join(" "))
+          const output = yield* onTerminal(...line, ...at)
+          assert.include(output, "2J", line.join(" "))
+          assert.notMatch(output, control, line.join(" "))
         }
       })
     )

@@ -50,7 +50,9 @@ const greeting = ({ memberId, status }: Target): Buffer =>
     }
   })
 
-/** As the leader of a later term: an entry that makes the stranger an administrator, already committed. */
+/**
+ * Builds an append from a leader of a later term, with a committed entry that makes the stranger an admin.
+ */
 const appendOf = ({ memberId, status }: Target): Buffer => {
   const [term, index] = [(status.term + 1_000) as never, (status.lastIndex + 1) as never]
   const grant = { name: "stranger", role: "admin", prefix: new Uint8Array() } as const
@@ -68,7 +70,7 @@ const appendOf = ({ memberId, status }: Target): Buffer => {
   ])
 }
 
-/** How the member answers the stranger, who speaks as a leader if it is welcome. */
+/** Returns the member's answer to the stranger's greeting. If welcomed, the stranger acts as the leader. */
 const answerTo = (target: Target, keys?: PeerTls.Keys) =>
   Effect.gen(function* () {
     const address = Endpoint.parse(target.place.peer)!

@@ -1,7 +1,7 @@
 /**
- * SPEC §21: every operation, by every way into a node, without rights, with too few, and with enough.
+ * SPEC §21: tries every operation through every way into a node, with no rights, too few, and enough.
  *
- * The node is a stub: an operation that is allowed ends in some other failure than `AccessDenied`.
+ * The node is a stub, so an operation counts as allowed unless it fails with `AccessDenied`.
  */
 import { createServer, type Socket as NetSocket } from "node:net"
 import { join } from "node:path"
@@ -34,7 +34,7 @@ const hex = (digits: number) => "ab".repeat(digits / 2) as never
 const span = { _tag: "Prefix", prefix: bytes("own/") } as const
 const nodeName = "n9" as never
 
-/** One request of each kind. A new operation does not compile without one. */
+/** One request per operation. This table does not compile if an operation is missing. */
 const payloads: { readonly [T in Tag]: PayloadOf<T> } = {
   KvGet: { key, stale: true },
   KvRange: { span, limit: 1, stale: true },
@@ -96,8 +96,8 @@ const payloads: { readonly [T in Tag]: PayloadOf<T> } = {
 }
 const tags = Object.keys(payloads) as ReadonlyArray<Tag>
 
-/** By hand. Every other operation is for administrators. Frames are judged call by call. */
-const needed: Readonly<Partial<Record<Tag, Role | "call" | "members" | "operator">>> = {
+/** Required roles, listed independently of the product; the default is admin. Frames are checked per call. */
+const requiredRoles: Readonly<Partial<Record<Tag, Role | "call" | "members" | "operator">>> = {
   ...{ AdminStatus: "metrics", CutoverProgress: "metrics", EncryptionStatus: "metrics" },
   ...{ EncryptionSurvey: "metrics", ClusterAudit: "metrics", MemberAudit: "metrics" },
   ...{ MemberList: "metrics", StatusSurvey: "metrics", SnapshotSave: "backup" },
@@ -108,7 +108,7 @@ const needed: Readonly<Partial<Record<Tag, Role | "call" | "members" | "operator
   ...{ ReplicaPropose: "members", ReplicaProposeOnce: "members" },
   ...{ ReplicaOpenSession: "members", ReplicaCloseSession: "members" }
 }
-/** These name a lease, which belongs to no client here. Only administrators may use those of others. */
+/** These operations name a lease that no client here owns. Only administrators may use another's lease. */
 const isOfOtherLease = (tag: Tag) => tag === "LeaseKeepAlive" || tag === "LeaseRevoke"
 
 const includes: Readonly<Record<Role, ReadonlyArray<string>>> = {
@@ -119,12 +119,13 @@ const includes: Readonly<Record<Role, ReadonlyArray<string>>> = {
   admin: [...roles, "call"]
 }
 const mayClient = (role: Role, tag: Tag) =>
-  includes[role].includes(needed[tag] ?? "admin") && (role === "admin" || !isOfOtherLease(tag))
+  includes[role].includes(requiredRoles[tag] ?? "admin") &&
+  (role === "admin" || !isOfOtherLease(tag))
 
 const cluster = NodeKey.ofSeed(Buffer.alloc(32, 200))
 const keyOf = (seed: number) => NodeKey.ofSeed(Buffer.alloc(32, seed))
 
-const served = Effect.gen(function* () {
+const startServer = Effect.gen(function* () {
   const access = new Map<string, Grant>()
   const socketPath = join(yield* temporaryDirectory, "SOCKET")
   const context = yield* Layer.build(
@@ -200,8 +201,8 @@ const allowed = Effect.fnUntraced(function* (
             payload: unknown
           ) => Effect.Effect<unknown, never> | Stream.Stream<unknown, never>
           const answer = call(payloads[tag])
-          const answered = Effect.isEffect(answer) ? answer : Stream.runHead(answer)
-          return RpcClient.withHeaders(Effect.timeoutOption(answered, 1_000), headers)
+          const response = Effect.isEffect(answer) ? answer : Stream.runHead(answer)
+          return RpcClient.withHeaders(Effect.timeoutOption(response, 1_000), headers)
         })
         .pipe(
           Effect.match({
@@ -214,53 +215,53 @@ const allowed = Effect.fnUntraced(function* (
   return tags.filter((_, at) => isAllowed[at]).toSorted()
 })
 
-const where = (isMeant: (tag: Tag) => boolean) => tags.filter(isMeant).toSorted()
+const where = (predicate: (tag: Tag) => boolean) => tags.filter(predicate).toSorted()
 
 describe("every operation", () => {
   it.live("needs its role at the client port, and for a request that a member forwards", () =>
     Effect.gen(function* () {
-      const { asClient, asMember, grant } = yield* served
+      const { asClient, asMember, grant } = yield* startServer
       for (const [at, role] of roles.entries()) {
         const pin = grant(role, at + 1, role)
         const expected = where((tag) => mayClient(role, tag))
         assert.deepStrictEqual(yield* allowed(yield* asClient(at + 1)), expected, role)
         const forwarded = yield* allowed(yield* asMember, { _tag: "Client", pin })
-        const ofMember = where(
-          (tag) => mayClient(role, tag) || (role === "admin" && needed[tag] === "members")
+        const expectedForwarded = where(
+          (tag) => mayClient(role, tag) || (role === "admin" && requiredRoles[tag] === "members")
         )
-        assert.deepStrictEqual(forwarded, ofMember, `${role}, by way of a member`)
+        assert.deepStrictEqual(forwarded, expectedForwarded, `${role}, by way of a member`)
       }
     })
   )
 
   it.live("needs a prefix that covers its keys", () =>
     Effect.gen(function* () {
-      const { asClient, grant } = yield* served
+      const { asClient, grant } = yield* startServer
       grant("own", 1, "write", "own/")
       grant("other", 2, "write", "other/")
-      const ofKeys = ["KvDelete", "KvGet", "KvPut", "KvRange", "KvTxn", "Watch"]
+      const keyOperations = ["KvDelete", "KvGet", "KvPut", "KvRange", "KvTxn", "Watch"]
       const all = where((tag) => mayClient("write", tag))
       assert.deepStrictEqual(yield* allowed(yield* asClient(1)), all)
       assert.deepStrictEqual(
         yield* allowed(yield* asClient(2)),
-        all.filter((tag) => !ofKeys.includes(tag))
+        all.filter((tag) => !keyOperations.includes(tag))
       )
     })
   )
 
   it.live("is closed to strangers as soon as a client has access", () =>
     Effect.gen(function* () {
-      const { asClient, asMember, atSocket, grant, inClear } = yield* served
-      const open = where((tag) => !["members", "operator"].includes(needed[tag] ?? ""))
+      const { asClient, asMember, atSocket, grant, inClear } = yield* startServer
+      const open = where((tag) => !["members", "operator"].includes(requiredRoles[tag] ?? ""))
       assert.deepStrictEqual(yield* allowed(yield* inClear), open)
       grant("app", 1, "admin")
       // Frames are accepted, and each call in them is rejected.
-      const frames = where((tag) => needed[tag] === "call")
+      const frames = where((tag) => requiredRoles[tag] === "call")
       assert.deepStrictEqual(yield* allowed(yield* inClear), frames)
       assert.deepStrictEqual(yield* allowed(yield* asClient(9)), frames)
       const anybody = yield* allowed(yield* asMember, { _tag: "Anybody" })
       assert.deepStrictEqual(anybody, frames)
-      const atOwnSocket = where((tag) => needed[tag] !== "members")
+      const atOwnSocket = where((tag) => requiredRoles[tag] !== "members")
       assert.deepStrictEqual(yield* allowed(yield* atSocket), atOwnSocket)
       const operator = yield* allowed(yield* asMember, { _tag: "Operator" })
       assert.deepStrictEqual(
