@@ -10,18 +10,25 @@ import * as Handshake from "../../src/domain/peer/Handshake.ts"
 import * as Introduction from "../../src/domain/peer/Introduction.ts"
 import { stranger } from "./ProxyConnection.ts"
 
-const network = "127.0.1."
+/** The founders are named `n1`, `n2`, …, and the nodes that join later `s1`, `s2`, … */
+const networks = { n: "127.0.1.", s: "127.0.2." }
 /** The first byte of a TLS handshake. */
 const handshakeByte = 0x16
 
-/** Returns the source address of the node `n1`, `n2`, … */
-export const addressOf = (nodeName: string): string => `${network}${nodeName.slice(1)}`
+/** Returns the source address of a node. */
+export const addressOf = (nodeName: string): string =>
+  `${nodeName.startsWith("s") ? networks.s : networks.n}${nodeName.slice(1)}`
+
+function nameAt(address: string): string {
+  for (const [letter, network] of Object.entries(networks)) {
+    if (address.startsWith(network)) return `${letter}${address.slice(network.length)}`
+  }
+  return stranger
+}
 
 /** Returns `undefined` while the first frame is incomplete, and `stranger` if it is not a greeting. */
-export function originOf(head: Buffer, address?: string): string | undefined {
-  if (head[0] === handshakeByte) {
-    return address?.startsWith(network) === true ? `n${address.slice(network.length)}` : stranger
-  }
+export function originOf(head: Buffer, address = ""): string | undefined {
+  if (head[0] === handshakeByte) return nameAt(address)
   const frames = new Frame.FrameReader().push(head)
   if (Result.isFailure(frames)) return stranger
   const [first] = frames.success

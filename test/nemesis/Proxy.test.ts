@@ -310,6 +310,7 @@ describe("links by origin", () => {
     expect(PeerOrigin.originOf(Buffer.from("GET / HTTP/1.1"))).toBe("")
     const handshake = Buffer.of(0x16, 3, 1)
     expect(PeerOrigin.originOf(handshake, PeerOrigin.addressOf(name))).toBe(name)
+    expect(PeerOrigin.originOf(handshake, PeerOrigin.addressOf("s1"))).toBe("s1")
     expect(PeerOrigin.originOf(handshake, "127.0.0.1")).toBe("")
   })
 
