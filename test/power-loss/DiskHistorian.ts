@@ -153,7 +153,8 @@ class Historian {
 
   /** A failed sync or write leaves the disk in an unknown state. A failed open changes nothing. */
   private takeFailed(call: Call): void {
-    if (/^(f?sync|fdatasync|p?writev?|pwrite64|ftruncate)$/.test(call.name)) this.rejectIfOurs(call)
+    if (/^(f?sync|fdatasync|writev?|pwritev2?|pwrite64|ftruncate)$/.test(call.name))
+      this.rejectIfOurs(call)
   }
 
   private isOurs(path: string): boolean {
