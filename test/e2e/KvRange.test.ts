@@ -5,14 +5,18 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as Process from "../support/ProcessSealog.ts"
+import * as SharedNode from "../support/SharedNode.ts"
 
 const { assertRefused, json, sealog, sealogReading } = Process
+
+const sharedNode = SharedNode.make(SharedNode.plaintext)
 
 const base64 = (text: string) => Buffer.from(text).toString("base64")
 
 describe("sealog kv range", () => {
   it.live("prints pages of a prefix or of bounds, and how to go on", () =>
     Effect.gen(function* () {
+      // Ranges without bounds need an empty store, so this test starts its own node.
       const directory = yield* Process.temporaryDirectory
       const node = yield* Process.serve({ directory, nodeName: "a" })
       const at = ["--endpoint", node.address]
@@ -76,17 +80,19 @@ describe("sealog kv txn", () => {
   it.live("reads a description from stdin or a file, and exits with 1 if it does not hold", () =>
     Effect.gen(function* () {
       const directory = yield* Process.temporaryDirectory
-      const node = yield* Process.serve({ directory: join(directory, "data"), nodeName: "a" })
-      const txn = ["kv", "txn", "--endpoint", node.address]
+      const { address, endpoint, prefix } = yield* sharedNode
+      const client = yield* RpcClientSocket.connect(endpoint)
+      const revision = (yield* client.put(`${prefix}earlier`, "")).revision + 1
+      const txn = ["kv", "txn", "--endpoint", address]
       const create = `{
-        "compare": [{"key": "lock", "exists": false}],
-        "then": [{"put": {"key": "lock", "value": "mine"}}, {"delete": {"key": "none"}}],
-        "else": [{"get": {"key": "lock"}}, {"get": {"key": "none"}}]
+        "compare": [{"key": "${prefix}lock", "exists": false}],
+        "then": [{"put": {"key": "${prefix}lock", "value": "mine"}}, {"delete": {"key": "${prefix}none"}}],
+        "else": [{"get": {"key": "${prefix}lock"}}, {"get": {"key": "${prefix}none"}}]
       }`
       const first = yield* sealogReading(create, ...txn, "--json")
       assert.deepStrictEqual(json(first), {
         succeeded: true,
-        revision: 1,
+        revision,
         results: [{ put: {} }, { delete: { deleted: false } }]
       })
       const file = join(directory, "txn.json")
@@ -95,13 +101,21 @@ describe("sealog kv txn", () => {
         [sealog(...txn, "--file", file, "--json"), sealogReading(create, ...txn)],
         { concurrency: 2 }
       )
-      const found = { value: "mine", valueBase64: base64("mine"), revision: 1, createRevision: 1 }
+      const found = {
+        value: "mine",
+        valueBase64: base64("mine"),
+        revision,
+        createRevision: revision
+      }
       assert.deepStrictEqual(json(second, 1), {
         succeeded: false,
-        revision: 1,
+        revision,
         results: [{ get: { found: true, ...found } }, { get: { found: false } }]
       })
-      assert.strictEqual(text.stdout, "the compares did not hold, revision 1\nmine\nnot found\n")
+      assert.strictEqual(
+        text.stdout,
+        `the compares did not hold, revision ${revision}\nmine\nnot found\n`
+      )
       assert.strictEqual(text.stderr, "")
       assert.strictEqual(text.code, 1)
     })
@@ -134,8 +148,8 @@ describe("sealog kv txn", () => {
   it.live("refuses what is beyond the limits, and bad lines", () =>
     Effect.gen(function* () {
       const directory = yield* Process.temporaryDirectory
-      const node = yield* Process.serve({ directory: join(directory, "data"), nodeName: "a" })
-      const at = ["--endpoint", node.address]
+      // Every request is refused, so this test needs no key prefix.
+      const at = ["--endpoint", (yield* sharedNode).address]
       const descriptions: ReadonlyArray<readonly [string, RegExp]> = [
         [many, /129 compares or operations/],
         [`{"then":[${puts.join(",")}]}`, /the request has \d+ bytes/],

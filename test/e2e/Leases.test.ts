@@ -10,27 +10,30 @@ import { KvStore } from "../../src/services/requests/KvStore.ts"
 import * as Cluster from "../processes/Cluster.ts"
 import * as TemporaryDirectory from "../processes/TemporaryDirectory.ts"
 import * as Process from "../support/ProcessSealog.ts"
+import * as SharedNode from "../support/SharedNode.ts"
 
 const names = ["n1", "n2", "n3"]
 const { assertRefused, json, sealog, sealogProcess } = Process
+const sharedNode = SharedNode.make(SharedNode.plaintext)
 
 describe("leases", () => {
   it.live("are granted, kept alive, listed and revoked, with the keys that they have", () =>
     Effect.gen(function* () {
-      const directory = yield* Process.temporaryDirectory
-      const node = yield* Process.serve({ directory, nodeName: "a" })
-      const at = ["--endpoint", node.address]
+      const { address, prefix } = yield* sharedNode
+      const at = ["--endpoint", address]
+      const keyName = `${prefix}k`
       const granted = json(yield* sealog("lease", "grant", "600", ...at, "--json"))
       const { leaseId } = granted as { readonly leaseId: string }
       expect(granted).toEqual({
         leaseId: expect.stringMatching(/^[0-9a-f]{32}$/),
         ttlMillis: 600_000
       })
-      yield* sealog("kv", "put", "k", "v", "--lease", leaseId, ...at)
+      yield* sealog("kv", "put", keyName, "v", "--lease", leaseId, ...at)
       expect(json(yield* sealog("lease", "keep", leaseId, "--once", ...at, "--json"))).toEqual({
         leaseId,
         ttlMillis: 600_000
       })
+      // No other lease is listed, because `sealog lock` in the other test revokes its leases when it ends.
       expect(json(yield* sealog("lease", "list", ...at, "--json"))).toMatchObject({
         leases: [{ leaseId, ttlMillis: 600_000, keyCount: 1 }]
       })
@@ -38,9 +41,9 @@ describe("leases", () => {
       expect(json(revoked)).toEqual({ wasThere: true })
       const [key, again, refused, tooShort] = yield* Effect.all(
         [
-          sealog("kv", "get", "k", ...at),
+          sealog("kv", "get", keyName, ...at),
           sealog("lease", "revoke", leaseId, ...at, "--json"),
-          sealog("kv", "put", "k", "v", "--lease", leaseId, ...at),
+          sealog("kv", "put", keyName, "v", "--lease", leaseId, ...at),
           sealog("lease", "grant", "0.5", ...at)
         ],
         { concurrency: 2 }
@@ -90,9 +93,9 @@ describe("leases", () => {
 it.live("sealog lock runs one command at a time, tells its number, and ends as it has", () =>
   Effect.gen(function* () {
     const directory = yield* Process.temporaryDirectory
-    const node = yield* Process.serve({ directory, nodeName: "a" })
+    const { address, prefix } = yield* sharedNode
     const lock = (line: string) =>
-      sealogProcess("lock", "job", "--endpoint", node.address, "--", "sh", "-c", line)
+      sealogProcess("lock", `${prefix}job`, "--endpoint", address, "--", "sh", "-c", line)
     // Were they run side by side, one of them would find the folder there.
     const alone = `mkdir ${directory}/alone && sleep 0.1 && rmdir ${directory}/alone && echo $SEALOG_FENCING`
     const ended = yield* Effect.all([lock(alone), lock(alone), lock(alone)], { concurrency: 3 })
@@ -104,7 +107,7 @@ it.live("sealog lock runs one command at a time, tells its number, and ends as i
     const [failed, missing] = yield* Effect.all(
       [
         lock("exit 7"),
-        sealogProcess("lock", "job", "--endpoint", node.address, "--", "no-such-program")
+        sealogProcess("lock", `${prefix}job`, "--endpoint", address, "--", "no-such-program")
       ],
       { concurrency: 2 }
     )

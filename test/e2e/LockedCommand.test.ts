@@ -7,6 +7,9 @@ import * as Effect from "effect/Effect"
 import { answered } from "../processes/Asking.ts"
 import * as NodeProcess from "../processes/NodeProcess.ts"
 import * as Process from "../support/ProcessSealog.ts"
+import * as SharedNode from "../support/SharedNode.ts"
+
+const sharedNode = SharedNode.make(Effect.flatMap(Process.fresh, Process.serve))
 
 /** Not one that has ended and that nobody has asked about. */
 const isRunning = (pid: number) => {
@@ -19,12 +22,12 @@ const isRunning = (pid: number) => {
  * there.
  */
 const locked = Effect.fnUntraced(function* (body: string) {
-  const node = yield* Process.serve(yield* Process.fresh)
+  const { address, prefix } = yield* sharedNode
   const directory = yield* Process.temporaryDirectory
   const at = (name: string) => join(directory, name)
   const line = `sh -c 'echo $$ > ${at("pid")}; ${body.replaceAll("DIR", directory)}'; echo over`
   const lock = yield* NodeProcess.start([
-    ...["lock", "job", "--ttl", "2", "--endpoint", node.address],
+    ...["lock", `${prefix}job`, "--ttl", "2", "--endpoint", address],
     ...["--", "sh", "-c", line]
   ])
   const pid = yield* answered(
