@@ -2,11 +2,10 @@
 import { spawnSync } from "node:child_process"
 import { chmodSync, readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
-import { assert, describe, expect, it, layer } from "@effect/vitest"
-import * as Context from "effect/Context"
+import { assert, describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as Layer from "effect/Layer"
 import * as Process from "../support/ProcessSealog.ts"
+import * as SharedNode from "../support/SharedNode.ts"
 
 const page = readFileSync(join(import.meta.dirname, "../../docs/OPERATIONS.md"), "utf8")
 const section = page.slice(page.indexOf("### From any language"), page.indexOf("## Back up"))
@@ -46,16 +45,16 @@ const served = Effect.gen(function* () {
   return { node, url, ask, tokens, at }
 })
 
-/** A node and a gateway for all tests that use keys of their own. */
-class Shared extends Context.Service<Shared, Effect.Success<typeof served>>()("test/Shared") {
-  static readonly layer = Layer.effect(Shared, served)
-}
+/** The first key precedes every watch, so revision 0 is compacted whichever test watches first. */
+const sharedGateway = SharedNode.make(
+  Effect.tap(served, ({ ask }) => ask("/v1/keys/first", { method: "PUT", body: '{"value":"x"}' }))
+)
 
-layer(Shared.layer, { excludeTestServices: true })("sealog http", (it) => {
-  // First, because the page shows the revisions of a new node.
-  it.effect("does what the page of operators shows, in curl's own words", () =>
+describe("sealog http", () => {
+  it.live("does what the page of operators shows, in curl's own words", () =>
     Effect.gen(function* () {
-      const { url } = yield* Shared
+      // The page shows the revisions of an empty store, so this test starts its own node.
+      const { url } = yield* served
       expect(shown).toHaveLength(10)
       const env = { ...process.env, URL: `${url}/v1`, TOKEN: token }
       /** What the terminal remembers. */
@@ -73,29 +72,29 @@ layer(Shared.layer, { excludeTestServices: true })("sealog http", (it) => {
     }).pipe(Effect.scoped)
   )
 
-  it.effect("lets nobody in without a token, and lets readers read", () =>
+  it.live("lets nobody in without a token, and lets readers read", () =>
     Effect.gen(function* () {
-      const { ask } = yield* Shared
+      const { ask, prefix } = yield* sharedGateway
       const put = { method: "PUT", body: JSON.stringify({ value: "x" }) }
-      const wrong = yield* ask("/v1/keys/a", put, token.slice(0, -1))
+      const wrong = yield* ask(`/v1/keys/${prefix}a`, put, token.slice(0, -1))
       assert.deepStrictEqual([wrong.status, wrong.body.error], [401, "NoToken"])
-      const refused = yield* ask("/v1/keys/a", put, reading)
+      const refused = yield* ask(`/v1/keys/${prefix}a`, put, reading)
       assert.deepStrictEqual([refused.status, refused.body.error], [403, "AccessDenied"])
-      const missing = yield* ask("/v1/keys/a", {}, reading)
+      const missing = yield* ask(`/v1/keys/${prefix}a`, {}, reading)
       assert.deepStrictEqual([missing.status, missing.body.error], [404, "NotFound"])
     }).pipe(Effect.scoped)
   )
 
-  it.effect("tells what is changed, and goes on behind the last event that somebody had", () =>
+  it.live("tells what is changed, and goes on behind the last event that somebody had", () =>
     Effect.gen(function* () {
-      const { ask, url } = yield* Shared
+      const { ask, prefix, url } = yield* sharedGateway
       /** The events of a watch that has this header, one by one. */
       const watch = async function* (last?: string) {
         const headers = {
           authorization: `Bearer ${reading}`,
           ...(last && { "last-event-id": last })
         }
-        const { body } = await fetch(`${url}/v1/watch?prefix=color/`, { headers })
+        const { body } = await fetch(`${url}/v1/watch?prefix=${prefix}color/`, { headers })
         let text = ""
         for await (const piece of body!.pipeThrough(new TextDecoderStream())) {
           text += piece
@@ -108,7 +107,7 @@ layer(Shared.layer, { excludeTestServices: true })("sealog http", (it) => {
         }
       }
       const put = (value: string) =>
-        ask("/v1/keys/color%2Fdoor", { method: "PUT", body: JSON.stringify({ value }) })
+        ask(`/v1/keys/${prefix}color%2Fdoor`, { method: "PUT", body: JSON.stringify({ value }) })
       const first = yield* Effect.promise(async () => {
         let seen: Awaited<ReturnType<ReturnType<typeof watch>["next"]>> | undefined
         const next = watch().next()
@@ -119,66 +118,72 @@ layer(Shared.layer, { excludeTestServices: true })("sealog http", (it) => {
         while (seen === undefined) await Effect.runPromise(put("red"))
         return seen.value!
       })
-      assert.include(first.changes[0], { change: "put", key: "color/door", value: "red" })
+      assert.include(first.changes[0], { change: "put", key: `${prefix}color/door`, value: "red" })
       yield* put("blue")
       const second = yield* Effect.promise(async () => (await watch(first.id).next()).value!)
       assert.strictEqual(Number(second.id), Number(first.id) + 1)
     }).pipe(Effect.scoped)
   )
 
-  it.effect(
-    "refuses by the status whoever comes too late, and marks how far others have come",
-    () =>
-      Effect.gen(function* () {
-        const { ask, url } = yield* Shared
-        const headers = { authorization: `Bearer ${reading}` }
-        // The first watch of all has changes kept from then on, and not those from before.
-        yield* ask("/v1/keys/early", { method: "PUT", body: JSON.stringify({ value: "x" }) })
-        const { body } = yield* Effect.promise(() =>
-          fetch(`${url}/v1/watch?key=seldom`, { headers })
-        )
-        const events = body!.pipeThrough(new TextDecoderStream())[Symbol.asyncIterator]()
-        const first = yield* Effect.promise(() => events.next())
-        const [, id] = /^id: (\d+)\nevent: mark\ndata: {"revision":\d+,"changes":\[\]}\n\n$/.exec(
-          first.value!
-        )!
-        yield* Effect.promise(() => events.return!())
-        const late = yield* ask("/v1/watch", { headers: { ...headers, "last-event-id": "0" } })
-        assert.deepStrictEqual([late.status, late.body.error], [410, "Compacted"])
-        assert.isAbove(Number(id), 0)
-      }).pipe(Effect.scoped)
+  it.live("refuses by the status whoever comes too late, and marks how far others have come", () =>
+    Effect.gen(function* () {
+      const { ask, prefix, url } = yield* sharedGateway
+      const headers = { authorization: `Bearer ${reading}` }
+      // The first watch of all has changes kept from then on, and not those from before.
+      yield* ask(`/v1/keys/${prefix}early`, { method: "PUT", body: JSON.stringify({ value: "x" }) })
+      const { body } = yield* Effect.promise(() =>
+        fetch(`${url}/v1/watch?key=${prefix}seldom`, { headers })
+      )
+      const events = body!.pipeThrough(new TextDecoderStream())[Symbol.asyncIterator]()
+      const first = yield* Effect.promise(() => events.next())
+      const [, id] = /^id: (\d+)\nevent: mark\ndata: {"revision":\d+,"changes":\[\]}\n\n$/.exec(
+        first.value!
+      )!
+      yield* Effect.promise(() => events.return!())
+      const late = yield* ask("/v1/watch", { headers: { ...headers, "last-event-id": "0" } })
+      assert.deepStrictEqual([late.status, late.body.error], [410, "Compacted"])
+      assert.isAbove(Number(id), 0)
+    }).pipe(Effect.scoped)
   )
 
-  it.effect("keeps keys for as long as a lease is kept, and tells an old lease", () =>
+  it.live("keeps keys for as long as a lease is kept, and tells an old lease", () =>
     Effect.gen(function* () {
-      const { ask } = yield* Shared
+      const { ask, prefix } = yield* sharedGateway
       const { body } = yield* ask("/v1/leases", { method: "POST", body: '{"seconds":600}' })
       const value = JSON.stringify({ value: "x", lease: body.id })
-      assert.strictEqual((yield* ask("/v1/keys/k", { method: "PUT", body: value })).status, 200)
+      assert.strictEqual(
+        (yield* ask(`/v1/keys/${prefix}k`, { method: "PUT", body: value })).status,
+        200
+      )
       const kept = yield* ask(`/v1/leases/${body.id}/keep`, { method: "POST" })
       assert.deepStrictEqual(kept.body, { seconds: 600 })
       const revoked = yield* ask(`/v1/leases/${body.id}`, { method: "DELETE" })
       assert.deepStrictEqual(revoked.body, { revoked: true })
-      assert.strictEqual((yield* ask("/v1/keys/k")).status, 404)
+      assert.strictEqual((yield* ask(`/v1/keys/${prefix}k`)).status, 404)
       const late = yield* ask(`/v1/leases/${body.id}/keep`, { method: "POST" })
       assert.deepStrictEqual([late.status, late.body.error], [404, "LeaseUnknown"])
     }).pipe(Effect.scoped)
   )
 
-  it.effect("gives a lock to one lease at a time, and says who has it", () =>
+  it.live("gives a lock to one lease at a time, and says who has it", () =>
     Effect.gen(function* () {
-      const { ask, url } = yield* Shared
-      const granted = Effect.map(
-        ask("/v1/leases", { method: "POST", body: '{"seconds":2}' }),
-        ({ body }) => body.id
+      const { ask, prefix, url } = yield* sharedGateway
+      // Revoke each lease at the end. If it expired later, it would use up a revision in another test.
+      const granted = Effect.acquireRelease(
+        Effect.map(
+          ask("/v1/leases", { method: "POST", body: '{"seconds":2}' }),
+          ({ body }) => body.id
+        ),
+        (id) => ask(`/v1/leases/${id}`, { method: "DELETE" })
       )
-      const taken = (lease: unknown, name = "of%2Fall") =>
-        ask(`/v1/locks/${name}`, { method: "POST", body: JSON.stringify({ lease, value: "x" }) })
-      assert.strictEqual((yield* ask("/v1/locks/of%2Fall")).status, 404)
+      const lockPath = `/v1/locks/${encodeURIComponent(`${prefix}of/all`)}`
+      const taken = (lease: unknown) =>
+        ask(lockPath, { method: "POST", body: JSON.stringify({ lease, value: "x" }) })
+      assert.strictEqual((yield* ask(lockPath)).status, 404)
       const first = yield* granted
       const { body, status } = yield* taken(first)
       assert.deepStrictEqual([status, Object.keys(body)], [200, ["fencing"]])
-      const holder = yield* ask("/v1/locks/of%2Fall", {}, reading)
+      const holder = yield* ask(lockPath, {}, reading)
       assert.include(holder.body, { value: "x", fencing: body.fencing })
 
       const kept = ask(`/v1/leases/${first}/keep`, { method: "POST" })
