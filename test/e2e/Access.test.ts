@@ -1,4 +1,7 @@
-/** SPEC §21: clients with access files do what their roles say, through real processes, and nobody else. */
+/**
+ * SPEC §21: real nodes allow a client with an access file what its role permits, and refuse all other
+ * clients.
+ */
 import { readFileSync, statSync } from "node:fs"
 import { join } from "node:path"
 import { assert, describe, expect, it } from "@effect/vitest"
@@ -15,7 +18,7 @@ const { places, serveAt, startAt } = ProcessCluster
 const live = (name: string, body: () => Effect.Effect<void, unknown, Scope.Scope>) =>
   it.live(name, () => Effect.scoped(body()))
 
-/** Fails with what the command has said. */
+/** Runs a command that must succeed. If it fails, the assertion shows its stderr. */
 const done = (...line: ReadonlyArray<string>) =>
   Effect.map(sealog(...line), (ended) => {
     assert.strictEqual(ended.code, 0, ended.stderr)
@@ -45,7 +48,7 @@ describe("clients with access files", () => {
       yield* done("encryption", "enable-storage-envelope", ...socketOf(one))
       yield* done("kv", "put", "other", "1", "--endpoint", two.listen)
 
-      // A node knows where another one serves clients once they have had a connection.
+      // A node learns the client endpoint of a peer once the two have been connected.
       yield* Effect.repeat(done("member", "list", "--json", ...socketOf(one)), {
         until: (members) => members.split('"endpoint"').length === 4
       })
@@ -53,7 +56,7 @@ describe("clients with access files", () => {
       expect(statSync(appFile).mode & 0o777).toBe(0o600)
       const file = AccessFile.parse(readFileSync(appFile))!
       expect(file.endpoints).toHaveLength(3)
-      // From now on nobody is served without a file, but who runs the node.
+      // From now on, every client needs an access file, except the operator at the node's `SOCKET`.
       const stranger = yield* sealog("kv", "get", "other", "--endpoint", two.listen)
       assertRefused(stranger, /--access.*SOCKET/)
       expect(yield* done("kv", "get", "other", ...socketOf(three))).toBe("1")
@@ -130,8 +133,8 @@ describe("clients with access files", () => {
         yield* done("encryption", "enable-storage-envelope", ...socketOf(place))
       }
       yield* done("access", "add", "app", "--role", "read", "--out", out, ...socketOf(own))
-      const asked = yield* sealog("status", "--access", out, "--endpoint", other.listen)
-      assertRefused(asked, /does not have the fingerprint in this access file/)
+      const statusResult = yield* sealog("status", "--access", out, "--endpoint", other.listen)
+      assertRefused(statusResult, /does not have the fingerprint in this access file/)
     })
   )
 

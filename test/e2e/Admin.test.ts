@@ -1,4 +1,4 @@
-/** `sealog status` and `sealog encryption …` through all phases, then the dumps of what they left. */
+/** Runs `sealog status` and `sealog encryption …` through all phases, then dumps the stopped node's files. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Endpoint from "../../src/domain/Endpoint.ts"
@@ -36,7 +36,7 @@ interface DumpedEntry {
   readonly data?: string
 }
 
-/** Every line of `log dump --json`. */
+/** Parses every line of `log dump --json`. */
 const lines = ({
   code,
   stderr,

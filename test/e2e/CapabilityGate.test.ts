@@ -1,6 +1,6 @@
 /**
- * SPEC §14: before a cluster is encrypted every member proves that it can use the keys. Real processes,
- * one without a KEK, one with another KEK, one that is stopped.
+ * SPEC §14: before a cluster is encrypted, every member proves that it can use the keys. The test uses real
+ * processes: one without a KEK, one with a different KEK, and one that is stopped.
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -82,7 +82,7 @@ describe("the capability gate of a cluster", () => {
             "--endpoint",
             two.listen
           ),
-          (said) => (said.code === 0 ? said : undefined)
+          (result) => (result.code === 0 ? result : undefined)
         )
       )
       assert.match(able.stdout, /^n1 +\S+ +ok\nn2 +\S+ +ok\nn3 +\S+ +ok$/m)

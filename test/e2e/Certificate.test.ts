@@ -1,4 +1,6 @@
-/** SPEC §21: what a node shows and tells to those who know nothing of Sealog, beyond its machine. */
+/**
+ * SPEC §21: the certificate and the answers that a node gives to ordinary HTTPS clients on other machines.
+ */
 import { readFileSync, writeFileSync } from "node:fs"
 import { request } from "node:https"
 import { join } from "node:path"
@@ -17,16 +19,16 @@ import {
 } from "../support/ProcessSealog.ts"
 import * as PrometheusText from "../support/PrometheusText.ts"
 
-interface Asking {
-  /** PEM of whom it trusts. */
+interface TlsOptions {
+  /** The certificates that the client trusts, as PEM. */
   readonly ca: string
-  /** PEM with its own key and certificate. */
+  /** The client's own key and certificate, as PEM. */
   readonly own?: string
   readonly servername?: string
 }
 
-/** Fails if the node is not whom it should be. */
-const asked = (port: number, path: string, { ca, own, servername }: Asking) =>
+/** Sends an HTTPS request. Fails if the node's certificate does not verify. */
+const requestHttps = (port: number, path: string, { ca, own, servername }: TlsOptions) =>
   Effect.tryPromise(
     () =>
       new Promise<{ readonly status: number | undefined; readonly text: string }>(
@@ -66,8 +68,8 @@ describe("a node that is watched from another machine", () => {
         ...["--metrics-listen", `0.0.0.0:${metricsPort}`],
         ...["--tls-cert-file", of("tls.crt"), "--tls-key-file", of("tls.key")]
       ])
-      const ask = (path: string, asking: Omit<Asking, "ca"> & { readonly ca?: string } = {}) =>
-        asked(metricsPort, path, { ca, ...asking })
+      const ask = (path: string, asking: Omit<TlsOptions, "ca"> & { readonly ca?: string } = {}) =>
+        requestHttps(metricsPort, path, { ca, ...asking })
 
       for (const path of ["/healthz", "/readyz"]) {
         expect(yield* ask(path)).toEqual({ status: 200, text: "ok\n" })
@@ -89,10 +91,10 @@ describe("a node that is watched from another machine", () => {
       const { serverName } = json(pem) as { readonly serverName: string }
       const own = readFileSync(of("watcher.pem"), "utf8")
       const scraped = yield* ask("/metrics", { own })
-      const found = PrometheusText.parse(scraped.text)
-      const daysLeft = PrometheusText.valueOf(found, "sealog_certificate_days_left")
+      const parsedMetrics = PrometheusText.parse(scraped.text)
+      const daysLeft = PrometheusText.valueOf(parsedMetrics, "sealog_certificate_days_left")
       expect(Math.ceil(daysLeft)).toBe(30)
-      // Whoever asks for the cluster by its name needs no authority.
+      // A client that requests the cluster by its server name needs no certificate authority.
       const byName = yield* ask("/metrics", { own, ca: own, servername: serverName })
       expect(byName.status).toBe(200)
       yield* done("status", "--access", of("watcher"))

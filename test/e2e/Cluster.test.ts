@@ -1,4 +1,4 @@
-/** Three real processes are one cluster (SPEC §3, §15). */
+/** Three real processes form one cluster (SPEC §3, §15). */
 import { rename, rm } from "node:fs/promises"
 import { assert, describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -12,7 +12,7 @@ const { bootstrap, get, places, put, serveAt, statusOf } = ProcessCluster
 const live = (name: string, body: () => Effect.Effect<void, unknown, Scope.Scope>) =>
   it.live(name, () => Effect.scoped(body()))
 
-/** The node that leads, and the others. */
+/** Returns the leader and the followers. */
 const leaderOf = Effect.fnUntraced(function* (nodes: ReadonlyArray<ProcessCluster.ClusterNode>) {
   for (const node of nodes) {
     const status = yield* statusOf(node.place)
@@ -38,16 +38,16 @@ describe("a cluster of three processes", () => {
       expect(clusters.map(({ memberId }) => memberId)).toEqual([1, 2, 3])
 
       yield* stop(leader, "SIGKILL")
-      const left = followers.map(({ place }) => place)
-      yield* put(left, "two", "2")
-      for (const place of left) expect(yield* get(place, "two")).toBe("2")
+      const survivors = followers.map(({ place }) => place)
+      yield* put(survivors, "two", "2")
+      for (const place of survivors) expect(yield* get(place, "two")).toBe("2")
 
-      // Its directory says who it is and where its peers reach it.
+      // The node reads its identity and its peer address from its directory.
       const again = yield* serveAt(leader.place)
       expect(JSON.parse(again.readyLine)).toMatchObject({ peer: leader.place.peer })
       expect(yield* get(leader.place, "two")).toBe("2")
       yield* put([leader.place], "three", "3")
-      expect(yield* get(left[0]!, "three")).toBe("3")
+      expect(yield* get(survivors[0]!, "three")).toBe("3")
     })
   )
 
@@ -67,7 +67,8 @@ describe("a cluster of three processes", () => {
       yield* Effect.promise(() => rename(`${directory}-copy`, directory))
       const restored = yield* serveAt(three!.place)
       for (const node of [one!, two!, restored]) yield* node.said(/reason=diskRolledBack/)
-      // The others do without it, and it counts for nothing: without one of them there is no quorum.
+      // The other two work without this node. It does not count towards a quorum, so losing one of them
+      // stops writes.
       yield* put([one!.place, two!.place], "two", "2")
       const { followers, leader } = yield* leaderOf([one!, two!])
       yield* stop(followers[0]!, "SIGKILL")

@@ -1,4 +1,4 @@
-/** SPEC §9: a client of a real cluster may ask any member for anything. */
+/** SPEC §9: a client of a real cluster may send any request to any member. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"

@@ -1,4 +1,4 @@
-/** What a command does whose answer cannot be written: `/dev/full` is a disk that is always full. */
+/** A command fails if it cannot write its output. `/dev/full` acts as a disk that is always full. */
 import { spawnSync } from "node:child_process"
 import { closeSync, existsSync, openSync } from "node:fs"
 import { join } from "node:path"

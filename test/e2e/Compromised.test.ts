@@ -1,6 +1,6 @@
 /**
- * SPEC §21: a member whose keys somebody else has is removed, and what it knew is of no more use for
- * speaking in the name of the cluster.
+ * SPEC §21: after a member with stolen keys is removed, those keys can no longer be used to impersonate the
+ * cluster.
  */
 import { readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
@@ -40,7 +40,7 @@ it.live("the keys of a member that was stolen are replaced, and clients go on", 
     const after = json(yield* sealog("encryption", "status", "--json", ...socket))
     expect(keysOf(after)).toBe(keysOf(before) + 2)
 
-    // Its file still opens the way, until it has the new fingerprint; that is the one that counts.
+    // The client's access file works with the old fingerprint and with the new one, but not with any other.
     const file = JSON.parse(readFileSync(out, "utf8")) as { readonly fingerprint: string }
     expect(file.fingerprint).not.toBe(removed.fingerprint)
     const [first] = all
@@ -55,7 +55,7 @@ it.live("the keys of a member that was stolen are replaced, and clients go on", 
       /does not have the fingerprint in this access file.*EndpointUnreachable/
     )
 
-    // After a failure in the middle the same command goes on.
+    // The command can be repeated, so an operator can resume it after a failure.
     const again = json(yield* sealog(...remove)) as Removed
     expect(again.id).toBeUndefined()
     expect(again.fingerprint).not.toBe(removed.fingerprint)

@@ -1,4 +1,4 @@
-/** What flags say may stand in a file, or in the environment; and a file can change the level of the log. */
+/** Flags can also be set in a file or in the environment, and reloading the file can change the log level. */
 import { existsSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { assert, describe, expect, it } from "@effect/vitest"
@@ -44,9 +44,9 @@ describe("a configuration file", () => {
       assert.strictEqual((yield* sealog(...finish)).code, 0)
       write("info")
       node.kill("SIGHUP")
-      // The signal is taken in its own time.
-      const asked = Effect.forever(sealog(...finish))
-      const log = yield* Effect.raceFirst(node.said(/event=Administered/), asked)
+      // The node handles the signal asynchronously, so repeat the command until it is logged.
+      const repeatCommand = Effect.forever(sealog(...finish))
+      const log = yield* Effect.raceFirst(node.said(/event=Administered/), repeatCommand)
       expect(log).not.toMatch(/event=Opened/)
     })
   )
@@ -57,7 +57,7 @@ describe("a configuration file", () => {
       const service = yield* ProcessCluster.serveAt(place)
       service.kill("SIGHUP")
       yield* service.said(/nothing to reload/)
-      // Node would open a debugger.
+      // By default, Node.js opens a debugger on this signal.
       service.kill("SIGUSR1")
       yield* ProcessCluster.put([place], "k", "v")
       assert.notMatch((yield* stop(service, "SIGTERM")).stderr, /Debugger/)
@@ -67,7 +67,7 @@ describe("a configuration file", () => {
       yield* terminal.firstLine
       terminal.kill("SIGKILL")
       yield* terminal.end
-      // Its directory is locked until it has ended.
+      // The directory stays locked until the previous process has exited.
       const next = yield* answered(ProcessCluster.serveAt(place))
       assert.strictEqual(yield* ProcessCluster.get(place, "k"), "v")
       yield* stop(next, "SIGTERM")
@@ -84,7 +84,7 @@ describe("a configuration file", () => {
 
       const others = {
         ...{ SEALOG_FENCING: "3", SEALOG_SECRET_KEK: Buffer.alloc(32, 7).toString("base64") },
-        // As Kubernetes has them for the services `sealog` and `sealog-peers`.
+        // Kubernetes sets these variables for the services `sealog` and `sealog-peers`.
         ...{ SEALOG_SERVICE_HOST: "10.0.0.1", SEALOG_SERVICE_PORT_CLIENTS: "7070" },
         ...{ SEALOG_PORT: "tcp://10.0.0.1:7070", SEALOG_PEERS_PORT_7170_TCP_ADDR: "10.0.0.2" }
       }

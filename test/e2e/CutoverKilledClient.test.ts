@@ -1,6 +1,6 @@
 /**
- * `sealog encryption enable-raft-envelope` killed in the middle of the cutover (SPEC §12, §20): real
- * processes, real files; only the disk of the node is made to wait for the marker, until the test says.
+ * Kills `sealog encryption enable-raft-envelope` in the middle of the cutover (SPEC §12, §20). Processes
+ * and files are real, but the node's disk delays the write of the marker until the test releases it.
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -15,7 +15,7 @@ const { json, sealog, serve, start, stop } = Process
 const heldNode = BuiltPrograms.pathOf("test/support/ProcessHeldNode.ts")
 const launch = { wrapper: [process.execPath, heldNode] }
 
-/** A node in mid-cutover, whose client has been killed: the marker waits for the disk. */
+/** Starts a cutover and kills its client while the marker is still waiting for the disk. */
 const killedInMidCutover = Effect.gen(function* () {
   const options = yield* Process.fresh
   const node = yield* serve({ ...options, launch })
@@ -42,7 +42,7 @@ describe("a client that is killed in the middle of a cutover", () => {
       })
       const rival = yield* Effect.flip(client.enableRaftEnvelope)
       assert.strictEqual(rival._tag, "CutoverInFlight")
-      // The command asks again until it is known what became of the one in flight.
+      // The command retries until the outcome of the cutover in flight is known.
       const waiting = yield* start(["encryption", "enable-raft-envelope", ...at])
       assert.isTrue((yield* client.encryptionStatus).isBarrierClosed)
 
@@ -60,8 +60,8 @@ describe("a client that is killed in the middle of a cutover", () => {
           wasAlreadyActive: true
         })
       }
-      const found = yield* client.get("k")
-      assert.strictEqual(Buffer.from(found!.value).toString(), "during")
+      const entry = yield* client.get("k")
+      assert.strictEqual(Buffer.from(entry!.value).toString(), "during")
     })
   )
 
@@ -73,8 +73,8 @@ describe("a client that is killed in the middle of a cutover", () => {
         yield* stop(node, "SIGKILL")
         const again = yield* serve(options)
         const client = yield* RpcClientSocket.connect(again.endpoint)
-        const found = yield* client.get("k")
-        assert.strictEqual(Buffer.from(found!.value).toString(), "before")
+        const entry = yield* client.get("k")
+        assert.strictEqual(Buffer.from(entry!.value).toString(), "before")
         assert.include(yield* client.encryptionStatus, { phase: 1, isBarrierClosed: false })
         const at = ["--endpoint", Endpoint.format(again.endpoint), "--json"]
         const retried = json(yield* sealog("encryption", "enable-raft-envelope", ...at))

@@ -1,10 +1,12 @@
-/** SPEC §9: the path between members dies without a word, and comes back: packets that are really dropped. */
+/**
+ * SPEC §9: the network between members silently drops all packets, and later recovers. The drops are real.
+ */
 import { execFile, spawnSync } from "node:child_process"
 import { fileURLToPath } from "node:url"
 import { promisify } from "node:util"
 import { assert, describe, it } from "@effect/vitest"
 
-/** In a network of its own: what the cluster is to be run with. */
+/** Prepares the network namespace in which the cluster runs, so that packets can be dropped. */
 const dropping = [
   "ip link set lo up",
   "tc qdisc add dev lo clsact",

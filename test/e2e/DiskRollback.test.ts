@@ -1,7 +1,7 @@
 /**
- * SPEC §3, §6 in a cluster of real processes in phase 2: a node whose disk is from before it last led never
- * seals under a nonce that is used up. Its peers refuse it; and should they not know better, it is
- * refused as a writer.
+ * SPEC §3, §6, with real processes in phase 2: a node whose disk was rolled back to before it last led
+ * never reuses a nonce. Its peers refuse it. If they cannot detect the rollback, the node is refused as a
+ * writer.
  */
 import { rm } from "node:fs/promises"
 import { assert, describe, it } from "@effect/vitest"
@@ -13,7 +13,7 @@ import * as StoppedDirectory from "../support/StoppedDirectory.ts"
 
 type Cluster = SealedCluster.SealedCluster
 
-/** That node leads and seals this write. */
+/** Makes the named node the leader, so that it seals this write. */
 const sealAt = Effect.fnUntraced(function* (
   cluster: Cluster,
   name: SealedCluster.Name,
@@ -25,18 +25,22 @@ const sealAt = Effect.fnUntraced(function* (
   return yield* client.encryptionStatus
 }, Effect.scoped)
 
-/** In all these logs no nonce has sealed two things; returns how many there are. */
+/** Asserts that no nonce sealed two different things in these logs, and returns the number of nonces. */
 const assertNoncesUnique = Effect.fnUntraced(function* (directories: ReadonlyArray<string>) {
   const logs = yield* Effect.forEach(directories, StoppedDirectory.sealedUnder)
-  const seen = new Map<string, string>()
+  const sealedByNonce = new Map<string, string>()
   for (const [nonce, sealed] of logs.flat()) {
-    assert.strictEqual(sealed, seen.get(nonce) ?? sealed, `nonce ${nonce} has sealed two things`)
-    seen.set(nonce, sealed)
+    assert.strictEqual(
+      sealed,
+      sealedByNonce.get(nonce) ?? sealed,
+      `nonce ${nonce} has sealed two things`
+    )
+    sealedByNonce.set(nonce, sealed)
   }
   for (const log of logs) {
     assert.lengthOf(log, new Set(log.map(([nonce]) => nonce)).size, "no nonce twice in one log")
   }
-  return seen.size
+  return sealedByNonce.size
 })
 
 describe("a node of a cluster in phase 2 whose disk was rolled back", () => {
@@ -59,7 +63,7 @@ describe("a node of a cluster in phase 2 whose disk was rolled back", () => {
       yield* StoppedDirectory.replace(directory, `${directory}-old`)
       const restored = yield* cluster.restart(bad)
       yield* restored.said(/reason=diskRolledBack/)
-      // They remember it when they are started again.
+      // A peer still detects the rollback after its own restart.
       yield* cluster.end(peer, "SIGKILL")
       const again = yield* cluster.restart(peer)
       yield* again.said(/reason=diskRolledBack/)
@@ -109,7 +113,7 @@ describe("a node of a cluster in phase 2 whose disk was rolled back", () => {
       assert.strictEqual(rewritten, 1)
       const rolledBack = yield* cluster.restart(bad)
       const client = yield* cluster.clientOf(...cluster.names)
-      // It leads until its noop is applied and it has to register.
+      // The node leads only until its noop is applied and it has to register.
       yield* answered(
         Effect.gen(function* () {
           yield* Effect.ignore(client.transferLeadership(bad))

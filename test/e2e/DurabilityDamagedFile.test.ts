@@ -1,4 +1,6 @@
-/** SPEC §17: a file that is no LMDB file any more is refused in one sentence, and not by a signal. */
+/**
+ * SPEC §17: a node refuses a damaged LMDB file with a one-sentence error, and does not crash with a signal.
+ */
 import { readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { describe, it } from "@effect/vitest"
@@ -7,7 +9,7 @@ import * as NodeProcess from "../processes/NodeProcess.ts"
 import { copied } from "../support/CopiedDirectory.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
-/** Everything that LMDB refuses is in `test/layers/storage/LmdbHeader.test.ts`. */
+/** `test/layers/storage/LmdbHeader.test.ts` covers all the other kinds of damage. */
 const damages = [
   { environment: "log", place: "log", damage: (file: Buffer) => file.subarray(0, 100) },
   { environment: "state", place: "state/0", damage: (file: Buffer) => file.fill(0) }

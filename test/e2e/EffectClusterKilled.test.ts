@@ -1,4 +1,4 @@
-/** What an Effect cluster stores, by the suite of each storage, while whoever leads is killed. */
+/** Runs the test suite of each Effect cluster storage while the current leader is killed repeatedly. */
 import { afterAll, assert, beforeAll, it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as RunnerAddress from "effect/cluster/RunnerAddress"
@@ -30,7 +30,7 @@ afterAll(async () => {
   assert.isAbove(cluster.kills(), 2)
 })
 
-/** Each test has its own keys, and each program a client of its own. */
+/** Each test has its own keys, and each program has its own client. */
 let tests = 0
 const prefixed = Effect.sync(() => `test-${++tests}/`)
 const client = Effect.suspend(() =>
@@ -78,17 +78,24 @@ it.live("no shard is held by two runners at once, by fencing number", () =>
   Effect.gen(function* () {
     const prefix = yield* prefixed
     const expirationMillis = 1_200
-    /** A lease is kept alive once in a sixth of its time. */
+    /** A lease is renewed every sixth of its time to live, so at least five sixths always remain. */
     const sureMillis = (5 / 6) * expirationMillis
     const store = Context.get(yield* client, KvStore)
     const shards = Array.from({ length: 6 }, (_, at) => ShardId.make("default", at + 1))
-    /** Until when whoever was told so last has a shard for sure, and whose each fencing number is. */
+    /**
+     * For each shard, the last runner that acquired it, and the time until which that runner is sure to
+     * hold it.
+     */
     const held = new Map<string, { readonly runner: string; readonly untilMillis: number }>()
     const owners = new Map<string, string>()
     const numbers = seededNumbers(1)
     let [turns, times] = [0, 0]
 
-    const told = Effect.fnUntraced(function* (runner: string, shard: string, askedAt: number) {
+    const recordOwner = Effect.fnUntraced(function* (
+      runner: string,
+      shard: string,
+      askedAt: number
+    ) {
       const other = held.get(shard)
       const isOthers = other !== undefined && other.runner !== runner
       if (isOthers) {
@@ -97,10 +104,10 @@ it.live("no shard is held by two runners at once, by fencing number", () =>
       }
       const untilMillis = askedAt + sureMillis
       held.set(shard, { runner, untilMillis })
-      const found = yield* store.get(Buffer.from(`${prefix}shard/${shard}`))
+      const entry = yield* store.get(Buffer.from(`${prefix}shard/${shard}`))
       if (performance.now() >= untilMillis) return
       times += 1
-      const number = `${shard} ${found?.revision}`
+      const number = `${shard} ${entry?.revision}`
       assert.strictEqual(owners.get(number) ?? runner, runner, `${number} is of two runners`)
       owners.set(number, runner)
     })
@@ -111,11 +118,11 @@ it.live("no shard is held by two runners at once, by fencing number", () =>
       while (turns < 12) {
         for (const ask of [storage.acquire, storage.refresh, storage.refresh, storage.refresh]) {
           const askedAt = performance.now()
-          const found = yield* ask(address, shards)
-          yield* Effect.forEach(found, (shard) => told(runner, String(shard), askedAt))
+          const ownedShards = yield* ask(address, shards)
+          yield* Effect.forEach(ownedShards, (shard) => recordOwner(runner, String(shard), askedAt))
           yield* Effect.sleep(expirationMillis / 8)
         }
-        // It is silent for so long that the others take what it has.
+        // The runner pauses, often for long enough that the other runners take its shards.
         yield* Effect.sleep((numbers.below(20) / 10) * expirationMillis)
       }
     })

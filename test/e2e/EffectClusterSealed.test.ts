@@ -1,4 +1,4 @@
-/** SPEC §18, §24: messages, replies and items of queues are sealed as any value, and audited. */
+/** SPEC §18, §24: messages, replies and queue items are sealed and audited like any other value. */
 import { assert, it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -13,7 +13,7 @@ import * as DiskScan from "../processes/DiskScan.ts"
 import * as Cluster from "../support/ProcessSealedCluster.ts"
 import { json, sealog } from "../support/ProcessSealog.ts"
 
-/** Which of them was written in clear, and which came once values were sealed. */
+/** `when` distinguishes canaries written in plaintext from those written after encryption was enabled. */
 const canariesOf = (when: string) => ["message", "reply", "item"].map((what) => `${what} ${when}`)
 
 it.live("what an Effect cluster stores is sealed, and in the audit", () =>
@@ -33,8 +33,8 @@ it.live("what an Effect cluster stores is sealed, and in the audit", () =>
       yield* messages.saveReply(exit(at + 1, at, value))
       yield* store.offer({ name: "jobs", id: when, element, isCustomId: true })
     })
-    /** Of all members together. */
-    const found = Effect.fnUntraced(function* (when: string) {
+    /** Scans the disks of all members for the canaries. */
+    const scanDisks = Effect.fnUntraced(function* (when: string) {
       const scans = yield* Effect.forEach(names, (name) =>
         Effect.promise(() => DiskScan.scan(directoryOf(name), canariesOf(when)))
       )
@@ -49,14 +49,14 @@ it.live("what an Effect cluster stores is sealed, and in the audit", () =>
     yield* cluster.cutOver
     yield* write("later", 10)
     assert.strictEqual((yield* encryption("audit")).code, 1)
-    assert.deepStrictEqual(yield* found("in clear"), canariesOf("in clear"))
-    assert.deepStrictEqual(yield* found("later"), [])
+    assert.deepStrictEqual(yield* scanDisks("in clear"), canariesOf("in clear"))
+    assert.deepStrictEqual(yield* scanDisks("later"), [])
 
     assert.strictEqual((yield* encryption("rewrite")).code, 0)
     assert.strictEqual((yield* encryption("scrub")).code, 0)
     const audit = json(yield* encryption("audit", "--json")) as { readonly isClean: boolean }
     assert.isTrue(audit.isClean)
-    assert.deepStrictEqual(yield* found("in clear"), [])
+    assert.deepStrictEqual(yield* scanDisks("in clear"), [])
     const replies = yield* messages.repliesFor([request(1).requestId, request(10).requestId])
     assert.lengthOf(replies, 2)
   }).pipe(Effect.scoped)

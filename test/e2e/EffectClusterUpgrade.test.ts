@@ -16,7 +16,7 @@ it.live(
     Effect.gen(function* () {
       if (command === undefined)
         return context.skip(`no history here, reason: ${released} is not in it`)
-      // Effect's default, so that a busy machine does not make a runner lose its lease.
+      // This is Effect's default. With it, a runner does not lose its lease on a busy machine.
       const application = yield* Application.make({ expirationMillis: 35_000 })
       const before = yield* application.build(join(command, "../../src"))
       const now = yield* application.build()

@@ -1,4 +1,7 @@
-/** A member inside a program, in one cluster with nodes of the command line: real processes and sockets. */
+/**
+ * A member embedded in a program shares a cluster with `sealog serve` nodes. Processes and sockets are
+ * real.
+ */
 import { assert, describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -28,7 +31,7 @@ const storePut = (key: string, value: string) =>
   Effect.flatMap(KvStore, (store) => store.put(Buffer.from(key), Buffer.from(value)))
 const storeGet = (key: string) =>
   Effect.flatMap(KvStore, (store) => store.get(Buffer.from(key))).pipe(
-    Effect.map((found) => found && Buffer.from(found.value).toString())
+    Effect.map((entry) => entry && Buffer.from(entry.value).toString())
   )
 
 describe("a member inside a program", () => {
@@ -55,7 +58,7 @@ describe("a member inside a program", () => {
         yield* put([three], "to", "a program")
         assert.strictEqual(yield* storeGet("to"), "a program")
 
-        // One more program, which was invited by a node of the command line.
+        // A second embedded member joins, invited by a `sealog serve` node.
         const join = yield* invited(two)
         const guest = Member.layerKv({
           ...{ directory: four.directory, nodeName: NodeName.make(four.nodeName) },
@@ -72,12 +75,12 @@ describe("a member inside a program", () => {
         assert.strictEqual(yield* get(two, "from"), "a guest")
         const admin = yield* ClusterAdmin
         yield* admin.remove(NodeName.make(four.nodeName))
-        // It has applied by then what was committed before.
+        // By now, the member has applied everything that was committed earlier.
         assert.strictEqual(yield* storeGet("to"), "a program")
         expect(admin.members().map(({ nodeName }) => nodeName)).toEqual(["n1", "n2", "n3"])
       })
-      const made = yield* sealog("secret", "generate", "--out", options.bootstrapSecret)
-      assert.strictEqual(made.code, 0, made.stderr)
+      const generated = yield* sealog("secret", "generate", "--out", options.bootstrapSecret)
+      assert.strictEqual(generated.code, 0, generated.stderr)
       const flags = [
         ...ProcessCluster.bootstrapFlags(founders),
         ...["--bootstrap-secret", options.bootstrapSecret]
@@ -85,7 +88,7 @@ describe("a member inside a program", () => {
       const member = Layer.provide(Member.layerKv(options), KekProviderNone.layer)
       const running = [serveAt(one, flags), serveAt(two, flags), Effect.provide(program, member)]
       yield* Effect.all(running, { concurrency: "unbounded" })
-      // The program has ended, and its member with it.
+      // The program has ended, which also stopped its member.
       yield* put([one, two], "after", "it")
     })
   )

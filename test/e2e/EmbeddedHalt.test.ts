@@ -1,4 +1,4 @@
-/** A program under `Sealog.launch` does not outlive the node inside it. */
+/** A program started with `Sealog.launch` exits when its embedded node halts. */
 import { spawnSync } from "node:child_process"
 import { mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"

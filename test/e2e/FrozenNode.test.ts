@@ -1,6 +1,6 @@
 /**
- * SPEC §7, §9: a node whose process is stopped (SIGSTOP) takes connections and answers nothing. Whoever
- * was told of others goes on with them.
+ * SPEC §7, §9: a node stopped by SIGSTOP accepts connections but never answers. A client that knows other
+ * endpoints fails over to them.
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -27,8 +27,8 @@ describe("a frozen node", () => {
         const at = ["--endpoint", inTurn.join(",")]
         const put = yield* Process.sealog("kv", "put", "k", "v", ...at)
         assert.strictEqual(put.code, 0, put.stderr)
-        const got = yield* Process.sealog("kv", "get", "k", ...at)
-        assert.strictEqual(got.stdout, "v\n", got.stderr)
+        const result = yield* Process.sealog("kv", "get", "k", ...at)
+        assert.strictEqual(result.stdout, "v\n", result.stderr)
         assert.isDefined(yield* client.get("before"))
         assert.deepStrictEqual(yield* client.put("after", "1"), { revision: 3 as never })
         cluster.signal(follower, "SIGCONT")

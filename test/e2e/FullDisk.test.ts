@@ -1,7 +1,7 @@
 /**
- * SPEC §8: a real node on a disk that is really full, on a file system of the test's own. Writes are
- * refused, reads go on, and whatever happens the process never dies by a signal: that would be LMDB
- * on a full disk. Nothing that was acknowledged is lost.
+ * SPEC §8: a real node runs on a private file system that is really full. The node refuses writes, serves
+ * reads, and loses no acknowledged write. It never dies from a signal, which is how LMDB fails on a full
+ * disk.
  */
 import {
   closeSync,
@@ -36,7 +36,7 @@ const freeBytes = (path: string): number => {
   return bavail * bsize
 }
 
-/** Writes a file until so much is left, or as much as goes. */
+/** Grows a filler file until only `leftBytes` are free, or until the disk refuses more. */
 const fillTo = (path: string, leftBytes: number): void => {
   const file = openSync(join(path, "filler"), "a")
   const chunk = Buffer.alloc(Limits.mebibyte)
@@ -55,7 +55,7 @@ const nextTurn = Effect.callback<void>((resume) => void setImmediate(() => resum
 
 const unfill = (path: string): void => rmSync(join(path, "filler"))
 
-/** Takes all but a few MiB of its free space from a disk at once; tries again if it was written to. */
+/** Removes all but a few MiB of a disk's free space in one step. Retries if a write came in between. */
 const shrink = Effect.fnUntraced(function* ({ path, remount }: Mount.Mounted) {
   for (;;) {
     const { bavail, blocks, bsize } = statfsSync(path)
@@ -66,9 +66,9 @@ const shrink = Effect.fnUntraced(function* ({ path, remount }: Mount.Mounted) {
 
 type Client = Effect.Success<ReturnType<typeof RpcClientSocket.connect>>
 
-/** Writers that put their own keys one after the other until they are refused or cut off. */
+/** Each writer puts its own keys, one at a time, until it is refused or disconnected. */
 class Writers {
-  /** What was acknowledged: each key was given one value once. */
+  /** The acknowledged writes. Each key is written only once. */
   readonly acknowledged = new Map<string, Buffer>()
   private readonly valueBytes: number
   private round = 0
@@ -77,7 +77,7 @@ class Writers {
     this.valueBytes = valueBytes
   }
 
-  /** Returns what ended each of the writers. */
+  /** Starts the writers. The result reports the error that ended each writer. */
   run(client: Client, { count, atLeast = 0 }: { count: number; atLeast?: number }) {
     const round = this.round++
     const enough = Deferred.makeUnsafe<void>()
@@ -102,8 +102,8 @@ class Writers {
     return Effect.forEach(
       this.acknowledged,
       ([key, value]) =>
-        Effect.map(client.get(key), (found) => {
-          assert.isTrue(found !== undefined && value.equals(found.value), `${key} is kept`)
+        Effect.map(client.get(key), (entry) => {
+          assert.isTrue(entry !== undefined && value.equals(entry.value), `${key} is kept`)
         }),
       { concurrency: 16, discard: true }
     )
@@ -114,7 +114,7 @@ const tagsOf = (errors: ReadonlyArray<{ readonly _tag: string }>) => [
   ...new Set(errors.map(({ _tag }) => _tag))
 ]
 
-/** A node on a disk of its own, or why there is none. */
+/** Prepares a node on its own disk, or returns the reason why no disk can be mounted. */
 const onDisk = Effect.fnUntraced(function* (sizeMebibytes: number) {
   const mounted = yield* Mount.tmpfs({ sizeMebibytes })
   if (typeof mounted === "string") return mounted
@@ -140,10 +140,10 @@ describe("sealog serve on a disk that fills up", () => {
         assert.deepStrictEqual(tagsOf(yield* running.ended), ["SpaceLow"])
         yield* writers.readBack(client)
 
-        // Between the marks the administration goes on; below both it is refused as well.
+        // Between the two free-space limits, admin requests still work. Below both, they are refused too.
         yield* client.enableStorageEnvelope
         yield* client.enableRaftEnvelope
-        // The node has a new key then, and is to tell so by an entry that nobody waits for.
+        // The node then gets a new key, which it must announce in an entry that no client waits for.
         const keyFile = join(options.directory, "NODE-KEY")
         yield* answered(
           Effect.sync(() =>
@@ -155,11 +155,11 @@ describe("sealog serve on a disk that fills up", () => {
         const refused = yield* Effect.flip(client.put("k", "v"))
         assert.strictEqual(refused._tag, "SpaceLow")
         assert.match(refused.message, /bytes free on the disk of node a, .*free some disk space/)
-        // It looks for the new key once a second.
+        // The node checks for the new key once a second.
         yield* Effect.repeat(writers.readBack(client), { times: 40 })
         assert.strictEqual((yield* client.status).role, "Leader")
 
-        // What restarts there is refused before it writes, and the dumps still read.
+        // A node that restarts on the full disk is refused before it writes, and the dumps still work.
         unfill(path)
         yield* client.put("after", "there is room")
         yield* writers.readBack(client)
@@ -200,7 +200,7 @@ describe("sealog serve on a disk that fills up", () => {
         const writers = new Writers({ valueBytes })
         const running = yield* writers.run(client, { count: 64 })
         assert.deepStrictEqual(tagsOf(yield* running.ended), ["SpaceLow"])
-        // What is applied may not be in the state's file yet when its promise ends.
+        // Applied entries may not have reached the state file yet when the write's promise resolves.
         assert.isAbove(freeBytes(path), freeBytesMin - 2 * Limits.stateWaitingBytesMax)
         yield* writers.readBack(client)
       }
@@ -255,7 +255,7 @@ describe("sealog serve on a disk that fills up", () => {
         yield* shrink(disk)
         const tags = tagsOf(yield* running.ended)
         if (tags.includes("SpaceLow") && tags.length === 1) {
-          // All that was admitted had been written: it lives.
+          // Every admitted write had already reached the disk, so the node survives.
           assert.strictEqual((yield* client.status).role, "Leader")
           yield* stop(node, "SIGTERM")
         } else {
@@ -296,8 +296,8 @@ describe("a cluster whose leader's disk fills up", () => {
       const leader = statuses.findIndex(({ role }) => role === "Leader")
       const { place, said } = nodes[leader]!
       fillTo(place.directory, freeBytesMin - Limits.mebibyte)
-      const told = yield* said(/event=HandedOverForSpace .*/)
-      assert.match(told, /another member leads in place of this node/)
+      const logText = yield* said(/event=HandedOverForSpace .*/)
+      assert.match(logText, /another member leads in place of this node/)
       for (const [at, client] of clients.entries()) {
         yield* client.put(`after-${at}`, "written all the same")
         assert.notStrictEqual((yield* client.status).leader, statuses[leader]!.memberId)

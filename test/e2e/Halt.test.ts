@@ -1,6 +1,6 @@
 /**
- * SPEC §11: an entry that does not open or is not understood stops a real node there, with exit code
- * 70, at every start, until what is wrong is mended; then it is replayed.
+ * SPEC §11: a real node halts with exit code 70 at an entry that it cannot decrypt or understand. It halts
+ * there on every start until the cause is fixed, and then replays the entry.
  */
 import { mkdirSync } from "node:fs"
 import { rm } from "node:fs/promises"
@@ -24,8 +24,8 @@ const { serve, stop } = Process
 const { environments, replace } = StoppedDirectory
 
 /**
- * What is left of a node that was cut over, stopped, started again and given two writes: its log, and
- * the state from before that second start, as after a crash. All of these entries are replayed.
+ * The directory of a node that was cut over, stopped, restarted and given two writes. The log is complete,
+ * but the state dates from before the restart, as after a crash. The node replays all later entries.
  */
 class Crashed extends Context.Service<
   Crashed,
@@ -54,7 +54,7 @@ class Crashed extends Context.Service<
   )
 }
 
-/** A copy of it that a test may spoil. */
+/** Makes a copy of that directory, which a test may damage. */
 const crashed = Effect.gen(function* () {
   const { directory, kekFile, nodeName } = yield* Crashed
   const copy = join(yield* Process.temporaryDirectory, "data")
@@ -74,14 +74,14 @@ const withBody = (entry: Entry, body: Uint8Array): Entry => ({
   data: ProposalEnvelope.encode({ proposalId: 1n as ProposalId, body })
 })
 
-/** What is written in the place of the last two entries, which are sealed puts. */
+/** A replacement for the last two entries, which are sealed puts. */
 interface Falsified {
   readonly what: string
   readonly edit: (
     entries: readonly [Entry, Entry],
     dek: StoppedDirectory.RaftDek
   ) => ReadonlyArray<Entry>
-  /** Which of the two it halts at, and what it says of it. */
+  /** The entry at which the node halts. `says` matches its error message. */
   readonly haltsAt: 0 | 1
   readonly says: RegExp
 }
@@ -144,7 +144,7 @@ const falsified: ReadonlyArray<Falsified> = [
 
 type Node = Effect.Success<typeof crashed>
 
-/** Started twice, it ends both times at that entry, and the state has come up to it and no further. */
+/** Starts the node twice. Both times it must halt at the entry, with exactly the earlier entries applied. */
 const assertHalts = Effect.fnUntraced(function* (
   {
     directory,
@@ -175,12 +175,12 @@ const assertHalts = Effect.fnUntraced(function* (
   }
 })
 
-/** It replays what it had halted at, and goes on. */
+/** Asserts that the node replays the entry at which it had halted, and continues. */
 const assertContinues = Effect.fnUntraced(function* (options: Node, at: Pick<Entry, "index">) {
   const node = yield* serve(options)
   const client = yield* RpcClientSocket.connect(node.endpoint)
   const read = (key: string) =>
-    Effect.map(client.get(key), (found) => Buffer.from(found!.value).toString())
+    Effect.map(client.get(key), (entry) => Buffer.from(entry!.value).toString())
   assert.strictEqual(yield* read("k"), "sealed value")
   assert.strictEqual(yield* read("l"), "another")
   yield* client.put("m", "written on")
@@ -241,9 +241,9 @@ layer(Crashed.layer, { excludeTestServices: true })(
         const { directory, nodeName } = node
         const { sidecar } = yield* StoppedDirectory.replicatedState(directory)
         const ids = sidecar.keys.map(({ id }) => id).join(", ")
-        // The founding is term 1, the only leader there ever was term 2.
+        // The cluster was founded in term 1, and its only leader had term 2.
         const at = { index: sidecar.keys[0]!.createdIndex, term: 2 as Term }
-        // A state that was lost before it was ever flushed: made anew, and replayed into.
+        // Simulate a state that was lost before its first flush. The node recreates it from the log.
         yield* Effect.promise(() => rm(environments(directory).state, { recursive: true }))
         const otherKek = join(yield* Process.temporaryDirectory, "kek")
         yield* Process.sealog("kek", "generate", "--out", otherKek)

@@ -1,9 +1,9 @@
-/** SPEC §15: a leader that is told to stop hands over first, if anybody can take over. */
+/** SPEC §15: a leader that is asked to stop first hands over leadership, if another member can take it. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as OperatedCluster from "../support/ProcessOperatedCluster.ts"
 
-/** The tags of its events, in order. */
+/** Returns the tags of a node's logged events, in order. */
 const eventsOf = (stderr: string): ReadonlyArray<string> =>
   [...stderr.matchAll(/ event=(\w+)/g)].map(([, tag]) => tag!)
 
@@ -15,7 +15,7 @@ describe("a leader that is told to stop", () => {
       const { code, stderr } = yield* cluster.end(name, "SIGTERM")
       assert.strictEqual(code, 0, stderr)
       const events = eventsOf(stderr)
-      // It would lead to its end, if it did not ask another one to campaign.
+      // Without a handover, the node would remain the leader until it stopped.
       const last = events.slice(events.indexOf("Draining"))
       assert.deepStrictEqual(last, ["Draining", "LeadershipLost", "Stopping"])
       assert.notStrictEqual(yield* leader, name)

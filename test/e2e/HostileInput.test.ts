@@ -1,7 +1,7 @@
 /**
- * Both ports of a running node are fed with garbage, cut, changed and oversize frames, silence, slowness,
- * and more strangers than it remembers: it refuses or hangs up, keeps nothing, and goes on serving (SPEC
- * §3, §9).
+ * Both ports of a running node receive garbage, truncated, altered and oversized frames, silent and slow
+ * connections, and more unknown peers than the node can track. The node refuses or disconnects them, leaks
+ * nothing, and keeps serving (SPEC §3, §9).
  */
 
 import { assert, describe, expect, it } from "@effect/vitest"
@@ -33,10 +33,10 @@ const { mebibyte } = Limits
 const live = (name: string, body: () => Effect.Effect<void, unknown, Scope.Scope>) =>
   it.live(name, () => Effect.scoped(body()))
 
-/** Members without pins hear whoever says to be a newer member. */
+/** At this level members have no pins, so they listen to any node that claims to be a newer member. */
 const hearing = atLevel(Level.first)
 
-/** A cluster of one that listens for peers. */
+/** Starts a single-node cluster that listens for peers. */
 const lone = Effect.fnUntraced(function* (launch?: Launch) {
   const [place] = (yield* places(1)) as [ProcessCluster.Place]
   const node = yield* serveAt(place, ["--peer-listen", place.peer], launch)
@@ -52,7 +52,7 @@ type Lone = Effect.Success<ReturnType<typeof lone>>
 const frame = (type: Frame.FrameType, body: Uint8Array): Buffer =>
   Buffer.concat([Frame.header(type, body.length), body])
 
-/** Of a node that says it is a newer member than this one knows, each number another incarnation. */
+/** Builds the hello of a node that claims to be a newer member. Each `number` is a different incarnation. */
 const hello = (clusterId: ClusterId, number: number): Buffer =>
   frame(
     "hello",
@@ -79,13 +79,13 @@ const garbage = (seed: number, bytes: number): Buffer => {
 
 const oneByOne = (bytes: Uint8Array) => [...bytes].map((byte) => Uint8Array.of(byte))
 
-/** It serves as before, has let go of every connection, and says nothing of a bug when it ends. */
+/** Asserts that the node still serves, has closed every connection, and reports no bug when it exits. */
 const assertUnharmed = Effect.fnUntraced(function* ({ node, place }: Lone, before: Sizes) {
   expect(node.ended()).toBeUndefined()
   yield* put([place], "after", "2")
   expect([yield* get(place, "before"), yield* get(place, "after")]).toEqual(["1", "2"])
   const sockets = () => socketsOf(node.pid) ?? 0
-  // The last commands' own connections may still be closing.
+  // The connections of the last commands may still be closing.
   yield* Effect.promise(async () => {
     while (sockets() > before.sockets) await new Promise((resolve) => setTimeout(resolve, 20))
   })
@@ -120,7 +120,7 @@ describe("the peer port", () => {
           pieces: [good.subarray(0, Math.floor((at * good.length) / 12))],
           ends: at % 2 === 0
         })),
-        // A length beyond all bounds, with a mebibyte of what it promises.
+        // A length far above the limit, followed by one mebibyte of the announced body.
         ...Array.from({ length: 8 }, () => ({
           pieces: [Buffer.of(0xff, 0xff, 0xff, 0xff, 1), garbage(1, mebibyte)]
         })),
@@ -132,10 +132,10 @@ describe("the peer port", () => {
           ends: true
         }))
       ]
-      const said = yield* Effect.forEach(inputs, (input) => conversation(peer, input), {
+      const replies = yield* Effect.forEach(inputs, (input) => conversation(peer, input), {
         concurrency: 16
       })
-      expect(said.filter(({ hungUp }) => !hungUp)).toEqual([])
+      expect(replies.filter(({ hungUp }) => !hungUp)).toEqual([])
       yield* assertUnharmed(one, before)
     })
   )
@@ -151,18 +151,18 @@ describe("the peer port", () => {
         [frame("messages", garbage(2, 100))],
         [frame("chunk", garbage(3, 100))],
         [header(Limits.frameBytesMax + 1)],
-        // A frame of the largest size that never ends, in small pieces.
+        // A frame of the maximum size that arrives in small pieces and is never completed.
         [header(Limits.frameBytesMax - 1), ...oneByOne(Buffer.alloc(20_000)), garbage(4, 10)]
       ]) {
         const isUnending = rest.length > 1
         const leaves = isUnending ? { leaves: "afterSending" as const } : {}
-        const said = yield* conversation(one.peer, {
+        const reply = yield* conversation(one.peer, {
           pieces: [good],
           onceAnswered: rest,
           ...leaves
         })
-        expect(said.heard[4], "it was heard").toBe(Frame.types.welcome)
-        if (!isUnending) expect(said.hungUp).toBe(true)
+        expect(reply.heard[4], "it was heard").toBe(Frame.types.welcome)
+        if (!isUnending) expect(reply.hungUp).toBe(true)
       }
       yield* assertUnharmed(one, before)
     })
@@ -212,7 +212,7 @@ describe("the client port", () => {
         oneByOne(good),
         oneByOne(garbage(9, 500))
       ]
-      // Who says nothing more is let go when it goes, and not before half a minute is over.
+      // The node keeps a silent connection for at least half a minute, so each client closes its own.
       yield* Effect.forEach(inputs, (pieces) => conversation(client, { pieces, ends: true }), {
         concurrency: 16
       })

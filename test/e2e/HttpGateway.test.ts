@@ -1,4 +1,4 @@
-/** `sealog http`: curl prints what docs/OPERATIONS.md shows, and whoever has no token gets nothing. */
+/** `sealog http`: curl prints what docs/OPERATIONS.md shows, and a request without a token is refused. */
 import { spawnSync } from "node:child_process"
 import { chmodSync, readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
@@ -9,8 +9,8 @@ import * as SharedNode from "../support/SharedNode.ts"
 
 const page = readFileSync(join(import.meta.dirname, "../../docs/OPERATIONS.md"), "utf8")
 const section = page.slice(page.indexOf("### From any language"), page.indexOf("## Back up"))
-/** Each command with the lines below it. */
-const shown = [...section.matchAll(/^```console\n(.*?)^```$/gms)]
+/** Each documented command, with its expected output. */
+const examples = [...section.matchAll(/^```console\n(.*?)^```$/gms)]
   .flatMap(([, block]) => block!.split(/^\$ /m).slice(1))
   .map((text) => {
     const [command, ...printed] = text.trimEnd().split("\n")
@@ -24,12 +24,12 @@ interface OpenApi {
   readonly paths: Record<string, Record<string, { readonly responses: object } | undefined>>
 }
 
-/** A node, and its gateway. */
+/** Starts a node and its gateway. */
 const served = Effect.gen(function* () {
   const directory = yield* Process.temporaryDirectory
   const node = yield* Process.serve({ directory: join(directory, "data"), nodeName: "a" })
   const tokens = join(directory, "tokens")
-  // As Windows saves it.
+  // Write the file as Windows does, with a byte order mark and CRLF.
   writeFileSync(tokens, `\uFEFF# callers\r\nshop ${token}\r\n\r\nreport ${reading} read\r\n`)
   chmodSync(tokens, 0o600)
   const at = ["--endpoint", node.address, "--listen", "127.0.0.1:0"]
@@ -55,19 +55,19 @@ describe("sealog http", () => {
     Effect.gen(function* () {
       // The page shows the revisions of an empty store, so this test starts its own node.
       const { url } = yield* served
-      expect(shown).toHaveLength(10)
+      expect(examples).toHaveLength(10)
       const env = { ...process.env, URL: `${url}/v1`, TOKEN: token }
-      /** What the terminal remembers. */
-      let known = ""
-      for (const { command, printed } of shown) {
+      /** Carries shell variables over from one command to the next. */
+      let variables = ""
+      for (const { command, printed } of examples) {
         const line = command.replace("curl", "curl -s")
-        const { stdout } = spawnSync("sh", ["-c", `${known}${line}; echo "|$LEASE"`], {
+        const { stdout } = spawnSync("sh", ["-c", `${variables}${line}; echo "|$LEASE"`], {
           env,
           encoding: "utf8"
         })
-        const [told, lease] = stdout.trimEnd().split("|")
-        known = `LEASE=${lease}; `
-        assert.deepStrictEqual(told!.split("\n").filter(Boolean), printed, command)
+        const [output, lease] = stdout.trimEnd().split("|")
+        variables = `LEASE=${lease}; `
+        assert.deepStrictEqual(output!.split("\n").filter(Boolean), printed, command)
       }
     }).pipe(Effect.scoped)
   )
@@ -88,7 +88,7 @@ describe("sealog http", () => {
   it.live("tells what is changed, and goes on behind the last event that somebody had", () =>
     Effect.gen(function* () {
       const { ask, prefix, url } = yield* sharedGateway
-      /** The events of a watch that has this header, one by one. */
+      /** Yields the events of a watch, with `last` as its `Last-Event-ID` header. */
       const watch = async function* (last?: string) {
         const headers = {
           authorization: `Bearer ${reading}`,
@@ -109,14 +109,14 @@ describe("sealog http", () => {
       const put = (value: string) =>
         ask(`/v1/keys/${prefix}color%2Fdoor`, { method: "PUT", body: JSON.stringify({ value }) })
       const first = yield* Effect.promise(async () => {
-        let seen: Awaited<ReturnType<ReturnType<typeof watch>["next"]>> | undefined
+        let firstEvent: Awaited<ReturnType<ReturnType<typeof watch>["next"]>> | undefined
         const next = watch().next()
         next.then((event) => {
-          seen = event
+          firstEvent = event
         })
-        // Whoever watches first has changes kept from then on.
-        while (seen === undefined) await Effect.runPromise(put("red"))
-        return seen.value!
+        // The watch starts asynchronously, so keep writing until it reports a change.
+        while (firstEvent === undefined) await Effect.runPromise(put("red"))
+        return firstEvent.value!
       })
       assert.include(first.changes[0], { change: "put", key: `${prefix}color/door`, value: "red" })
       yield* put("blue")
@@ -129,7 +129,7 @@ describe("sealog http", () => {
     Effect.gen(function* () {
       const { ask, prefix, url } = yield* sharedGateway
       const headers = { authorization: `Bearer ${reading}` }
-      // The first watch of all has changes kept from then on, and not those from before.
+      // The node keeps changes only from the first watch on, not from before it.
       yield* ask(`/v1/keys/${prefix}early`, { method: "PUT", body: JSON.stringify({ value: "x" }) })
       const { body } = yield* Effect.promise(() =>
         fetch(`${url}/v1/watch?key=${prefix}seldom`, { headers })
@@ -155,8 +155,8 @@ describe("sealog http", () => {
         (yield* ask(`/v1/keys/${prefix}k`, { method: "PUT", body: value })).status,
         200
       )
-      const kept = yield* ask(`/v1/leases/${body.id}/keep`, { method: "POST" })
-      assert.deepStrictEqual(kept.body, { seconds: 600 })
+      const renewal = yield* ask(`/v1/leases/${body.id}/keep`, { method: "POST" })
+      assert.deepStrictEqual(renewal.body, { seconds: 600 })
       const revoked = yield* ask(`/v1/leases/${body.id}`, { method: "DELETE" })
       assert.deepStrictEqual(revoked.body, { revoked: true })
       assert.strictEqual((yield* ask(`/v1/keys/${prefix}k`)).status, 404)
@@ -169,7 +169,7 @@ describe("sealog http", () => {
     Effect.gen(function* () {
       const { ask, prefix, url } = yield* sharedGateway
       // Revoke each lease at the end. If it expired later, it would use up a revision in another test.
-      const granted = Effect.acquireRelease(
+      const grantLease = Effect.acquireRelease(
         Effect.map(
           ask("/v1/leases", { method: "POST", body: '{"seconds":2}' }),
           ({ body }) => body.id
@@ -177,29 +177,29 @@ describe("sealog http", () => {
         (id) => ask(`/v1/leases/${id}`, { method: "DELETE" })
       )
       const lockPath = `/v1/locks/${encodeURIComponent(`${prefix}of/all`)}`
-      const taken = (lease: unknown) =>
+      const takeLock = (lease: unknown) =>
         ask(lockPath, { method: "POST", body: JSON.stringify({ lease, value: "x" }) })
       assert.strictEqual((yield* ask(lockPath)).status, 404)
-      const first = yield* granted
-      const { body, status } = yield* taken(first)
+      const first = yield* grantLease
+      const { body, status } = yield* takeLock(first)
       assert.deepStrictEqual([status, Object.keys(body)], [200, ["fencing"]])
       const holder = yield* ask(lockPath, {}, reading)
       assert.include(holder.body, { value: "x", fencing: body.fencing })
 
-      const kept = ask(`/v1/leases/${first}/keep`, { method: "POST" })
-      yield* Effect.forkScoped(Effect.forever(Effect.andThen(kept, Effect.sleep(200))))
-      const held = yield* taken(yield* granted)
+      const renew = ask(`/v1/leases/${first}/keep`, { method: "POST" })
+      yield* Effect.forkScoped(Effect.forever(Effect.andThen(renew, Effect.sleep(200))))
+      const held = yield* takeLock(yield* grantLease)
       assert.deepStrictEqual([held.status, held.body.error], [409, "LockHeld"])
       assert.match(String(held.body.message), /ask again with the same lease/)
-      const unknown = yield* taken("0".repeat(32))
+      const unknown = yield* takeLock("0".repeat(32))
       assert.deepStrictEqual([unknown.status, unknown.body.error], [404, "LeaseUnknown"])
       const denied = yield* ask("/v1/locks/a", { method: "POST", body: "{}" }, reading)
       assert.strictEqual(denied.status, 403)
       const described = yield* Effect.promise(async () =>
         (await fetch(`${url}/openapi.json`)).json()
       )
-      const { delete: left, get, post } = (described as OpenApi).paths["/v1/locks/{name}"]!
-      assert.isTrue(left !== undefined && get !== undefined)
+      const { delete: release, get, post } = (described as OpenApi).paths["/v1/locks/{name}"]!
+      assert.isTrue(release !== undefined && get !== undefined)
       assert.containsAllKeys(post!.responses, ["200", "400", "404", "409", "503", "504"])
     }).pipe(Effect.scoped)
   )
@@ -216,15 +216,15 @@ describe("sealog http, on a node of its own", () => {
       assert.deepStrictEqual(body.entries, [
         { keyBase64: "AP8=", valueBase64: "/wA=", revision: 1, createRevision: 1 }
       ])
-      for (const given of [
+      for (const badBody of [
         "{",
         '{"secret":"s3cret"}',
         '{"value":1}',
         "{}",
         '{"value":"\\ud800"}'
       ]) {
-        const answer = yield* put(given)
-        assert.strictEqual(answer.status, 400, given)
+        const answer = yield* put(badBody)
+        assert.strictEqual(answer.status, 400, badBody)
         assert.notInclude(JSON.stringify(answer.body), "s3cret")
       }
       const tooLarge = yield* put(JSON.stringify({ value: "x".repeat(1_100_000) }), "/v1/keys/k")

@@ -1,4 +1,4 @@
-/** `sealog http` behind nginx with its defaults, and watched from a real browser. */
+/** Runs `sealog http` behind nginx with its default settings, and watches keys from a real browser. */
 import { spawn, spawnSync } from "node:child_process"
 import { existsSync, mkdirSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
@@ -13,7 +13,7 @@ const nginx = "/usr/sbin/nginx"
 const missing = existsSync(nginx) ? Browser.missing : "there is no nginx here; install nginx"
 const hostName = "api.example"
 
-/** Two servers: one as nginx has it, one that passes on the name that the client has used. */
+/** Starts two nginx servers: one with the defaults, and one that forwards the client's `Host` header. */
 const proxied = Effect.fnUntraced(function* (url: string) {
   const folder = yield* Process.temporaryDirectory
   const [plain, named] = yield* keptPorts(2)
@@ -48,8 +48,8 @@ it.live("a browser watches through nginx, by a ticket, and no change waits there
     context.skip(missing !== undefined, missing)
     const node = yield* Process.serve(yield* Process.fresh)
     const at = ["--endpoint", node.address]
-    const given = ["--listen", "127.0.0.1:0", "--host-name", hostName, "--json"]
-    const gateway = yield* Process.start(["http", ...at, ...given])
+    const flags = ["--listen", "127.0.0.1:0", "--host-name", hostName, "--json"]
+    const gateway = yield* Process.start(["http", ...at, ...flags])
     const { token, url } = JSON.parse(yield* gateway.firstLine) as { token: string; url: string }
     const { named, plain } = yield* proxied(url)
     const authorization = `Bearer ${token}`
@@ -67,39 +67,49 @@ it.live("a browser watches through nginx, by a ticket, and no change waits there
 
     const page = yield* Browser.open({ width: 400, height: 300 })
     yield* Effect.promise(() => page.goto(`${plain}/openapi.json`))
-    // A mark comes first, so that it is known that the watch has begun.
+    // The first event is a mark, which shows that the watch has started.
     yield* Effect.promise(() =>
       page.evaluate(
         (path) =>
           new Promise<void>((resolve) => {
             const source = new EventSource(path)
-            const told: Array<string> = []
-            Object.assign(globalThis, { told })
+            const events: Array<string> = []
+            Object.assign(globalThis, { told: events })
             source.addEventListener("mark", () => resolve())
-            source.addEventListener("message", ({ data }) => told.push(data))
+            source.addEventListener("message", ({ data }) => events.push(data))
           }),
         `/v1/watch?prefix=a/&ticket=${ticket}`
       )
     )
     const put = { method: "PUT", body: '{"value":"x"}' }
     const headers = { authorization, "content-type": "application/json" }
-    // The slash of the name is escaped, or not.
+    // The slash in the key may be escaped or not.
     for (const path of ["/v1/keys/a/b", "/v1/keys/a%2Fb"]) {
       assert.strictEqual((yield* ask(plain, path, { ...put, headers })).status, 200)
     }
-    const told = yield* answered(
+    const events = yield* answered(
       Effect.promise(() =>
         page.evaluate(() => {
-          const { told } = globalThis as unknown as { told: ReadonlyArray<string> }
-          return told.length === 2 ? told.map((data) => JSON.parse(data).changes[0].key) : undefined
+          const { told: events } = globalThis as unknown as { told: ReadonlyArray<string> }
+          return events.length === 2
+            ? events.map((data) => JSON.parse(data).changes[0].key)
+            : undefined
         })
       )
     )
-    expect(told).toEqual(["a/b", "a/b"])
+    expect(events).toEqual(["a/b", "a/b"])
 
     const statusOf = (host: string) => {
-      const shown = ["-H", `Host: ${host}`, "--oauth2-bearer", token]
-      const line = ["-s", "-o", "/dev/null", "-w", "%{http_code}", ...shown, `${named}/v1/keys/a/b`]
+      const headerFlags = ["-H", `Host: ${host}`, "--oauth2-bearer", token]
+      const line = [
+        "-s",
+        "-o",
+        "/dev/null",
+        "-w",
+        "%{http_code}",
+        ...headerFlags,
+        `${named}/v1/keys/a/b`
+      ]
       return spawnSync("curl", line, { encoding: "utf8" }).stdout
     }
     expect([hostName, "elsewhere.example"].map(statusOf)).toEqual(["200", "421"])

@@ -1,4 +1,4 @@
-/** Commands that tests run in their own process end as real processes do, and leave nothing behind. */
+/** A command that runs inside the test process ends like a real process, and leaks nothing. */
 import { execFile } from "node:child_process"
 import { rmSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
@@ -11,7 +11,10 @@ import { type Ended, serveArguments } from "../processes/NodeProcess.ts"
 import * as CommandInProcess from "../support/CommandInProcess.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
-/** `serve` changes settings of V8, so its process is not that of the other tests. */
+/**
+ * Runs the command in a separate process, because `serve` changes V8 settings that would affect other
+ * tests.
+ */
 const inAnotherProcess = (line: ReadonlyArray<string>) =>
   Effect.promise(async () => {
     const program = `
@@ -75,7 +78,7 @@ describe("a command in the process of a test", () => {
       const client = yield* RpcClientSocket.connect(node.endpoint)
       yield* client.enableStorageEnvelope
       yield* Process.stop(node, "SIGTERM")
-      // Applied again from the log, the first data key does not open without a KEK.
+      // Without its state, the node replays the log and cannot unwrap the first data key without a KEK.
       rmSync(join(options.directory, "state"), { recursive: true })
       const { directory, nodeName } = options
       const line = serveArguments({ directory, nodeName })

@@ -1,4 +1,4 @@
-/** SPEC §15: real processes found a cluster by a secret, and let in whom they have invited, once. */
+/** SPEC §15: real processes found a cluster with a shared secret, and accept each invitation only once. */
 
 import { assert, describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -41,14 +41,14 @@ describe("a cluster that was founded by a secret", () => {
       assert.strictEqual(refused.code, 1)
       expect(refused.stderr).toMatch(/its invitation has been used/)
 
-      // A member that is started again knows of none that it has made.
+      // A member forgets its invitations when it restarts.
       const unused = yield* invited(one)
       yield* stop(nodes[0]!, "SIGTERM")
       yield* serveAt(one, flags)
       const late = yield* startAt(five, ["--join", unused, "--peer-listen", five.peer])
       expect((yield* late.end).stderr).toMatch(/create a new one: sealog member invite/)
       yield* serveAt(five, ["--join", yield* invited(one), "--peer-listen", five.peer])
-      // It serves before it votes.
+      // A new member starts serving before it becomes a voter.
       yield* answered(
         Effect.gen(function* () {
           const list = yield* sealog("member", "list", "--json", "--endpoint", five.listen)

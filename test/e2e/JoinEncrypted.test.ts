@@ -1,6 +1,6 @@
 /**
- * SPEC §15: a node that is let into a cluster in phase 2 shows first that it can use its keys. Real
- * processes: the wrong KEK, none, and the right one in the same directory.
+ * SPEC §15: a node that joins a cluster in phase 2 must first prove that it can use the cluster's keys. A
+ * real process tries the wrong KEK, no KEK and the right KEK, all in the same directory.
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -29,7 +29,7 @@ describe("joining a cluster whose log is sealed", () => {
       yield* ProcessCluster.put(members, "k", "sealed")
 
       const add = ["member", "add", `n4=${newcomer.peer}`, "--learner"]
-      /** What it is told once the leader knows it. */
+      /** Starts the newcomer and checks why it is refused once the leader knows it. */
       const refusedWith = Effect.fnUntraced(function* (reason: RegExp, ...kek: Array<string>) {
         const joining = yield* ProcessCluster.startAt(newcomer, [
           ...ProcessCluster.joinFlags(newcomer, one),

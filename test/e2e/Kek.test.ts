@@ -1,4 +1,4 @@
-/** `sealog kek generate`. */
+/** Tests `sealog kek generate`. */
 import { spawnSync } from "node:child_process"
 import { existsSync, readFileSync, statSync } from "node:fs"
 import { join } from "node:path"
@@ -35,7 +35,7 @@ describe("sealog kek generate", () => {
     Effect.gen(function* () {
       const out = join(yield* Process.temporaryDirectory, "kek")
       const program = BuiltPrograms.pathOf("src/main.ts")
-      // Node ignores the signal of this limit: a write beyond it fails like one on a full disk.
+      // Node.js ignores the signal for this limit, so a write beyond it fails as it would on a full disk.
       const ended = spawnSync(
         "bash",
         [

@@ -1,4 +1,4 @@
-/** `sealog kv …` against a real node, and what every command does with a bad line or no node. */
+/** Runs `sealog kv …` against a real node, and checks the errors for a bad command line or a missing node. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
@@ -15,7 +15,7 @@ describe("sealog kv", () => {
       assert.deepStrictEqual(json(yield* sealog("kv", "put", "city", "Zürich", ...at, "--json")), {
         revision: 1
       })
-      const found = {
+      const expectedEntry = {
         found: true,
         value: "Zürich",
         valueBase64: Buffer.from("Zürich").toString("base64"),
@@ -30,8 +30,8 @@ describe("sealog kv", () => {
         ],
         { concurrency: 3 }
       )
-      assert.deepStrictEqual(json(linearizable), found)
-      assert.deepStrictEqual(json(stale), found)
+      assert.deepStrictEqual(json(linearizable), expectedEntry)
+      assert.deepStrictEqual(json(stale), expectedEntry)
       assert.strictEqual(text.stdout, "Zürich\n")
 
       const client = yield* RpcClientSocket.connect(node.endpoint)

@@ -1,4 +1,4 @@
-/** The command line carries any bytes as a key and a value, and refuses what it cannot carry. */
+/** The command line accepts any bytes as a key or a value, and refuses input that it would corrupt. */
 import { readFile, stat, writeFile } from "node:fs/promises"
 import { join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
@@ -12,14 +12,16 @@ const { assertRefused, json } = Process
 const sealogAt =
   (SEALOG_ENDPOINT: string) =>
   (line: ReadonlyArray<string>, { input, wrapper }: Pick<Launch, "input" | "wrapper"> = {}) => {
-    const given = { environment: { SEALOG_ENDPOINT }, ...(input === undefined ? {} : { input }) }
-    // A shell starts a process.
+    const options = { environment: { SEALOG_ENDPOINT }, ...(input === undefined ? {} : { input }) }
+    // A shell wrapper needs a real process.
     return wrapper === undefined
-      ? CommandInProcess.run(line, given)
-      : Effect.scoped(Effect.flatMap(Process.start(line, { ...given, wrapper }), ({ end }) => end))
+      ? CommandInProcess.run(line, options)
+      : Effect.scoped(
+          Effect.flatMap(Process.start(line, { ...options, wrapper }), ({ end }) => end)
+        )
   }
 
-/** Lets a shell add what a string of Node cannot hold. */
+/** Wraps the command in a shell, which can pass bytes that a JavaScript string cannot hold. */
 const shell = (command: string) => ["bash", "-c", command, "bash"]
 
 describe("sealog kv", () => {
@@ -47,8 +49,8 @@ describe("sealog kv", () => {
           { concurrency: 3 }
         )
         assertRefused(asText, /4 bytes .*--raw or --out FILE.* \(ValueNotText\)$/m)
-        const found = { found: true, out, bytes: 4, revision: 1, createRevision: 1 }
-        assert.deepStrictEqual(json(toFile), found)
+        const expectedResult = { found: true, out, bytes: 4, revision: 1, createRevision: 1 }
+        assert.deepStrictEqual(json(toFile), expectedResult)
         assert.strictEqual((yield* Effect.promise(() => stat(out))).mode & 0o777, 0o600)
         assert.strictEqual(toPipe.code, 0, toPipe.stderr)
         for (const path of [out, piped]) {
@@ -82,7 +84,7 @@ describe("sealog kv", () => {
 })
 
 describe("with --json", () => {
-  /** One line of JSON on stdout, the sentence on stderr. */
+  /** Each failure prints one line of JSON on stdout and one sentence on stderr. */
   const failures: ReadonlyArray<readonly [line: string, error: string, message: RegExp]> = [
     ["kv put k --json true --endpoint 127.0.0.1:1", "EndpointUnreachable", /127\.0\.0\.1:1 /],
     ["kv get --endpoint 127.0.0.1:1 --json", "CommandLineInvalid", /KEY/],
@@ -95,10 +97,10 @@ describe("with --json", () => {
       failures,
       Effect.fnUntraced(function* ([line, error, message]) {
         const ended = yield* Process.sealog(...line.split(" "))
-        const told = json(ended, 1) as { readonly error: string; readonly message: string }
-        assert.deepStrictEqual(Object.keys(told), ["error", "message"])
-        assert.strictEqual(told.error, error)
-        assert.match(told.message, message)
+        const failure = json(ended, 1) as { readonly error: string; readonly message: string }
+        assert.deepStrictEqual(Object.keys(failure), ["error", "message"])
+        assert.strictEqual(failure.error, error)
+        assert.match(failure.message, message)
         assertRefused({ ...ended, stdout: "" }, message)
       }),
       { concurrency: 2 }

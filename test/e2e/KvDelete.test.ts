@@ -1,4 +1,4 @@
-/** `sealog kv delete` of a range: all of it and nothing else, and never everything by mistake. */
+/** `sealog kv delete` removes exactly the keys of a range, and never the whole store by mistake. */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Process from "../support/ProcessSealog.ts"
@@ -11,8 +11,8 @@ it.live("deletes the keys of a range, however many, and no others", () =>
       { length: 1_000 },
       (_, number) => `{"key":"old/${number}","value":"x"}`
     )
-    const kept = ['{"key":"new","value":"x"}', '{"key":"stays","value":"x"}']
-    const input = [...lines, ...kept].join("\n")
+    const otherLines = ['{"key":"new","value":"x"}', '{"key":"stays","value":"x"}']
+    const input = [...lines, ...otherLines].join("\n")
     const importing = ["kv", "import", "--in", "-", "--format", "jsonl", ...at]
     const imported = yield* Process.sealogReading(input, ...importing)
     assert.strictEqual(imported.code, 0, imported.stderr)
@@ -28,7 +28,7 @@ it.live("deletes the keys of a range, however many, and no others", () =>
     assert.include(Process.json(deleted) as object, { deletedCount: 1_000 })
     const again = yield* Process.sealog("kv", "delete", "--from", "old/", "--until", "old0", ...at)
     assert.match(again.stdout, /^deleted 0 keys/)
-    const left = yield* Process.sealog("kv", "range", ...at)
-    assert.strictEqual(left.stdout, "new\tx\nstays\tx\n")
+    const remaining = yield* Process.sealog("kv", "range", ...at)
+    assert.strictEqual(remaining.stdout, "new\tx\nstays\tx\n")
   })
 )

@@ -1,4 +1,4 @@
-/** `sealog kv range` and `sealog kv txn` against a real node. */
+/** Runs `sealog kv range` and `sealog kv txn` against a real node. */
 import { writeFile } from "node:fs/promises"
 import { join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
@@ -63,7 +63,7 @@ describe("sealog kv range", () => {
       assert.strictEqual(more.stdout, "a\tof a\n")
       assert.include(more.stderr, `--continuation ${base64("a")}`)
 
-      // A page that ends with the longest key: the next begins at one byte more than a key may have.
+      // If a page ends with a key of the maximum length, the next page starts at a bound one byte longer.
       const longest = [0xfe, 0xff].map((last) => Buffer.alloc(1024, 0xff).fill(last, 1023))
       for (const key of longest) yield* client.put(key, "")
       const span = { _tag: "Prefix", prefix: Uint8Array.of(0xff) } as const
@@ -101,7 +101,7 @@ describe("sealog kv txn", () => {
         [sealog(...txn, "--file", file, "--json"), sealogReading(create, ...txn)],
         { concurrency: 2 }
       )
-      const found = {
+      const expectedEntry = {
         value: "mine",
         valueBase64: base64("mine"),
         revision,
@@ -110,7 +110,7 @@ describe("sealog kv txn", () => {
       assert.deepStrictEqual(json(second, 1), {
         succeeded: false,
         revision,
-        results: [{ get: { found: true, ...found } }, { get: { found: false } }]
+        results: [{ get: { found: true, ...expectedEntry } }, { get: { found: false } }]
       })
       assert.strictEqual(
         text.stdout,

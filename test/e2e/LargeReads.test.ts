@@ -1,6 +1,6 @@
 /**
- * Much is asked for at once: every answer comes, the memory of the node is bounded, and a leader goes on
- * leading (SPEC §9).
+ * Under many large concurrent reads, every request is answered, the node's memory stays bounded, and the
+ * leader keeps its leadership (SPEC §9).
  */
 import { readFileSync } from "node:fs"
 import { assert, describe, it } from "@effect/vitest"
@@ -11,13 +11,13 @@ import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
 import * as ProcessCluster from "../support/ProcessCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
-const askedCount = 600
+const requestCount = 600
 const readersCount = 40
-/** As many as fill a page. */
+/** This many rows fill one page. */
 const rowsCount = 1_000
 const rowBytes = 4_000
 
-/** The most memory that the process has had, in bytes. */
+/** Returns the peak resident memory of the process, in bytes. */
 const peakMemoryOf = (pid: number): number =>
   1024 * Number(/^VmHWM:\s+(\d+) kB/m.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1])
 
@@ -31,8 +31,8 @@ describe("a node that is asked for much at once", () => {
       const client = yield* RpcClientSocket.connect(node.endpoint)
       yield* client.put("large", new Uint8Array(Limits.valueBytesMax))
       const sizes = yield* Effect.forEach(
-        Array.from({ length: askedCount }),
-        () => Effect.map(client.get("large"), (found) => found?.value.length),
+        Array.from({ length: requestCount }),
+        () => Effect.map(client.get("large"), (entry) => entry?.value.length),
         { concurrency: "unbounded" }
       )
       assert.isTrue(sizes.every((size) => size === Limits.valueBytesMax))

@@ -1,4 +1,7 @@
-/** SPEC §23: leases and locks on the command line, at a cluster whose leader is paused and killed. */
+/**
+ * SPEC §23: leases and locks on the command line, and leases in a cluster whose leader is paused and
+ * killed.
+ */
 import { describe, expect, it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -65,7 +68,7 @@ describe("leases", () => {
         const client = yield* Layer.build(SealogClient.layer({ endpoints }))
         const store = Context.get(client, KvStore)
         const key = Buffer.from("k")
-        const isThere = Effect.map(store.get(key), (found) => found !== undefined)
+        const isThere = Effect.map(store.get(key), (entry) => entry !== undefined)
         yield* Effect.scoped(
           Effect.gen(function* () {
             const held = yield* Effect.provideContext(HeldLease.make({ ttlMillis: 8_000 }), client)
@@ -74,9 +77,9 @@ describe("leases", () => {
             cluster.nodes.get(paused)!.kill("SIGSTOP")
             yield* Cluster.until(
               "another leader",
-              Effect.map(isThere, (found) => {
-                expect(found).toBe(true)
-                return found
+              Effect.map(isThere, (isPresent) => {
+                expect(isPresent).toBe(true)
+                return isPresent
               })
             )
             cluster.nodes.get(paused)!.kill("SIGCONT")
@@ -96,7 +99,7 @@ it.live("sealog lock runs one command at a time, tells its number, and ends as i
     const { address, prefix } = yield* sharedNode
     const lock = (line: string) =>
       sealogProcess("lock", `${prefix}job`, "--endpoint", address, "--", "sh", "-c", line)
-    // Were they run side by side, one of them would find the folder there.
+    // If two commands ran at the same time, one of them would fail because the folder exists.
     const alone = `mkdir ${directory}/alone && sleep 0.1 && rmdir ${directory}/alone && echo $SEALOG_FENCING`
     const ended = yield* Effect.all([lock(alone), lock(alone), lock(alone)], { concurrency: 3 })
     const numbers = ended.map(({ code, stderr, stdout }) => {

@@ -1,4 +1,4 @@
-/** SPEC §23: nothing that `sealog lock` has started works on without the lock. */
+/** SPEC §23: no process that `sealog lock` has started keeps running without the lock. */
 import { spawnSync } from "node:child_process"
 import { existsSync, readFileSync } from "node:fs"
 import { join } from "node:path"
@@ -11,15 +11,15 @@ import * as SharedNode from "../support/SharedNode.ts"
 
 const sharedNode = SharedNode.make(Effect.flatMap(Process.fresh, Process.serve))
 
-/** Not one that has ended and that nobody has asked about. */
+/** Returns whether the process is running. A zombie does not count. */
 const isRunning = (pid: number) => {
   const { stdout } = spawnSync("ps", ["-o", "stat=", "-p", `${pid}`], { encoding: "utf8" })
   return /^[^Z]/.test(stdout.trim())
 }
 
 /**
- * A node, and a lock whose command is a shell that has started something: `body`, which finds its files
- * there.
+ * Starts `sealog lock` with a shell command that runs `body` in a child shell. `DIR` in `body` stands for a
+ * temporary directory.
  */
 const locked = Effect.fnUntraced(function* (body: string) {
   const { address, prefix } = yield* sharedNode

@@ -1,4 +1,4 @@
-/** What `serve` writes to stderr: one line per event, in the form asked for, without a secret. */
+/** `serve` writes one line to stderr for each event, in the requested format and without secrets. */
 import { readFile } from "node:fs/promises"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -11,7 +11,10 @@ const { serve, stop } = Process
 const canaryKey = "canary-key-of-a-user"
 const canaryValue = "canary value nobody may read"
 
-/** A node with these flags through all phases with canaries, stopped; and its KEK. */
+/**
+ * Runs a node with these flags through all phases, writes canaries, and stops it. The result includes its
+ * KEK.
+ */
 const life = Effect.fnUntraced(function* (...flags: ReadonlyArray<string>) {
   const options = yield* Process.fresh
   const node = yield* serve({ ...options, flags })
@@ -40,48 +43,48 @@ const events = [
   ...["Draining", "Stopping"]
 ]
 
-/** Who has asked is told when he is answered, which may be before what follows, or after it. */
-const assertEvents = (found: ReadonlyArray<unknown>) => {
+/** `Administered` is logged when the caller is answered, so its position among the other events varies. */
+const assertEvents = (loggedEvents: ReadonlyArray<unknown>) => {
   const isOfCaller = (event: unknown) => event === "Administered"
-  // Of a machine that has much else to do.
+  // These events appear only on a busy machine.
   const isOfMachine = (event: unknown) => event === "ThreadHeld" || event === "LogSyncSlow"
   // The node seals its own key in the background, and the members then learn the new one.
   const isOfOwnKey = (event: unknown, at: number) =>
-    event === "MembershipChanged" && at > found.indexOf("MembershipChanged")
+    event === "MembershipChanged" && at > loggedEvents.indexOf("MembershipChanged")
   assert.deepStrictEqual(
-    found.filter(
+    loggedEvents.filter(
       (event, at) => !isOfCaller(event) && !isOfMachine(event) && !isOfOwnKey(event, at)
     ),
     events
   )
-  assert.strictEqual(found.filter(isOfCaller).length, 3)
+  assert.strictEqual(loggedEvents.filter(isOfCaller).length, 3)
 }
 
 describe("the log of sealog serve", () => {
   it.live("is a line of logfmt for each event", () =>
     Effect.gen(function* () {
       const { lines } = yield* life()
-      const found = lines.map((line) => {
+      const loggedEvents = lines.map((line) => {
         assert.match(line, /^timestamp=\S+Z level=(INFO|WARN) fiber=#\d+ message="/)
         assert.match(line, / node=a group=0 /)
         return / event=(\w+)/.exec(line)?.[1]
       })
-      assertEvents(found)
+      assertEvents(loggedEvents)
     })
   )
 
   it.live("is a line of JSON for each event, and holds no secret even at its most talkative", () =>
     Effect.gen(function* () {
       const ended = yield* life("--log-format", "json", "--log-level", "trace")
-      const found = ended.lines.map((line) => JSON.parse(line))
-      for (const { annotations, level, message, timestamp } of found) {
+      const records = ended.lines.map((line) => JSON.parse(line))
+      for (const { annotations, level, message, timestamp } of records) {
         assert.include(["TRACE", "DEBUG", "INFO", "WARN"], level)
         assert.isString(message)
         assert.match(timestamp, /Z$/)
         if (annotations.event === undefined) continue
         assert.deepInclude(annotations, { node: "a", group: 0 })
       }
-      const ofNode = found.flatMap(({ annotations }) => annotations.event ?? [])
+      const ofNode = records.flatMap(({ annotations }) => annotations.event ?? [])
       assertEvents(ofNode)
       const secrets = {
         key: Buffer.from(canaryKey),

@@ -1,6 +1,6 @@
 /**
- * SPEC §15: the members of a real cluster as an operator sees and changes them, on the command line and
- * through any node.
+ * SPEC §15: an operator lists and changes the members of a real cluster on the command line, through any
+ * node.
  */
 import { rm } from "node:fs/promises"
 import { assert, describe, it } from "@effect/vitest"
@@ -102,7 +102,7 @@ describe("sealog member, leader and status", () => {
       yield* cluster.end(third, "SIGKILL")
       const down = yield* Process.sealog("status", ...at)
       assert.match(down.stdout, new RegExp(`^\\d +${third} +voter +no answer`, "m"))
-      // Until the leader knows that it is gone it would still be counted.
+      // The leader counts the member until it notices that the member is disconnected.
       yield* answered(
         Effect.map(client.members, (members) =>
           members.find(({ isConnected, nodeName }) => nodeName === third && !isConnected)
@@ -116,9 +116,9 @@ describe("sealog member, leader and status", () => {
       assert.strictEqual(wiped.code, 1)
       assert.match(wiped.stderr, /^sealog: .*`member remove` the name first/m)
       const newcomer = { nodeName: third, address: Endpoint.parse(place.peer)!, learner: false }
-      const taken = yield* Effect.flip(client.addMember(newcomer))
-      assert.strictEqual(taken._tag, "MemberNameTaken")
-      assert.include(taken.message, "was it wiped?")
+      const refusal = yield* Effect.flip(client.addMember(newcomer))
+      assert.strictEqual(refusal._tag, "MemberNameTaken")
+      assert.include(refusal.message, "was it wiped?")
 
       yield* client.removeMember(third)
       const back = yield* cluster.join(place)
@@ -126,8 +126,8 @@ describe("sealog member, leader and status", () => {
       assert.deepStrictEqual(added, { id: 4 as never, role: "voter", wasAlready: false })
       yield* back.firstLine
       const node = yield* RpcClientSocket.connect(cluster.endpoints[names.indexOf(third)]!)
-      const found = yield* node.get("k")
-      assert.strictEqual(Buffer.from(found!.value).toString(), "v")
+      const entry = yield* node.get("k")
+      assert.strictEqual(Buffer.from(entry!.value).toString(), "v")
     })
   )
 })

@@ -1,4 +1,4 @@
-/** What a command says to somebody who has typed something else than it knows, or has stopped reading. */
+/** The errors that a command prints for a mistyped command line, or when the reader of its output stops. */
 import { spawn } from "node:child_process"
 import { writeFileSync } from "node:fs"
 import { join } from "node:path"

@@ -1,4 +1,4 @@
-/** A cluster of three members that becomes one of one, and whose log is then moved to a database. */
+/** A cluster shrinks from three members to one, and its log is then moved to a database. */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -50,9 +50,9 @@ it.live("the last member of a cluster moves its log to a database", () =>
       yield* (yield* LogMove).move
       yield* put("c", "in a database")
     }).pipe(Effect.provide(movable.pipe(Layer.provide([database, kek()]))))
-    const found = Effect.all([get("a"), get("b"), get("c")])
+    const readValues = Effect.all([get("a"), get("b"), get("c")])
     const shared = SharedNode.layerKv().pipe(Layer.provide([database, kek()]))
-    assert.deepStrictEqual(yield* Effect.provide(found, shared), [
+    assert.deepStrictEqual(yield* Effect.provide(readValues, shared), [
       "of three",
       "of one",
       "in a database"

@@ -1,4 +1,4 @@
-/** SPEC §15: a member comes back at another address, and a copy of one that runs does not take its place. */
+/** SPEC §15: a member can return at a new address, but a copy of a running member cannot replace it. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as RpcClientSocket from "../../src/layers/client/RpcClientSocket.ts"
@@ -16,7 +16,7 @@ interface Row {
   readonly isConnected: boolean
 }
 
-/** As this node has it, once it is so. */
+/** Waits until this node's member list satisfies the predicate. */
 const listed = (listen: string, is: (rows: ReadonlyArray<Row>) => boolean) =>
   answered(
     Effect.gen(function* () {
@@ -46,7 +46,7 @@ describe("a member of a cluster at level 2", () => {
       const writers = yield* SessionWriters.start([endpoints, endpoints.toReversed()])
       yield* writers.more(5, "the beginning")
 
-      // While it runs, a copy of it is heard by nobody.
+      // While the original runs, no member accepts the copy.
       const copy = { ...place, directory: `${place.directory}-copy`, listen: "127.0.0.1:0" }
       copiedTo(place.directory, copy.directory)
       const twin = yield* ProcessCluster.startAt(copy, ["--peer-listen", copied])
@@ -65,7 +65,8 @@ describe("a member of a cluster at level 2", () => {
           at(rows, moving).address === peer && rows.every(({ isConnected }) => isConnected)
         yield* listed(cluster.placeOf(name).listen, isThere)
       }
-      // It is needed now, and so in touch with the one that is left.
+      // The quorum now needs the moved member, so writes prove that it is connected to the remaining
+      // member.
       yield* cluster.end(other, "SIGKILL")
       yield* writers.more(5, "the loss of another")
       moved.kill("SIGTERM")

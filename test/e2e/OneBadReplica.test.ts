@@ -1,7 +1,7 @@
 /**
- * SPEC §11 in a cluster of real processes: a node that cannot use an entry stops alone, with exit code 70
- * and in front of that entry; the other two take writes meanwhile, and once it is mended it replays the
- * entry and catches up.
+ * SPEC §11, with real processes: a node that cannot use an entry halts before that entry with exit code 70.
+ * The other two nodes keep accepting writes. Once the cause is fixed, the node replays the entry and
+ * catches up.
  */
 
 import { assert, describe, it } from "@effect/vitest"
@@ -19,7 +19,10 @@ const { environments, replace } = StoppedDirectory
 
 const haltSentence = /^sealog: the node has halted: .* (\d+) of term \d+ .*$/m
 
-/** Ends by itself with exit code 70; returns the index it names, behind what it has applied. */
+/**
+ * Asserts that the node exits with code 70, and returns the index that it reports: the first unapplied
+ * entry.
+ */
 const haltsAlone = Effect.fnUntraced(function* (process: Running, directory: string, says: RegExp) {
   const { code, signal, stderr } = yield* process.end
   assert.strictEqual(signal, null)
@@ -32,7 +35,7 @@ const haltsAlone = Effect.fnUntraced(function* (process: Running, directory: str
   return index
 })
 
-/** It has replayed what it halted at, holds what the others wrote, and leads if it is told to. */
+/** Asserts that the node has replayed the entry, holds what the others wrote, and can become the leader. */
 const catchesUp = Effect.fnUntraced(function* (
   cluster: SealedCluster.SealedCluster,
   { key, name }: { readonly name: SealedCluster.Name; readonly key: string }
@@ -45,7 +48,7 @@ const catchesUp = Effect.fnUntraced(function* (
   for (const other of cluster.names) yield* cluster.holds(other, `${key}, afterwards`, "led by it")
 })
 
-/** The two that are left take a write. */
+/** Writes through the two remaining nodes. */
 const writeWithout = Effect.fnUntraced(function* (
   cluster: SealedCluster.SealedCluster,
   name: string,
@@ -58,7 +61,8 @@ const writeWithout = Effect.fnUntraced(function* (
 describe("one bad replica of three", () => {
   it.live("halts at the bootstrap that it cannot unwrap, under another KEK and under none", () =>
     Effect.gen(function* () {
-      // Above this level its own key may be sealed by then, and another KEK is refused at the start.
+      // At higher levels the node's own key may already be sealed, and a wrong KEK is then refused at
+      // start-up.
       const cluster = yield* SealedCluster.start(atLevel(Level.sealedKeys - 1))
       const client = yield* cluster.clientOf(...cluster.names)
       yield* client.put("plain", "of phase 0")
@@ -73,7 +77,7 @@ describe("one bad replica of three", () => {
       yield* cluster.holds(bad, "k", "sealed")
       yield* cluster.end(bad, "SIGTERM")
 
-      // As if all that the state had done since were lost: it holds no key yet, so no guard refuses.
+      // Restore the old state. It holds no key yet, so no start-up guard refuses the wrong KEK.
       yield* replace(state, `${directory}-state`)
       const wrong = yield* cluster.attempt(bad, ["--kek-file", cluster.otherKekFile])
       const at = yield* haltsAlone(wrong, directory, /does not unwrap data keys \d+, \d+;/)
@@ -124,7 +128,7 @@ describe("one bad replica of three", () => {
 
   it.live("halts at an entry that was changed in its own log, and the cluster does not", () =>
     Effect.gen(function* () {
-      // Above this level members get new keys meanwhile, and the last entry may be about that.
+      // At higher levels members get new keys in the background, so the last entry might be a key change.
       const cluster = yield* SealedCluster.start(atLevel(Level.sealedKeys - 1))
       yield* cluster.cutOver
       const client = yield* cluster.clientOf(...cluster.names)
@@ -151,11 +155,11 @@ describe("one bad replica of three", () => {
       const first = yield* cluster.attempt(bad, ["--kek-file", cluster.kekFile])
       const at = yield* haltsAlone(first, directory, says)
       yield* writeWithout(cluster, bad, "without it")
-      // Its peers do not mend it: by term and index it has what they have.
+      // The peers do not repair the entry, because its term and index match their own.
       const restarted = yield* cluster.attempt(bad, ["--kek-file", cluster.kekFile])
       assert.strictEqual(yield* haltsAlone(restarted, directory, says), at, "no entry is skipped")
 
-      // Not by an older copy of the log: that would be a disk that was rolled back (SPEC §3).
+      // Repair the entry in place. Restoring an older copy of the log would be a disk rollback (SPEC §3).
       yield* StoppedDirectory.rewriteLastEntries(directory, 1, ([last]) => {
         assert.strictEqual(last!.index, whole!.index)
         return Effect.succeed([whole!])

@@ -1,4 +1,4 @@
-/** SPEC §22, §23: commands that run until they are stopped go on after an outage, however long it was. */
+/** SPEC §22, §23: commands that run until they are stopped resume after an outage of any length. */
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { answered } from "../processes/Asking.ts"

@@ -1,4 +1,4 @@
-/** SPEC §8: the log and the state of a node may each have a disk of their own, from its first start. */
+/** SPEC §8: a node's log and state may each be on a separate disk, from the first start. */
 import { existsSync, mkdirSync, readdirSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
@@ -12,14 +12,14 @@ import * as Process from "../support/ProcessSealog.ts"
 const sizeMebibytes = 512
 const names = ["log", "state"] as const
 
-/** A new disk, as `mkfs.ext4` leaves one. */
+/** Mounts an empty disk with a `lost+found` folder, as `mkfs.ext4` creates it. */
 const newDisk = Effect.fnUntraced(function* (path: string) {
   const mounted = yield* Mount.tmpfsAt(path, { sizeMebibytes })
   if (typeof mounted !== "string") mkdirSync(join(path, "lost+found"))
   return mounted
 })
 
-/** Starts it, does something and stops it in good order. */
+/** Starts the node, runs `use`, and stops the node cleanly. */
 const during = <A, E>(
   options: Parameters<typeof Process.serve>[0],
   use: (client: Effect.Success<ReturnType<typeof RpcClientSocket.connect>>) => Effect.Effect<A, E>
@@ -31,7 +31,7 @@ const during = <A, E>(
     return answer
   }).pipe(Effect.scoped)
 
-/** Both files are written anew where they are: no other disk could be renamed from. */
+/** Scrubs the node. Each file must be rewritten on its own disk, because a rename cannot cross disks. */
 const scrubbed = (client: RpcClientSocket.Client) =>
   Effect.gen(function* () {
     yield* client.enableStorageEnvelope
@@ -51,13 +51,13 @@ describe("a node whose log and state have disks of their own", () => {
           const disk = yield* newDisk(join(directory, name))
           if (typeof disk === "string") return disk
         }
-        // What a power loss has left of an earlier attempt.
+        // Simulate the remains of an earlier attempt that a power loss interrupted.
         mkdirSync(join(directory, "log/new.unfinished"))
         writeFileSync(join(directory, "log/new.unfinished/data.mdb"), Buffer.alloc(16_384))
         yield* during(options, (client) => client.put("k", "v"))
         yield* during(options, scrubbed)
-        const found = yield* during(options, (client) => client.get("k"))
-        assert.strictEqual(Buffer.from(found!.value).toString(), "v")
+        const entry = yield* during(options, (client) => client.get("k"))
+        assert.strictEqual(Buffer.from(entry!.value).toString(), "v")
         const files = ["data.mdb", "lock.mdb", "lost+found"]
         assert.deepStrictEqual(readdirSync(join(directory, "log")).sort(), files)
         assert.isFalse(existsSync(join(directory, "state/data.mdb")))
@@ -66,12 +66,12 @@ describe("a node whose log and state have disks of their own", () => {
       const complaint = yield* Effect.scoped(mounted)
       if (complaint !== undefined) return context.skip(`no tmpfs here, reason: ${complaint}`)
 
-      // Both disks are gone: the directories are there, and empty.
+      // Both disks are unmounted, so their directories exist but are empty.
       const refused = yield* Process.sealogProcess(...serveArguments(options))
       Process.assertRefused(refused, /log\/data\.mdb is damaged \(missing; is its disk mounted\?\)/)
       assert.deepStrictEqual(readdirSync(join(directory, "log")), [])
 
-      // Another disk than the one that the log of this state is on.
+      // Mount an empty disk instead of the disk that holds this state's log.
       mkdirSync(join(directory, "state/0"))
       yield* newDisk(join(directory, "log"))
       const wrong = yield* Process.sealogProcess(...serveArguments(options))

@@ -1,4 +1,4 @@
-/** SPEC §15: members are reached at addresses as people have them. */
+/** SPEC §15: members can reach each other at the kinds of address that real deployments use. */
 import { connect, createServer } from "node:net"
 import { assert, describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -20,7 +20,7 @@ const addressesAt = Effect.fnUntraced(function* ({ listen }: ProcessCluster.Plac
   return members.map(({ address }) => address)
 })
 
-/** As a container or a router does it: what comes to the one port goes to the other. */
+/** Forwards one port to another, as a container or a router does. */
 const mapped = (from: number, to: number) =>
   Effect.acquireRelease(
     Effect.callback<ReturnType<typeof createServer>>((resume) => {
@@ -66,7 +66,8 @@ describe("members", () => {
       expect(yield* addressesAt(all[0])).toEqual(all.map(({ peer }) => peer))
       yield* stop(nodes[1]!, "SIGKILL")
       yield* ProcessCluster.put([all[0]], "b", "2")
-      // Where it listens is its own matter, also when it comes back.
+      // The listening address is a local setting. It does not change the advertised address, even after a
+      // restart.
       yield* stop(nodes[2]!, "SIGTERM")
       const again = yield* ProcessCluster.serveAt(all[2], behind)
       assert.strictEqual(JSON.parse(again.readyLine).peer, all[2].peer)

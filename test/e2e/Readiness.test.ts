@@ -1,4 +1,7 @@
-/** `/readyz` and `sealog status` of a node that waits to be let in, is a member, and is none any more. */
+/**
+ * Checks `/readyz` and `sealog status` while a node waits to join, while it is a member, and after its
+ * removal.
+ */
 import { rm } from "node:fs/promises"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -17,7 +20,7 @@ const readiness = (port: number): Effect.Effect<Answer> =>
     return { status: answer?.status ?? 0, text: (await answer?.text()) ?? "" }
   })
 
-/** Asks until it says so. */
+/** Polls `/readyz` until the answer matches. */
 const until = (port: number, expected: RegExp) =>
   Effect.repeat(readiness(port), { until: ({ text }) => expected.test(text) })
 
@@ -40,7 +43,7 @@ describe("readiness", () => {
       const invitation = `n2 waits to be let in: sealog member add n2=${second!.peer}\n`
       assert.include((yield* Process.sealog("status", ...at)).stdout, invitation)
 
-      // A learner: the cluster goes on without it.
+      // Add the node as a learner, so that the cluster keeps its quorum without it.
       yield* Cluster.addMember(first!, second!, ["--learner"])
       yield* joining.firstLine
       assert.deepStrictEqual(yield* until(port!, /^ok$/m), { status: 200, text: "ok\n" })
@@ -50,7 +53,7 @@ describe("readiness", () => {
         Process.sealog("member", "remove", "n2", ...at),
         ({ code, stderr }) => assert.strictEqual(code, 0, stderr)
       )
-      // Removed while it is away: only its peers can tell it so.
+      // The node is removed while it is down, so it can learn of its removal only from its peers.
       assert.strictEqual((yield* Process.stop(joining, "SIGTERM")).code, 0)
       yield* remove
       const refused = yield* Cluster.serveAt(second!, metrics)

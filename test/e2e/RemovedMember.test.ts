@@ -1,4 +1,4 @@
-/** SPEC §15: a member that was removed and runs on, or comes back, as its callers and its operator see it. */
+/** SPEC §15: what clients and operators see of a removed member that keeps running or restarts. */
 import { rm } from "node:fs/promises"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -15,17 +15,17 @@ describe("a member that was removed", () => {
       const [at, others] = [place.listen, cluster.placeOf(leader).listen]
       const put = yield* sealog("kv", "put", "k", "v", "--endpoint", others)
       assert.strictEqual(put.code, 0, put.stderr)
-      // Answered once that node has applied the write.
+      // This read returns only after that node has applied the write.
       assert.strictEqual((yield* sealog("kv", "get", "k", "--endpoint", at)).stdout, "v\n")
       const removed = yield* sealog("member", "remove", gone, "--endpoint", others)
       assert.strictEqual(removed.code, 0, removed.stderr)
 
-      for (const asked of [
+      for (const request of [
         ["put", "k", "w"],
         ["get", "k"],
         ["delete", "k"]
       ]) {
-        const refused = yield* sealog("kv", ...asked, "--endpoint", at)
+        const refused = yield* sealog("kv", ...request, "--endpoint", at)
         assertRefused(refused, /was removed from the cluster; stop it.*\(NotLeader\)$/m)
       }
       const stale = yield* sealog("kv", "get", "k", "--stale", "--endpoint", at)

@@ -1,4 +1,4 @@
-/** SPEC §6: a node that cannot register follows, and everything an operator looks at says why. */
+/** SPEC §6: a node that cannot register stays a follower, and every report for operators gives the reason. */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -11,7 +11,7 @@ import * as StoppedDirectory from "../support/StoppedDirectory.ts"
 
 const { json, sealog, serve, stop } = Process
 
-/** A node that serves, follows and will not lead; it has led in an opening before. */
+/** Starts a node that serves as a follower and refuses to lead. It was the leader in an earlier run. */
 const renouncedNode = Effect.gen(function* () {
   const options = { ...(yield* Process.fresh), flags: ["--metrics-listen", "127.0.0.1:0"] }
   const first = yield* serve(options)
@@ -58,7 +58,7 @@ it.live(
           reason: "NotLeader"
         })
       )
-      // The server tries it again until the proposal time-out: it is on its way for 10 s.
+      // The server retries until the proposal times out, so the put stays in flight for 10 s.
       const put = yield* Effect.forkChild(Effect.exit(client.put("k", "v")), {
         startImmediately: true
       })

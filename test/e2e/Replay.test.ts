@@ -1,4 +1,4 @@
-/** A node that serves has replayed its log: nobody is shown the state of an earlier moment. */
+/** A node replays its log before it serves, so no client sees an earlier state. */
 import { rm } from "node:fs/promises"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -8,7 +8,7 @@ import * as StoppedDirectory from "../support/StoppedDirectory.ts"
 
 const { serve, stop } = Process
 
-/** Enough to replay that a client would be there before it is over. */
+/** The replay must take long enough that a client could connect before it ends. */
 const putCount = 60
 const value = "v".repeat(1_000_000)
 
@@ -22,7 +22,7 @@ describe("sealog serve after a crash", () => {
       for (let at = 0; at < putCount; at++) yield* before.put(`k${at}`, value)
       yield* before.enableRaftEnvelope
       yield* stop(first, "SIGKILL")
-      // It was never written, as far as the disk knows.
+      // Remove the state, as if it had never reached the disk.
       const { state } = StoppedDirectory.environments(options.directory)
       yield* Effect.promise(() => rm(state, { recursive: true }))
 
@@ -30,8 +30,8 @@ describe("sealog serve after a crash", () => {
       const after = yield* RpcClientSocket.connect(second.endpoint)
       const { phase, revision, role } = yield* after.status
       assert.deepEqual([phase, revision, role], [2, putCount, "Leader"])
-      const found = yield* after.get(`k${putCount - 1}`, { stale: true })
-      assert.strictEqual(found?.value.length, value.length)
+      const entry = yield* after.get(`k${putCount - 1}`, { stale: true })
+      assert.strictEqual(entry?.value.length, value.length)
       yield* stop(second, "SIGTERM")
     })
   )

@@ -1,4 +1,4 @@
-/** `sealog report`: what a node says of itself when something is wrong, and nothing that it keeps. */
+/** `sealog report` prints a node's diagnostics, and none of the data that the node stores. */
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
 import { expect, it } from "@effect/vitest"

@@ -1,4 +1,4 @@
-/** SPEC §18: a key is retired once no member has anything under it, and nobody opens with it afterwards. */
+/** SPEC §18: a key can be retired once no member has data sealed under it. Afterwards it decrypts nothing. */
 import { readFileSync, writeFileSync } from "node:fs"
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -29,7 +29,7 @@ it.live("a key is refused to be retired by whoever needs it, and then it is gone
 
     const rewritten = yield* encryption("rewrite")
     assert.strictEqual(rewritten.code, 0, rewritten.stderr)
-    // Who does not answer may need it.
+    // A member that does not answer may still need the key.
     const away = yield* cluster.follower
     yield* cluster.end(away, "SIGKILL")
     const absent = yield* encryption("retire-dek", `${old}`)
@@ -42,7 +42,7 @@ it.live("a key is refused to be retired by whoever needs it, and then it is gone
       times: 20
     })
     assert.strictEqual(retired.code, 0, retired.stderr)
-    // What the log keeps for members that lag must not keep an old key for ever.
+    // The entries that the log retains for lagging members must not keep an old key in use forever.
     const { replacedKeyId: oldRaft } = yield* client.rotateDek({ purpose: "raft" })
     const inLog = yield* encryption("retire-dek", `${oldRaft}`)
     Process.assertRefused(inLog, /log entries under it, run `sealog encryption scrub --again`/)
@@ -56,10 +56,10 @@ it.live("a key is refused to be retired by whoever needs it, and then it is gone
       concurrency: "unbounded"
     })
     const again = yield* cluster.clientOf(...cluster.names)
-    const found = yield* again.get("k")
-    assert.strictEqual(`${found && Buffer.from(found.value)}`, "under the old key")
-    const known = (yield* again.encryptionStatus).keys.map(({ id }) => id)
-    assert.notInclude(known, old)
+    const entry = yield* again.get("k")
+    assert.strictEqual(`${entry && Buffer.from(entry.value)}`, "under the old key")
+    const keyIds = (yield* again.encryptionStatus).keys.map(({ id }) => id)
+    assert.notInclude(keyIds, old)
   })
 )
 

@@ -1,7 +1,7 @@
 /**
- * SPEC §9: a member that was away follows a leader that joined meanwhile, as soon as one member that it
- * knows confirms the leader. The cluster has no majority without the returning member. In the mixed cluster
- * the others run the released version, which does not know the question.
+ * SPEC §9: a returning member follows a leader that joined during its absence, as soon as a member that it
+ * knows confirms the leader. The cluster has no majority without the returning member. In the mixed
+ * cluster, the other members run the released version, which does not support the confirmation request.
  */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -44,10 +44,10 @@ it.live.each(others)("among members of %s", ([, program], context) =>
     yield* stop(nodes[2]!, "SIGTERM")
     const joining = ["--join", yield* invited(one), "--peer-listen", four.peer]
     yield* ProcessCluster.serveAt(four, joining, { program })
-    // It gets its vote soon after it serves.
+    // The new member becomes a voter shortly after it starts serving.
     const transfer = sealog("leader", "transfer", "n4", "--endpoint", two.listen)
     yield* answered(Effect.map(transfer, ({ code }) => code === 0 || undefined))
-    // An entry that only n4 has: no other member can lead from here on.
+    // Write an entry that only n4 has, so that no other member can lead from here on.
     const client = yield* RpcClientSocket.connect(Endpoint.parse(four.listen)!)
     const { lastIndex } = yield* client.status
     for (const node of nodes.slice(0, 2)) yield* stop(node, "SIGKILL")

@@ -1,6 +1,6 @@
 /**
- * SPEC §18: both DEKs rotated over the command line, in each phase, and everything read back by the
- * process that follows. With three nodes: `test/layers/encryption/DekRotationCluster.test.ts`.
+ * SPEC §18: rotates both DEKs on the command line in each phase, and reads everything back after a restart.
+ * For three nodes, see `test/layers/encryption/DekRotationCluster.test.ts`.
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -24,7 +24,7 @@ const rotateDek = (address: string, ...given: ReadonlyArray<string>) =>
 
 const text = (bytes: Uint8Array | undefined) => bytes && Buffer.from(bytes).toString()
 
-/** What does not change while the log goes on. */
+/** Returns the fields of a key that do not change as the log grows. */
 const identityOf = ({ createdIndex, id, isActive, purpose }: KeyStatus) => [
   ...[id, purpose],
   ...[isActive, createdIndex]
@@ -75,8 +75,8 @@ describe("sealog encryption rotate-dek", () => {
       for (const key of [...written, "after the restart"]) {
         assert.strictEqual(text((yield* reader.get(key))?.value), `value of ${key}`)
       }
-      const known = (yield* reader.encryptionStatus).keys
-      assert.deepStrictEqual(known.map(identityOf), keys.map(identityOf))
+      const keysAfterRestart = (yield* reader.encryptionStatus).keys
+      assert.deepStrictEqual(keysAfterRestart.map(identityOf), keys.map(identityOf))
     })
   )
 })

@@ -1,7 +1,7 @@
 /**
- * A process that is killed at any point while it writes its files anew leaves each of them old or new, whole,
- * and with the same content (SPEC §18). strace ends it at its nth call that changes the disk; the first run
- * counts them.
+ * A process that is killed at any point while it rewrites its files leaves each file intact, either old or
+ * new, and with the same content (SPEC §18). strace kills it at its nth system call that changes the disk.
+ * The first run counts those calls.
  */
 import { spawnSync } from "node:child_process"
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs"
@@ -26,7 +26,7 @@ const temporaryDirectory = Effect.acquireRelease(
   (path) => Effect.sync(() => rmSync(path, { recursive: true, force: true }))
 )
 
-/** To its end, or to the nth of these calls in a thread. */
+/** Runs the scrub to its end, or kills it at a thread's `killAt`th use of `call`. */
 function run(directory: string, { call, killAt }: { call: string; killAt?: number }) {
   const output = `${directory}.trace`
   const inject = killAt === undefined ? [] : ["-e", `inject=${call}:signal=KILL:when=${killAt}`]
@@ -43,7 +43,7 @@ function run(directory: string, { call, killAt }: { call: string; killAt?: numbe
   return { isDone: stdout === "written anew\n", stderr, trace }
 }
 
-/** How often a thread made the call that it made most: strace counts each for itself. */
+/** Returns the highest count of any one call in any one thread, because strace counts each separately. */
 const mostCalls = (trace: string): number => {
   const counts = new Map<string, number>()
   for (const [callOfThread] of trace.matchAll(/^\d+ +\w+/gm)) {
@@ -52,7 +52,7 @@ const mostCalls = (trace: string): number => {
   return Math.max(0, ...counts.values())
 }
 
-const found = Effect.gen(function* () {
+const readStores = Effect.gen(function* () {
   const content = yield* Crashes.found
   const { writtenAnew: ofLog } = yield* RaftLogStore
   const { writtenAnew: ofState } = yield* StateStore
@@ -69,7 +69,7 @@ describe("a process killed while it writes its files anew", () => {
         body: Effect.Effect<A, E, RaftLogStore | StateStore>
       ) => Effect.provide(body, storesIn(directory))
       yield* open(original, Crashes.prepare({ last: 400, term: 2 }))
-      const before = yield* open(original, found)
+      const before = yield* open(original, readStores)
       expect(before.since).toEqual([undefined, undefined])
 
       const outcomes = new Set<string>()
@@ -86,7 +86,7 @@ describe("a process killed while it writes its files anew", () => {
           copied(original, directory)
           const killAt = Math.ceil((point * callCount) / pointCount)
           const { isDone: isWhole } = run(directory, { call, killAt })
-          const after = yield* open(directory, found)
+          const after = yield* open(directory, readStores)
           const { generation } = after.content
           expect(after.content).toEqual({ ...before.content, generation })
           expect(readdirSync(join(directory, "state"))).toEqual([`${generation}`])

@@ -1,6 +1,6 @@
 /**
- * SPEC §2, §15: a cluster whose nodes have a KEK is sealed before its first write. No file of it ever holds a
- * value in plaintext, and everything works from the first minute on.
+ * SPEC §2, §15: a cluster whose nodes have a KEK is sealed before its first write. None of its files ever
+ * holds a plaintext value, and every feature works immediately.
  */
 import { spawnSync } from "node:child_process"
 import { join } from "node:path"
@@ -19,7 +19,7 @@ import {
 const sealed = { environment: { SEALOG_BEGIN_IN_PLAINTEXT: "false" } }
 const value = "Quecksilber-7f3a9c"
 
-/** `grep` shares no code with the product. */
+/** Searches with `grep`, which shares no code with the product. */
 const filesWith = (text: string, directory: string): string =>
   spawnSync("grep", ["-rlaF", text, directory], { encoding: "utf8" }).stdout
 
@@ -46,7 +46,7 @@ describe("a new cluster with a KEK", () => {
       for (const phase of ["enable-storage-envelope", "enable-raft-envelope"]) {
         assert.match(yield* done("encryption", phase, ...at), /already enabled/)
       }
-      // Nothing is left to do that would need a confirmation.
+      // No step remains that would need a confirmation.
       const enabled = json(yield* sealog("encryption", "enable", "--json", ...at))
       assert.containSubset(enabled, {
         isClean: true,
@@ -60,7 +60,7 @@ describe("a new cluster with a KEK", () => {
       const again = yield* ProcessCluster.serveAt(place, flags, sealed)
       assert.strictEqual(yield* done("kv", "get", "k", ...at), `${value}\n`)
       yield* stop(again, "SIGKILL")
-      // The search finds a value that is there.
+      // As a control, check that the search does find a plaintext value.
       const plain = { ...place, directory: `${place.directory}-plain` }
       const other = yield* ProcessCluster.serveAt(plain, [...flags, "--begin-in-plaintext"], sealed)
       yield* done("kv", "put", "k", value, ...at)
@@ -119,7 +119,7 @@ describe("a new cluster with a KEK", () => {
         yield* sealog("kv", "get", "k", "--endpoint", all[0]!.listen),
         /EndpointUnreachable/
       )
-      // With the right KEK the founding goes on.
+      // With the right KEK, the founding continues.
       for (const node of [second, third]) {
         node.kill("SIGKILL")
         yield* node.end

@@ -1,4 +1,4 @@
-/** `sealog serve`: its start, its refusals, its ends. */
+/** How `sealog serve` starts, what it refuses, and how it stops. */
 import { join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -49,11 +49,11 @@ describe("sealog serve", () => {
       assert.deepStrictEqual({ kept, phase }, { kept: cutoverIndex, phase: 2 })
       yield* stop(again, "SIGTERM")
 
-      // Now that it is encrypted it starts with its own KEK only.
+      // The node is now encrypted, so it starts only with its own KEK.
       const { directory, nodeName } = options
       const start = ["serve", "--data-dir", directory, "--listen", "127.0.0.1:0", "--name"]
       const { kekFile: otherKek } = yield* Process.fresh
-      // One at a time: the directory has one lock.
+      // Run these one at a time, because each locks the directory.
       const without = yield* sealogProcess(...start, nodeName)
       const wrong = yield* sealogProcess(...start, nodeName, "--kek-file", otherKek)
       const absent = yield* sealogProcess(
@@ -76,7 +76,7 @@ describe("sealog serve", () => {
       const start = (data: string, listen: string, name = nodeName) =>
         sealogProcess("serve", "--data-dir", data, "--listen", listen, "--name", name)
       const unused = `${directory}-unused`
-      const [second, everywhere, taken, badName, badListen] = yield* Effect.all(
+      const [second, everywhere, portInUse, badName, badListen] = yield* Effect.all(
         [
           start(directory, "127.0.0.1:0"),
           start(unused, "0.0.0.0:0"),
@@ -88,7 +88,7 @@ describe("sealog serve", () => {
       )
       assertRefused(second, /in use by another process/)
       assertRefused(everywhere, /--kek-file, or listen on a loopback address/)
-      assertRefused(taken, /cannot listen on .*EADDRINUSE/)
+      assertRefused(portInUse, /cannot listen on .*EADDRINUSE/)
       assertRefused(badName, /--name/)
       assertRefused(badListen, /--listen/)
       assert.strictEqual((yield* stop(node, "SIGTERM")).code, 0)

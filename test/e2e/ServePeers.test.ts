@@ -1,4 +1,4 @@
-/** How a real process comes into a cluster, and what is refused (SPEC §3, §15). */
+/** How a real process founds or joins a cluster, and which attempts are refused (SPEC §3, §15). */
 
 import { existsSync } from "node:fs"
 import { rm } from "node:fs/promises"
@@ -188,7 +188,7 @@ describe("nodes that bootstrap", () => {
       yield* put(all, "one", "1")
       yield* stop(nodes[0]!, "SIGKILL")
       yield* Effect.promise(() => rm(all[0]!.directory, { recursive: true }))
-      // The founder: its cluster tells it, or it would found a second one.
+      // The founder must learn this from its cluster, or it would found a second cluster.
       const again = yield* startAt(all[0]!, flags)
       const ended = yield* again.end
       assert.strictEqual(ended.code, 1)
@@ -222,7 +222,7 @@ describe("a node that joins", () => {
       const [one, two] = (yield* places(2)) as [ProcessCluster.Place, ProcessCluster.Place]
       const joining = yield* startAt(two, joinFlags(two, one))
       yield* joining.said(/no connection with/)
-      // A lone node with a peer address can be joined.
+      // Other nodes can join a single node that has a peer address.
       yield* serveAt(one, ["--peer-listen", one.peer])
       yield* put([one], "one", "1")
       yield* joining.said(new RegExp(`add it: sealog member add n2=${two.peer}`))
@@ -233,12 +233,12 @@ describe("a node that joins", () => {
       yield* put([two], "two", "2")
       expect(yield* get(one, "two")).toBe("2")
 
-      // The flags are ignored from now on, even if there is nobody to join.
+      // From now on the flags are ignored, even if no node listens at the `--join` address.
       yield* stop(joining, "SIGKILL")
       const again = yield* serveAt(two, ["--join", "127.0.0.1:1", "--peer-listen", two.peer])
       expect(yield* get(two, "two")).toBe("2")
 
-      // What they say is not used, but flags that lack something are refused on any directory.
+      // The values are unused, but an incomplete set of flags is refused for any directory.
       yield* stop(again, "SIGTERM")
       const lacking = yield* startAt(two, ["--join", "127.0.0.1:1"])
       assertRefused(yield* lacking.end, /without --peer-listen/)
@@ -277,7 +277,7 @@ describe("the peer address of an admitted directory", () => {
       yield* addMember(one, two)
       yield* joining.firstLine
       assert.strictEqual(yield* get(two, "before"), "anybody came")
-      // The newcomer was told, by the log, where to find the other one.
+      // The newcomer learned the other member's address from the log.
       const list = yield* sealog("member", "list", "--endpoint", two.listen)
       expect(list.stdout).toMatch(new RegExp(`^1 +n1 +voter +${one.peer} `, "m"))
       yield* stop(first, "SIGTERM")

@@ -1,7 +1,4 @@
-/**
- * `sealog serve` ends when it is told to, whatever its clients do, and gives back what they have cost
- * (SPEC §9).
- */
+/** `sealog serve` stops on request whatever its clients do, and frees the memory that they used (SPEC §9). */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Limits from "../../src/domain/Limits.ts"
@@ -10,19 +7,21 @@ import { memoryOf } from "../support/HostileSockets.ts"
 import * as Process from "../support/ProcessSealog.ts"
 import * as UnreadingClient from "../support/UnreadingClient.ts"
 
-const askedCount = 1_500
+const requestCount = 1_500
 
-/** A node with a value of 20 kB, and a client that reads. */
+/** Starts a node with a 20 kB value, and connects a client that reads its answers. */
 const serving = Effect.gen(function* () {
   const node = yield* Process.serve(yield* Process.fresh)
   const client = yield* RpcClientSocket.connect(node.endpoint)
   yield* client.put("large", new Uint8Array(20_000))
-  /** Returns when the node has all that an unreading client has asked for, and writes to it. */
+  /**
+   * Connects a client that never reads. Returns once the node has its requests and is writing the answers.
+   */
   const unread = Effect.gen(function* () {
     const other = yield* UnreadingClient.connecting(node.endpoint)
-    other.get("large", askedCount)
+    other.get("large", requestCount)
     other.ping()
-    // Who asks later is answered later.
+    // Requests are answered in order of arrival, so these reads wait for the requests above.
     yield* client.get("large")
     yield* client.get("large")
     return other
@@ -46,7 +45,7 @@ describe("sealog serve, told to stop", () => {
       yield* unread
       node.kill("SIGTERM")
       yield* node.said(/Draining/)
-      // Who is impatient changes nothing.
+      // A second signal does not change the outcome.
       assert.strictEqual((yield* Process.stop(node, "SIGTERM")).code, 0)
     })
   )
@@ -63,7 +62,7 @@ describe("sealog serve", () => {
         }
         return memoryOf(node.pid) ?? 0
       })
-      // The heap of a node has its size once it has served some.
+      // The first round lets the node's heap grow to its working size.
       const before = yield* memoryAfter(8)
       assert.isBelow((yield* memoryAfter(8)) - before, 96 * Limits.mebibyte)
     })

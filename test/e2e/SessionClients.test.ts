@@ -1,6 +1,6 @@
 /**
- * SPEC §7, §9, §12: clients with a session write and read while their nodes are killed, stopped, frozen and
- * replaced as leaders, and while the cluster goes from plaintext to sealed. They see pauses, no error, and
+ * SPEC §7, §9, §12: clients with a session write and read while nodes are killed, stopped and frozen,
+ * leaders change, and the cluster goes from plaintext to sealed. The clients see pauses but no errors, and
  * each write is applied once.
  */
 import { assert, describe, it } from "@effect/vitest"
@@ -14,7 +14,7 @@ import * as OperatedCluster from "../support/ProcessOperatedCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
 const killCount = 4
-/** A member that has just started, or on a busy machine, may not answer in time. */
+/** Retry limits. A member may not answer in time just after its start, or on a busy machine. */
 const gatesMax = 30
 const transfersMax = 5
 
@@ -42,7 +42,8 @@ describe("clients with a session", () => {
         const { kekFile } = yield* Process.fresh
         const { endpoints, names, ...cluster } = yield* OperatedCluster.start({ kekFile })
         yield* cluster.leader
-        // Half of them know only a node that stays. It may lead, but for what is done to leaders.
+        // Half of the writers know only one node, which stays up. It may lead, except when a fault hits the
+        // leader.
         const [steady, second] = names as [(typeof names)[number], (typeof names)[number]]
         const atSteady = endpoints[0]!
         const writers = yield* SessionWriters.start([
@@ -51,7 +52,7 @@ describe("clients with a session", () => {
         ])
         const operator = yield* RpcClientSocket.connect(atSteady)
         const leaderToLose = Effect.gen(function* () {
-          // One that has just come back may not follow yet.
+          // A node that has just restarted may not be following the leader yet.
           const transfer = Effect.retry(operator.transferLeadership(second), {
             while: ({ _tag }) => _tag === "LeadershipTransferFailed",
             times: transfersMax
@@ -81,7 +82,7 @@ describe("clients with a session", () => {
         const first = yield* Effect.result(Fiber.join(cutover))
         yield* writers.more(20, "SIGKILL of the leader with the marker")
         yield* cluster.restart(leader)
-        // If nobody else had the marker, the next leader asks all members, of whom one was dead.
+        // If no other member had the marker, the next leader checks all members, and one of them was down.
         if (Result.isFailure(first)) assert.strictEqual(first.failure._tag, "CapabilityCheckFailed")
         const { cutoverIndex } = yield* RpcIdempotent.ask(operator.enableRaftEnvelope).pipe(
           Effect.retry({ while: ({ _tag }) => _tag === "CapabilityCheckFailed", times: gatesMax })
@@ -92,7 +93,7 @@ describe("clients with a session", () => {
         const client = yield* RpcClientSocket.connect(endpoints)
         yield* writers.wroteOnce(client)
         const nodes = yield* Effect.repeat(client.encryptionSurvey, {
-          while: (found) => found.some(({ status }) => status?.phase !== 2)
+          while: (reports) => reports.some(({ status }) => status?.phase !== 2)
         })
         assert.strictEqual(nodes.length, 3)
         for (const { nodeName, status } of nodes) {
@@ -100,9 +101,10 @@ describe("clients with a session", () => {
           assert.deepInclude(status, sealed, nodeName)
         }
         const { listen } = cluster.placeOf(steady)
-        const told = yield* Process.sealog("encryption", "status", "--endpoint", listen)
-        assert.strictEqual(told.code, 0, told.stderr)
-        for (const name of names) assert.match(told.stdout, new RegExp(`^\\d +${name} +voter`, "m"))
+        const statusResult = yield* Process.sealog("encryption", "status", "--endpoint", listen)
+        assert.strictEqual(statusResult.code, 0, statusResult.stderr)
+        for (const name of names)
+          assert.match(statusResult.stdout, new RegExp(`^\\d +${name} +voter`, "m"))
       })
   )
 })

@@ -1,6 +1,7 @@
 /**
- * A process that is killed at any point of an installation leaves the old state whole or the new one
- * (SPEC §16). strace ends it at its nth call that changes the disk; the first run counts them.
+ * A process that is killed at any point while it installs a snapshot leaves either the old or the new state
+ * intact (SPEC §16). strace kills it at its nth system call that changes the disk. The first run counts
+ * those calls.
  */
 import { spawnSync } from "node:child_process"
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"
@@ -18,7 +19,7 @@ const program = BuiltPrograms.pathOf("test/support/ProcessSnapshotInstall.ts")
 
 const calls = "pwrite64,pwritev,fdatasync,fsync,mkdir,rename,unlink,rmdir,ftruncate"
 
-/** Whose calls count, and how many kill points are tried, spread over all of them. */
+/** For each file, the number of kill points to try. They are spread over all calls on that file. */
 const places = [
   { file: "log/data.mdb", pointCount: 5 },
   { file: "state/1/data.mdb", pointCount: 2 },
@@ -30,7 +31,7 @@ const temporaryDirectory = Effect.acquireRelease(
   (path) => Effect.sync(() => rmSync(path, { recursive: true, force: true }))
 )
 
-/** Runs the installation in a directory, to its end or to the nth call of a thread on a file. */
+/** Runs the installation in a directory, to its end or until a thread's `killAt`th call on the file. */
 function run(place: { directory: string; file: string | undefined }, snapshot: string, killAt = 0) {
   const { directory, file } = place
   const output = `${directory}.trace`
@@ -45,7 +46,7 @@ function run(place: { directory: string; file: string | undefined }, snapshot: s
   return { isInstalled: stdout === "installed\n", stderr, trace: readFileSync(output, "utf8") }
 }
 
-/** How often a thread made the call that it made most: strace counts each for itself. */
+/** Returns the highest count of any one call in any one thread, because strace counts each separately. */
 const mostCalls = (trace: string): number => {
   const counts = new Map<string, number>()
   for (const [callOfThread] of trace.matchAll(/^\d+ +\w+/gm)) {

@@ -1,6 +1,6 @@
 /**
- * SPEC §16 with real processes: members that need what the log has forgotten get a snapshot over the
- * real transport, once by joining and once by having been away, and go on from there.
+ * SPEC §16, with real processes: a member that needs compacted entries receives a snapshot over the real
+ * transport, and continues from it. The test covers a new member and a member that was down.
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -13,7 +13,7 @@ const { get, joinFlags, places, put, serveAt, startAt, statusOf } = ProcessClust
 
 const compacting = ["--compaction-entries", "20", "--compaction-tail-entries", "5"]
 
-/** One entry each. */
+/** Writes each key in its own log entry. */
 const putMany = ({ listen }: ProcessCluster.Place, keys: ReadonlyArray<string>) =>
   Effect.scoped(
     Effect.flatMap(RpcClientSocket.connect(Endpoint.parse(listen)!), (client) =>

@@ -1,6 +1,7 @@
 /**
- * A snapshot of 64 MiB goes from one process to another, each under a heap of 256 MiB, and neither
- * ever holds all of it (SPEC §16). What they used is printed; `npm run snapshot-bench` takes larger ones.
+ * One process sends a 64 MiB snapshot to another. Each has a heap limit of 256 MiB, and neither ever holds
+ * the whole snapshot (SPEC §16). The test prints their memory use. `npm run snapshot-bench` measures larger
+ * snapshots.
  */
 import { describe, expect, it } from "vitest"
 import type { Report } from "../support/ProcessSnapshotRun.ts"
@@ -10,10 +11,10 @@ const mebibyte = 1024 ** 2
 const stateBytes = 64 * mebibyte
 
 const line = (report: Report) => {
-  const shown = (["heldGrowth", "heapPeak", "anonymousPeak", "residentPeak"] as const).map(
+  const figures = (["heldGrowth", "heapPeak", "anonymousPeak", "residentPeak"] as const).map(
     (name) => `${name} ${Math.round((report[name] ?? 0) / mebibyte)}`
   )
-  return `${report.role}, MiB: ${shown.join(", ")}`
+  return `${report.role}, MiB: ${figures.join(", ")}`
 }
 
 describe("a snapshot between two processes", () => {

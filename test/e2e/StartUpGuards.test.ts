@@ -1,7 +1,7 @@
 /**
- * SPEC §17 on a real process: a directory in the wrong shape is refused with one sentence and exit code
- * 1, before any port is opened. The test holds both ports: a node that came as far as opening one
- * would complain of that instead.
+ * SPEC §17, with a real process: a node refuses an invalid directory with one sentence and exit code 1,
+ * before it opens any port. The test occupies both ports, so a node that tried to open one would report
+ * that error instead.
  */
 import { mkdirSync } from "node:fs"
 import { join } from "node:path"
@@ -29,7 +29,7 @@ const { environments, replace } = StoppedDirectory
 
 type Phase = 0 | 1 | 2
 
-/** A node that was stopped in each phase, and a node of another cluster. */
+/** A stopped node for each phase, and a node of another cluster. */
 class Stopped extends Context.Service<
   Stopped,
   {
@@ -66,7 +66,7 @@ class Stopped extends Context.Service<
   )
 }
 
-/** Given to `serve`; a KEK file of `undefined` gives none. */
+/** The options for `serve`. If `kekFile` is `undefined`, no KEK is passed. */
 interface Start {
   readonly directory: string
   readonly kekFile: string | undefined
@@ -76,9 +76,9 @@ interface Start {
 interface Spoiling {
   readonly what: string
   readonly phase: Phase
-  /** Falsifies the directory. */
+  /** Damages the directory. */
   readonly spoil?: (directory: string, stopped: Stopped["Service"]) => Effect.Effect<void, unknown>
-  /** Starts the node otherwise than it should be. */
+  /** Overrides the correct start options. */
   readonly start?: Partial<Start>
   readonly says: RegExp
 }
@@ -99,7 +99,7 @@ const rewriteState = (
   edit: Parameters<typeof StoppedDirectory.rewriteTables<(typeof stateTables)[number]>>[1]
 ) => StoppedDirectory.rewriteTables({ directory, environment: "state", tables: stateTables }, edit)
 
-/** Changes the bytes of the sidecar, and its checksums with them: here and in `applied`. */
+/** Edits the sidecar, and updates its checksum both in its own record and in `applied`. */
 const falsifySidecar = (directory: string, edit: (body: Buffer) => void) =>
   rewriteState(directory, ({ applied, sidecar }) => {
     const body = Buffer.from(sidecar.get(singleton)!.subarray(0, -Record.checksumBytes))
@@ -111,7 +111,7 @@ const falsifySidecar = (directory: string, edit: (body: Buffer) => void) =>
     applied.put(singleton, Record.encode({ label: "applied", groupId }, progress))
   })
 
-/** Where the active ids stand in a sidecar: after the version and the cluster id (SPEC §8). */
+/** The offsets of the active key ids in a sidecar, after the version and the cluster id (SPEC §8). */
 const activeStorageAt = 17
 const activeRaftAt = 21
 
@@ -281,7 +281,7 @@ const spoilings: ReadonlyArray<Spoiling> = [
   }
 ]
 
-/** A copy of a stopped node that a test may spoil. */
+/** Makes a copy of a stopped node, which a test may damage. */
 const copyOf = Effect.fnUntraced(function* (from: string) {
   const copy = join(yield* Process.temporaryDirectory, "data")
   mkdirSync(copy, { mode: 0o700 })

@@ -1,6 +1,6 @@
 /**
- * SPEC §17 in a cluster of real processes: the node whose key or directory is wrong refuses to start, with
- * one sentence; the other two take writes meanwhile, and it catches up once it is right.
+ * SPEC §17, with real processes: a node with the wrong key or directory refuses to start, with one
+ * sentence. The other two nodes keep accepting writes, and the node catches up once the fault is fixed.
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -9,7 +9,7 @@ import * as SealedCluster from "../support/ProcessSealedCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
 import * as StoppedDirectory from "../support/StoppedDirectory.ts"
 
-/** Stops a follower, spoils something, and starts it so; then mends it. */
+/** Stops a follower, introduces a fault, and checks that the start is refused. Then fixes the fault. */
 const refusedAlone = Effect.fnUntraced(function* (
   cluster: SealedCluster.SealedCluster,
   wrong: {
@@ -48,7 +48,7 @@ describe("a node of a cluster in phase 2", () => {
         key: "during the wrong KEK",
         kekFile: cluster.otherKekFile,
         spoil: () => Effect.void,
-        // Its own key is under a KEK as well, or will be in a moment.
+        // The node's own key is also sealed under the KEK, or soon will be, so either error may come first.
         says: new RegExp(
           `does not (unwrap data keys ${ids.join(", ")}|open the node's own key, .*NODE-KEY);`
         )

@@ -1,6 +1,6 @@
 /**
- * SPEC §4, §17 on a real process: what a node finds around its data (the KEK, the lock, the file system)
- * and refuses, before any port is opened. The test holds both ports.
+ * SPEC §4, §17, with a real process: a node checks its KEK, its lock and its file system before it opens
+ * any port. The test occupies both ports.
  */
 import { chmodSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
@@ -16,7 +16,7 @@ import * as Strace from "../support/StraceProcess.ts"
 const { assertRefused, fresh, serve, stop } = Process
 const { itTraced } = Strace
 
-/** `sealog serve` over a directory, with both ports taken. */
+/** Runs `sealog serve` on a directory while both of its ports are occupied. */
 const started = Effect.fnUntraced(function* (
   directory: string,
   kek: ReadonlyArray<string>,
@@ -68,7 +68,7 @@ describe("sealog serve and its KEK (SPEC §4)", () => {
       const ended = yield* started(directory, both, inVariable(bytes.toString("base64")))
       assertRefused(ended, /more than one of --kek-file, --kek-env/)
 
-      // The same key from either source opens what was sealed.
+      // The same KEK decrypts the data, whether it comes from the environment or from a file.
       const launch = inVariable(bytes.toString("base64"))
       const node = yield* NodeProcess.start(
         [
@@ -132,7 +132,7 @@ describe("sealog serve and the place of its data (SPEC §17)", () => {
     itTraced(`refuses a file system whose fsync answers ${errno}`, () =>
       Effect.gen(function* () {
         const directory = join(yield* Process.temporaryDirectory, "data")
-        // There already: else its creation would fail first.
+        // Create the directory in advance, or its creation would be the first step to fail.
         mkdirSync(directory, { mode: 0o700 })
         const inject = `fsync:error=${errno}`
         const launch = Strace.launch({ output: "/dev/null", calls: ["fsync"], inject })

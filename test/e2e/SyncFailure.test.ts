@@ -1,7 +1,7 @@
 /**
- * SPEC §8: a failed commit stops the node with one sentence and exit code 70 (or 1, before it has served),
- * never by a signal, and is never tried again in the process. Errors of the disk are injected into a real
- * node with strace; afterwards it is restarted without them and read.
+ * SPEC §8: a failed commit stops the node with one sentence and exit code 70 (or 1, if it has not served
+ * yet), never with a signal. The process never retries the commit. strace injects disk errors into a real
+ * node. The test then restarts the node without errors and reads its data.
  */
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
@@ -22,20 +22,20 @@ type Environment = "log" | "state"
 
 interface Fault {
   readonly environment: Environment
-  /** While it is made, an environment has another name. */
+  /** Targets the temporary name that an environment has while it is being created. */
   readonly isUnfinished?: boolean
   readonly call: "fdatasync" | "fsync" | "pwrite64"
-  /** The third such call of a thread: `3`; and all later ones: `3+`. */
+  /** Which calls fail: `3` means a thread's third such call, and `3+` includes all later calls. */
   readonly when: string
 }
 
 const before = ["before-0", "before-1", "before-2"]
-/** More than any fault waits for. */
+/** Enough puts to trigger every fault. */
 const putsMax = 24
-/** So many of these make the node write its state, which else waits for more. */
+/** This many large values force the node to write its state, which it otherwise defers. */
 const filler = { value: "x".repeat(1_000_000), count: 5 }
 
-/** A stopped node in phase 2 that has a few values. */
+/** Prepares a stopped node in phase 2 that holds a few values. */
 const stoppedNode = Effect.gen(function* () {
   const options = yield* Process.fresh
   const node = yield* Process.serve(options)
@@ -49,7 +49,7 @@ const stoppedNode = Effect.gen(function* () {
   return options
 })
 
-/** Puts until one fails; answers those that were acknowledged and the failure. */
+/** Writes until a put fails. Returns the acknowledged puts and the failure. */
 const putUntilFailure = Effect.fnUntraced(function* (
   endpoint: Endpoint.Endpoint,
   environment: Environment
@@ -69,8 +69,8 @@ const putUntilFailure = Effect.fnUntraced(function* (
   return { acknowledged, failure }
 })
 
-/** Starts a node that meets the fault, writes to it until it stops, and returns how that went. */
-const meet = Effect.fnUntraced(function* (options: NodeProcess.ServeOptions, fault: Fault) {
+/** Starts a node with the fault injected, writes to it until it stops, and returns the outcome. */
+const runWithFault = Effect.fnUntraced(function* (options: NodeProcess.ServeOptions, fault: Fault) {
   const { call, environment, isUnfinished = false, when } = fault
   const output = join(options.directory, "../trace")
   const place = placesOf(options.directory)[environment]
@@ -98,7 +98,7 @@ const meet = Effect.fnUntraced(function* (options: NodeProcess.ServeOptions, fau
   return { ended, injected, events, hasServed: served._tag === "Some", ...puts }
 })
 
-/** Restarts without a fault: what was acknowledged is there, and what was never sent is not. */
+/** Restarts the node without a fault. Acknowledged writes must be present, and unsent writes absent. */
 const assertWhole = Effect.fnUntraced(function* (
   options: NodeProcess.ServeOptions,
   { kept, put }: { readonly kept: ReadonlyArray<string>; readonly put: ReadonlyArray<string> }
@@ -106,8 +106,8 @@ const assertWhole = Effect.fnUntraced(function* (
   const node = yield* Process.serve(options)
   const client = yield* RpcClientSocket.connect(node.endpoint)
   const read = (key: string) =>
-    Effect.map(client.get(key), (found) =>
-      found === undefined ? undefined : Buffer.from(found.value).toString()
+    Effect.map(client.get(key), (entry) =>
+      entry === undefined ? undefined : Buffer.from(entry.value).toString()
     )
   for (const key of [...kept, ...put]) assert.strictEqual(yield* read(key), key)
   const open = `put-${put.length}`
@@ -116,13 +116,13 @@ const assertWhole = Effect.fnUntraced(function* (
   assert.strictEqual((yield* Process.stop(node, "SIGTERM")).code, 0)
 }, Effect.scoped)
 
-/** The log says what it likes; besides it there is one sentence, the last line. */
+/** Asserts that stderr has exactly one sentence besides the log lines, and that it comes last. */
 const assertOneSentence = (stderr: string, sentence: RegExp) => {
   const lines = stderr.trimEnd().split("\n")
-  const said = lines.filter((line) => !line.startsWith("timestamp="))
-  assert.lengthOf(said, 1, stderr)
-  assert.match(said[0]!, sentence)
-  assert.strictEqual(lines.at(-1), said[0])
+  const sentences = lines.filter((line) => !line.startsWith("timestamp="))
+  assert.lengthOf(sentences, 1, stderr)
+  assert.match(sentences[0]!, sentence)
+  assert.strictEqual(lines.at(-1), sentences[0])
 }
 
 const nameOf = ({ call, environment, when }: Fault) => `${call} ${when} of the ${environment}`
@@ -132,29 +132,32 @@ const environments = ["log", "state"] as const
 const faultsOf = (call: Fault["call"], whens: ReadonlyArray<string>) =>
   environments.flatMap((environment) => whens.map((when): Fault => ({ environment, call, when })))
 
-type Met = Effect.Success<ReturnType<typeof meet>>
+type Outcome = Effect.Success<ReturnType<typeof runWithFault>>
 
-/** A copy of the stopped node meets the fault, and is whole after it. */
-const meetInCopy = Effect.fnUntraced(function* (original: NodeProcess.ServeOptions, fault: Fault) {
+/** Injects the fault into a copy of the stopped node, and asserts that its data is intact afterwards. */
+const runCopyWithFault = Effect.fnUntraced(function* (
+  original: NodeProcess.ServeOptions,
+  fault: Fault
+) {
   const { call, environment, when } = fault
   const directory = `${original.directory}-${environment}-${call}-${when}`
   const options = { ...original, directory }
   copied(original.directory, directory)
-  const met = yield* Effect.scoped(meet(options, fault))
-  yield* assertWhole(options, { kept: before, put: met.acknowledged })
-  return met
+  const outcome = yield* Effect.scoped(runWithFault(options, fault))
+  yield* assertWhole(options, { kept: before, put: outcome.acknowledged })
+  return outcome
 })
 
-const assertHalted = (fault: Fault, { ended, hasServed }: Met) => {
+const assertHalted = (fault: Fault, { ended, hasServed }: Outcome) => {
   assert.strictEqual(ended.signal, null, `${nameOf(fault)}: ${ended.stderr}`)
   const sentence = `^sealog: .*the ${fault.environment} could not be written .*Input/output error`
   assertOneSentence(ended.stderr, new RegExp(sentence))
-  // A node that has not served may take it for a refused start.
+  // A node that has not served yet may report the fault as a refused start.
   assert.include(hasServed ? [70] : [1, 70], ended.code, nameOf(fault))
 }
 
-/** Whether what failed was LMDB's meta page: written through a descriptor that syncs. */
-const wasMeta = ({ events, injected }: Met): boolean => {
+/** Returns whether the failed write was LMDB's meta page, which goes through a synchronous descriptor. */
+const wasMeta = ({ events, injected }: Outcome): boolean => {
   const syncing = events
     .filter((event) => event._tag === "Left")
     .filter(({ argumentText, name }) => name === "openat" && argumentText.includes("O_DSYNC"))
@@ -162,8 +165,8 @@ const wasMeta = ({ events, injected }: Met): boolean => {
   return syncing.includes(StraceTrace.descriptorOf(injected[0]!.argumentText)?.number)
 }
 
-/** When the write of a page fails, LMDB says so too, without an end of line. */
-const assertEnded = (fault: Fault, { ended, hasServed }: Met) => {
+/** When a page write fails, LMDB prints its own message too, without a newline. */
+const assertEnded = (fault: Fault, { ended, hasServed }: Outcome) => {
   const { code, signal, stderr } = ended
   assert.strictEqual(signal, null, `${nameOf(fault)}: ${stderr}`)
   assert.match(stderr, new RegExp(`sealog: .*the ${fault.environment} could not be written`))
@@ -175,10 +178,10 @@ describe("a node whose disk fails", () => {
     Effect.gen(function* () {
       const original = yield* stoppedNode
       for (const fault of faultsOf("fdatasync", ["1", "9", "3+"])) {
-        const met = yield* meetInCopy(original, fault)
-        assertHalted(fault, met)
-        // The third may be before or after the start is over; the ninth is after it.
-        if (fault.when === "9") assert.isTrue(met.hasServed, nameOf(fault))
+        const outcome = yield* runCopyWithFault(original, fault)
+        assertHalted(fault, outcome)
+        // The third call may come during or after start-up. The ninth always comes after it.
+        if (fault.when === "9") assert.isTrue(outcome.hasServed, nameOf(fault))
       }
     })
   )
@@ -189,16 +192,16 @@ describe("a node whose disk fails", () => {
       Effect.gen(function* () {
         const original = yield* stoppedNode
         for (const environment of environments) {
-          // One write after the other, until both kinds of page were among them.
+          // Fail each write in turn, until both kinds of page have been hit.
           const kinds = new Set<"meta" | "other">()
           for (let at = 2; kinds.size < 2; at += 1) {
             assert.isBelow(at, 12, `only ${[...kinds]} pages were written`)
             const fault: Fault = { environment, call: "pwrite64", when: `${at}` }
-            const met = yield* meetInCopy(original, fault)
-            const isMeta = wasMeta(met)
+            const outcome = yield* runCopyWithFault(original, fault)
+            const isMeta = wasMeta(outcome)
             kinds.add(isMeta ? "meta" : "other")
-            if (isMeta) assertHalted(fault, met)
-            else assertEnded(fault, met)
+            if (isMeta) assertHalted(fault, outcome)
+            else assertEnded(fault, outcome)
           }
         }
       })
@@ -212,7 +215,7 @@ describe("a node whose disk fails", () => {
         .map((fault) => ({ ...fault, isUnfinished: true }))
       for (const [at, fault] of faults.entries()) {
         const options = { kekFile, nodeName, directory: `${directory}-${at}` }
-        const { ended, hasServed } = yield* Effect.scoped(meet(options, fault))
+        const { ended, hasServed } = yield* Effect.scoped(runWithFault(options, fault))
         assert.isFalse(hasServed, nameOf(fault))
         assert.strictEqual(ended.code, 1, `${nameOf(fault)}: ${ended.stderr}`)
         assertOneSentence(ended.stderr, /^sealog: data directory .* cannot be used/)

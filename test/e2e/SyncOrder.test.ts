@@ -1,6 +1,6 @@
 /**
- * SPEC §8, §19 (I4): an acknowledgement leaves only after the entry is on disk. Observed from outside,
- * in the system calls of a real node; `support/StraceSyncOrder.ts` says what counts.
+ * SPEC §8, §19 (I4): a node sends an acknowledgement only after the entry is on disk. The test observes the
+ * system calls of a real node. `support/StraceSyncOrder.ts` defines the rules.
  */
 
 import { readFileSync, realpathSync } from "node:fs"
@@ -24,14 +24,14 @@ const calls = [
   ...["fdatasync", "fsync"]
 ]
 
-/** No canary is the beginning of another one. */
+/** The suffix ensures that no canary is a prefix of another. */
 const canariesOf = (name: string, count: number) =>
   Array.from({ length: count }, (_, at) => `${name}-${at}-canary`)
 
 const putInOrder = (client: RpcClientSocket.Client, canaries: ReadonlyArray<string>) =>
   Effect.forEach(canaries, (canary) => client.put(canary, "v"), { discard: true })
 
-/** Runs `body` against a traced node, stops it, and reads what it did. */
+/** Runs `body` against a traced node, stops the node, and parses the trace. */
 const traced = Effect.fnUntraced(function* <E>(
   body: (node: Effect.Success<ReturnType<typeof Process.serve>>) => Effect.Effect<void, E>,
   environment: Readonly<Record<string, string>> = {}
@@ -63,7 +63,8 @@ describe("an acknowledgement leaves after the sync", () => {
           yield* client.enableRaftEnvelope
           yield* putInOrder(client, sealed)
         }, Effect.scoped),
-        // Above this level the node changes its key meanwhile: an entry that nobody waits for.
+        // At higher levels the node changes its key in the background, in an entry that no client waits
+        // for.
         atLevel(Level.sealedKeys - 1).environment
       )
       const inPlain = StraceSyncOrder.check(events, { file, canaries: plain, entry: "canary" })
@@ -75,7 +76,7 @@ describe("an acknowledgement leaves after the sync", () => {
       const inSealed = StraceSyncOrder.check(events, { file, canaries: sealed, entry })
       assert.deepStrictEqual(inSealed.violations, [])
       assert.deepStrictEqual(inSealed.acknowledged, sealed)
-      // The log does not show them, so nothing weaker than this could have been asked for.
+      // Sealed canaries never appear in the log, so the stricter check by canary cannot be used for them.
       const byCanary = StraceSyncOrder.check(events, { file, canaries: sealed, entry: "canary" })
       assert.deepStrictEqual(
         byCanary.violations,

@@ -1,4 +1,4 @@
-/** SPEC §15: rolling upgrades of a cluster under load, a step back, and the end of them. */
+/** SPEC §15: rolling upgrades of a cluster under load, a rollback, and `upgrade finish`. */
 import { readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
@@ -17,7 +17,7 @@ import * as SessionWriters from "../processes/SessionWriters.ts"
 import * as OperatedCluster from "../support/ProcessOperatedCluster.ts"
 import * as Process from "../support/ProcessSealog.ts"
 
-/** The releases that found the clusters of these tests. */
+/** The releases under which the clusters of these tests are founded. */
 const released = "e4d73ba"
 const secondReleased = "cb64c79"
 const [before, secondBefore, now] = [
@@ -51,7 +51,7 @@ describe("a cluster of the first release", () => {
         const finished = yield* finish()
         assert.strictEqual(finished.code, 0, finished.stderr)
         yield* writers.more(5, "the end of the upgrade")
-        // From here on there is no way back.
+        // From here on, a rollback is refused.
         yield* cluster.end(first, "SIGTERM")
         const refused = yield* cluster.attempt(first, [], before)
         const { code, stderr } = yield* refused.end
@@ -84,14 +84,14 @@ describe("an encrypted cluster of the second release", () => {
         const runs = Effect.fnUntraced(function* (name: string, program: string, what: string) {
           yield* restarts(name, program, what)
           const restarted = Endpoint.parse(cluster.placeOf(name).listen)!
-          const found = yield* readAt(founded, restarted, leasedKey)
-          assert.isDefined(found, `the lease ended during the restart of ${name}`)
+          const entry = yield* readAt(founded, restarted, leasedKey)
+          assert.isDefined(entry, `the lease ended during the restart of ${name}`)
         })
         const [first, ...others] = names as unknown as [string, ...ReadonlyArray<string>]
         const atFirst = ["--endpoint", join(cluster.placeOf(first).directory, "SOCKET"), "--json"]
         const finish = Process.sealog("upgrade", "finish", ...atFirst)
         yield* runs(first, now, "the beginning")
-        // The leader decides, so let it be the node that may know a newer level.
+        // The leader decides, so transfer leadership to the node that may support a newer level.
         Process.json(yield* Process.sealog("leader", "transfer", first, ...atFirst))
         const tooEarly = yield* finish
         if (tooEarly.code !== 0 && Level.newest > level)
@@ -112,7 +112,7 @@ describe("an encrypted cluster of the second release", () => {
         const stranger = yield* Process.sealog("kv", "get", "small", ...inClear)
         Process.assertRefused(stranger, /AccessDenied/)
         yield* assertReadable(founded)
-        // The first line is the put, the second one the end of the lease.
+        // The first line is the put, and the second line is the end of the lease.
         const ended = JSON.parse((yield* watcher.lines(2))[1]!) as Changed
         assert.deepInclude(ended.changes[0], { change: "delete", key: leasedKey })
         assert.isUndefined(yield* client.get(leasedKey))
@@ -154,7 +154,7 @@ describe("sealog upgrade finish", () => {
 type Cluster = Effect.Success<ReturnType<typeof OperatedCluster.start>>
 type Writers = Effect.Success<ReturnType<typeof SessionWriters.start>>
 
-/** Restarts a node with the program of a release. Clients write before, while it is down, and after. */
+/** Restarts a node with the program of a release. Clients write before, during and after the restart. */
 const restartsOf = (cluster: Cluster, writers: Writers) =>
   Effect.fnUntraced(function* (name: string, program: string, what: string) {
     yield* writers.more(5, what)
@@ -172,8 +172,9 @@ interface Changed {
 }
 
 /**
- * Three encrypted members of an earlier release, at the newest level of that release. Clients of the same
- * release have an access file: one keeps a lease, another one watches the key of that lease.
+ * Founds three encrypted members of an earlier release, at the newest level of that release. Two clients of
+ * the same release use an access file: one keeps a lease alive, and the other watches the key of that
+ * lease.
  */
 const foundSealed = Effect.fnUntraced(function* (program: string) {
   const { kekFile } = yield* Process.fresh
@@ -202,7 +203,7 @@ const foundSealed = Effect.fnUntraced(function* (program: string) {
     [
       run("lease", "grant", "20", ...asApp),
       run("kv", "put", "large", "--file", largeFile, ...asApp),
-      // From now on changes are kept, so the watcher misses none, whenever it begins.
+      // Keep changes from now on, so that the watcher misses none, whenever it starts.
       run("kv", "history", ...asApp)
     ],
     { concurrency: "unbounded" }
@@ -218,16 +219,16 @@ const foundSealed = Effect.fnUntraced(function* (program: string) {
     cluster,
     keeper,
     level,
-    /** All that were given so far. */
+    /** All revisions assigned so far. */
     revisions: Array.from({ length: revision }, (_, at) => at + 1),
-    /** Runs a command of that release, and returns what it answered. */
+    /** Runs a command of that release, and returns its answer. */
     run,
     values,
     watcher
   }
 })
 
-/** Fields of the answers that are used here; each command has its own. */
+/** The answer fields that these tests use. Each command returns only some of them. */
 interface Answer {
   readonly leaseId: string
   readonly level: number
@@ -236,19 +237,19 @@ interface Answer {
 
 type Founded = Effect.Success<ReturnType<typeof foundSealed>>
 
-/** Asks this member only, with the access file. */
+/** Reads the key from this member only, using the access file. */
 const readAt = ({ access }: Founded, endpoint: Endpoint.Endpoint, key: string) =>
   RpcClientSocket.connect(endpoint, { credentials: access.file }).pipe(
     Effect.flatMap((member) => RpcIdempotent.ask(member.get(key))),
     Effect.scoped
   )
 
-/** Every member returns every value whole. */
+/** Asserts that every member returns every value intact. */
 const assertReadable = Effect.fnUntraced(function* (founded: Founded) {
   for (const endpoint of founded.cluster.endpoints) {
     for (const [key, value] of Object.entries(founded.values)) {
-      const found = yield* readAt(founded, endpoint, key)
-      assert.isTrue(value.equals(found!.value), `${key} at ${Endpoint.format(endpoint)}`)
+      const entry = yield* readAt(founded, endpoint, key)
+      assert.isTrue(value.equals(entry!.value), `${key} at ${Endpoint.format(endpoint)}`)
     }
   }
 })

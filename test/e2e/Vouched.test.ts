@@ -1,6 +1,7 @@
 /**
- * SPEC §9: two members that have never met lead on, although all members that knew both are gone, once an
- * operator has accepted the newer one at the older one. No member can say whether the newer one was removed.
+ * SPEC §9: two members that have never been connected keep the cluster running after all members that knew
+ * both are gone. An operator must first accept the newer member at the older one, because no member can say
+ * whether the newer one was removed.
  */
 import { readFileSync, rmSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
@@ -38,15 +39,15 @@ it.live(
           return members.find(({ nodeName }) => nodeName === "n4")?.role === "voter" || undefined
         })
       )
-      // The leader needs n4 for a majority then, and may have yet to connect to it.
+      // The leader then needs n4 for a majority, and may not be connected to it yet.
       const remove = sealog("member", "remove", "n1", "--endpoint", two.listen)
       yield* answered(Effect.map(remove, ({ code }) => code === 0 || undefined))
       yield* ProcessCluster.put([two, four], "b", "2")
       for (const node of [nodes[0]!, nodes[1]!]) yield* stop(node, "SIGKILL")
 
-      // Without its papers.
+      // Start n4 without its peer keys file, so that it cannot show who signed for its key.
       const file = join(four.directory, PeerKeysFile.fileName)
-      const papers = readFileSync(file)
+      const peerKeysBytes = readFileSync(file)
       yield* stop(newer, "SIGTERM")
       rmSync(file)
       const unknown = yield* ProcessCluster.startAt(four)
@@ -54,14 +55,14 @@ it.live(
       yield* old.said(/no member known to the refusing node has signed for its key/)
       yield* stop(unknown, "SIGKILL")
 
-      writeFileSync(file, papers)
+      writeFileSync(file, peerKeysBytes)
       yield* ProcessCluster.startAt(four)
       yield* old.said(/member 4\) is refused: .*sealog member accept/)
       const accept = (endpoint: string) => sealog("member", "accept", "n4", "--endpoint", endpoint)
       assertRefused(yield* accept(three.listen), /only the operator of this node.*SOCKET/)
       const accepted = yield* accept(join(three.directory, "SOCKET"))
       assert.strictEqual(accepted.stdout, "this node accepts n4 (member 4) from now on\n")
-      // A restart does not ask again.
+      // The acceptance survives a restart.
       yield* stop(old, "SIGKILL")
       yield* ProcessCluster.startAt(three)
       yield* ProcessCluster.put([three, four], "c", "3")

@@ -1,6 +1,6 @@
 /**
- * SPEC §22: whoever watches a cluster of real processes is told of every change, once, whatever becomes of
- * the nodes meanwhile; and what `sealog kv watch` prints.
+ * SPEC §22: a watcher of a cluster of real processes receives every change exactly once, whatever happens
+ * to the nodes. Also checks the output of `sealog kv watch`.
  */
 import { join } from "node:path"
 import { assert, describe, expect, it } from "@effect/vitest"
@@ -33,8 +33,8 @@ describe("watching a cluster", () => {
       const flags = ["--compaction-entries", "50", "--compaction-tail-entries", "10"]
       const cluster = yield* Cluster.start({ directory, names, kekFile, flags })
       const endpoints = names.map((name) => Endpoint.format(cluster.endpointOf(name)))
-      const clientOf = (...known: ReadonlyArray<string>) =>
-        Layer.build(SealogClient.layer({ endpoints: known, deadline: "2 minutes" }))
+      const clientOf = (...clientEndpoints: ReadonlyArray<string>) =>
+        Layer.build(SealogClient.layer({ endpoints: clientEndpoints, deadline: "2 minutes" }))
       const writer = Context.get(yield* clientOf(...endpoints), KvStore)
       const written: Array<readonly [revision: number, key: string]> = []
       const write = (count: number) =>
@@ -46,28 +46,33 @@ describe("watching a cluster", () => {
             ),
           { concurrency: 4 }
         )
-      // Each knows one node, and the last one all of them.
-      const told = [...names.map(() => []), []] as Array<Array<readonly [number, string]>>
+      // Each watcher knows one node, except the last watcher, which knows all nodes.
+      const changesByWatcher = [...names.map(() => []), []] as Array<
+        Array<readonly [number, string]>
+      >
       const lastKey = "the last"
       const watching = yield* Effect.forEach([...endpoints.keys(), endpoints.length], (at) =>
         Effect.gen(function* () {
-          const known = endpoints[at] === undefined ? endpoints : [endpoints[at]]
-          const { changes } = Context.get(yield* clientOf(...known), Watch)
+          const watcherEndpoints = endpoints[at] === undefined ? endpoints : [endpoints[at]]
+          const { changes } = Context.get(yield* clientOf(...watcherEndpoints), Watch)
           yield* changes({ span: Span.all, marks: true }).pipe(
             Stream.tap(({ changes: all, revision }) =>
               Effect.sync(() => {
-                for (const { key } of all) told[at]!.push([revision, Buffer.from(key).toString()])
+                for (const { key } of all)
+                  changesByWatcher[at]!.push([revision, Buffer.from(key).toString()])
               })
             ),
-            Stream.takeUntil(() => told[at]!.at(-1)?.[1] === lastKey),
+            Stream.takeUntil(() => changesByWatcher[at]!.at(-1)?.[1] === lastKey),
             Stream.runDrain
           )
         }).pipe(Effect.forkScoped)
       )
-      // They have begun once a first change has come to all of them.
+      // The watchers have started once each of them has received a change.
       yield* Cluster.until(
         "watchers that have begun",
-        Effect.map(write(1), () => (told.every(({ length }) => length > 0) ? true : undefined))
+        Effect.map(write(1), () =>
+          changesByWatcher.every(({ length }) => length > 0) ? true : undefined
+        )
       )
       yield* write(30)
       const admin = yield* RpcClientSocket.connect(names.map(cluster.endpointOf))
@@ -76,7 +81,7 @@ describe("watching a cluster", () => {
       yield* cluster.kill(leader)
       yield* write(150)
       yield* cluster.restart(leader)
-      // The one that was away may still be taking its snapshot.
+      // The restarted node may still be installing its snapshot.
       const cutOver = Cluster.until(
         "cutover",
         Effect.map(Effect.option(admin.enableRaftEnvelope), Option.getOrUndefined)
@@ -85,10 +90,10 @@ describe("watching a cluster", () => {
       yield* writer.put(bytes(lastKey), bytes(""))
       yield* Effect.forEach(watching, Fiber.join)
       const all = written.toSorted(([a], [b]) => a - b)
-      for (const [at, seen] of told.entries()) {
-        const known = all.filter(([revision]) => revision >= seen[0]![0])
-        expect(seen.slice(0, -1), `watcher ${at}`).toEqual(known)
-        expect(seen.length).toBeGreaterThan(240)
+      for (const [at, receivedChanges] of changesByWatcher.entries()) {
+        const expectedChanges = all.filter(([revision]) => revision >= receivedChanges[0]![0])
+        expect(receivedChanges.slice(0, -1), `watcher ${at}`).toEqual(expectedChanges)
+        expect(receivedChanges.length).toBeGreaterThan(240)
       }
     })
   )

@@ -1,6 +1,6 @@
 /**
- * SPEC §18, §21: the yearly change of the data keys, as OPERATIONS has it, while a client writes and a
- * scraper reads the metrics of every node: neither is refused once.
+ * SPEC §18, §21: follows the yearly change of the data keys in docs/OPERATIONS.md while a client writes and
+ * a scraper reads the metrics of every node. Neither is ever refused.
  */
 
 import { readFileSync, renameSync, writeFileSync } from "node:fs"
@@ -33,7 +33,10 @@ interface Scraper {
   readonly serverName: string
 }
 
-/** As Prometheus does it: it trusts the certificates in the file, and asks for the node by that name. */
+/**
+ * Scrapes as Prometheus does: trusts the certificates in the file, and requests the node by its server
+ * name.
+ */
 const scraped = (port: number, { pem, serverName }: Scraper) =>
   Effect.tryPromise(
     () =>
@@ -55,27 +58,30 @@ const written = (file: string, count: number) =>
     })
   )
 
-/** Counts what succeeds, and keeps what fails because the two ends do not know each other. */
+/**
+ * Repeats `once`, counts the successes, and records the failures in which one end does not recognize the
+ * other.
+ */
 const always = <E extends { readonly _tag: string }>(
   once: (count: number) => Effect.Effect<unknown, E>
 ) => {
-  const seen = { doneCount: 0, lockedOut: [] as Array<E> }
+  const tally = { doneCount: 0, lockedOut: [] as Array<E> }
   const step = Effect.matchEffect(
-    Effect.suspend(() => once(seen.doneCount)),
+    Effect.suspend(() => once(tally.doneCount)),
     {
       onSuccess: () =>
         Effect.sync(() => {
-          seen.doneCount += 1
+          tally.doneCount += 1
         }),
       onFailure: (failure) =>
         Effect.sync(() => {
           const isElection = ["LeaderLost", "LeaderNotReady", "NotLeader", "ProposalTimedOut"]
-          if (!isElection.includes(failure._tag)) seen.lockedOut.push(failure)
+          if (!isElection.includes(failure._tag)) tally.lockedOut.push(failure)
         })
     }
   )
   const running = Effect.forkChild(Effect.forever(Effect.andThen(step, Effect.sleep(50))))
-  return Effect.map(running, (fiber) => ({ seen, fiber }))
+  return Effect.map(running, (fiber) => ({ seen: tally, fiber }))
 }
 
 describe("the yearly change of the data keys", () => {
@@ -119,7 +125,7 @@ describe("the yearly change of the data keys", () => {
               status === 200 ? Effect.void : Effect.fail({ _tag: `Status${status}` })
             )
           )
-          /** Both have done something since. */
+          /** Waits until both the writer and the scraper have made progress. */
           const goOn = Effect.gen(function* () {
             const [writes, scrapes] = [writing.seen.doneCount, scraping.seen.doneCount]
             const isOver = () =>
@@ -147,7 +153,7 @@ describe("the yearly change of the data keys", () => {
 
           yield* encryption("rotate-dek", "--purpose", "raft")
           if (!isRecorded) {
-            // As scripts for earlier releases do it: the fingerprint is forgotten, and the last step says so.
+            // Scripts for earlier releases skip the new fingerprint. The last step must report that.
             yield* encryption("rotate-dek", "--purpose", "storage")
             yield* sealedAgain
             assertRefused(yield* retire, /clients identify the cluster .*sealog access renew-key/)
