@@ -1,4 +1,4 @@
-/** SPEC §21: access is given and taken on the leader, and the fingerprint of the cluster stays. */
+/** SPEC §21: the leader grants and revokes access, and the cluster's fingerprint stays the same. */
 import { mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
@@ -68,8 +68,8 @@ it.live("clients know the cluster by one fingerprint, through rotations and rest
       const first = yield* add(grantOf("app"))
       expect(first.wasAlready).toBe(false)
       expect(yield* add(grantOf("app"))).toEqual({ ...first, wasAlready: true })
-      const taken = yield* Effect.flip(add(grantOf("app", { pin: "f".repeat(64) as Pin })))
-      expect(taken).toMatchObject({ _tag: "AccessRefused", reason: "nameTaken" })
+      const rejection = yield* Effect.flip(add(grantOf("app", { pin: "f".repeat(64) as Pin })))
+      expect(rejection).toMatchObject({ _tag: "AccessRefused", reason: "nameTaken" })
 
       const { keys } = yield* status
       yield* Effect.flatMap(EncryptionAdmin, (admin) => admin.rotateDek({ purpose: "storage" }))
@@ -83,12 +83,12 @@ it.live("clients know the cluster by one fingerprint, through rotations and rest
       const admin = yield* AccessAdmin
       expect([...admin.current().keys()]).toEqual(["app", "second"])
       expect((yield* add(grantOf("third"))).fingerprint).toBe(fingerprint)
-      const left = { clientCount: 2, isClosed: false }
+      const remaining = { clientCount: 2, isClosed: false }
       expect(yield* admin.remove("app")).toEqual({
-        ...{ ...left, wasAlready: false },
+        ...{ ...remaining, wasAlready: false },
         ...{ leaseCount: 0, leasedKeyCount: 0 }
       })
-      expect(yield* admin.remove("app")).toEqual({ ...left, wasAlready: true })
+      expect(yield* admin.remove("app")).toEqual({ ...remaining, wasAlready: true })
       expect([...admin.current().keys()]).toEqual(["second", "third"])
     }).pipe(Effect.provide(nodeAt(directory)))
   })
@@ -106,7 +106,7 @@ it.live("the data key behind the fingerprint of the clients is not retired", () 
       yield* ready
       yield* enableStorage
       const { replacedKeyId: unused } = yield* rotate
-      // Without clients nothing needs it.
+      // Without clients, nothing needs the key.
       yield* retire(unused)
 
       const { fingerprint } = yield* add(grantOf("app"))
@@ -141,7 +141,7 @@ it.live(
         const retirement = yield* KeyRetirement
         const { pin } = grantOf("app")
         const written = Effect.map(NodeStatus, ({ read }) => read().lastIndex)
-        /** How many entries it takes when the client connects so, however often. */
+        /** Returns how many log entries result when the client connects repeatedly with this fingerprint. */
         const connecting = Effect.fnUntraced(function* (fingerprint: Pin) {
           const before = yield* written
           for (let time = 0; time < 5; time++) {
@@ -168,7 +168,7 @@ it.live(
           places: [{ reason: "clients", clients: ["app"] }]
         })
         expect([yield* connecting(renewed), fileOf()]).toEqual([1, "current"])
-        // Another program of the client has the old file, which is noted while the key is to be retired.
+        // Another program of the client still uses the old file. The node notices during the retirement.
         const retiring = yield* Effect.forkChild(Effect.flip(retirement.retire(replacedKeyId)), {
           startImmediately: true
         })

@@ -1,4 +1,4 @@
-/** SPEC §12, §14, §15: encryption and membership are changed one at a time on a leader. */
+/** SPEC §12, §14, §15: a leader runs encryption and membership changes one at a time. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -107,7 +107,7 @@ const refusals = [
   ["cutover", "CutoverInFlight"]
 ] as const
 
-/** It comes when the time is over, and not before. */
+/** Returns the rejection, and asserts that it arrives exactly at the time-out. */
 const refusalOf = (holder: TurnHolder) =>
   Effect.gen(function* () {
     const refused = yield* start(Effect.flip(take(holder)))

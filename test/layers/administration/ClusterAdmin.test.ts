@@ -1,6 +1,6 @@
 /**
- * SPEC §15: changes of the cluster on its leader, over an engine and a network that the test answers
- * for; and what becomes of them at a node that does not lead.
+ * SPEC §15: membership changes on a leader with a fake engine and network, and on a node that is not the
+ * leader.
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Deferred from "effect/Deferred"
@@ -147,7 +147,7 @@ describe("a leader that changes its cluster", () => {
   it.effect("waits for a change that a member makes of its own, and goes on", () =>
     withLeader((leader, admin) =>
       Effect.gen(function* () {
-        // It comes after this one was decided, and before it is appended.
+        // Another change arrives after this change was decided but before it is appended.
         leader.refusal = new MembershipChangeRefused({ reason: "pending" })
         leader.until = Effect.sync(() => {
           leader.isPending = true

@@ -1,4 +1,4 @@
-/** SPEC §15: once there are DEKs, who comes in or gets a vote is asked and registered first. */
+/** SPEC §15: once DEKs exist, a node is checked and registered before it is added or promoted. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"

@@ -1,4 +1,4 @@
-/** SPEC §14: members are asked once the latest configuration in the log is applied. */
+/** SPEC §14: the leader queries the members only after it has applied the latest configuration in its log. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -8,7 +8,7 @@ import * as NodeConfigLive from "../../../src/layers/node/NodeConfigLive.ts"
 import { RaftEngine } from "../../../src/services/engine/RaftEngine.ts"
 import { start } from "../../support/Fibers.ts"
 
-/** A leader whose newest membership entry is applied when the test says so. */
+/** A leader whose newest membership entry stays pending until the test applies it. */
 const withLeader = <A, E>(
   test: (leader: { isPending: boolean }) => Effect.Effect<A, E, RaftEngine>
 ) =>

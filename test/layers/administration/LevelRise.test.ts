@@ -1,4 +1,6 @@
-/** SPEC §15: the leader raises the level once every member can read it, for just the members there are. */
+/**
+ * SPEC §15: the leader raises the level once every member supports it, and only for exactly those members.
+ */
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -31,7 +33,7 @@ class Leader {
   members = Members.empty
   intake: Intake = { _tag: "Open", term }
   isAble = true
-  /** While its members are asked. */
+  /** Runs while the leader queries its members. */
   meanwhile = () => {}
   readonly outcomes: Array<LevelOutcome["_tag"]> = []
   readonly proposed: Array<unknown> = []

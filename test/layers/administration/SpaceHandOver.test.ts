@@ -1,4 +1,4 @@
-/** SPEC §8: a cluster in one process whose leader's disk fills up, on the test clock. */
+/** SPEC §8: the leader's disk fills up in an in-process cluster on the test clock. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
@@ -35,7 +35,7 @@ describe("a leader whose disk fills up", () => {
       for (let second = 0; second < 30; second++) yield* TestClock.adjust(1_000)
       assert.strictEqual(cluster.engine(leader).status().term, term)
 
-      // There is room on one, then on none but the first again.
+      // First only a follower has free space, then only the original leader.
       cluster.disk(followers[0]).freeBytes = 2 * freeBytesMin
       yield* until(() => cluster.readyLeader() === followers[0])
       cluster.disk(followers[0]).freeBytes = freeBytesMin

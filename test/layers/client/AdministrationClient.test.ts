@@ -1,4 +1,4 @@
-/** The administration of a cluster by a client: the services of a node, over a real socket. */
+/** A client administers a cluster through the same services as a node, over a real socket. */
 import { describe, expect, it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"

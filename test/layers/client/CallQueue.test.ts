@@ -1,4 +1,4 @@
-/** The calls of a client that wait, against a plain list of them. */
+/** Checks a client's queue of waiting calls against a plain list. */
 import { describe, expect, it } from "vitest"
 import * as KvFrame from "../../../src/domain/api/KvFrame.ts"
 import { bounds, CallQueue } from "../../../src/layers/client/CallQueue.ts"

@@ -1,4 +1,4 @@
-/** What befalls a request on its way is told truly: nothing happened, or that is not known. */
+/** A failure in transit is reported accurately: either nothing was applied, or the outcome is unknown. */
 import { describe, expect, it } from "vitest"
 import * as Errors from "../../../src/domain/api/Errors.ts"
 import * as FailureMeaning from "../../../src/domain/api/FailureMeaning.ts"
@@ -16,9 +16,9 @@ const ofTheWay = [
 describe("a failure of the way", () => {
   it("means the same for a write by its new name, and says why", () => {
     for (const failure of ofTheWay) {
-      const told = ClientFailure.ofWrite(failure)
-      expect(FailureMeaning.of(told).write).toBe(FailureMeaning.of(failure).write)
-      expect(told.message).toContain("it was cut")
+      const reported = ClientFailure.ofWrite(failure)
+      expect(FailureMeaning.of(reported).write).toBe(FailureMeaning.of(failure).write)
+      expect(reported.message).toContain("it was cut")
     }
   })
 

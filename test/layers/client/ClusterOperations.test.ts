@@ -1,4 +1,4 @@
-/** Every operation that clients may ask for has a method, which reaches a node over a real socket. */
+/** Every client operation has a method that reaches a node over a real socket. */
 import { describe, expect, it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"

@@ -1,4 +1,4 @@
-/** A client of several nodes, over real sockets: which one it asks, and what it asks twice. */
+/** A client of several nodes, over real sockets: which node it chooses, and which requests it retries. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -25,7 +25,7 @@ const counting = (beforeWrite: Stub.Script["beforeWrite"] = Effect.void) => {
   return node
 }
 
-/** A node that was there. */
+/** The endpoint of a node that has stopped. */
 const gone = Effect.gen(function* () {
   const scope = yield* Scope.make()
   const at = yield* Scope.provide(serve(counting().script), scope)
@@ -59,15 +59,15 @@ describe("a client of several nodes", () => {
 
   it.live("tells the caller of a write that its outcome is open, and sends it no second time", () =>
     Effect.gen(function* () {
-      const begun = yield* Deferred.make<void>()
-      const node = counting(Effect.andThen(Deferred.succeed(begun, undefined), Effect.never))
+      const started = yield* Deferred.make<void>()
+      const node = counting(Effect.andThen(Deferred.succeed(started, undefined), Effect.never))
       const first = yield* proxy(yield* serve(node.script, { proposalTimeoutMillis: 100 }))
       const other = counting()
       const client = yield* RpcClientSocket.connect([first.endpoint, yield* serve(other.script)])
       const writing = yield* Effect.forkChild(Effect.flip(client.put("k", "v")), {
         startImmediately: true
       })
-      yield* Deferred.await(begun)
+      yield* Deferred.await(started)
       yield* first.cut
       assert.instanceOf(yield* Fiber.join(writing), ConnectionLost)
       assert.deepStrictEqual([node.writes, other.writes], [1, 0])
@@ -121,16 +121,16 @@ describe("a client of several nodes", () => {
 
   it.live("moves on from a node that says it is stopping", () =>
     Effect.gen(function* () {
-      const begun = yield* Deferred.make<void>()
+      const started = yield* Deferred.make<void>()
       const gate = yield* Deferred.make<void>()
       const stops = counting(
-        Effect.andThen(Deferred.succeed(begun, undefined), Deferred.await(gate))
+        Effect.andThen(Deferred.succeed(started, undefined), Deferred.await(gate))
       )
       const scope = yield* Scope.make()
       const first = yield* Scope.provide(serve(stops.script), scope)
       const client = yield* RpcClientSocket.connect([first, yield* serve(counting().script)])
       const writing = yield* Effect.forkChild(client.put("k", "v"), { startImmediately: true })
-      yield* Deferred.await(begun)
+      yield* Deferred.await(started)
       const stopping = yield* Effect.forkChild(Scope.close(scope, Exit.void), {
         startImmediately: true
       })
@@ -165,19 +165,21 @@ describe("a client of several nodes", () => {
   )
 })
 
-/** Lets sockets speak while the clock stands still. */
+/** Lets socket events run without advancing the test clock. */
 const whileTimeStands = (isOver: () => boolean) =>
   Effect.promise(async () => {
     while (!isOver()) await new Promise((resolve) => setImmediate(resolve))
   })
 
-/** What becomes of it within this time, however long that takes here. */
+/**
+ * Advances the test clock by `millis` and returns the request's result, however much real time that takes.
+ */
 const within = Effect.fnUntraced(function* <A, E, R>(
   millis: number,
-  asked: Effect.Effect<A, E, R>,
+  request: Effect.Effect<A, E, R>,
   hasBegun: () => boolean = () => true
 ) {
-  const asking = yield* Effect.forkChild(asked, { startImmediately: true })
+  const asking = yield* Effect.forkChild(request, { startImmediately: true })
   yield* whileTimeStands(hasBegun)
   yield* TestClock.adjust(millis)
   yield* whileTimeStands(() => asking.pollUnsafe() !== undefined)
@@ -185,7 +187,7 @@ const within = Effect.fnUntraced(function* <A, E, R>(
 })
 
 describe("a client of nodes of which one is frozen", () => {
-  /** A node that can be frozen and another one, with clocks that go on however that of the test stands. */
+  /** Starts two nodes on the real clock. The first is behind a proxy that can be frozen. */
   const two = Effect.gen(function* () {
     const [node, other] = [counting(), counting()]
     const first = yield* proxy(yield* TestClock.withLive(serve(node.script)))
@@ -197,11 +199,11 @@ describe("a client of nodes of which one is frozen", () => {
     Effect.gen(function* () {
       const { endpoints, first, writes } = yield* two
       yield* first.freeze
-      const asked = Effect.gen(function* () {
+      const request = Effect.gen(function* () {
         const client = yield* RpcClientSocket.connect(endpoints)
         return [yield* client.get("k"), yield* client.put("k", "v")]
       })
-      const answers = yield* within(1_000, asked, () => first.acceptedCount() > 0)
+      const answers = yield* within(1_000, request, () => first.acceptedCount() > 0)
       assert.deepStrictEqual(answers, [undefined, { revision: 1 }])
       assert.deepStrictEqual(writes(), [0, 1])
     })

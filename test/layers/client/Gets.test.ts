@@ -1,4 +1,4 @@
-/** Gets in frames: many small ones at once, and large ones, which one answer cannot hold. */
+/** Gets in frames: many small values at once, and large values that do not fit into one response. */
 import { describe, expect, it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -28,13 +28,13 @@ describe("the gets of a client", () => {
       const names = Array.from({ length: 2_500 }, (_, at) => `k${at}`)
       yield* Effect.forEach(names, (name) => store.put(bytes(name), bytes(`v${name}`)), inTurn)
       for (const stale of [false, true]) {
-        const asked = [...names, "none"]
-        const found = yield* Effect.forEach(
-          asked,
+        const requestedNames = [...names, "none"]
+        const entries = yield* Effect.forEach(
+          requestedNames,
           (name) => store.get(bytes(name), { stale }),
           inTurn
         )
-        expect(found.map((each) => each && Buffer.from(each.value).toString())).toEqual([
+        expect(entries.map((each) => each && Buffer.from(each.value).toString())).toEqual([
           ...names.map((name) => `v${name}`),
           undefined
         ])
@@ -48,8 +48,8 @@ describe("the gets of a client", () => {
       const names = Array.from({ length: 12 }, (_, at) => `k${at}`)
       const valueOf = (at: number) => Buffer.alloc(Limits.valueBytesMax - at, at)
       yield* Effect.forEach(names, (name, at) => store.put(bytes(name), valueOf(at)), inTurn)
-      const found = yield* Effect.forEach(names, (name) => store.get(bytes(name)), inTurn)
-      for (const [at, each] of found.entries()) expect(valueOf(at).equals(each!.value)).toBe(true)
+      const entries = yield* Effect.forEach(names, (name) => store.get(bytes(name)), inTurn)
+      for (const [at, each] of entries.entries()) expect(valueOf(at).equals(each!.value)).toBe(true)
     })
   )
 

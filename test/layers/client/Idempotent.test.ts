@@ -1,4 +1,4 @@
-/** What the command asks for again, because it is not known what became of it, and what it never does. */
+/** Which requests the command retries when their outcome is unknown, and which it never retries. */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -28,7 +28,7 @@ type Refusal =
 const endpoint = "127.0.0.1:7"
 const lost = new ConnectionLost({ endpoint, cause: "it was closed" })
 
-/** Refuses in this order, the last of it for ever; answers where there is none. */
+/** Fails with `refusals` in order. Then it fails with `endsWith` forever, or succeeds if that is absent. */
 const scripted = (refusals: ReadonlyArray<Refusal>, endsWith?: Refusal) => {
   const script = {
     askedCount: 0,
@@ -44,9 +44,9 @@ const scripted = (refusals: ReadonlyArray<Refusal>, endsWith?: Refusal) => {
 
 const answered = <A, E>(asking: Effect.Effect<A, E>) =>
   Effect.gen(function* () {
-    const fibre = yield* start(Effect.result(asking))
-    while (fibre.pollUnsafe() === undefined) yield* TestClock.adjust(100)
-    return yield* Fiber.join(fibre)
+    const fiber = yield* start(Effect.result(asking))
+    while (fiber.pollUnsafe() === undefined) yield* TestClock.adjust(100)
+    return yield* Fiber.join(fiber)
   })
 
 describe("a request that may be asked again", () => {
@@ -73,7 +73,7 @@ describe("a request that may be asked again", () => {
         failure: { _tag: "StorageEnvelopeNotEnabled" }
       })
       expect(first.askedCount).toBe(1)
-      // The next leader has applied what survived before it refuses (SPEC §13): nothing did.
+      // The next leader applies all surviving entries before it rejects (SPEC §13), so none survived.
       const later = scripted([lost, new DrainTimedOut({ timeoutMillis: 5 })])
       expect(yield* answered(RpcIdempotent.ask(later.request))).toMatchObject({
         failure: { _tag: "DrainTimedOut" }

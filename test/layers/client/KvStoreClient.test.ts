@@ -1,4 +1,4 @@
-/** The client's key-value store is held to what every such store promises, over a real socket. */
+/** The client's key-value store passes the store contract over a real socket. */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"

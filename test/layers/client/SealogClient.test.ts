@@ -1,4 +1,4 @@
-/** What a client is given: said to be wrong before anybody is asked, and never printed. */
+/** Invalid client options are rejected before any node is contacted, and are never printed. */
 import { inspect } from "node:util"
 import { describe, expect, it } from "@effect/vitest"
 import * as Config from "effect/Config"
@@ -84,8 +84,8 @@ describe("two clients of one program", () => {
       yield* Layer.build(Layer.merge(writing(one), writing(other)))
       for (const { address, node } of [one, other]) {
         const store = Context.get(node, KvStore)
-        const found = yield* store.get(Buffer.from("at"))
-        expect(found && Buffer.from(found.value).toString()).toBe(address)
+        const entry = yield* store.get(Buffer.from("at"))
+        expect(entry && Buffer.from(entry.value).toString()).toBe(address)
       }
     })
   )

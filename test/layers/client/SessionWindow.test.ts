@@ -1,4 +1,4 @@
-/** SPEC §7: which sequences may be open at a time. */
+/** SPEC §7: which sequence numbers may be in flight at the same time. */
 import { describe, expect, it } from "vitest"
 import type { SessionId, SessionSequence } from "../../../src/domain/log/Request.ts"
 import { openMax, SessionWindow } from "../../../src/layers/client/SessionWindow.ts"

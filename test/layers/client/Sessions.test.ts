@@ -1,6 +1,6 @@
 /**
- * SPEC §7: the writes of a client and their sessions, against a node that refuses, loses answers and forgets
- * sessions, all by a script.
+ * SPEC §7: a client's writes and sessions, against a scripted node that rejects writes, loses responses and
+ * forgets sessions.
  */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -31,24 +31,24 @@ const leaderLost = new LeaderLost({ leader: 1, cause: "it was cut" })
 const notReady = new LeaderNotReady({ awaits: "noop" })
 const full = new SpaceLow({ freeBytes: 1, freeBytesMin: 2 })
 
-/** What becomes of one attempt: refused before it is applied, or applied and its answer lost. */
+/** The outcome of one attempt. An attempt can be lost before or after it is applied. */
 type Fate = "answered" | "refused" | "lostBefore" | "lostAfter" | "full"
 
 /**
- * A node that applies a write of a session once, remembers as many results as a real node, and treats each
- * attempt as the script says.
+ * A node that applies each write of a session once, keeps as many results as a real node, and handles each
+ * attempt as scripted.
  */
 class FakeNode {
   readonly fates: Array<Fate> = []
   readonly openFates: Array<Fate> = []
-  /** The writes of this key are always refused. */
+  /** Writes to this key are always rejected. */
   refusedKey: string | undefined
   readonly applied: Array<string> = []
   readonly sessions = new Map<SessionId, Map<number, Uint8Array>>()
   private readonly floors = new Map<SessionId, number>()
-  /** Of these, results were recorded. */
+  /** The sessions that have recorded a result. */
   readonly writtenWith = new Set<SessionId>()
-  /** How many results of a session. */
+  /** How many results the node keeps per session. */
   remembers = Limits.sessionResultsMax
   sessionsMax = Number.POSITIVE_INFINITY
   /** Every session expires as soon as it is opened. */
@@ -115,8 +115,8 @@ class FakeNode {
     }
     const floor = this.floors.get(session.sessionId) ?? 0
     if (session.sequence <= floor) return new SequenceForgotten({ ...session, floor })
-    const known = results.get(session.sequence)
-    if (known !== undefined) return known
+    const recorded = results.get(session.sequence)
+    if (recorded !== undefined) return recorded
     this.applied.push(keyOf(write))
     this.writtenWith.add(session.sessionId)
     const revision = this.applied.length as Revision
@@ -136,7 +136,7 @@ class FakeNode {
 
 const keyOf = ({ command }: KvFrame.Write) => (command._tag === "Put" ? String(command.key) : "")
 
-/** What writes to that node, until the scope closes. */
+/** Creates a writer for the node, which works until the scope closes. */
 const writerOf = ({ way }: FakeNode, { deadlineMillis = 30_000 } = {}) =>
   Effect.map(KeyWrites.make(way, { deadlineMillis, isPatient: true }), (writes) => ({
     put: (key: string) => writes.put(Buffer.from(key), Buffer.of(1))
@@ -150,8 +150,8 @@ const keys = numbered(200).map(nameOf)
 const allThatCan = Effect.repeat(Effect.yieldNow, { times: 1_000 })
 
 /**
- * One write that is refused once, and is asked again when time passes, and 200 others in the only session
- * there may be. They come to a stand.
+ * Fills the window of the only allowed session. One write is rejected and retries only when time passes, so
+ * 200 later writes stall behind it.
  */
 const windowFull = Effect.fnUntraced(function* (node: FakeNode, { put }: Writer) {
   node.sessionsMax = 1
@@ -165,12 +165,12 @@ const windowFull = Effect.fnUntraced(function* (node: FakeNode, { put }: Writer)
   return { others, refused }
 })
 
-/** Runs with time passing. */
-const timely = <A, E>(effect: Effect.Effect<A, E>) =>
+/** Runs the effect while advancing the test clock. */
+const withTimePassing = <A, E>(effect: Effect.Effect<A, E>) =>
   Effect.gen(function* () {
-    const fibre = yield* Effect.forkChild(effect)
-    while (fibre.pollUnsafe() === undefined) yield* TestClock.adjust("10 millis")
-    return yield* Fiber.join(fibre)
+    const fiber = yield* Effect.forkChild(effect)
+    while (fiber.pollUnsafe() === undefined) yield* TestClock.adjust("10 millis")
+    return yield* Fiber.join(fiber)
   })
 
 describe("the sessions of a client", () => {
@@ -180,8 +180,8 @@ describe("the sessions of a client", () => {
       node.openFates.push("lostAfter", "refused")
       node.fates.push("refused", "lostBefore", "lostAfter", "lostAfter", "refused")
       const { put } = yield* writerOf(node)
-      expect(yield* timely(put("a"))).toEqual({ revision: 1 })
-      expect(yield* timely(put("b"))).toEqual({ revision: 2 })
+      expect(yield* withTimePassing(put("a"))).toEqual({ revision: 1 })
+      expect(yield* withTimePassing(put("b"))).toEqual({ revision: 2 })
       expect(node.applied).toEqual(["a", "b"])
       expect(node.writtenWith.size).toBe(1)
     })
@@ -191,9 +191,9 @@ describe("the sessions of a client", () => {
     Effect.gen(function* () {
       const node = new FakeNode()
       const { put } = yield* writerOf(node)
-      yield* timely(put("a"))
+      yield* withTimePassing(put("a"))
       node.sessions.clear()
-      yield* timely(put("b"))
+      yield* withTimePassing(put("b"))
       expect([node.applied, node.sessions.size]).toEqual([["a", "b"], 1])
     })
   )
@@ -204,7 +204,7 @@ describe("the sessions of a client", () => {
       yield* Effect.scoped(writerOf(node))
       expect([node.opens, node.closed]).toEqual([0, []])
       const written = Effect.flatMap(writerOf(node), ({ put }) => put("a"))
-      expect(yield* timely(Effect.scoped(written))).toEqual({ revision: 1 })
+      expect(yield* withTimePassing(Effect.scoped(written))).toEqual({ revision: 1 })
       expect(node.closed).toEqual([...node.sessions.keys()])
       expect(node.closed).toHaveLength(1)
     })
@@ -216,7 +216,7 @@ describe("the sessions of a client", () => {
         const node = new FakeNode()
         node.closing = closing
         const written = Effect.flatMap(writerOf(node), ({ put }) => put("a"))
-        const ended = yield* Effect.exit(timely(Effect.scoped(written)))
+        const ended = yield* Effect.exit(withTimePassing(Effect.scoped(written)))
         expect(ended).toMatchObject({ _tag: "Success", value: { revision: 1 } })
       }
     })
@@ -227,7 +227,9 @@ describe("the sessions of a client", () => {
       const node = new FakeNode()
       node.forgetsAll = true
       const { put } = yield* writerOf(node)
-      expect(yield* timely(Effect.flip(put("a")))).toMatchObject({ _tag: "SessionUnknown" })
+      expect(yield* withTimePassing(Effect.flip(put("a")))).toMatchObject({
+        _tag: "SessionUnknown"
+      })
       expect([node.opens, node.applied]).toEqual([3, []])
     })
   )
@@ -236,13 +238,13 @@ describe("the sessions of a client", () => {
     Effect.gen(function* () {
       const node = new FakeNode()
       const { put } = yield* writerOf(node)
-      yield* timely(put("a"))
+      yield* withTimePassing(put("a"))
       node.fates.push("lostAfter")
-      const fibre = yield* Effect.forkChild(Effect.flip(put("b")))
+      const fiber = yield* Effect.forkChild(Effect.flip(put("b")))
       yield* Effect.repeat(Effect.yieldNow, { while: () => node.applied.length < 2 })
       node.sessions.clear()
       yield* TestClock.adjust("1 minute")
-      expect(yield* Fiber.join(fibre)).toMatchObject({ _tag: "WriteOutcomeUnknown" })
+      expect(yield* Fiber.join(fiber)).toMatchObject({ _tag: "WriteOutcomeUnknown" })
       expect(node.applied).toEqual(["a", "b"])
     })
   )
@@ -256,7 +258,7 @@ describe("a write of a client", () => {
           const node = new FakeNode()
           node.fates.push(...Array<Fate>(10_000).fill(fate))
           const { put } = yield* writerOf(node, { deadlineMillis: 5_000 })
-          return (yield* timely(Effect.flip(put("a"))))._tag
+          return (yield* withTimePassing(Effect.flip(put("a"))))._tag
         })
       expect(yield* ending("refused")).toBe("LeaderNotReady")
       expect(yield* ending("lostBefore")).toBe("WriteOutcomeUnknown")
@@ -270,7 +272,7 @@ describe("a write of a client", () => {
       node.sessionsMax = 1
       const { put } = yield* writerOf(node)
       const writes = numbered(300).map((at) => put(nameOf(at)))
-      yield* timely(Effect.all(writes, { concurrency: "unbounded" }))
+      yield* withTimePassing(Effect.all(writes, { concurrency: "unbounded" }))
       expect(node.inFlightMost).toBe(64)
       expect(new Set(node.applied).size).toBe(300)
     })
@@ -296,7 +298,7 @@ describe("a write of a client", () => {
       yield* allThatCan
       expect(node.applied, "a write that waited has left no gap").toHaveLength(63)
       yield* Fiber.interrupt(refused)
-      // Its pause is over then.
+      // This ends its retry delay.
       yield* TestClock.adjust("10 millis")
       yield* Fiber.awaitAll(others)
       expect(node.applied).toEqual(keys.toSpliced(63, 2))
@@ -339,18 +341,18 @@ describe("a write of a client", () => {
         const pause = Effect.suspend(() => Effect.repeat(Effect.yieldNow, { times: below(4) }))
         const node = new FakeNode(Effect.asVoid(pause))
         node.sessionsMax = 1
-        // No more than the sequences that may be open, or above one that is.
+        // Keep only as many results as there can be sequence numbers in the window.
         node.remembers = 64
         node.fates.push(...numbered(300).map(() => fates[below(fates.length)]!))
         const writer = yield* writerOf(node, { deadlineMillis: 3_600_000 })
         const isInterrupted = (at: number) => at % 3 === 0
         const put = Effect.fnUntraced(function* (at: number) {
-          const fibre = yield* Effect.forkChild(writer.put(nameOf(at)))
-          if (!isInterrupted(at)) return yield* Fiber.join(fibre)
+          const fiber = yield* Effect.forkChild(writer.put(nameOf(at)))
+          if (!isInterrupted(at)) return yield* Fiber.join(fiber)
           yield* Effect.repeat(Effect.yieldNow, { times: below(200) })
-          return yield* Fiber.interrupt(fibre)
+          return yield* Fiber.interrupt(fiber)
         })
-        yield* timely(Effect.forEach(numbered(200), put, { concurrency: "unbounded" }))
+        yield* withTimePassing(Effect.forEach(numbered(200), put, { concurrency: "unbounded" }))
         const answered = numbered(200).filter((at) => !isInterrupted(at))
         expect(node.applied).toEqual(expect.arrayContaining(answered.map(nameOf)))
         expect(new Set(node.applied).size).toBe(node.applied.length)
@@ -366,10 +368,10 @@ it.effect("what a client rides out is in its log, at the level Debug", () => {
     node.openFates.push("refused")
     node.fates.push("lostAfter", "answered", "answered", "answered", "full")
     const { put } = yield* writerOf(node)
-    yield* timely(put("a"))
+    yield* withTimePassing(put("a"))
     node.sessions.clear()
-    yield* timely(put("b"))
-    yield* timely(Effect.flip(put("c")))
+    yield* withTimePassing(put("b"))
+    yield* withTimePassing(Effect.flip(put("c")))
     const repeated = (failure: unknown) => ["Debug", [Pauses.repetitionMessage, failure]]
     const gone = expect.objectContaining({ _tag: "SessionUnknown" })
     expect(logged).toEqual([repeated(notReady), repeated(leaderLost), repeated(gone)])

@@ -1,6 +1,6 @@
 /**
- * SPEC §7: the writes of a client over a network that loses, repeats and delays, by a search through many
- * runs; and mistakes that the search must find.
+ * SPEC §7: searches many seeded runs of a client's writes over a network that loses, repeats and delays
+ * them. The search must also find the planted bugs.
  */
 import { afterEach, describe, expect, it, vi } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -18,15 +18,15 @@ import { seededNumbers } from "../../support/SeededNumbers.ts"
 const options = { deadlineMillis: 2_000, isPatient: true }
 const writeCount = 150
 
-/** Lets time pass, in steps, while it runs. */
-const timely = <A, E>(effect: Effect.Effect<A, E>) =>
+/** Runs the effect while advancing the test clock in steps. */
+const withTimePassing = <A, E>(effect: Effect.Effect<A, E>) =>
   Effect.gen(function* () {
-    const fibre = yield* Effect.forkChild(effect)
-    while (fibre.pollUnsafe() === undefined) yield* TestClock.adjust(25)
-    return yield* Fiber.join(fibre)
+    const fiber = yield* Effect.forkChild(effect)
+    while (fiber.pollUnsafe() === undefined) yield* TestClock.adjust(25)
+    return yield* Fiber.join(fiber)
   })
 
-/** What went wrong in one run: nothing, if the client is right. */
+/** Returns the violations of one run. A correct client has none. */
 const violations = (seed: number, faults: Faults, opensAgain: boolean) =>
   Effect.gen(function* () {
     const node = new LossyNode(seededNumbers(seed), faults)
@@ -41,11 +41,11 @@ const violations = (seed: number, faults: Faults, opensAgain: boolean) =>
         ),
       { concurrency: "unbounded" }
     )
-    const told = yield* timely(putting)
+    const outcomes = yield* withTimePassing(putting)
     node.heal()
-    yield* timely(Scope.close(scope, Exit.void))
+    yield* withTimePassing(Scope.close(scope, Exit.void))
     node.deliverLate()
-    return told.flatMap(({ key, result }) => {
+    return outcomes.flatMap(({ key, result }) => {
       const count = node.applied.get(key) ?? 0
       if (count > 1) return [`${key} is written ${count} times`]
       if (result._tag === "Success") return count === 1 ? [] : [`${key} is lost`]

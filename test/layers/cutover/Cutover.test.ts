@@ -1,6 +1,6 @@
 /**
- * SPEC §2, §12: one node through all phases, under load and over a restart; and attempts that come to
- * nothing.
+ * SPEC §2, §12: one node goes through all phases, under load and across a restart. Also covers failed
+ * attempts.
  */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"

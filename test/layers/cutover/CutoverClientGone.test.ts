@@ -1,6 +1,6 @@
 /**
- * A cutover asked for over a real socket whose client goes away in the middle (SPEC §12): before the
- * marker nothing has happened, after it the node ends it alone; another client is told how it is.
+ * A client requests a cutover over a real socket and disconnects midway (SPEC §12). Before the marker
+ * nothing changes; after it the node finishes the cutover by itself. Another client sees the correct state.
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Context from "effect/Context"
@@ -17,7 +17,7 @@ import { RaftEngine } from "../../../src/services/engine/RaftEngine.ts"
 import * as Stages from "../../support/CutoverStages.ts"
 import { put } from "../../support/NodeCalls.ts"
 
-/** The node behind a socket, until the test's scope closes. */
+/** Serves the node on a socket until the test's scope closes. */
 const serve = Effect.fnUntraced(function* ({ context }: Stages.StagedNode) {
   const listening = yield* Layer.build(
     RpcServerSocket.layer({ host: "127.0.0.1", port: 0 }).pipe(
@@ -30,7 +30,7 @@ const serve = Effect.fnUntraced(function* ({ context }: Stages.StagedNode) {
   return { host: "127.0.0.1", port: address.port }
 })
 
-/** A client whose connection goes when `leave` runs. */
+/** Connects a client. `leave` closes its connection. */
 const connect = Effect.fnUntraced(function* (endpoint: { host: string; port: number }) {
   const scope = yield* Scope.fork(yield* Effect.scope)
   const client = yield* Scope.provide(RpcClientSocket.connect(endpoint), scope)
@@ -40,7 +40,7 @@ const connect = Effect.fnUntraced(function* (endpoint: { host: string; port: num
 const until = (condition: () => boolean) =>
   Effect.repeat(Effect.yieldNow, { while: () => !condition() })
 
-/** The stage, and what shows that the node has noticed that its client is gone. */
+/** Each stage, with a predicate that shows that the node has noticed the disconnect. */
 const stages: ReadonlyArray<
   readonly [Stages.Stage, hasNoticed: (node: Stages.StagedNode) => boolean]
 > = [
@@ -61,7 +61,7 @@ describe("a client that goes away in the middle of a cutover", () => {
         const endpoint = yield* serve(node)
         const first = yield* connect(endpoint)
         const second = yield* connect(endpoint)
-        // A write on its way; a real one would keep the engine from answering the preflight.
+        // Fake an in-flight write. A real write would keep the engine from answering the preflight.
         if (stage.isDraining) barrier.letIn({ source: "user", term })
         yield* Effect.forkChild(Effect.exit(first.client.enableRaftEnvelope))
         yield* Stages.reached(stage, node)

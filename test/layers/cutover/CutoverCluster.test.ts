@@ -1,6 +1,6 @@
 /**
- * SPEC §12, §13, §20: the cutover of three nodes in one process whose leader is lost with the marker
- * proposed, at a few, at most, or applied on it alone; and whoever asks, at whichever node.
+ * SPEC §12, §13, §20: the cutover of three in-process nodes that lose their leader while the marker is
+ * proposed, on a minority, on a majority, or applied only on the leader. Callers may ask at any node.
  */
 import { assert, describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -16,7 +16,7 @@ import { isMarker } from "../../support/StagedNode.ts"
 
 type Cluster = Effect.Success<ReturnType<typeof phase1>>
 
-/** Values are sealed; nobody has asked for the cutover. */
+/** A cluster in phase 1: values are sealed, and no cutover has been requested. */
 const phase1 = Effect.fnUntraced(function* () {
   const fronted = yield* elected()
   const { at, leader } = fronted
@@ -28,13 +28,13 @@ const phase1 = Effect.fnUntraced(function* () {
 const carriesMarker = (message: Message): boolean =>
   message._tag === "Append" && message.entries.some(isMarker)
 
-/** What the node that leads now sends of the marker is lost. */
+/** Drops every message in which the current leader sends the marker. */
 const keepMarkerBack = ({ cluster, leader }: Cluster) => {
   const id = cluster.memberId(leader)
   cluster.network.fate = (message) => (message.from === id && carriesMarker(message) ? [] : [0])
 }
 
-/** One follower gets the marker, and the leader never learns that. */
+/** One follower receives the marker, but its acknowledgement never reaches the leader. */
 const giveMarkerToOne = ({ cluster, followers, leader }: Cluster) => {
   const id = cluster.memberId(leader)
   const other = cluster.memberId(followers[1])
@@ -52,7 +52,7 @@ const markerIndexes = ({ cluster }: Cluster, name: string) =>
 const markerIs = (cluster: Cluster, name: string, index: LogIndex) =>
   cluster.cluster.engine(name).status().lastIndex >= index
 
-/** Nobody hears it, and it hears nobody, beside what is lost anyway. */
+/** Drops all messages to and from the node, in addition to those that are already dropped. */
 const isolate = ({ cluster }: Cluster, name: string) => {
   const id = cluster.memberId(name)
   const { fate } = cluster.network
@@ -72,7 +72,7 @@ const barrierOf = ({ cluster }: Cluster, name: string) =>
     )
   )
 
-/** Asked at every node, the cutover is over at one index, and everybody writes and reads. */
+/** Asserts that every node reports the same cutover index, and can write and read. */
 const assertCutOver = (fronted: Cluster, cutoverIndex: LogIndex) =>
   Effect.gen(function* () {
     const { at, cluster } = fronted
@@ -101,7 +101,7 @@ const assertCutOver = (fronted: Cluster, cutoverIndex: LogIndex) =>
     }
   })
 
-/** A caller at a node, and where the leader has appended the marker. */
+/** Starts a cutover at the node. Returns the caller and the index at which the leader appended the marker. */
 const withMarker = (fronted: Cluster, name: string) =>
   Effect.gen(function* () {
     const { at, cluster, leader } = fronted
@@ -119,8 +119,8 @@ const failureOf = <A, E>(caller: Fiber.Fiber<{ readonly _tag: string; readonly f
     return result.failure
   })
 
-/** Somebody else leads, and the one that led is cut off or gone. */
-const succeeded = ({ cluster, leader }: Cluster) =>
+/** Waits until another node is the leader, after the old leader was isolated or stopped. */
+const awaitSuccessor = ({ cluster, leader }: Cluster) =>
   until(() => ![leader, undefined].includes(cluster.readyLeader()))
 
 describe("two operators at two nodes", () => {
@@ -174,7 +174,7 @@ describe("a leader that is lost", () => {
         keepMarkerBack(fronted)
         const { caller, index } = yield* withMarker(fronted, leader)
         isolate(fronted, leader)
-        yield* succeeded(fronted)
+        yield* awaitSuccessor(fronted)
         const second = yield* inTime(at(followers[1], cutOver))
         assert.isFalse(second.wasAlreadyActive)
         assert.isAbove(second.cutoverIndex, index, "behind what the new leader has appended first")
@@ -197,7 +197,7 @@ describe("a leader that is lost", () => {
       yield* until(() => markerIs(fronted, followers[0], index))
       assert.strictEqual(cluster.applier(leader).sidecar.raftEnvelopeCutoverIndex, 0)
       isolate(fronted, leader)
-      yield* succeeded(fronted)
+      yield* awaitSuccessor(fronted)
       assert.strictEqual(cluster.readyLeader(), followers[0], "nobody else has the marker")
       const second = yield* inTime(at(followers[1], cutOver))
       expect(second).toMatchObject({ cutoverIndex: index, wasAlreadyActive: true })
@@ -214,7 +214,7 @@ describe("a leader that is lost", () => {
       const { at, cluster, crash, followers, leader, serve } = fronted
       const leaderId = cluster.memberId(leader)
       const index = (cluster.engine(leader).status().lastIndex + 1) as LogIndex
-      // Nobody hears from it that the marker is committed.
+      // No follower learns from the leader that the marker is committed.
       cluster.network.fate = (message) =>
         message.from === leaderId && "commit" in message && message.commit >= index ? [] : [0]
       const done = yield* inTime(at(leader, cutOver))
@@ -224,7 +224,7 @@ describe("a leader that is lost", () => {
       }
       yield* crash(leader)
       heal(fronted)
-      yield* succeeded(fronted)
+      yield* awaitSuccessor(fronted)
       const second = yield* inTime(at(followers[0], cutOver))
       expect(second).toMatchObject({ cutoverIndex: index, wasAlreadyActive: true })
       yield* inTime(cluster.start(leader))
@@ -259,9 +259,9 @@ describe("a caller", () => {
       Effect.gen(function* () {
         const fronted = yield* phase1()
         const { at, followers, leader } = fronted
-        const asked = where === "at the leader" ? leader : followers[0]
+        const target = where === "at the leader" ? leader : followers[0]
         keepMarkerBack(fronted)
-        const { caller, index } = yield* withMarker(fronted, asked)
+        const { caller, index } = yield* withMarker(fronted, target)
         yield* until(() => caller.pollUnsafe() !== undefined)
         assert.strictEqual((yield* failureOf(caller))?._tag, "CutoverOutcomeUnknown")
         assert.isTrue(barrierOf(fronted, leader).isClosed, "the marker may be in the log")
@@ -279,9 +279,9 @@ describe("a caller", () => {
       Effect.gen(function* () {
         const fronted = yield* phase1()
         const { followers, leader } = fronted
-        const asked = where === "at the leader" ? leader : followers[0]
+        const target = where === "at the leader" ? leader : followers[0]
         keepMarkerBack(fronted)
-        const { caller, index } = yield* withMarker(fronted, asked)
+        const { caller, index } = yield* withMarker(fronted, target)
         yield* Fiber.interrupt(caller)
         assert.isTrue(barrierOf(fronted, leader).isClosed)
         heal(fronted)

@@ -1,6 +1,6 @@
 /**
- * SPEC §13, §15, §16: what a member is once the marker is behind it, whichever way it came there; and
- * when the next leader takes requests in.
+ * SPEC §13, §15, §16: the state of a member that has passed the marker, by whichever route, and when the
+ * next leader starts to accept requests.
  */
 import { assert, describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -50,7 +50,7 @@ const appliedIndex = (cluster: MemoryCluster, name: string) => cluster.applier(n
 const cutoverIndexOf = (cluster: MemoryCluster, name: string) =>
   cluster.applier(name).sidecar.raftEnvelopeCutoverIndex
 
-/** One step of a change of the members, by the leader. */
+/** Has the leader make one step of a membership change. */
 const change = ({ cluster, leader }: Fronted, name: string, action: Step["action"]) =>
   Effect.suspend(() => {
     const { members } = cluster.applier(leader)
@@ -63,7 +63,7 @@ const change = ({ cluster, leader }: Fronted, name: string, action: Step["action
       )
   })
 
-/** A fourth node, as a learner that has nothing yet. */
+/** Adds a fourth node as a learner with an empty log. */
 const learner = Effect.fnUntraced(function* (fronted: Fronted) {
   const { cluster } = fronted
   const opening = yield* start(cluster.start("n4"))
@@ -73,7 +73,7 @@ const learner = Effect.fnUntraced(function* (fronted: Fronted) {
   return "n4"
 })
 
-/** Leads, and what it is given then is in its log as ciphertext, and readable everywhere. */
+/** Makes the node the leader, and asserts that it logs new writes as ciphertext that every node can read. */
 const assertServesSealed = Effect.fnUntraced(function* (fronted: Fronted, name: string) {
   const { cluster, leader } = fronted
   assert.isTrue(isFlagSet(cluster, name), "before it leads")
@@ -93,7 +93,7 @@ const assertServesSealed = Effect.fnUntraced(function* (fronted: Fronted, name: 
   }
 })
 
-/** Behind what is in its log now: a log that keeps no tail has forgotten them soon. */
+/** Records the new entries that the node sends from now on, because a log without a tail soon drops them. */
 const entriesSentBy = (cluster: MemoryCluster, name: string): (() => ReadonlyArray<Entry>) => {
   const { lastIndex } = cluster.engine(name).status()
   const from = cluster.memberId(name)
@@ -108,25 +108,25 @@ const entriesSentBy = (cluster: MemoryCluster, name: string): (() => ReadonlyArr
   return () => [...sent.values()]
 }
 
-/** Of the raft envelope in a proposal envelope: version, flag, key id. */
+/** Reads the key id of a sealed entry. The raft envelope begins with version, flag and key id. */
 const keyIdOf = ({ data }: Entry): number =>
   Buffer.from(ProposalEnvelope.bodyOf(data)!).readUInt32BE(2)
 
-/** As much as is durable. */
+/** Compacts the log as far as the state is durable. */
 const compacting = { compactionEntries: 0, compactionTailEntries: 0 }
 
-/** How the log that others hold looks when the member comes back. */
+/** The ways in which a returning member catches up, depending on what the others' logs still hold. */
 const ways = [
   { way: "by entries", settings: {}, after: 3, ceiling: undefined },
   { way: "by a snapshot above it", settings: compacting, after: 12, ceiling: "above" },
   { way: "by a snapshot exactly at it", settings: compacting, after: 0, ceiling: "at" }
 ] as const
 
-const who = ["a follower that was away", "a learner that was away"] as const
+const memberKinds = ["a follower that was away", "a learner that was away"] as const
 
 describe("a member that crosses the marker", () => {
   for (const { after, ceiling, settings, way } of ways) {
-    it.effect.each(who)(`${way}: %s`, (role) =>
+    it.effect.each(memberKinds)(`${way}: %s`, (role) =>
       Effect.gen(function* () {
         const fronted = yield* phase1(settings)
         const { at, cluster, followers, leader } = fronted
@@ -138,7 +138,7 @@ describe("a member that crosses the marker", () => {
           yield* inTime(at(leader, put(`k${write}`, "sealed")))
         }
         if (ceiling !== undefined) {
-          // A log forgets only what the state holds durably.
+          // The log is compacted only up to what the state holds durably.
           cluster.disk(leader).flush()
           const first = () => cluster.engine(leader).status().firstIndex
           yield* until(() =>
@@ -163,7 +163,7 @@ describe("a member that crosses the marker", () => {
 const carries = (message: Message, isOne: (entry: Entry) => boolean): boolean =>
   message._tag === "Append" && message.entries.some(isOne)
 
-/** The next leader has the marker from the one that is lost, and cannot commit what `isHeld` says. */
+/** The next leader has the marker from the lost leader, and cannot commit entries that match `isHeld`. */
 const withNextLeader = Effect.fnUntraced(function* (isHeld: (entry: Entry) => boolean) {
   const fronted = yield* phase1()
   const { at, cluster, followers, leader } = fronted
@@ -198,7 +198,7 @@ describe("the next leader", () => {
       const writing = yield* start(at(third, put("held", "1")))
       const { fate } = cluster.network
       cluster.network.fate = (message) => {
-        // In the turn in which requests may come in, the flag tells the truth.
+        // The wrap flag must be correct in the very turn in which the intake opens.
         const isOpen = cluster.engine(next).intake()._tag === "Open"
         if (isOpen) assert.strictEqual(cutoverIndexOf(cluster, next), index)
         if (isOpen) assert.isTrue(isFlagSet(cluster, next))

@@ -1,6 +1,6 @@
 /**
- * The cutover program before an engine that does only what a test says: all that a cluster can do to
- * a marker, at each step, and who is told what (SPEC §12).
+ * Runs the cutover against a scripted engine. Covers everything that a cluster can do to a marker at each
+ * step, and the result that each caller receives (SPEC §12).
  */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -81,7 +81,7 @@ const makeHeld = () => {
 
 const now = { startImmediately: true }
 
-/** A caller whose marker the engine holds. */
+/** Starts a cutover and runs `body` once the engine holds its marker. */
 const withMarker = <A, E>(
   body: (held: {
     readonly engine: HeldEngine
@@ -114,7 +114,7 @@ const assertOpen = (isFlagSet: boolean) =>
 
 const tell = ({ proposal }: HeldProposal, event: ProposalEvent) => proposal.onEvent(event)
 
-/** The marker on its way to the disk, and in the log. */
+/** The two states of a held marker: on its way to the disk, and in the log. */
 const steps: ReadonlyArray<readonly [string, (marker: HeldProposal) => Effect.Effect<void>]> = [
   ["proposed", () => Effect.void],
   [
@@ -165,8 +165,8 @@ describe("the marker, told by an engine", () => {
           Effect.gen(function* () {
             yield* take(marker)
             tell(marker, { _tag: "TermLeft" })
-            const told = yield* Effect.flip(Fiber.join(caller))
-            expect(told).toMatchObject({ _tag: "CutoverOutcomeUnknown" })
+            const failure = yield* Effect.flip(Fiber.join(caller))
+            expect(failure).toMatchObject({ _tag: "CutoverOutcomeUnknown" })
             yield* assertOpen(false)
             marker.applied(applied)
             yield* assertOpen(false)
@@ -193,8 +193,8 @@ describe("the marker, told by an engine", () => {
         Effect.gen(function* () {
           yield* take(marker)
           yield* TestClock.adjust(NodeConfigLive.defaults.cutoverTimeoutMillis)
-          const told = yield* Effect.flip(Fiber.join(caller))
-          expect(told).toMatchObject({ _tag: "CutoverOutcomeUnknown" })
+          const failure = yield* Effect.flip(Fiber.join(caller))
+          expect(failure).toMatchObject({ _tag: "CutoverOutcomeUnknown" })
           yield* assertShut
           marker.applied(stale)
           yield* assertOpen(false)
@@ -242,8 +242,8 @@ describe("the marker, told by an engine", () => {
         const reason = new NodeStopped({ reason: "a test" })
         engine.intake = { _tag: "Shut", reason }
         marker.appended(reason)
-        const told = yield* Effect.flip(Fiber.join(caller))
-        expect(told).toMatchObject({ _tag: "CutoverOutcomeUnknown" })
+        const failure = yield* Effect.flip(Fiber.join(caller))
+        expect(failure).toMatchObject({ _tag: "CutoverOutcomeUnknown" })
         yield* assertOpen(false)
       })
     )
@@ -260,10 +260,10 @@ describe("the drain, before an engine", () => {
       yield* assertShut
       engine.intake = intake
       barrier.enterTerm(2 as Term)
-      const told = yield* Effect.flip(Fiber.join(caller))
+      const failure = yield* Effect.flip(Fiber.join(caller))
       expect(engine.held).toHaveLength(0)
       yield* assertOpen(false)
-      return told
+      return failure
     }).pipe(Effect.provide(layer))
   }
 
@@ -276,8 +276,8 @@ describe("the drain, before an engine", () => {
 
   it.effect("a node that leads again in a later term proposes nothing for the earlier one", () =>
     Effect.gen(function* () {
-      const told = yield* drainedWith({ _tag: "Open", term: 2 as Term })
-      expect(told).toEqual(new NotLeader({ leader: undefined }))
+      const failure = yield* drainedWith({ _tag: "Open", term: 2 as Term })
+      expect(failure).toEqual(new NotLeader({ leader: undefined }))
     })
   )
 

@@ -1,6 +1,6 @@
 /**
- * SPEC §12: a caller who is interrupted before the marker leaves nothing behind; after it the barrier
- * waits for what becomes of the marker, and opens by itself.
+ * SPEC §12: a caller that is interrupted before the marker leaves nothing behind. After the marker, the
+ * barrier waits for the marker's outcome and then opens by itself.
  */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -24,7 +24,7 @@ import {
 
 const logWriteMillis = 100
 
-/** Phase 1, registered, with a log that takes its time from now on. */
+/** Brings the node to phase 1, waits for its registration, and then makes log writes slow. */
 const slowPhase1 = (disk: MemoryDisk) =>
   Effect.gen(function* () {
     yield* ready
@@ -48,7 +48,7 @@ describe("an interrupted cutover (SPEC §12)", () => {
       const barrier = yield* QuiescenceBarrier
       const { term } = (yield* RaftEngine).status()
       const before = (yield* entriesOf).length
-      // A user proposal that never comes to an end.
+      // A user proposal that never completes.
       barrier.letIn({ source: "user", term })
       const run = yield* Effect.forkChild(cutOver)
       yield* until(() => barrier.state().isClosed)

@@ -1,6 +1,6 @@
 /**
- * Each step of the cutover × each way to interrupt it (SPEC §12): where the barrier is meanwhile, who
- * is refused, what the caller is told, and that what follows needs nobody's help.
+ * Each step of the cutover × each way to interrupt it (SPEC §12). Checks the barrier's state, which
+ * requests are rejected, the caller's result, and that the node recovers without intervention.
  */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -18,7 +18,7 @@ import * as Stages from "../../support/CutoverStages.ts"
 import { memoryNode } from "../../support/MemoryNode.ts"
 import { cutOver, get, put, ready, status } from "../../support/NodeCalls.ts"
 
-/** A caller held at the stage, and a user's write that was in before it if the stage drains. */
+/** Holds a caller at the stage. For the draining stage, a user's write is admitted first. */
 const held = Effect.fnUntraced(function* (disk: MemoryDisk, stage: Stages.Stage) {
   const node = yield* Stages.open(disk, stage)
   const inNode = Effect.provideContext(node.context)
@@ -32,7 +32,7 @@ const held = Effect.fnUntraced(function* (disk: MemoryDisk, stage: Stages.Stage)
   return { node, inNode, caller, early }
 })
 
-/** While a caller stands at the stage: others are refused if and only if the barrier is shut. */
+/** While a caller is held at the stage, other requests are rejected if and only if the barrier is closed. */
 const assertHeld = (stage: Stages.Stage) =>
   Effect.gen(function* () {
     const isShut = stage.mayBeInLog || stage.isDraining === true
@@ -44,12 +44,12 @@ const assertHeld = (stage: Stages.Stage) =>
     expect(yield* Stages.isShut).toBe(true)
   })
 
-/** Once the interruption is over: still held, but only if the marker may be in the log. */
+/** After the interruption, the barrier stays closed only if the marker may be in the log. */
 const assertInterrupted = (stage: Stages.Stage) =>
   Effect.gen(function* () {
     expect(yield* Stages.isShut).toBe(stage.mayBeInLog)
     if (!stage.mayBeInLog) return
-    // Whatever turns the scheduler takes, nothing but the marker opens it.
+    // However many turns the scheduler takes, only the marker opens the barrier.
     for (let turn = 0; turn < 100; turn++) {
       expect(yield* Stages.isShut).toBe(true)
       yield* Effect.yieldNow
@@ -58,7 +58,7 @@ const assertInterrupted = (stage: Stages.Stage) =>
     expect(yield* Effect.flip(cutOver)).toMatchObject({ _tag: "CutoverInFlight" })
   })
 
-/** Nobody helps: the barrier opens, users write, and another call ends in phase 2. */
+/** Asserts that the barrier opens by itself, users can write, and another cutover ends in phase 2. */
 const assertResolved = (phase: 1 | 2) =>
   Effect.gen(function* () {
     yield* (yield* QuiescenceBarrier).opened
@@ -85,7 +85,7 @@ describe("a caller who is interrupted", () => {
       Effect.gen(function* () {
         const disk = yield* Stages.phase1
         const { caller, early, inNode, node } = yield* held(disk, stage)
-        // Returns although what the step waits for is still held.
+        // The interruption returns even though the step is still blocked.
         yield* Fiber.interrupt(caller)
         yield* inNode(assertInterrupted(stage))
         node.holds.release()
@@ -134,7 +134,7 @@ describe("a user who is gone while the cutover drains", () => {
   )
 })
 
-/** What a caller is told by a node that goes down is so, and no time passes before it is told. */
+/** Asserts that the result which a stopping node gave its caller agrees with the disk. */
 const assertTruth = (
   disk: MemoryDisk,
   stage: Stages.Stage,
@@ -156,7 +156,7 @@ describe("a node that is stopped and started again", () => {
         const barrier = yield* inNode(QuiescenceBarrier)
         const engine = yield* inNode(RaftEngine)
         const stopping = yield* Effect.forkChild(Scope.close(node.scope, Exit.void))
-        // Held, the marker neither lets users in nor hides that the node stops.
+        // While the marker is held and the node stops, either the barrier or the intake must be closed.
         yield* Effect.yieldNow
         if (!barrier.state().isClosed) {
           expect(stage.mayBeInLog && engine.intake()._tag === "Open").toBe(false)

@@ -1,6 +1,6 @@
 /**
- * A rotation of the raft DEK that races the marker (SPEC §11, §12, §20): the marker names a key that is
- * no longer active, so nothing is cut over, and the next attempt is for the new key.
+ * A rotation of the raft DEK races the marker (SPEC §11, §12, §20). The marker names a key that is no
+ * longer active, so the cutover does not happen, and the next attempt uses the new key.
  */
 import { describe, expect, it } from "@effect/vitest"
 import * as Context from "effect/Context"
@@ -18,11 +18,11 @@ import { MemberConnection } from "../../../src/services/front/MemberConnection.t
 import * as Stages from "../../support/CutoverStages.ts"
 import { administer, cutOver, get, put, status } from "../../support/NodeCalls.ts"
 
-/** A new active raft DEK, from whoever does not ask whether a cutover is under way. */
+/** Activates a new raft DEK without checking whether a cutover is in progress. */
 const rotate = Effect.gen(function* () {
   const { active, clusterId, keys } = (yield* Applier).sidecar
-  const taken = new Set(keys.map(({ id }) => id))
-  const drawn = yield* (yield* Keystore).draw({ purpose: "raft", clusterId, taken })
+  const usedIds = new Set(keys.map(({ id }) => id))
+  const drawn = yield* (yield* Keystore).draw({ purpose: "raft", clusterId, taken: usedIds })
   const command = Command.encode({
     _tag: "Rotate",
     purpose: "raft",
@@ -40,7 +40,7 @@ const assertRefused = (caller: Fiber.Fiber<unknown, unknown>, markers: number) =
     yield* put("plain", "1")
   })
 
-/** The new key is registered by itself, and sealed with. */
+/** Asserts that the node registers for the new key by itself, and seals with it. */
 const assertSecondAttempt = Effect.gen(function* () {
   const done = yield* cutOver
   expect(done.wasAlreadyActive).toBe(false)
@@ -52,7 +52,7 @@ const assertSecondAttempt = Effect.gen(function* () {
   expect(keys.filter(({ purpose }) => purpose === "raft")).toHaveLength(2)
 })
 
-/** A caller who waits for a write that is on its way for ever, or until it is settled. */
+/** Starts a cutover that drains a write, which stays in flight until the test settles it. */
 const drainingCaller = Effect.gen(function* () {
   const barrier = yield* QuiescenceBarrier
   const { term } = (yield* RaftEngine).status()
@@ -99,15 +99,15 @@ describe("the raft DEK is rotated while a cutover is under way", () => {
       yield* Effect.gen(function* () {
         const { caller, settle } = yield* drainingCaller
         const admin = yield* EncryptionAdmin
-        const asked = { purpose: "raft" } as const
-        expect(yield* Effect.flip(admin.rotateDek(asked))).toMatchObject({
+        const request = { purpose: "raft" } as const
+        expect(yield* Effect.flip(admin.rotateDek(request))).toMatchObject({
           _tag: "CutoverInFlight"
         })
         const patient = yield* Layer.build(
           Layer.provide(EncryptionAdminFront.layer, Layer.mock(MemberConnection, {}))
         )
         const operator = yield* Effect.forkChild(
-          Context.get(patient, EncryptionAdmin).rotateDek(asked),
+          Context.get(patient, EncryptionAdmin).rotateDek(request),
           { startImmediately: true }
         )
         expect(yield* Stages.isShut).toBe(true)

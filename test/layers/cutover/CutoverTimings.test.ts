@@ -1,6 +1,6 @@
 /**
- * SPEC §12: the node that runs a cutover knows how long each step took, on the test clock. That the
- * status has it: `EncryptionAdmin.test.ts`.
+ * SPEC §12: the node that runs a cutover records how long each step took, here on the test clock.
+ * `EncryptionAdmin.test.ts` checks that the status includes these timings.
  */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"

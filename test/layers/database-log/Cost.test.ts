@@ -1,4 +1,4 @@
-/** What logs cost a PostgreSQL and the application beside them: row versions, statements, connections. */
+/** What logs cost PostgreSQL and the application that shares it: row versions, statements, connections. */
 import * as PgClient from "@effect/sql-pg/PgClient"
 import { afterAll, assert, beforeAll, it } from "@effect/vitest"
 import * as Context from "effect/Context"

@@ -1,6 +1,6 @@
 /**
- * `SharedLog` on a PostgreSQL that is killed while processes write and read, and whose standby takes its
- * place: one that has each commit, and one that lacks the last ones.
+ * PostgreSQL is killed while processes write and read a `SharedLog`, and its standby takes over. Covers a
+ * standby that has every commit and a standby that lacks the last commits.
  */
 import { connect as connectTo } from "node:net"
 import * as PgClient from "@effect/sql-pg/PgClient"
@@ -32,7 +32,7 @@ import * as FaultySql from "../../support/FaultySql.ts"
 
 type Pair = Effect.Success<ReturnType<typeof Postgres.startPair>>
 
-/** A client that finds whichever server has the address at that time. */
+/** A client that connects to whichever server is at `port()` at the time. */
 const clientOf = (port: () => number) =>
   PgClient.layer({
     url: Redacted.make("postgres://postgres@127.0.0.1/postgres"),
@@ -47,7 +47,7 @@ const open = (log: string, client: Layer.Layer<SqlClient.SqlClient, unknown>) =>
     Effect.map((context) => Context.get(context, SharedLog))
   )
 
-/** A process that soon takes an answer for lost. */
+/** Opens the log with short time-outs, so that a response soon counts as lost. */
 const impatient = (sql: Layer.Layer<SqlClient.SqlClient>) =>
   SharedLogSql.layer({ log: "log", answerWithin: 300, patience: 500 }).pipe(
     Layer.provide(sql),
@@ -56,7 +56,7 @@ const impatient = (sql: Layer.Layer<SqlClient.SqlClient>) =>
     Effect.eventually
   )
 
-/** The texts of all entries, whose indexes must have no gap. */
+/** Returns the texts of all entries, and asserts that their indexes have no gap. */
 const textsOf = (log: Log) =>
   Effect.map(answered(log.read({ after: start, bytesMax: 1 << 24 })), ({ entries, head }) => {
     const indexes = entries.map(({ index }) => Number(index))
@@ -70,16 +70,16 @@ const textsOf = (log: Log) =>
 
 const names = Array.from({ length: 6 }, (_, nth) => `log ${nth}`)
 
-const live = (told: string, body: Effect.Effect<void, unknown, Scope.Scope>): void =>
-  it.live(told, (context: TestContext) => {
+const live = (readerResult: string, body: Effect.Effect<void, unknown, Scope.Scope>): void =>
+  it.live(readerResult, (context: TestContext) => {
     context.skip(Postgres.missing !== undefined, Postgres.missing ?? "there is one")
     return Effect.scoped(body)
   })
 
 /** A planted bug: the statement that confirms an append reads the row without locking it. */
-const looking = (statement: string): string => statement.replace("FOR NO KEY UPDATE", "")
+const withoutLock = (statement: string): string => statement.replace("FOR NO KEY UPDATE", "")
 
-/** Appends one entry after the other, and does not care how long an answer takes. */
+/** Appends entries one at a time, and waits as long as each response takes. */
 const write = (writer: Writer, count: number, acknowledged: Array<string>) =>
   Effect.gen(function* () {
     for (let written = 0; written < count; written++) {
@@ -110,7 +110,7 @@ describe("SharedLog on a PostgreSQL that fails over", () => {
                 yield* write(writer, 1, acknowledged)
                 if (acknowledged.length === 50) yield* Deferred.succeed(underWay, undefined)
               }
-              // Some more, of which all are on the new server.
+              // Write a few more entries, all of which go to the new server.
               yield* write(writer, 20, acknowledged)
             })
           )
@@ -152,7 +152,7 @@ describe("SharedLog on a PostgreSQL that fails over", () => {
     })
   )
 
-  /** From here on the standby gets nothing more. */
+  /** Stops replication to the standby. */
   const cutOff = ({ primary, standby }: Pair) =>
     Effect.gen(function* () {
       yield* standby.query("ALTER SYSTEM SET primary_conninfo = ''", "SELECT pg_reload_conf()")
@@ -177,7 +177,7 @@ describe("SharedLog on a PostgreSQL that fails over", () => {
           return { acknowledged, log, writer }
         })
       )
-      // The standby has all of this before it is cut off.
+      // Wait until the standby has all of this before cutting it off.
       const sql = yield* PgClient.make({ url: Redacted.make(primary.url) })
       const isBehind = sql.unsafe<{ behind: boolean }>(
         "SELECT replay_lsn < pg_current_wal_lsn() AS behind FROM pg_stat_replication"
@@ -194,17 +194,17 @@ describe("SharedLog on a PostgreSQL that fails over", () => {
 
       const seen = at(1, 15)
       for (const [nth, { acknowledged, log, writer }] of processes.entries()) {
-        // Another process that has seen nothing leads half of them by now.
+        // For half of the logs, a new process with no history has become the leader by now.
         const other = nth % 2 === 0 ? undefined : yield* lead(log, "other")
         if (other !== undefined) yield* other.append("another 10")
         const refused = yield* Effect.flip(answered(writer.append("more")))
         assert.containsSubset(refused, { _tag: "SharedLogRolledBack", seen })
-        const told = yield* Fiber.join(readers[nth]!)
-        assert.containsSubset(told, { _tag: "SharedLogRolledBack" })
-        const kept = acknowledged.slice(0, 10)
+        const readerResult = yield* Fiber.join(readers[nth]!)
+        assert.containsSubset(readerResult, { _tag: "SharedLogRolledBack" })
+        const survivors = acknowledged.slice(0, 10)
         assert.deepStrictEqual(
           yield* textsOf(log),
-          other === undefined ? kept : [...kept, "another 10"]
+          other === undefined ? survivors : [...survivors, "another 10"]
         )
       }
     }).pipe(Effect.provide(Reactivity.layer))
@@ -224,16 +224,16 @@ describe("SharedLog on a PostgreSQL that fails over", () => {
       yield* standby.kill
       const next = writer.next({ texts: ["b"] })
       const other = yield* impatient(client)
-      // The server gives up waiting when it is told to, and has the entry; but nobody else has.
+      // When cancelled, the server stops waiting and keeps the entry, but no standby has it.
       for (let repeat = 0; repeat < 2; repeat++) {
         assert.containsSubset(yield* Effect.flip(other.append(next)), {
           _tag: "SharedLogUnavailable"
         })
       }
       assert.deepStrictEqual(yield* textsOf(log), ["a", "b"])
-      // A layer that only looks whether it is there takes it for done.
+      // An implementation that only checks whether the entry exists treats it as committed.
       const faults = new FaultySql.Faults()
-      faults.change = looking
+      faults.change = withoutLock
       const sql = Context.get(yield* Layer.build(client), SqlClient.SqlClient)
       const looks = yield* impatient(FaultySql.layer(sql, faults))
       yield* Effect.eventually(looks.append(next))

@@ -1,4 +1,4 @@
-/** How long a node waits for its database, and what it asks while it is idle. */
+/** How long a node waits for its database, and which queries it sends while it is idle. */
 import { assert, it } from "@effect/vitest"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"

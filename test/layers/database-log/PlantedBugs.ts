@@ -1,8 +1,8 @@
-/** Bugs that are planted in `SharedLog`, and the case of its contract that must notice each. */
+/** Bugs to plant in `SharedLog`, each with the contract case that must detect it. */
 import * as Effect from "effect/Effect"
 import type { Log } from "../../contracts/SharedLogWriter.ts"
 
-/** A part of a statement is another one; what `text` is not part of stays as it is. */
+/** Replaces `text` in a statement. Statements that do not contain `text` are unchanged. */
 export interface StatementBug {
   readonly rule: string
   readonly text: string
@@ -77,7 +77,7 @@ export const statementBugs: ReadonlyArray<StatementBug> = [
   }
 ]
 
-/** Each lets an old primary confirm a lead. Noticed by `Standby.test.ts`. */
+/** Each of these lets an old primary confirm a lead. `Standby.test.ts` detects them. */
 export const standbyBugs: ReadonlyArray<Omit<StatementBug, "noticedBy">> = [
   { rule: "a confirmation locks the row", text: "FOR NO KEY UPDATE", instead: "" },
   { rule: "the warning of a cancelled wait arrives", text: "'warning'", instead: "'error'" }

@@ -1,4 +1,4 @@
-/** `SharedLog` in memory, by the suite of every such layer. */
+/** Runs the `SharedLog` contract against the memory layer. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"

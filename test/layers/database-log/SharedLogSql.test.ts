@@ -1,4 +1,4 @@
-/** `SharedLog` on a real PostgreSQL, by the suite of every such layer; and what only a database can do. */
+/** Runs the `SharedLog` contract against a real PostgreSQL, plus cases that only a database can produce. */
 import { afterAll, assert, beforeAll, describe, it } from "@effect/vitest"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -40,12 +40,12 @@ const make = Effect.sync(() => SqlDatabase.make(client, newPrefix()))
 
 describeSharedLog("on PostgreSQL", make, Postgres.missing)
 
-/** The test has a set of tables of its own. */
+/** Defines a test with its own set of tables. */
 const live = (
-  told: string,
+  title: string,
   body: (prefix: string) => Effect.Effect<void, unknown, Scope.Scope>
 ): void =>
-  it.live(told, (context: TestContext) => {
+  it.live(title, (context: TestContext) => {
     context.skip(Postgres.missing !== undefined, Postgres.missing ?? "there is one")
     return Effect.scoped(Effect.suspend(() => body(newPrefix())))
   })
@@ -55,7 +55,7 @@ const values = (query: string) =>
     rows.map((row) => String(Object.values(row)[0]))
   )
 
-/** Holds the row of the log until `meanwhile` has brought so many statements to wait for it. */
+/** Locks the log's row until every effect in `meanwhile` is waiting for it, then returns their exits. */
 const whileHeld = <A, E>(
   prefix: string,
   meanwhile: ReadonlyArray<Effect.Effect<A, E>>
@@ -159,8 +159,8 @@ describe("SharedLog on PostgreSQL", () => {
       yield* Layer.build(opened(prefix))
       yield* client.unsafe(`UPDATE ${prefix}_format SET format = 2`)
       const refused = yield* Effect.flip(Layer.build(opened(prefix)))
-      const told = { _tag: "SharedLogFormatUnknown", prefix, format: 2, known: 1 }
-      assert.containsSubset(refused, told)
+      const expected = { _tag: "SharedLogFormatUnknown", prefix, format: 2, known: 1 }
+      assert.containsSubset(refused, expected)
     })
   )
 
@@ -204,14 +204,14 @@ describe("SharedLog on PostgreSQL", () => {
       const broken = Stream.concat(pieces(70), Stream.fail("broken"))
       yield* Effect.flip(one.log.saveSnapshot(one.lead, { at: at(1, 1), bytes: broken }))
       yield* one.log.saveSnapshot(one.lead, { at: at(1, 1), bytes: pieces(3) })
-      const left = values(`SELECT count(*) FROM ${prefix}_piece`)
-      assert.deepStrictEqual(yield* left, ["3"])
+      const pieceCount = values(`SELECT count(*) FROM ${prefix}_piece`)
+      assert.deepStrictEqual(yield* pieceCount, ["3"])
       const back = yield* database.moment
       const losing = Stream.concat(pieces(1), Stream.unwrap(Effect.as(back, pieces(1))))
       const saving = one.log.saveSnapshot(one.lead, { at: at(1, 2), bytes: losing })
       assert.containsSubset(yield* Effect.flip(saving), { _tag: "SharedLogRolledBack" })
       yield* one.log.saveSnapshot(one.lead, { at: at(1, 2), bytes: pieces(2) })
-      assert.deepStrictEqual(yield* left, ["2"])
+      assert.deepStrictEqual(yield* pieceCount, ["2"])
     })
   )
 })

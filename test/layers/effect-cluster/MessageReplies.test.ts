@@ -1,4 +1,4 @@
-/** Replies of any size are stored whole and once, and leave nothing behind. */
+/** Replies of any size are stored completely and exactly once, and leave nothing behind. */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -21,7 +21,7 @@ import {
 } from "../../contracts/MessageStorage.ts"
 import { interceptedStore } from "../../support/InterceptedStore.ts"
 
-/** Two pieces, with characters of several bytes at the cut. */
+/** Takes two pieces, with multi-byte characters at the boundary. */
 const large = "€ü".repeat(220_000)
 const retention = { entityType: "Order/ü", completedBefore: now + 1, limit: 10 }
 const chunkPrefix = "cluster/message/chunk/"

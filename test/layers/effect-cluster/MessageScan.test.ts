@@ -1,4 +1,4 @@
-/** What a look at a long list costs, and that nothing is left out of it. */
+/** What a scan of a long message list costs, and that it skips no message. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -20,7 +20,7 @@ describe("MessageScan", () => {
 
   it("sees all of a short list each time", () => {
     const { scan } = began()
-    for (let look = 0; look < 3; look++) {
+    for (let round = 0; round < 3; round++) {
       assert.deepStrictEqual(fromOf(scan), [keys.allPending])
       scan.passed(100, undefined)
     }
@@ -77,14 +77,14 @@ describe("MessageScan", () => {
       const count = 4_000
       const all = Array.from({ length: count }, (_, at) => save(storage, request(at)))
       yield* Effect.all(all, { concurrency: 256, discard: true })
-      const seen = new Set<unknown>()
-      // All of them were made long ago.
-      const look = given(storage, [1], { limit: 250 }, now + 60_000)
-      for (let found = yield* look; found.length > 0; found = yield* look) {
-        for (const one of found) seen.add(one)
+      const delivered = new Set<unknown>()
+      // At this time, all messages are old.
+      const scan = given(storage, [1], { limit: 250 }, now + 60_000)
+      for (let messages = yield* scan; messages.length > 0; messages = yield* scan) {
+        for (const one of messages) delivered.add(one)
       }
-      assert.strictEqual(seen.size, count)
-      // A page has more than is asked for, and is read again for the rest.
+      assert.strictEqual(delivered.size, count)
+      // A page holds more rows than the limit, so it is read again for the rest.
       assert.isBelow(rows, 6 * count)
     }).pipe(Effect.scoped)
   )

@@ -1,4 +1,4 @@
-/** A stopping runner gives up a silent store, and stores nothing after that. */
+/** A stopping runner gives up on an unresponsive store, and stores nothing after that. */
 import { expect, it } from "@effect/vitest"
 import { MessageStorage } from "effect/cluster/MessageStorage"
 import { Sharding } from "effect/cluster/Sharding"

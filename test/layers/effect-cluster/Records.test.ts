@@ -1,4 +1,4 @@
-/** Which failures the storages of an Effect cluster repeat. */
+/** Which failures the storages of an Effect cluster retry. */
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"

@@ -1,4 +1,4 @@
-/** A runner stops promptly without its store, and a release that it gave up never removes a later lock. */
+/** A runner stops promptly without its store, and an abandoned release never removes a later lock. */
 import { expect, it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as MessageStorage from "effect/cluster/MessageStorage"

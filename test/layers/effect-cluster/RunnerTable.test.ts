@@ -1,4 +1,4 @@
-/** SPEC §24: no two runners draw ids under one machine number, and a dead runner is forgotten. */
+/** SPEC §24: no two runners generate ids with the same machine number, and a dead runner is removed. */
 import { expect, it } from "@effect/vitest"
 import { Runner } from "effect/cluster/Runner"
 import * as Effect from "effect/Effect"

@@ -1,4 +1,4 @@
-/** The messages of an Effect cluster in Sealog, by the suite of every such storage. */
+/** Runs the message storage contract of an Effect cluster against Sealog. */
 import { assert, it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as MessageStorage from "effect/cluster/MessageStorage"
@@ -84,7 +84,7 @@ it.live("gives what a look had found that failed then", () =>
     const storage = yield* Effect.provideService(ours, KvStore, { ...store, range })
     for (const at of [1, 2, 3]) yield* save(storage, request(at))
     assert.deepStrictEqual(yield* given(storage, [1], { limit: 1 }), [1])
-    // The first page of the next look has both, the second one what is new.
+    // The next scan finds both messages on its first page, and then loses its second page.
     lostPage = pages + 2
     assert.isTrue(Exit.isFailure(yield* Effect.exit(given(storage))))
     assert.deepStrictEqual(yield* given(storage), [2, 3])

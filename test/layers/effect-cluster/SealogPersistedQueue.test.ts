@@ -1,4 +1,4 @@
-/** Effect's persisted queue in Sealog, by the suite of every such store; and a program that is gone. */
+/** Runs the contract of Effect's persisted queue against Sealog, and covers a consumer that disappears. */
 import { assert, it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Duration from "effect/Duration"
@@ -46,12 +46,12 @@ it.live("gives an item to another program when whoever has it is gone", () =>
     const program = yield* Scope.make()
     const store = yield* Scope.provide(joined(address), program)
     yield* store.offer({ name: "jobs", id: "1", element: { job: 1 }, isCustomId: true })
-    // Nobody says what became of it.
+    // Take the item and never report its outcome.
     yield* Scope.provide(store.take(options), yield* Scope.make())
     yield* Scope.close(program, Exit.void)
     const other = yield* joined(address)
-    const found = yield* other.take(options)
-    assert.deepStrictEqual(found, { id: "1", attempts: 2, element: { job: 1 } })
+    const item = yield* other.take(options)
+    assert.deepStrictEqual(item, { id: "1", attempts: 2, element: { job: 1 } })
   }).pipe(Effect.scoped)
 )
 

@@ -1,4 +1,4 @@
-/** The runners of an Effect cluster in Sealog, by the suite of every such storage. */
+/** Runs the runner storage contract of an Effect cluster against Sealog. */
 
 import * as Context from "effect/Context"
 import * as RunnerStorage from "effect/cluster/RunnerStorage"

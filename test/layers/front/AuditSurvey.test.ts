@@ -1,4 +1,4 @@
-/** SPEC §18: any node tells what all members have found, and who does not answer is not proven. */
+/** SPEC §18: any node reports the audits of all members. A member that does not respond is not proven. */
 import { assert, describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -31,7 +31,7 @@ const auditOf = (id: number) =>
 
 type Asked = Effect.Effect<MemberAudit, { readonly _tag: string; readonly message: string }>
 
-/** Member 1, which is asked, and what the others say. */
+/** Runs the survey at member 1, with scripted responses from the other members. */
 const surveyOver = (own: Audit["Service"], others: ReadonlyArray<Asked>) => {
   const member = (_: unknown, at: number) => ({
     id: (at + 1) as MemberId,

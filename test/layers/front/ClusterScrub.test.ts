@@ -1,4 +1,4 @@
-/** SPEC §18: from any member all are scrubbed, one after the other; who holds it up is named. */
+/** SPEC §18: any member can scrub all members, one at a time. A member that blocks the scrub is named. */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type { MemberId } from "../../../src/domain/Ids.ts"

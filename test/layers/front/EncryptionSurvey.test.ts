@@ -1,4 +1,4 @@
-/** SPEC §12: any node tells the status of encryption of all, and who does not answer is named. */
+/** SPEC §12: any node reports the encryption status of all members, and names those that do not respond. */
 import { assert, describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -30,7 +30,7 @@ const statusOf = (id: number) =>
 
 type Asked = Effect.Effect<EncryptionStatus, EndpointUnknown | EndpointUnreachable | RequestDied>
 
-/** Member 1, which is asked, and what the others say. */
+/** Runs the survey at member 1, with scripted responses from the other members. */
 const surveyOver = (others: ReadonlyArray<Asked>) => {
   const member = (_: unknown, at: number) => ({
     id: (at + 1) as MemberId,
@@ -71,21 +71,21 @@ describe("the survey of encryption", () => {
       yield* TestClock.adjust(1_999)
       expect(asking.pollUnsafe()).toBeUndefined()
       yield* TestClock.adjust(1)
-      const found = yield* Fiber.join(asking)
-      expect(found.map(({ id, status, unanswered }) => [id, status ?? unanswered?.reason])).toEqual(
-        [
-          [1, statusOf(1)],
-          [2, statusOf(2)],
-          [3, "TimedOut"],
-          [4, "EndpointUnknown"],
-          [5, "EndpointUnreachable"],
-          [6, "RequestDied"],
-          [7, "OtherNode"],
-          [8, "TimedOut"]
-        ]
-      )
-      expect(found[4]?.unanswered?.message).toContain("ECONNREFUSED")
-      expect(found[6]?.unanswered?.message).toContain("n9")
+      const result = yield* Fiber.join(asking)
+      expect(
+        result.map(({ id, status, unanswered }) => [id, status ?? unanswered?.reason])
+      ).toEqual([
+        [1, statusOf(1)],
+        [2, statusOf(2)],
+        [3, "TimedOut"],
+        [4, "EndpointUnknown"],
+        [5, "EndpointUnreachable"],
+        [6, "RequestDied"],
+        [7, "OtherNode"],
+        [8, "TimedOut"]
+      ])
+      expect(result[4]?.unanswered?.message).toContain("ECONNREFUSED")
+      expect(result[6]?.unanswered?.message).toContain("n9")
     })
   )
 
@@ -125,9 +125,9 @@ describe("the survey of encryption", () => {
           }
         }
         yield* stop(leader)
-        const left = yield* inTime(at(followers[0], survey))
+        const remaining = yield* inTime(at(followers[0], survey))
         assert.deepStrictEqual(
-          left.filter(({ status }) => status === undefined).map(({ nodeName }) => nodeName),
+          remaining.filter(({ status }) => status === undefined).map(({ nodeName }) => nodeName),
           [leader]
         )
         assert.include(cluster.openNames, followers[0])

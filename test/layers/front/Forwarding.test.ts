@@ -1,4 +1,4 @@
-/** SPEC §9: requests that reach a node which does not lead, over real sockets, and what comes back. */
+/** SPEC §9: requests that reach a follower over real sockets, and the responses that come back. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -30,7 +30,7 @@ import { ForwardedRequest } from "../../../src/services/front/ForwardedRequest.t
 import type * as Stub from "../../support/ProcessStubServices.ts"
 import { following, type Options, proxy, serve } from "../../support/StubNode.ts"
 
-/** A client of a follower of such a leader. */
+/** Connects a client to a follower whose leader runs this script. */
 const clientOfFollower = Effect.fnUntraced(function* (
   leader: Stub.Script,
   options: { readonly leader?: Options; readonly follower?: Options } = {}
@@ -126,9 +126,9 @@ describe("a node that does not lead", () => {
       const gone = yield* Scope.provide(serve({ beforeWrite: Effect.void }), scope)
       yield* Scope.close(scope, Exit.void)
       endpoint = gone
-      const seen = attempts
+      const attemptsSoFar = attempts
       yield* Effect.promise(async () => {
-        while (attempts < seen + 2) await new Promise((resolve) => setImmediate(resolve))
+        while (attempts < attemptsSoFar + 2) await new Promise((resolve) => setImmediate(resolve))
       })
       yield* serve({ beforeWrite: Effect.void }, { port: gone.port })
       assert.deepStrictEqual(yield* Fiber.join(writing), { revision: 1 })
@@ -137,18 +137,18 @@ describe("a node that does not lead", () => {
 
   it.live("asks the leader for a rotation of the same key, until it is known", () =>
     Effect.gen(function* () {
-      const asked: Array<RotateRequest> = []
-      const begun = yield* Deferred.make<void>()
+      const requests: Array<RotateRequest> = []
+      const started = yield* Deferred.make<void>()
       const at = yield* serve({
         beforeWrite: Effect.void,
         rotateDek: ({ purpose, replaces }) =>
           Effect.suspend((): Effect.Effect<DekRotated, RotateFailure> => {
-            asked.push({ purpose, ...(replaces === undefined ? {} : { replaces }) })
-            if (asked.length === 1) {
-              return Effect.andThen(Deferred.succeed(begun, undefined), Effect.never)
+            requests.push({ purpose, ...(replaces === undefined ? {} : { replaces }) })
+            if (requests.length === 1) {
+              return Effect.andThen(Deferred.succeed(started, undefined), Effect.never)
             }
-            if (asked.length === 2) return Effect.fail(new ProposalSuperseded({ index: 4 }))
-            if (asked.length === 3) return Effect.fail(new LeaderNotReady({ awaits: "noop" }))
+            if (requests.length === 2) return Effect.fail(new ProposalSuperseded({ index: 4 }))
+            if (requests.length === 3) return Effect.fail(new LeaderNotReady({ awaits: "noop" }))
             return Effect.succeed(rotated)
           })
       })
@@ -158,26 +158,26 @@ describe("a node that does not lead", () => {
       const rotating = yield* Effect.forkChild(client.rotateDek({ purpose: "raft" }), {
         startImmediately: true
       })
-      yield* Deferred.await(begun)
+      yield* Deferred.await(started)
       endpoint = at
       yield* way.cut
       assert.deepStrictEqual(yield* Fiber.join(rotating), rotated)
       const same = { purpose: "raft", replaces: 7 as KeyId } as const
-      assert.deepStrictEqual(asked, [same, same, same, same], "the active one, fixed before")
+      assert.deepStrictEqual(requests, [same, same, same, same], "the active one, fixed before")
     })
   )
 
   it.live("asks the leader to enable the storage envelope, until it has", () =>
     Effect.gen(function* () {
       let attempts = 0
-      const begun = yield* Deferred.make<void>()
+      const started = yield* Deferred.make<void>()
       const enabled = { index: 3 as LogIndex, wasAlreadyActive: true }
       const at = yield* serve({
         beforeWrite: Effect.void,
         enableStorage: Effect.suspend((): EncryptionAdmin["Service"]["enableStorageEnvelope"] => {
           attempts += 1
           if (attempts === 1) {
-            return Effect.andThen(Deferred.succeed(begun, undefined), Effect.never)
+            return Effect.andThen(Deferred.succeed(started, undefined), Effect.never)
           }
           if (attempts === 2) return Effect.fail(new ProposalSuperseded({ index: 4 }))
           if (attempts === 3) return Effect.fail(new LeaderNotReady({ awaits: "noop" }))
@@ -190,7 +190,7 @@ describe("a node that does not lead", () => {
       const enabling = yield* Effect.forkChild(client.enableStorageEnvelope, {
         startImmediately: true
       })
-      yield* Deferred.await(begun)
+      yield* Deferred.await(started)
       endpoint = at
       yield* way.cut
       assert.deepStrictEqual(yield* Fiber.join(enabling), enabled)
@@ -206,8 +206,8 @@ describe("a node that does not lead", () => {
         { proposalTimeoutMillis: 1 }
       )
       const client = yield* RpcClientSocket.connect(follower)
-      const asked = { purpose: "raft", replaces: 9 as KeyId } as const
-      const failure = yield* Effect.flip(client.rotateDek(asked))
+      const request = { purpose: "raft", replaces: 9 as KeyId } as const
+      const failure = yield* Effect.flip(client.rotateDek(request))
       assert.instanceOf(failure, RotationOutcomeUnknown)
       assert.strictEqual(failure.replaces, 9)
       assert.include(failure.message, "--replaces 9")
@@ -217,13 +217,13 @@ describe("a node that does not lead", () => {
   it.live("says that it does not know, when the leader goes before it answers, and asks once", () =>
     Effect.gen(function* () {
       let attempts = 0
-      const begun = yield* Deferred.make<void>()
+      const started = yield* Deferred.make<void>()
       const leader = yield* serve(
         {
           beforeWrite: Effect.suspend(() => {
             attempts += 1
             if (attempts > 1) return Effect.void
-            return Effect.andThen(Deferred.succeed(begun, undefined), Effect.never)
+            return Effect.andThen(Deferred.succeed(started, undefined), Effect.never)
           })
         },
         { proposalTimeoutMillis: 100 }
@@ -234,7 +234,7 @@ describe("a node that does not lead", () => {
       const writing = yield* Effect.forkChild(Effect.flip(client.put("k", "v")), {
         startImmediately: true
       })
-      yield* Deferred.await(begun)
+      yield* Deferred.await(started)
       yield* way.cut
       assert.instanceOf(yield* Fiber.join(writing), LeaderLost)
       assert.strictEqual(attempts, 1)
@@ -244,12 +244,12 @@ describe("a node that does not lead", () => {
 
   it.live("waits for the next leader while the one it knows is stopping: nothing was begun", () =>
     Effect.gen(function* () {
-      const begun = yield* Deferred.make<void>()
+      const started = yield* Deferred.make<void>()
       const gate = yield* Deferred.make<void>()
       const scope = yield* Scope.make()
       const stopping = yield* Scope.provide(
         serve({
-          beforeWrite: Effect.andThen(Deferred.succeed(begun, undefined), Deferred.await(gate))
+          beforeWrite: Effect.andThen(Deferred.succeed(started, undefined), Deferred.await(gate))
         }),
         scope
       )
@@ -267,7 +267,7 @@ describe("a node that does not lead", () => {
       })
       const client = yield* RpcClientSocket.connect(follower)
       const first = yield* Effect.forkChild(client.put("k", "1"), { startImmediately: true })
-      yield* Deferred.await(begun)
+      yield* Deferred.await(started)
       const closing = yield* Effect.forkChild(Scope.close(scope, Exit.void), {
         startImmediately: true
       })
@@ -310,16 +310,16 @@ describe("a node that does not lead", () => {
 
   it.live("takes the request back from the leader when its caller goes away", () =>
     Effect.gen(function* () {
-      const begun = yield* Deferred.make<void>()
+      const started = yield* Deferred.make<void>()
       const interrupted = yield* Deferred.make<void>()
       const client = yield* clientOfFollower({
         beforeWrite: Effect.onInterrupt(
-          Effect.andThen(Deferred.succeed(begun, undefined), Effect.never),
+          Effect.andThen(Deferred.succeed(started, undefined), Effect.never),
           () => Deferred.succeed(interrupted, undefined)
         )
       })
       const writing = yield* Effect.forkChild(client.put("k", "v"), { startImmediately: true })
-      yield* Deferred.await(begun)
+      yield* Deferred.await(started)
       yield* Fiber.interrupt(writing)
       yield* Deferred.await(interrupted)
     })
@@ -327,14 +327,14 @@ describe("a node that does not lead", () => {
 
   it.live("never forwards what was forwarded: two nodes that follow each other", () =>
     Effect.gen(function* () {
-      const asked = { own: 0, forwarded: 0 }
+      const counts = { own: 0, forwarded: 0 }
       let other: Endpoint | undefined
       const follower = (
         endpoint: () => Endpoint | undefined,
         who: { readonly memberId: number; readonly leader: number }
       ) => {
         const count = Effect.flatMap(ForwardedRequest, (isForwarded) => {
-          asked[isForwarded ? "forwarded" : "own"] += 1
+          counts[isForwarded ? "forwarded" : "own"] += 1
           return Effect.fail(new NotLeader({ leader: who.leader }))
         })
         const script = { ...following(endpoint, who), beforeWrite: count }
@@ -347,7 +347,7 @@ describe("a node that does not lead", () => {
       const failure = yield* Effect.flip(client.put("k", "v"))
       assert.instanceOf(failure, NotLeader)
       assert.isUndefined(failure.leader)
-      assert.strictEqual(asked.forwarded, asked.own, "once for each attempt of the first")
+      assert.strictEqual(counts.forwarded, counts.own, "once for each attempt of the first")
     })
   )
 
@@ -366,7 +366,7 @@ describe("a node that does not lead", () => {
       assert.strictEqual(way.connectionCount(), 1)
       yield* way.cut
       const result = yield* Effect.exit(puts(1))
-      // The end may not be known yet: then the outcome is open, and told so.
+      // The follower may not have noticed the cut yet. Then it reports that the outcome is unknown.
       if (Exit.isFailure(result)) assert.instanceOf(yield* Effect.flip(result), LeaderLost)
       yield* puts(50)
       assert.strictEqual(way.connectionCount(), 1)

@@ -1,6 +1,6 @@
 /**
- * SPEC §9: a forwarded request is for one member of one cluster, whoever has that member's endpoint by
- * now.
+ * SPEC §9: a forwarded request is addressed to one member of one cluster, even if another node has taken
+ * over that member's endpoint.
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -15,8 +15,8 @@ import * as RpcConnection from "../../../src/layers/wire/Connection.ts"
 import type * as Stub from "../../support/ProcessStubServices.ts"
 import { following, serve } from "../../support/StubNode.ts"
 
-/** A node that leads and does all that it is asked for, counted. */
-const willing = (who: Partial<Stub.Script> = {}) => {
+/** A leader that accepts and counts every request. */
+const acceptingLeader = (overrides: Partial<Stub.Script> = {}) => {
   const done = { count: 0 }
   const counted = <A>(answer: A) =>
     Effect.sync(() => {
@@ -26,7 +26,7 @@ const willing = (who: Partial<Stub.Script> = {}) => {
   const index = 5 as LogIndex
   const rotated = { keyId: 8 as KeyId, replacedKeyId: 7 as KeyId, index, wasAlreadyRotated: false }
   const script: Stub.Script = {
-    ...who,
+    ...overrides,
     beforeWrite: counted(undefined),
     enableStorage: counted({ index, wasAlreadyActive: false }),
     rotateDek: () => counted(rotated)
@@ -37,7 +37,7 @@ const willing = (who: Partial<Stub.Script> = {}) => {
 const nobody = new NotLeader({ leader: undefined })
 const pair = { key: new Uint8Array([1]), value: new Uint8Array([2]) }
 
-/** A write as a node sends it that forwards, with this header. */
+/** Sends a write as a forwarding node does, with this header value. */
 const markedPut = (connection: RpcConnection.RpcConnection, mark: string) =>
   connection.ask((rpc) => RpcClient.withHeaders(rpc.KvPut(pair), { "sealog-forwarded": mark }))
 
@@ -50,10 +50,10 @@ const opened = (at: Endpoint.Endpoint) =>
   RpcConnection.open(Endpoint.format(at), SocketDial.inClear(at))
 
 describe("a forwarded request", () => {
-  for (const [who, stranger] of strangers) {
-    it.live(`is refused by ${who} that has the leader's endpoint by now`, () =>
+  for (const [overrides, stranger] of strangers) {
+    it.live(`is refused by ${overrides} that has the leader's endpoint by now`, () =>
       Effect.gen(function* () {
-        const { done, script } = willing(stranger)
+        const { done, script } = acceptingLeader(stranger)
         const taken = yield* serve(script)
         const follower = yield* serve(
           following(() => taken),
@@ -71,8 +71,8 @@ describe("a forwarded request", () => {
 
   it.live("waits at the node that forwards it, until the leader is found again", () =>
     Effect.gen(function* () {
-      const stranger = willing({ clusterId: "2".repeat(32) })
-      const own = willing()
+      const stranger = acceptingLeader({ clusterId: "2".repeat(32) })
+      const own = acceptingLeader()
       let leader = yield* serve(stranger.script)
       let attempts = 0
       const script = following(() => leader)
@@ -95,7 +95,10 @@ describe("a forwarded request", () => {
 
   it.live("names the cluster and the member, and is served where both are right", () =>
     Effect.gen(function* () {
-      const { done, script } = willing({ clusterId: "0123456789abcdef".repeat(2), memberId: 12 })
+      const { done, script } = acceptingLeader({
+        clusterId: "0123456789abcdef".repeat(2),
+        memberId: 12
+      })
       const connection = yield* opened(yield* serve(script))
       yield* markedPut(connection, "0123456789abcdef0123456789abcdef/12")
       assert.strictEqual(done.count, 1)
@@ -104,7 +107,7 @@ describe("a forwarded request", () => {
 
   it.live("is refused, and goes no further, where its header is any other text", () =>
     Effect.gen(function* () {
-      const leader = willing()
+      const leader = acceptingLeader()
       const at = yield* serve(leader.script)
       const follower = yield* serve(following(() => at))
       const cluster = "1".repeat(32)

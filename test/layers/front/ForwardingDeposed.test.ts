@@ -1,4 +1,4 @@
-/** SPEC §9: a request at a leader that was cut off waits no longer than until another one leads. */
+/** SPEC §9: a request at an isolated leader waits only until another node is the leader. */
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -30,7 +30,7 @@ it.effect(
       leader = 2
       yield* TestClock.adjust("1 second")
       expect(early.pollUnsafe()).toMatchObject({ value: { _tag: "LeaderLost", leader: 1 } })
-      // An election that brings the same one back.
+      // An election that the same leader wins.
       leader = 1
       const late = yield* asking()
       yield* TestClock.adjust("9999 millis")

@@ -1,6 +1,6 @@
 /**
- * SPEC §9, §18: what a node asks its leaders for until it is known what became of it, and what it answers
- * when that is not known in time, over real sockets.
+ * SPEC §9, §18: which requests a node retries at its leaders until the outcome is known, and what it
+ * answers if the outcome is not known in time. Uses real sockets.
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Deferred from "effect/Deferred"
@@ -14,10 +14,10 @@ import type { DekRotated, RotateFailure } from "../../../src/services/encryption
 import type * as Stub from "../../support/ProcessStubServices.ts"
 import { following, proxy, serve } from "../../support/StubNode.ts"
 
-/** Of the follower: over when the leader has not been one for long. */
+/** The follower gives up soon after it has lost its leader. */
 const patience = { proposalTimeoutMillis: 300 }
 
-/** A client of a follower, of a leader that goes for good: nobody leads then. */
+/** Connects a client to a follower whose leader can be stopped for good, leaving no leader. */
 const leaderThatGoes = Effect.fnUntraced(function* (leader: Stub.Script) {
   const way = yield* proxy(yield* serve(leader))
   let endpoint: Endpoint | undefined = way.endpoint
@@ -37,15 +37,15 @@ const leaderThatGoes = Effect.fnUntraced(function* (leader: Stub.Script) {
 describe("a node that does not lead, and was left without an answer", () => {
   it.live("names the key, when the leader goes with the rotation and no other one comes", () =>
     Effect.gen(function* () {
-      const begun = yield* Deferred.make<void>()
+      const started = yield* Deferred.make<void>()
       const { client, goes } = yield* leaderThatGoes({
         beforeWrite: Effect.void,
-        rotateDek: () => Effect.andThen(Deferred.succeed(begun, undefined), Effect.never)
+        rotateDek: () => Effect.andThen(Deferred.succeed(started, undefined), Effect.never)
       })
       const rotating = yield* Effect.forkChild(Effect.flip(client.rotateDek({ purpose: "raft" })), {
         startImmediately: true
       })
-      yield* Deferred.await(begun)
+      yield* Deferred.await(started)
       yield* goes
       const failure = yield* Fiber.join(rotating)
       assert.instanceOf(failure, RotationOutcomeUnknown)
@@ -78,15 +78,15 @@ describe("a node that does not lead, and was left without an answer", () => {
 
   it.live("says that it does not know, when the leader goes with the enable and none comes", () =>
     Effect.gen(function* () {
-      const begun = yield* Deferred.make<void>()
+      const started = yield* Deferred.make<void>()
       const { client, goes } = yield* leaderThatGoes({
         beforeWrite: Effect.void,
-        enableStorage: Effect.andThen(Deferred.succeed(begun, undefined), Effect.never)
+        enableStorage: Effect.andThen(Deferred.succeed(started, undefined), Effect.never)
       })
       const enabling = yield* Effect.forkChild(Effect.flip(client.enableStorageEnvelope), {
         startImmediately: true
       })
-      yield* Deferred.await(begun)
+      yield* Deferred.await(started)
       yield* goes
       assert.instanceOf(yield* Fiber.join(enabling), LeaderLost)
     })

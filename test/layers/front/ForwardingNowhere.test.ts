@@ -1,4 +1,4 @@
-/** SPEC §9, §15: requests at a node whose leader is frozen, or which was removed: nothing is done twice. */
+/** SPEC §9, §15: a node whose leader is frozen, or which was removed, never applies a request twice. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"

@@ -1,6 +1,6 @@
 /**
- * SPEC §9: a frame of writes at a node that may not lead: only the calls concerned are asked again, or handed
- * on, and the leader may know no frames.
+ * SPEC §9: a frame of writes at a node that may not be the leader. Only the affected calls are retried or
+ * forwarded, and the leader may not support frames.
  */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -33,18 +33,18 @@ const written = KvResult.encode({ _tag: "Written", revision: 1 as Revision })
 const namesOf = (frame: ReadonlyArray<KvFrame.Write>) =>
   frame.map(({ command }) => "key" in command && String(command.key)).join("")
 
-/** What this node answers to each write, attempt by attempt. */
+/** The node's responses to each write, attempt by attempt. */
 type Script = Readonly<Record<string, ReadonlyArray<KvFrame.Answer>>>
 
-/** A front before a node that answers so, and what it and the leader were asked. */
+/** Builds a front for a scripted node, and records the requests that the node and the leader receive. */
 const fronted = (script: Script, leader: object) => {
-  const asked: Array<string> = []
+  const requests: Array<string> = []
   const attempts = new Map<string, number>()
   const together: Together = {
     getAll: () => Effect.die("not asked for"),
     writeAll: (frame) =>
       Effect.sync(() => {
-        asked.push(`here ${namesOf(frame)}`)
+        requests.push(`here ${namesOf(frame)}`)
         return [...namesOf(frame)].map((name) => {
           const attempt = attempts.get(name) ?? 0
           attempts.set(name, attempt + 1)
@@ -58,7 +58,7 @@ const fronted = (script: Script, leader: object) => {
       Layer.mock(KvStore, { together }),
       Layer.mock(MemberConnection, {
         ask: (id, request) => {
-          asked.push(`leader ${id}`)
+          requests.push(`leader ${id}`)
           return request(leader as never) as never
         }
       }),
@@ -74,7 +74,7 @@ const fronted = (script: Script, leader: object) => {
       ),
       Effect.provide(layer)
     )
-  return { asked, writeAll }
+  return { asked: requests, writeAll }
 }
 
 const elsewhere = new NotLeader({ leader: 2 })
@@ -89,9 +89,12 @@ describe("a frame of writes", () => {
     Effect.gen(function* () {
       const notReady = new LeaderNotReady({ awaits: "noop" })
       const full = new SpaceLow({ freeBytes: 1, freeBytesMin: 2 })
-      const { asked, writeAll } = fronted({ b: [notReady, notReady], c: [full], d: [notReady] }, {})
+      const { asked: requests, writeAll } = fronted(
+        { b: [notReady, notReady], c: [full], d: [notReady] },
+        {}
+      )
       expect(yield* writeAll()).toEqual(["done", "done", "SpaceLow", "done"])
-      expect(asked).toEqual(["here abcd", "here bd", "here b"])
+      expect(requests).toEqual(["here abcd", "here bd", "here b"])
     })
   )
 
@@ -102,10 +105,10 @@ describe("a frame of writes", () => {
         frames.push(namesOf(frame))
         return Effect.succeed({ answers: [written, new LeaderLost({ leader: 2, cause: "" })] })
       })
-      const { asked, writeAll } = fronted({ b: [elsewhere], d: [elsewhere] }, leader)
+      const { asked: requests, writeAll } = fronted({ b: [elsewhere], d: [elsewhere] }, leader)
       expect(yield* writeAll()).toEqual(["done", "done", "done", "LeaderLost"])
       expect(frames).toEqual(["bd"])
-      expect(asked).toEqual(["here abcd", "leader 2"])
+      expect(requests).toEqual(["here abcd", "leader 2"])
     })
   )
 
@@ -118,9 +121,9 @@ describe("a frame of writes", () => {
         const first = [new NotLeader({ leader: 3 }), stopped]
         return Effect.succeed({ answers: attempts === 1 ? first : [written] })
       })
-      const { asked, writeAll } = fronted({ b: [elsewhere], d: [elsewhere] }, leader)
+      const { asked: requests, writeAll } = fronted({ b: [elsewhere], d: [elsewhere] }, leader)
       expect(yield* writeAll()).toEqual(["done", "done", "done", "LeaderLost"])
-      expect(asked).toEqual(["here abcd", "leader 2", "here b"])
+      expect(requests).toEqual(["here abcd", "leader 2", "here b"])
     })
   )
 
@@ -152,9 +155,9 @@ describe("a frame of writes", () => {
           "key" in command && (isRevoked || String(command.key) === "a") ? denied : undefined
       }
       const notReady = new LeaderNotReady({ awaits: "noop" })
-      const { asked, writeAll } = fronted({ b: [notReady] }, {})
+      const { asked: requests, writeAll } = fronted({ b: [notReady] }, {})
       expect(yield* writeAll(judge)).toEqual(["AccessDenied", "AccessDenied", "done", "done"])
-      expect(asked).toEqual(["here bcd"])
+      expect(requests).toEqual(["here bcd"])
     })
   )
 })

@@ -1,4 +1,4 @@
-/** The ways to the leader, over a socket and in memory, keep one contract. */
+/** The socket and memory connections to the leader pass the same contract. */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -15,7 +15,7 @@ import { serve } from "../../support/StubNode.ts"
 
 const proposalTimeoutMillis = 50
 
-/** The node that asks. */
+/** The node that sends the requests. */
 const asking = (peers: Stub.Script["peers"] = () => []) =>
   Stub.layer({ script: { memberId: 1, beforeWrite: Effect.void, peers }, proposalTimeoutMillis })
 

@@ -1,4 +1,4 @@
-/** SPEC §9: a member is asked about a newcomer; one of an earlier release by its list of members. */
+/** SPEC §9: asking a member about a newcomer. With an earlier release, its member list is used instead. */
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -13,8 +13,8 @@ import { openingOf } from "../../support/PeerIdentities.ts"
 const { incarnation, nodeName } = openingOf(4)
 const newcomer: Newcomer = { id: member(4), nodeName, incarnation, pin: identityOf(4).pin }
 
-/** What is learned from a member that answers these requests so. */
-const learned = (
+/** Returns the result of asking a member that gives these responses. */
+const inquire = (
   answers: { readonly [Name in keyof Member]?: () => Effect.Effect<unknown, unknown> }
 ) =>
   Effect.gen(function* () {
@@ -37,10 +37,10 @@ const learned = (
 it.effect("is answered by a member, or not at all", () =>
   Effect.gen(function* () {
     const answer = Effect.succeed({ standing: "removed" })
-    expect(yield* learned({ MemberStanding: () => answer })).toBe("removed")
+    expect(yield* inquire({ MemberStanding: () => answer })).toBe("removed")
     const gone = Effect.fail(new EndpointUnknown({}))
-    expect(yield* learned({ MemberStanding: () => gone })).toBeUndefined()
-    expect(yield* learned({ MemberStanding: () => Effect.die("a bug") })).toBeUndefined()
+    expect(yield* inquire({ MemberStanding: () => gone })).toBeUndefined()
+    expect(yield* inquire({ MemberStanding: () => Effect.die("a bug") })).toBeUndefined()
   })
 )
 
@@ -49,7 +49,7 @@ it.effect("an earlier release confirms members, and never says that one was remo
     const cause = "Unknown request tag: MemberStanding"
     const MemberStanding = () => Effect.fail(new RequestDied({ endpoint: "n1", cause }))
     const listing = (...rows: ReadonlyArray<unknown>) =>
-      learned({ MemberStanding, MemberList: () => Effect.succeed(rows) })
+      inquire({ MemberStanding, MemberList: () => Effect.succeed(rows) })
     expect(yield* listing({ id: 4, incarnation })).toBe("member")
     expect(yield* listing({ id: 4, incarnation: openingOf(9).incarnation })).toBe("unknown")
     expect(yield* listing()).toBe("unknown")

@@ -1,6 +1,6 @@
 /**
- * SPEC §9: what a node rides out for its callers, and that nothing is told as refused of which an earlier
- * attempt is open.
+ * SPEC §9: which failures a node retries for its callers. A request is never reported as rejected while an
+ * earlier attempt may have been applied.
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Clock from "effect/Clock"
@@ -29,7 +29,7 @@ const services = Layer.mergeAll(
   QuiescenceBarrierLive.layer
 )
 
-/** Refuses while `isRefusing`; counts its attempts. */
+/** A request that fails while `isRefusing` is set, and counts its attempts. */
 const request = <E>(refusal: E) => {
   const state = { isRefusing: true, attempts: 0 }
   const effect = Effect.suspend(() => {
@@ -46,12 +46,12 @@ describe("Patience", () => {
       const { duringCutover } = yield* Patience.make
       const { effect, state } = request(new CutoverInFlight({}))
       barrier.close()
-      const fibre = yield* Effect.forkChild(duringCutover(effect), { startImmediately: true })
+      const fiber = yield* Effect.forkChild(duringCutover(effect), { startImmediately: true })
       yield* TestClock.adjust(timeoutMillis / 2)
       assert.strictEqual(state.attempts, 1)
       state.isRefusing = false
       barrier.open()
-      assert.strictEqual(yield* Fiber.join(fibre), "done")
+      assert.strictEqual(yield* Fiber.join(fiber), "done")
       assert.strictEqual(state.attempts, 2)
     }).pipe(Effect.provide(services))
   )
@@ -62,11 +62,11 @@ describe("Patience", () => {
       const { duringCutover } = yield* Patience.make
       const { effect, state } = request(new CutoverInFlight({}))
       barrier.close()
-      const fibre = yield* Effect.forkChild(Effect.flip(duringCutover(effect)), {
+      const fiber = yield* Effect.forkChild(Effect.flip(duringCutover(effect)), {
         startImmediately: true
       })
       yield* TestClock.adjust(timeoutMillis)
-      assert.instanceOf(yield* Fiber.join(fibre), CutoverInFlight)
+      assert.instanceOf(yield* Fiber.join(fiber), CutoverInFlight)
       assert.strictEqual(state.attempts, 2)
     }).pipe(Effect.provide(services))
   )
@@ -79,13 +79,13 @@ describe("Patience", () => {
     Effect.gen(function* () {
       const { duringCutover } = yield* Patience.make
       const { effect, state } = request(refusal)
-      const fibre = yield* Effect.forkChild(Effect.flip(duringCutover(effect)), {
+      const fiber = yield* Effect.forkChild(Effect.flip(duringCutover(effect)), {
         startImmediately: true
       })
       yield* Effect.repeat(Effect.yieldNow, { times: 40 })
-      assert.isUndefined(fibre.pollUnsafe(), "its turns are over, its time is not")
+      assert.isUndefined(fiber.pollUnsafe(), "its turns are over, its time is not")
       yield* TestClock.adjust(timeoutMillis)
-      assert.strictEqual(yield* Fiber.join(fibre), refusal)
+      assert.strictEqual(yield* Fiber.join(fiber), refusal)
       assert.isBelow(state.attempts, 80)
       assert.isAbove(state.attempts, 45)
     }).pipe(Effect.provide(services))
@@ -146,15 +146,15 @@ describe("Patience", () => {
       Effect.gen(function* () {
         const patience = yield* Patience.make
         let attempts = 0
-        const asked = Effect.suspend(() => {
+        const attempt = Effect.suspend(() => {
           attempts += 1
           return Effect.fail(attempts === 1 ? open : refusal)
         })
-        const fibre = yield* Effect.forkChild(Effect.flip(patience[kind](asked)), {
+        const fiber = yield* Effect.forkChild(Effect.flip(patience[kind](attempt)), {
           startImmediately: true
         })
         yield* TestClock.adjust(timeoutMillis)
-        assert.strictEqual(yield* Fiber.join(fibre), open)
+        assert.strictEqual(yield* Fiber.join(fiber), open)
         assert.isAbove(attempts, 1)
       }).pipe(Effect.provide(services))
   )
@@ -163,11 +163,11 @@ describe("Patience", () => {
     Effect.gen(function* () {
       const { untilKnown } = yield* Patience.make
       const failures = [lost, new NotLeader({ leader: undefined })]
-      const asked = Effect.suspend(() => {
+      const attempt = Effect.suspend(() => {
         const failure = failures.shift()
         return failure === undefined ? Effect.succeed("done") : Effect.fail(failure)
       })
-      assert.strictEqual(yield* untilKnown(asked), "done")
+      assert.strictEqual(yield* untilKnown(attempt), "done")
     }).pipe(Effect.provide(services))
   )
 
@@ -176,9 +176,9 @@ describe("Patience", () => {
       const { untilKnown } = yield* Patience.make
       const refusal = new SpaceLow({ freeBytes: 1, freeBytesMin: 2 })
       const failures = [lost, refusal, refusal]
-      const asked = untilKnown(Effect.suspend(() => Effect.fail(failures.shift()!)))
-      assert.strictEqual(yield* Effect.flip(asked), lost)
-      assert.strictEqual(yield* Effect.flip(asked), refusal)
+      const attempt = untilKnown(Effect.suspend(() => Effect.fail(failures.shift()!)))
+      assert.strictEqual(yield* Effect.flip(attempt), lost)
+      assert.strictEqual(yield* Effect.flip(attempt), refusal)
     }).pipe(Effect.provide(services))
   )
 

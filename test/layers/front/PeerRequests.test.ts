@@ -1,4 +1,4 @@
-/** SPEC §9: the way to a member with a pin keeps the contract of the other ways, and is for members only. */
+/** SPEC §9: the connection to a pinned member passes the same contract as the others, for members only. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
@@ -24,7 +24,7 @@ import { serve } from "../../support/StubNode.ts"
 
 const proposalTimeoutMillis = 50
 
-/** The way from member 1 to member 2, which has requests only from members with keys. */
+/** Connects member 1 to member 2, which accepts requests only from members with keys. */
 const open = Effect.fnUntraced(function* (script: Stub.Script) {
   const scope = yield* Scope.make()
   const requests = yield* Layer.build(Layer.fresh(PeerRequests.layer))
@@ -78,12 +78,15 @@ describe("requests on the peer port", () => {
 
   it.live("are still answered once their member has another key", () =>
     Effect.gen(function* () {
-      const begun = yield* Deferred.make<void>()
+      const started = yield* Deferred.make<void>()
       const goesOn = yield* Deferred.make<void>()
-      const beforeWrite = Effect.andThen(Deferred.succeed(begun, undefined), Deferred.await(goesOn))
+      const beforeWrite = Effect.andThen(
+        Deferred.succeed(started, undefined),
+        Deferred.await(goesOn)
+      )
       const { connection, one, two } = yield* open({ beforeWrite })
       const writing = yield* Effect.forkScoped(put(connection))
-      yield* Deferred.await(begun)
+      yield* Deferred.await(started)
       const { pin } = identityOf(3)
       two.post.transport.setPeers([{ ...peerOf(1, one.address.port), pin }], allKnown)
       yield* Deferred.succeed(goesOn, undefined)

@@ -1,4 +1,6 @@
-/** SPEC §23: a program knows that it has lost a lease before anybody else may have what hung on it. */
+/**
+ * SPEC §23: a program learns that it has lost a lease before another can acquire what the lease protected.
+ */
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -10,7 +12,7 @@ import { Leases } from "../../../src/services/requests/Leases.ts"
 
 const ttlMillis = 3_000
 
-/** A cluster that answers as `keepAlive` says. */
+/** A fake lease service with this `keepAlive`. */
 const leasesOf = (keepAlive: Leases["Service"]["keepAlive"], calls: Array<string> = []) =>
   Layer.mock(Leases, {
     grant: ({ leaseId }) =>
@@ -50,13 +52,13 @@ it.effect("keeps it alive, and revokes it in the end", () => {
 it.effect("is lost when nobody has answered for its time, counted from the last question", () =>
   Effect.gen(function* () {
     const held = yield* HeldLease.make({ ttlMillis })
-    const told = yield* Effect.forkScoped(held.lost)
+    const loss = yield* Effect.forkScoped(held.lost)
     yield* TestClock.adjust(ttlMillis - 1)
-    expect([held.isLost(), told.pollUnsafe()]).toEqual([false, undefined])
+    expect([held.isLost(), loss.pollUnsafe()]).toEqual([false, undefined])
     yield* TestClock.adjust(1)
     expect(held.isLost()).toBe(true)
     yield* TestClock.adjust(1)
-    expect(told.pollUnsafe()).toBeDefined()
+    expect(loss.pollUnsafe()).toBeDefined()
   }).pipe(Effect.provide(leasesOf(() => Effect.never)))
 )
 

@@ -1,4 +1,4 @@
-/** SPEC §23: a lock under a lease that somebody else keeps alive, in one line with that of `Locks`. */
+/** SPEC §23: a lock whose lease the caller keeps alive itself. It shares one queue with `Locks`. */
 import { describe, expect, it } from "@effect/vitest"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -17,7 +17,7 @@ const services = Effect.flatMap(servedNode, ({ address }) =>
 )
 
 const name = "job"
-/** Whoever asks waits for half of its time. */
+/** Grants a lease for a place. A request for the lock waits for half of the lease's TTL. */
 const granted = (ttlMillis: number) =>
   Effect.gen(function* () {
     const { grant } = yield* Leases
@@ -34,18 +34,18 @@ describe("a place under a lease", () => {
       const context = yield* services
       yield* Effect.gen(function* () {
         const places = yield* LeasedPlace.make
-        const said = Effect.map(places.holder(name), (found) =>
+        const currentHolder = Effect.map(places.holder(name), (found) =>
           Buffer.from(found!.value).toString()
         )
         const [a, b, c] = [yield* granted(long), yield* granted(short), yield* granted(short)]
         const first = yield* places.take(a, Buffer.from("a"))
         expect(yield* places.take(a)).toEqual(first)
         expect(yield* tagOf(places.take(b, Buffer.from("b")))).toBe("LockHeld")
-        expect(yield* said).toBe("a")
+        expect(yield* currentHolder).toBe("a")
         yield* places.take(a, Buffer.from("another word"))
-        expect(yield* said).toBe("another word")
+        expect(yield* currentHolder).toBe("another word")
 
-        // Nothing but the line says who comes next: this one remembers nobody.
+        // Only the stored queue decides the order: this new instance has no memory of earlier callers.
         const others = yield* LeasedPlace.make
         const patient = (place: LeasedPlace.Place) =>
           Effect.retry(others.take(place), { while: ({ _tag }) => _tag === "LockHeld" })
@@ -76,7 +76,7 @@ describe("a place under a lease", () => {
             Effect.andThen(Deferred.succeed(isIn, held.fencing), Deferred.await(free))
           )
         )
-        // Nobody keeps it alive, as if its holder were gone.
+        // The lease is not renewed, as if its holder had died.
         expect(yield* Deferred.await(isIn)).toBeGreaterThan(fencing)
         expect(yield* tagOf(places.take(place))).toBe("LeaseUnknown")
         const late = yield* granted(short)

@@ -1,4 +1,4 @@
-/** SPEC §23: a caller that enters a line during an outage can leave, and harms no other lock. */
+/** SPEC §23: a caller that joins a lock's queue during an outage can leave it, and harms no other lock. */
 import { expect, it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -15,7 +15,7 @@ import { ready } from "../../support/NodeCalls.ts"
 
 type Put = ReturnType<KvStore["Service"]["put"]>
 
-/** `disturb` decides the fate of each attempt to enter the line `b`. */
+/** `disturb` decides the outcome of each attempt to join the queue of `b`. */
 const setUp = Effect.fnUntraced(function* (disturb: (put: Put) => Put) {
   const node = yield* Layer.build(memoryNode({ disk: new MemoryDisk() }))
   yield* Effect.provideContext(ready, node)
@@ -44,7 +44,7 @@ it.effect("a time-out ends the call, and a place that arrives later is removed",
     yield* TestClock.adjust("1 second")
     expect(entering.pollUnsafe()).toMatchObject({ value: { _tag: "TimeoutError" } })
     yield* TestClock.adjust("30 seconds")
-    // The place of `a`, the place of `b`, and its removal.
+    // Three revisions: the place of `a`, the place of `b`, and its removal.
     expect(yield* line).toMatchObject({ entries: [], revision: 3 })
   })
 )
@@ -59,7 +59,7 @@ it.effect("an unanswered attempt leaves other locks held, and its late place is 
     yield* TestClock.adjust("35 seconds")
     expect(holding.pollUnsafe()).toBeUndefined()
     expect(yield* line).toMatchObject({ entries: [], revision: 3 })
-    // Too many doubtful places cost the lease.
+    // With too many places of unknown outcome, the program gives up the lease.
     for (let count = 0; count < 64; count++) yield* Effect.ignore(enter)
     expect(yield* Effect.flip(Fiber.join(holding))).toMatchObject({ _tag: "LockLost" })
   })

@@ -30,7 +30,7 @@ const node = (lines = new LogLines()) =>
   )
 
 const take = Effect.flatMap(Locks, (locks) => locks.take("index"))
-/** As a merged layer takes it: in a fiber that ends at once. */
+/** Takes the lock as a merged layer does: in a fiber that ends immediately. */
 const takeInChild = Effect.flatMap(Effect.forkChild(take), Fiber.join)
 const lose = Effect.gen(function* () {
   const { list, revoke } = yield* Leases

@@ -1,4 +1,4 @@
-/** SPEC §23: one at a time, in order of arrival, each with a greater number; over a real socket. */
+/** SPEC §23: a lock has one holder at a time, in arrival order, with growing numbers. Uses a real socket. */
 import { describe, expect, it } from "@effect/vitest"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -18,7 +18,7 @@ import { servedNode } from "../../support/ServedNode.ts"
 
 type Store = KvStore["Service"]
 
-/** Programs of one cluster, each with a client of its own; `over` may stand before its store. */
+/** Builds programs that each have their own client of one cluster. `over` can wrap a program's store. */
 const programs = Effect.map(servedNode, ({ address }) => (over = (store: Store) => store) => {
   const both = Layer.mergeAll(LocksLive.layer({ ttl: "2 seconds" }), LocksLive.elections())
   const client = SealogClient.layer({ endpoints: [address] })
@@ -60,12 +60,12 @@ describe("a lock", () => {
           })
         )
         waiting.push(yield* Effect.forkScoped(used))
-        // It stands in line before the next one comes.
+        // Wait until this caller is queued before starting the next.
         const { list } = yield* Effect.provideContext(Leases, one)
-        const lined = Effect.map(list, (all) =>
+        const queuedCount = Effect.map(list, (all) =>
           all.reduce((sum, { keyCount }) => sum + keyCount, 0)
         )
-        yield* Effect.repeat(lined, { until: (count) => count === at + 2 })
+        yield* Effect.repeat(queuedCount, { until: (count) => count === at + 2 })
       }
       yield* Deferred.succeed(free, undefined)
       yield* Fiber.join(holding)
@@ -107,7 +107,7 @@ describe("a lock", () => {
       yield* Deferred.await(isTaken)
       const next = yield* Effect.provideContext(Locks, other)
       const successor = yield* Effect.forkScoped(next.withLock("job", Effect.succeed))
-      // As if nobody had heard of that program for long.
+      // Revoke the lease, as if the program had been unreachable for too long.
       const { list, revoke } = yield* Effect.provideContext(Leases, other)
       const [lease] = (yield* list).filter(({ keyCount }) => keyCount > 0)
       yield* revoke(lease!.leaseId)
@@ -198,10 +198,12 @@ it.live("an election has one leader, whom all can tell", () =>
     const { campaign, leader } = yield* Effect.provideContext(Elections, one)
     const watching = yield* Effect.provideContext(Elections, other)
     expect(yield* leader("boss")).toBeUndefined()
-    const told = yield* Queue.bounded<string | undefined>(100)
-    const seen = Stream.runForEach(watching.leaders("boss"), (one) => Queue.offer(told, one?.value))
-    yield* Effect.forkScoped(seen)
-    expect(yield* Queue.take(told)).toBeUndefined()
+    const leaderNames = yield* Queue.bounded<string | undefined>(100)
+    const observe = Stream.runForEach(watching.leaders("boss"), (one) =>
+      Queue.offer(leaderNames, one?.value)
+    )
+    yield* Effect.forkScoped(observe)
+    expect(yield* Queue.take(leaderNames)).toBeUndefined()
     const resign = yield* Deferred.make<void>()
     const isLeading = yield* Deferred.make<void>()
     const first = yield* Effect.forkScoped(
@@ -211,14 +213,14 @@ it.live("an election has one leader, whom all can tell", () =>
     )
     yield* Deferred.await(isLeading)
     expect(yield* watching.leader("boss")).toMatchObject({ value: "n1" })
-    expect(yield* Queue.take(told)).toBe("n1")
+    expect(yield* Queue.take(leaderNames)).toBe("n1")
     const second = yield* Effect.forkScoped(
       watching.campaign("boss", "n2", () => watching.leader("boss"))
     )
     yield* Deferred.succeed(resign, undefined)
     yield* Fiber.join(first)
     expect(yield* Fiber.join(second)).toMatchObject({ value: "n2" })
-    // Between the two there may have been nobody.
-    expect((yield* Queue.take(told)) ?? (yield* Queue.take(told))).toBe("n2")
+    // There may have been no leader between the two.
+    expect((yield* Queue.take(leaderNames)) ?? (yield* Queue.take(leaderNames))).toBe("n2")
   })
 )

@@ -1,4 +1,4 @@
-/** `beginSealed` of every assembly that a program can choose. */
+/** `beginSealed` works in every assembly that a program can choose. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"

@@ -1,4 +1,4 @@
-/** What does not close holds up nothing else. */
+/** A resource that never closes does not block the release of other resources. */
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"

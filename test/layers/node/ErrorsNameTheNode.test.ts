@@ -1,4 +1,4 @@
-/** SPEC §8: whoever is refused for want of space, or of a key, is told by which node. */
+/** SPEC §8: an error about missing disk space or a missing key names the node that raised it. */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as SchemaBinary from "effect/encoding/SchemaBinary"
@@ -48,7 +48,7 @@ describe("an error of a node", () => {
 
   it("is read by clients that do not know of the name, and theirs by those that do", () => {
     const fields = { freeBytes: Schema.Int, freeBytesMin: Schema.Int }
-    // As it was released.
+    // The error as an earlier release defines it.
     class Released extends Schema.TaggedError<Released>()("SpaceLow", fields) {}
     const [old, current] = [Released, SpaceLow].map((known) =>
       SchemaBinary.toCodec(Schema.Union([TooManyProposals, known]))

@@ -1,4 +1,4 @@
-/** A program with a member of a cluster in it, three times in one process, on the test clock. */
+/** Three programs in one process, each with an embedded member of one cluster, on the test clock. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -109,9 +109,9 @@ describe("a program on three members in memory", () => {
       const { at, cluster, leader, leaderSeenBy } = yield* makeCluster
       const first = leader()!
       const follower = founders.find((name) => name !== first)!
-      const seen: Array<Leader> = []
+      const leaders: Array<Leader> = []
       const watched = Effect.flatMap(Leadership, ({ changes }) =>
-        Stream.runForEach(changes, (change) => Effect.sync(() => void seen.push(change)))
+        Stream.runForEach(changes, (change) => Effect.sync(() => void leaders.push(change)))
       )
       const watching = yield* start(at(follower, watched))
       cluster.isolate(first)
@@ -122,9 +122,9 @@ describe("a program on three members in memory", () => {
       yield* until(() => leaderSeenBy(first).nodeName !== undefined)
       assert.strictEqual(yield* inTime(at(first, CounterMachine.sum)), 7)
       yield* Fiber.interrupt(watching)
-      assert.strictEqual(seen[0]?.nodeName, first)
-      assert.notStrictEqual(seen.at(-1)?.nodeName, first)
-      assert.isAbove(seen.at(-1)!.term, seen[0]!.term)
+      assert.strictEqual(leaders[0]?.nodeName, first)
+      assert.notStrictEqual(leaders.at(-1)?.nodeName, first)
+      assert.isAbove(leaders.at(-1)!.term, leaders[0]!.term)
     })
   )
 
@@ -133,22 +133,22 @@ describe("a program on three members in memory", () => {
       const { at, cluster, leader, leaderSeenBy, opening } = yield* makeCluster
       const first = leader()!
       const [second, third] = founders.filter((name) => name !== first) as [NodeName, NodeName]
-      const asked = <A, E>(ask: (admin: ClusterAdmin["Service"]) => Effect.Effect<A, E>) =>
+      const withAdmin = <A, E>(ask: (admin: ClusterAdmin["Service"]) => Effect.Effect<A, E>) =>
         inTime(at(third, Effect.flatMap(ClusterAdmin, ask)))
-      yield* asked((admin) => admin.transferLeadership(second))
+      yield* withAdmin((admin) => admin.transferLeadership(second))
       yield* until(() => leader() === second)
       const fourth = "n4" as NodeName
       const joining = yield* start(opening(fourth))
       yield* until(() => cluster.disk(fourth).isOpen)
       yield* inTime(Effect.sleep(100))
       const address = cluster.addressOf(fourth)
-      const added = yield* asked((admin) =>
+      const added = yield* withAdmin((admin) =>
         admin.add({ nodeName: fourth, address, learner: false })
       )
       assert.strictEqual(added.role, "voter")
       yield* inTime(Fiber.join(joining))
       assert.strictEqual(yield* inTime(at(fourth, CounterMachine.add(3))), 3)
-      yield* asked((admin) => admin.remove(first as NodeName))
+      yield* withAdmin((admin) => admin.remove(first as NodeName))
       assert.strictEqual(yield* inTime(at(fourth, CounterMachine.sum)), 3)
       assert.strictEqual(leaderSeenBy(fourth).nodeName, second)
     })

@@ -1,4 +1,4 @@
-/** A node whose log is moved to a database while it is used, and where it is opened after that. */
+/** A node's log is moved to a database while it is in use, and the node is then reopened elsewhere. */
 import { cpSync, existsSync } from "node:fs"
 import { assert, describe, it } from "@effect/vitest"
 import * as Deferred from "effect/Deferred"
@@ -35,7 +35,7 @@ const openMovable = (
 const openShared = (database: MemoryDatabase) =>
   SharedNode.layerKv().pipe(Layer.provide(provided(database)))
 
-/** Answers nothing any more after so many writes. */
+/** Stops responding after a given number of writes. */
 class DyingDatabase extends MemoryDatabase {
   private left: number
 
@@ -79,17 +79,17 @@ describe("a log that moves to a database", () => {
         const writers = yield* Effect.forkChild(
           Effect.all(["a", "b", "c"].map(writer), { concurrency: "unbounded" })
         )
-        const begun = yield* Deferred.make<void>()
+        const started = yield* Deferred.make<void>()
         const watch = yield* Watch
         const span = { _tag: "Prefix", prefix: Buffer.from("after") } as const
         const seen = yield* watch.changes({ span, marks: true }).pipe(
-          Stream.tap(() => Deferred.succeed(begun, undefined)),
+          Stream.tap(() => Deferred.succeed(started, undefined)),
           Stream.filter(({ changes }) => changes.length > 0),
           Stream.take(1),
           Stream.runCollect,
           Effect.forkChild
         )
-        yield* Deferred.await(begun)
+        yield* Deferred.await(started)
         const index = yield* move
         assert.isAbove(index, 0)
         yield* put("after", "the move")
@@ -153,8 +153,8 @@ describe("a log that moves to a database", () => {
         while (database.read(log).head.trimmed.index <= index) yield* many("new")
       }).pipe(Effect.provide(openMovable(database, directory, settings)))
       for (const node of [openShared(database), openMovable(database, directory)]) {
-        const found = Effect.all([get("old0"), get("old99"), get("new0"), get("new99")])
-        assert.deepStrictEqual(yield* Effect.provide(found, node), ["1", "1", "1", "1"])
+        const readValues = Effect.all([get("old0"), get("old99"), get("new0"), get("new99")])
+        assert.deepStrictEqual(yield* Effect.provide(readValues, node), ["1", "1", "1", "1"])
       }
     }).pipe(Effect.scoped)
   )
@@ -184,7 +184,7 @@ describe("a log that moves to a database", () => {
       const database = new (class extends MemoryDatabase {
         override write(...given: Parameters<MemoryDatabase["write"]>): void {
           const isWhole = given[1].records.get(moving)?.length === 0
-          // What a process leaves that dies at this moment.
+          // Copy the directory as a crash at this moment would leave it.
           if (isWhole && !existsSync(copy)) cpSync(directory, copy, { recursive: true })
           super.write(...given)
         }

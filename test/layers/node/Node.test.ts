@@ -1,6 +1,6 @@
 /**
- * A whole node on a memory disk, with a test clock (SPEC §7 to §11, §16): what it answers, what the
- * append guard refuses, and what is there after a restart and a crash.
+ * A complete node on a memory disk and the test clock (SPEC §7 to §11, §16): its responses, what the append
+ * guard rejects, and what survives a restart and a crash.
  */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"

@@ -1,4 +1,4 @@
-/** Settings as an embedder gives them: numbers, durations, and out of the configuration. */
+/** Settings as an embedder passes them: as numbers, as durations, and from the configuration. */
 import { mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
@@ -152,12 +152,12 @@ describe("a node", () => {
         )
       )
     return Effect.gen(function* () {
-      const given = { DATA: join(directory, "node"), NAME: "n7", PATIENCE: "2 seconds" }
-      expect(yield* under(given)).toBe("n7")
-      expect(yield* Effect.flip(under({ ...given, NAME: "a b" }))).toMatchObject({
+      const variables = { DATA: join(directory, "node"), NAME: "n7", PATIENCE: "2 seconds" }
+      expect(yield* under(variables)).toBe("n7")
+      expect(yield* Effect.flip(under({ ...variables, NAME: "a b" }))).toMatchObject({
         _tag: "ConfigError"
       })
-      expect(yield* Effect.flip(under({ ...given, PATIENCE: "-1 seconds" }))).toMatchObject({
+      expect(yield* Effect.flip(under({ ...variables, PATIENCE: "-1 seconds" }))).toMatchObject({
         _tag: "SettingRefused"
       })
     })

@@ -1,6 +1,6 @@
 /**
- * A program whose node has halted learns why by a tag: at a sealed entry of the log that was damaged, in
- * memory and on LMDB, and at a write that fails.
+ * A program learns from an error tag why its node has halted: a damaged sealed log entry, in memory and on
+ * LMDB, or a failed write.
  */
 import { mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
@@ -42,7 +42,9 @@ const flipLastBit = (bytes: Uint8Array) => {
   return flipped
 }
 
-/** A disk whose state is lost above the marker, and whose last entry is a sealed put with one bit changed. */
+/**
+ * A disk that has lost its state after the marker, and whose last entry is a sealed put with a flipped bit.
+ */
 const damagedDisk = Effect.gen(function* () {
   const disk = new MemoryDisk()
   yield* Effect.provide(encrypt, inMemory(disk))
@@ -57,7 +59,7 @@ const damagedDisk = Effect.gen(function* () {
   return { node: inMemory(disk), index }
 })
 
-/** The same in a directory. */
+/** The same damage in a data directory. */
 const damagedDirectory = Effect.gen(function* () {
   const folder = mkdtempSync(join(tmpdir(), "sealog-halted-"))
   onTestFinished(() => rmSync(folder, { recursive: true }))
@@ -77,7 +79,7 @@ const damagedDirectory = Effect.gen(function* () {
 })
 
 describe("a sealed entry that does not open", () => {
-  const found = ({ index, reason }: RaftUnwrapFailed) => Effect.succeed({ index, reason })
+  const detailsOf = ({ index, reason }: RaftUnwrapFailed) => Effect.succeed({ index, reason })
 
   it.live.each([
     ["in memory", damagedDisk],
@@ -90,19 +92,21 @@ describe("a sealed entry that does not open", () => {
         Effect.provide(way, node)
 
       const stopped = Effect.flatMap(Replica, (replica) => replica.stopped)
-      expect(yield* told(Effect.catchTag(stopped, "RaftUnwrapFailed", found))).toEqual(expected)
+      expect(yield* told(Effect.catchTag(stopped, "RaftUnwrapFailed", detailsOf))).toEqual(expected)
 
-      const halted = Effect.catchReason(Sealog.halted, "NodeHalted", "RaftUnwrapFailed", found)
+      const halted = Effect.catchReason(Sealog.halted, "NodeHalted", "RaftUnwrapFailed", detailsOf)
       expect(yield* told(halted)).toEqual(expected)
 
       const program = untilHalted(get("a"))
-      const caught = Effect.catchReason(program, "NodeHalted", "RaftUnwrapFailed", found)
+      const caught = Effect.catchReason(program, "NodeHalted", "RaftUnwrapFailed", detailsOf)
       expect(yield* told(caught)).toEqual(expected)
       const unwrapped = Effect.unwrapReason(program, "NodeHalted")
-      expect(yield* told(Effect.catchTag(unwrapped, "RaftUnwrapFailed", found))).toEqual(expected)
+      expect(yield* told(Effect.catchTag(unwrapped, "RaftUnwrapFailed", detailsOf))).toEqual(
+        expected
+      )
 
       const launched = Sealog.launch(node).pipe(
-        Effect.catchReason("NodeHalted", "RaftUnwrapFailed", found)
+        Effect.catchReason("NodeHalted", "RaftUnwrapFailed", detailsOf)
       )
       expect(yield* launched).toEqual(expected)
     })

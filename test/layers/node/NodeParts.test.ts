@@ -1,6 +1,6 @@
 /**
- * The parts of a node that are handed in are the ones it uses, in each assembly; and no part serves two
- * nodes, nor two openings of one.
+ * Each assembly uses the parts that the program passes in. No part serves two nodes, or two openings of one
+ * node.
  */
 import { mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
@@ -43,7 +43,7 @@ const newDirectory = () => {
   return path
 }
 
-/** Counts the calls of what it stands for. */
+/** Wraps a service and counts the calls to it. */
 const counted = <Shape extends object>(shape: Shape, count: () => void): Shape =>
   new Proxy(shape, {
     get: (target, name, receiver) => {
@@ -52,7 +52,7 @@ const counted = <Shape extends object>(shape: Shape, count: () => void): Shape =
     }
   })
 
-/** The parts that a node has otherwise, and how often each was asked since. */
+/** The default parts, with a count of the calls to each. */
 const countedParts = () => {
   const uses = { keystore: 0, barrier: 0, sidecar: 0, wrapFlag: 0 }
   const layer = Layer.effectContext(
@@ -68,7 +68,7 @@ const countedParts = () => {
   return { uses, layer }
 }
 
-/** Phase 0 → 2, with a write on either side. */
+/** Goes from phase 0 to phase 2, with a write before and after. */
 const life = Effect.gen(function* () {
   yield* put("before", "1")
   yield* enableStorage
@@ -142,7 +142,8 @@ describe("the parts that a node has otherwise", () => {
 describe("a wrap flag that says another thing than the log", () => {
   const nodeWith = (disk: MemoryDisk, isSet: boolean) => {
     const flag = Layer.sync(WrapFlag, () => ({ isSet: () => isSet, set: () => {} }))
-    // A refused write waits so long; what is to succeed has to be over by then on a busy machine too.
+    // A rejected write waits this long. A write that should succeed must finish in time on a busy machine
+    // too.
     const settings = { proposalTimeoutMillis: 2_000, cutoverTimeoutMillis: 10_000 }
     return NodeWithParts.layerKvMemory({ disk, nodeName, settings }).pipe(
       Layer.provide([Layer.provideMerge(flag, parts), quiet])

@@ -1,4 +1,6 @@
-/** What a program sees of its node: whether it has halted, has replayed its log, and may lead. */
+/**
+ * What a program sees of its node: whether it has halted, has replayed its log, and may become the leader.
+ */
 import { mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
@@ -78,7 +80,7 @@ describe("the status of a node", () => {
       const node = () =>
         Sealog.layerKv({ directory, nodeName: NodeName.make("n1") }).pipe(Layer.provide(provided))
       yield* Effect.provide(cutOver, node())
-      // As a power loss leaves it before the state was first written: the log replays.
+      // Imitate a power loss before the first write of the state, so that the log is replayed.
       rmSync(join(directory, "state"), { recursive: true })
       expect(yield* Effect.provide(status, node())).toMatchObject({ phase: 2, revision: 1 })
     })

@@ -1,6 +1,6 @@
 /**
- * Whatever a method of a public service takes or answers has a name that an embedder can import. Each table
- * has every method: one that is added does not compile before it has its row.
+ * Every parameter and result type of a public service has a name that an embedder can import. Each table
+ * lists every method, so a new method does not compile until it has a row.
  */
 import type * as Effect from "effect/Effect"
 import { describe, expectTypeOf, it } from "vitest"
@@ -18,10 +18,10 @@ type Nothing = AnswerOf<Effect.Effect<void>>
 type AnswersOf<Shape> = { readonly [Member in keyof Shape]: AnswerOf<Shape[Member]> }
 type GivenTo<Member> = Member extends (...given: infer Given) => unknown ? Given : []
 type Given<Shape> = { readonly [Member in keyof Shape]: GivenTo<Shape[Member]> }
-/** Of arguments, whose bytes `toEqualTypeOf` does not compare. */
+/** Compares argument types, because `toEqualTypeOf` does not compare their byte arrays. */
 type Same<One, Other> = [One] extends [Other] ? ([Other] extends [One] ? true : false) : false
 
-/** `together` is between nodes and clients, not for programs. */
+/** `together` is internal to nodes and clients, and not meant for programs. */
 type Store = Omit<Public.KvStore["Service"], "together">
 
 describe("every answer has a name", () => {

@@ -1,6 +1,6 @@
 /**
- * Nodes inside a program: several are kept apart, one layer is one node, and the services of an embedder
- * are ready when they are there.
+ * Nodes embedded in a program: several nodes stay separate, one layer is one node, and the embedder's
+ * services are ready as soon as they are provided.
  */
 import { mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"

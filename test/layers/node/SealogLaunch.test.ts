@@ -1,4 +1,4 @@
-/** A program under `Sealog.launch` ends when its node halts, and says why. */
+/** A program under `Sealog.launch` ends when its node halts, and reports why. */
 import { describe, expect, it } from "@effect/vitest"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -15,7 +15,7 @@ const nodeOn = (disk: MemoryDisk) =>
     Layer.provide([kek(), Layer.succeed(References.MinimumLogLevel, "None")])
   )
 
-/** Writes something, says so, and serves until it is released. */
+/** An application that writes a value, signals that it has, and serves until it is released. */
 const application = (disk: MemoryDisk) => {
   const life: Array<string> = []
   const serves = Deferred.makeUnsafe<KvStore["Service"]>()

@@ -1,4 +1,4 @@
-/** SPEC §25: a quick change of the KEK, or a wrong directory, loses no log. */
+/** SPEC §25: neither a quick change of the KEK nor a wrong directory loses the log. */
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"

@@ -1,6 +1,6 @@
 /**
- * A node whose log is in a database: it does what any other does, wherever it is opened next, and never
- * together with another.
+ * A node whose log is in a database behaves like any other node, wherever it is opened next. Two such nodes
+ * are never active at the same time.
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Context from "effect/Context"
@@ -27,7 +27,7 @@ import { seededNumbers } from "../../support/SeededNumbers.ts"
 const log = "orders"
 const quiet = Layer.succeed(References.MinimumLogLevel, "None")
 
-/** Each is another process. */
+/** Each opening stands for a separate process. */
 const openerOf =
   (database: MemoryDatabase, settings?: SharedNode.Options["settings"]) => (directory?: string) =>
     SharedNode.layerKv({ directory, settings }).pipe(
@@ -49,7 +49,7 @@ describeWatch(
   }))
 )
 
-/** Everything that somebody sees who has the database. */
+/** Returns all bytes that are visible to anyone with access to the database. */
 const seenIn = (database: MemoryDatabase): Buffer => {
   const { entries, head, records, snapshot } = database.read(log)
   const first = (head.trimmed.index + 1) as typeof head.last.index

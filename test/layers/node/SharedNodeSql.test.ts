@@ -1,4 +1,4 @@
-/** A node whose log is in a real PostgreSQL: what its callers are promised, and a server that is killed. */
+/** A node whose log is in a real PostgreSQL keeps its guarantees, even when the server is killed. */
 import { connect as connectTo } from "node:net"
 import * as PgClient from "@effect/sql-pg/PgClient"
 import { assert, beforeAll, it } from "@effect/vitest"
@@ -21,7 +21,7 @@ import { cutOver, enableStorage, get, put } from "../../support/NodeCalls.ts"
 
 const quiet = Layer.succeed(References.MinimumLogLevel, "None")
 
-/** A client that finds whichever server has the address at that time. */
+/** Opens a node that connects to whichever server is at `port()` at the time. */
 const openAt = (port: () => number, log: string) =>
   SharedNode.layerKv().pipe(
     Layer.provide([SharedLogSql.layer({ log }), kek(), quiet]),
@@ -68,7 +68,7 @@ it.live(
       const writer = (name: string) =>
         Effect.gen(function* () {
           for (let at = 0; !isOver; at++) {
-            // One that was not answered in time is written again: the value is the same.
+            // Retrying a write that timed out is safe, because the value is the same.
             yield* Effect.retry(put(name, String(at)), { times: 20 })
             acknowledged.set(name, String(at))
           }

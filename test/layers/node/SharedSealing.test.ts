@@ -182,7 +182,7 @@ describe("snapshots in a database", () => {
       for (const { id } of oldKeys) yield* retire(id)
       assert.lengthOf((yield* status).keys, 2)
     }).pipe(Effect.provide(database.open(convert)))
-    // From the snapshot before the retirement, and at last from a later one.
+    // Open from the snapshot taken before the retirement, and finally from a later snapshot.
     for (const options of [required, convert, required]) yield* database.expect("positive", options)
   })
 })

@@ -1,4 +1,4 @@
-/** Keys as text: every text that is taken has bytes of its own, and comes back. */
+/** Keys as text: every accepted text encodes to unique bytes and decodes to itself. */
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import { describe, expect, it } from "vitest"

@@ -1,4 +1,4 @@
-/** Values of a schema in the key-value store, and what other programs may have left among them. */
+/** Schema-typed values in the key-value store, including invalid values that other programs have written. */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"

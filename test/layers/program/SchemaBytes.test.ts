@@ -1,4 +1,4 @@
-/** Values of a schema as bytes and back, and what is refused on either way. */
+/** Encoding schema values to bytes and back, and what is rejected in each direction. */
 import { inspect } from "node:util"
 import { describe, expect, it } from "@effect/vitest"
 import * as Result from "effect/Result"

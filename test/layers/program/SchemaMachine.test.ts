@@ -1,6 +1,6 @@
 /**
- * A state machine of schemas in a node: what its callers ask and are told, and that nothing gets into the
- * log which the machine could not read.
+ * A schema-based state machine in a node: its requests and results. Nothing that the machine cannot decode
+ * gets into the log.
  */
 import { describe, expect, it } from "@effect/vitest"
 import * as Cause from "effect/Cause"

@@ -1,4 +1,4 @@
-/** The values of a state machine by their schema, in a store as the machine sees it. */
+/** A state machine's schema-typed values, in the store that the machine sees. */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -17,7 +17,7 @@ import {
 } from "../../../src/index.ts"
 
 const numbers = SchemaValues.make({ prefix: "n/", value: Schema.Int })
-/** On both sides of the others. */
+/** Prefixes that sort just before and just after `n/`. */
 const around = ["n", "n.", "n0"].map((prefix) =>
   SchemaValues.make({ prefix, value: Schema.String })
 )

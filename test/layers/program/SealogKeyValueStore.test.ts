@@ -1,6 +1,6 @@
 /**
- * Effect's key-value store on a node that seals: its own contract, what Effect builds on it, and what a
- * thief finds on the disk.
+ * Effect's key-value store on an encrypted node: its contract, the Effect modules built on it, and what a
+ * stolen disk reveals.
  */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -32,7 +32,7 @@ const nodeOn = (disk: MemoryDisk) =>
     Layer.provide([kek(), Layer.succeed(References.MinimumLogLevel, "None")])
   )
 
-/** Everything sealed before the first value comes. */
+/** Enables all encryption before the first value is written. */
 const sealed = Layer.effectDiscard(
   Effect.gen(function* () {
     yield* (yield* EncryptionAdmin).enableStorageEnvelope
@@ -45,7 +45,7 @@ const storeOn = (disk: MemoryDisk) =>
     Layer.provideMerge(nodeOn(disk))
   )
 
-/** All bytes of a disk, as whoever carries it away has them. */
+/** Returns all bytes on the disk, as a thief would have them. */
 const stolen = (disk: MemoryDisk) =>
   Buffer.concat([
     ...disk.entries.values(),
@@ -96,8 +96,8 @@ describe("SealogKeyValueStore", () => {
       expect(yield* store.size).toBe(5_150)
       yield* store.clear
       expect([yield* store.size, yield* store.isEmpty]).toEqual([0, true])
-      const left = yield* kv.range({ span: { _tag: "Prefix", prefix: text("") }, limit: 10 })
-      expect(left.entries.map(({ key }) => Buffer.from(key))).toEqual(
+      const remaining = yield* kv.range({ span: { _tag: "Prefix", prefix: text("") }, limit: 10 })
+      expect(remaining.entries.map(({ key }) => Buffer.from(key))).toEqual(
         beside.map((one) => Buffer.from(one))
       )
     }).pipe(Effect.provide(storeOn(new MemoryDisk())))
@@ -198,11 +198,11 @@ describe("what Effect builds on it", () => {
       yield* users.set("ada", ada)
       expect(yield* users.get("ada")).toMatchObject({ value: ada })
       expectSealed(disk)
-      // The same bytes are found where nothing seals them.
-      const clear = new MemoryDisk()
+      // Control: without encryption, the search does find the same bytes.
+      const plaintextDisk = new MemoryDisk()
       const put = Effect.flatMap(KvStore, (kv) => kv.put(text("ada"), text(ada.name)))
-      yield* Effect.provide(put, nodeOn(clear))
-      expect(canaries(stolen(clear), { name: text(ada.name) })).not.toEqual([])
+      yield* Effect.provide(put, nodeOn(plaintextDisk))
+      expect(canaries(stolen(plaintextDisk), { name: text(ada.name) })).not.toEqual([])
     }).pipe(Effect.provide(storeOn(disk)))
   })
 

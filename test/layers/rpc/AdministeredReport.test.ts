@@ -1,4 +1,4 @@
-/** The log names who or what was changed, and tells a change from none. */
+/** The log names the subject of an administrative request, and says whether anything changed. */
 import * as Exit from "effect/Exit"
 import { expect, it } from "vitest"
 import type { NodeName } from "../../../src/domain/Ids.ts"
@@ -6,7 +6,7 @@ import { LastVoter } from "../../../src/domain/members/Errors.ts"
 import * as AdministeredReport from "../../../src/layers/rpc/AdministeredReport.ts"
 
 it("names the member, client or key of a request, and nothing else of it", () => {
-  const told = [
+  const reports = [
     { nodeName: "n4", address: "h:1" },
     { name: "app", pin: "ab" },
     { slot: { name: "paper", publicKey: "secret" } },
@@ -16,16 +16,16 @@ it("names the member, client or key of a request, and nothing else of it", () =>
     { again: true },
     undefined
   ].map(AdministeredReport.subjectOf)
-  expect(told).toEqual(["n4", "app", "paper", "old,older", "raft", "7", undefined, undefined])
+  expect(reports).toEqual(["n4", "app", "paper", "old,older", "raft", "7", undefined, undefined])
 })
 
 it("tells a change from one that was made already, or refused", () => {
-  const told = [
+  const reports = [
     Exit.succeed(undefined),
     Exit.succeed({ id: 3, wasAlready: false }),
     Exit.succeed({ level: 10, wasAlreadyActive: true }),
     Exit.fail(new LastVoter({ nodeName: "n1" as NodeName })),
     Exit.die("a bug")
   ].map(AdministeredReport.outcomeOf)
-  expect(told).toEqual(["done", "done", "was so already", "LastVoter", "not answered"])
+  expect(reports).toEqual(["done", "done", "was so already", "LastVoter", "not answered"])
 })

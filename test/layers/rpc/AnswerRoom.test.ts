@@ -1,4 +1,4 @@
-/** Answers wait for the clients that asked for them: on real sockets, in front of a node in memory. */
+/** Responses wait for the clients that requested them. Uses real sockets in front of a memory node. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -43,7 +43,7 @@ describe("the answers to a client that does not read", () => {
       assert.isAtMost(depths.answerBytes(), 8 * Limits.mebibyte)
       other.kill()
       yield* Sockets.until(() => depths.answerBytes() === 0)
-      // What a transaction may answer is promised, and given back when it has.
+      // Room for a transaction's largest response is reserved, and released once it has responded.
       const get = { _tag: "Get", key: Buffer.from("k") } as const
       const put = { _tag: "Put", key: Buffer.from("l"), value: Buffer.from("v") } as const
       const { results } = yield* client.txn({ compares: [], onSuccess: [get, put], onFailure: [] })

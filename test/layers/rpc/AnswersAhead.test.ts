@@ -1,4 +1,4 @@
-/** SPEC §22: small answers go out before the last ones are confirmed; who takes nothing costs little. */
+/** SPEC §22: small responses are sent before earlier ones are confirmed. A stalled client costs little. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -13,7 +13,7 @@ const client = 7
 const requestId = "1"
 type Receive = (clientId: number, message: FromClientEncoded) => Effect.Effect<void>
 
-/** A server that sends answers of these sizes, each when the one before is confirmed to it. */
+/** A server that sends responses of these sizes, each after the previous response is confirmed to it. */
 const serving = Effect.fnUntraced(function* (sizes: ReadonlyArray<number>) {
   const underWay: Array<number> = []
   const disconnects = yield* Queue.make<number>()

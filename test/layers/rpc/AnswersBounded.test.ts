@@ -1,6 +1,6 @@
 /**
- * What requests are answered is bounded as they themselves are (SPEC §8, §9): a transaction of a few
- * bytes may read 4 MiB, and a batch has room for a thousand of them.
+ * Responses are bounded, like requests (SPEC §8, §9). A transaction of a few bytes may read 4 MiB, and a
+ * batch has room for a thousand such transactions.
  */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -50,7 +50,7 @@ describe("what transactions read", () => {
       expect(done.every(({ results }) => results[1]?._tag === "Found")).toBe(true)
       const perBatch = Math.floor(Limits.batchAnswerBytesMax / (3 * Limits.valueBytesMax))
       const batches = (yield* entriesOf).length - before
-      // The first one is cut as soon as there is one request.
+      // The first batch is cut as soon as it has one request.
       expect(batches).toBeGreaterThanOrEqual(Math.ceil(count / perBatch))
     }).pipe(Effect.provide(memoryNode({ disk: new MemoryDisk() })))
   )
@@ -64,8 +64,10 @@ describe("what transactions read", () => {
       const store = yield* KvStore
       yield* store.openSession(sessionId)
       disk.freeBytes = freeBytesMin + costBytes(Limits.kibibyte, 7 * Limits.mebibyte)
-      const asked = [1, 2, 3, 4].map((sequence) => readThree({ session: { sessionId, sequence } }))
-      const ends = yield* Effect.all(asked.map(Effect.exit), { concurrency: "unbounded" })
+      const requests = [1, 2, 3, 4].map((sequence) =>
+        readThree({ session: { sessionId, sequence } })
+      )
+      const ends = yield* Effect.all(requests.map(Effect.exit), { concurrency: "unbounded" })
       expect(ends.map(({ _tag }) => _tag)).toEqual(["Success", "Success", "Failure", "Failure"])
       const unrecorded = Array.from({ length: 8 }, () => readThree())
       yield* Effect.all(unrecorded, { concurrency: "unbounded" })

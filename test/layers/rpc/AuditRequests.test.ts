@@ -1,4 +1,4 @@
-/** SPEC §18: an audit may take minutes. Nobody gives it up meanwhile, and a node that is to stop does. */
+/** SPEC §18: an audit may take minutes. It does not time out, but a stopping node abandons it. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -26,9 +26,9 @@ describe("a request for an audit", () => {
 
   it.live("ends when the node stops, which does not wait for it", () =>
     Effect.gen(function* () {
-      const begun = yield* Deferred.make<void>()
+      const started = yield* Deferred.make<void>()
       const ended = yield* Deferred.make<void>()
-      const audit = Effect.andThen(Deferred.succeed(begun, undefined), Effect.never).pipe(
+      const audit = Effect.andThen(Deferred.succeed(started, undefined), Effect.never).pipe(
         Effect.onInterrupt(() => Deferred.succeed(ended, undefined))
       )
       const node = yield* Scope.make()
@@ -38,7 +38,7 @@ describe("a request for an audit", () => {
       const asking = yield* Effect.forkScoped(
         Effect.flip(connection.ask((rpc) => rpc.MemberAudit()))
       )
-      yield* Deferred.await(begun)
+      yield* Deferred.await(started)
       const closing = yield* Effect.forkScoped(Scope.close(node, Exit.void))
       assert.strictEqual((yield* Fiber.join(asking))._tag, "NodeStopped")
       yield* Deferred.await(ended)

@@ -1,4 +1,4 @@
-/** SPEC §21: who may ask is decided again when the answer is there, and before each attempt. */
+/** SPEC §21: authorization is checked again before each attempt and when the response is ready. */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { LeaderNotReady } from "../../../src/domain/engine/Errors.ts"
@@ -7,7 +7,7 @@ import * as NodeKey from "../../../src/domain/peer/NodeKey.ts"
 import * as RpcClientSocket from "../../../src/layers/client/RpcClientSocket.ts"
 import { serve } from "../../support/StubNode.ts"
 
-/** From now on nobody may ask in clear. */
+/** Access under which plaintext requests are no longer allowed. */
 const closed: Access = new Map([
   [
     "app",

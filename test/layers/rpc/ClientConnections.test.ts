@@ -1,4 +1,4 @@
-/** Clients that are of no use to anybody, on real sockets: they are hung up on, counted, and told of. */
+/** Useless client connections are closed, counted and reported. Uses real sockets. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -17,7 +17,7 @@ import * as Stub from "../../support/ProcessStubServices.ts"
 import * as Sockets from "../../support/Sockets.ts"
 import * as UnreadingClient from "../../support/UnreadingClient.ts"
 
-/** Serves until the scope closes; with what it counts and reports. */
+/** Serves until the scope closes. Also returns the server's counters and events. */
 const serve = Effect.fnUntraced(function* (settings: Partial<NodeSettings>) {
   const events: Array<string> = []
   const telemetry = Context.get(
@@ -80,7 +80,7 @@ describe("a client", () => {
       yield* Sockets.until(
         () => silent.filter(({ isClosed, isEnded }) => isClosed || isEnded).length === 18
       )
-      // The newest two are left: the last one makes room for this client.
+      // The two newest connections remain, and one of them is closed to make room for this client.
       const client = yield* RpcClientSocket.connect(to)
       yield* client.put("k", "v")
       assert.strictEqual(clientHangUps.limit, 19)

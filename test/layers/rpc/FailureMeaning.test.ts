@@ -1,6 +1,6 @@
 /**
- * What becomes of a request that ends in each failure there is: who asks again, and whose caller is told in
- * the end that the outcome is open. What is in no row is told at once, as it is.
+ * For every failure: which retry policies repeat the request, and which finally report an unknown outcome.
+ * A failure without a row is reported immediately and unchanged.
  */
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -24,11 +24,14 @@ interface Failure {
 }
 
 /**
- * Who asks again. A client of several nodes: what only reads, a write. A client with a session. The
- * command, of the two enables. A node: what waits for a cutover too, what cannot come to be twice, an
- * enable, any other administration. "Open": who tells its caller so after that failure.
+ * The policies that retry after each failure.
+ *
+ * `read` and `write` are a client of several nodes, `session` is a client with a session, and `enable` is
+ * the command's two enable requests. On a node, `held` also waits for a cutover, `twice` is for requests
+ * that cannot apply twice, `across` is for an enable, and `election` is for other administration. The
+ * policies after `open:` report an unknown outcome to their caller.
  */
-const seen: Partial<Record<Tag, string>> = {
+const expectedPolicies: Partial<Record<Tag, string>> = {
   ConnectionLost: "read session enable; open: session enable",
   CutoverInFlight: "read write session enable held twice",
   CutoverOutcomeUnknown: "read session enable twice; open: session enable",
@@ -40,13 +43,13 @@ const seen: Partial<Record<Tag, string>> = {
   ProposalSuperseded: "read write session enable held twice across election",
   ProposalTimedOut: "read session enable; open: session enable",
   RotationOutcomeUnknown: "twice",
-  // Under another session: nothing was applied under that one.
+  // Retried under a new session, because nothing was applied under the old session.
   SessionUnknown: "session",
   TooManyProposals: "session enable"
 }
 
-/** Those that are looked at more closely than by their tag. */
-const made: Readonly<Record<string, Failure>> = Object.fromEntries(
+/** Real instances of the failures whose fields matter, not only their tag. */
+const instances: Readonly<Record<string, Failure>> = Object.fromEntries(
   [
     new Encryption.CutoverInFlight({}),
     new Engine.LeaderLost({ leader: 1, cause: "it fell" }),
@@ -57,20 +60,20 @@ const made: Readonly<Record<string, Failure>> = Object.fromEntries(
   ].map((failure) => [failure._tag, failure])
 )
 
-/** Fails with these in turn, and with the last of them for ever; answers where one is `done`. */
+/** Fails with these tags in order and repeats the last forever. The tag `done` succeeds. */
 const scripted = (...tags: ReadonlyArray<string>): Effect.Effect<never, Failure> => {
-  let asked = 0
+  let attempts = 0
   return Effect.suspend(() => {
-    const tag = tags[Math.min(asked, tags.length - 1)]!
-    asked += 1
+    const tag = tags[Math.min(attempts, tags.length - 1)]!
+    attempts += 1
     if (tag === "done") return Effect.succeed(tag as never)
-    return Effect.fail(made[tag] ?? { _tag: tag, message: tag })
+    return Effect.fail(instances[tag] ?? { _tag: tag, message: tag })
   })
 }
 
 type Ask = (attempt: Effect.Effect<never, Failure>) => Effect.Effect<unknown, Failure, Scope.Scope>
 
-/** The writes of a client, to a node that answers each of them so. */
+/** Sends a client's write to a node that responds with `attempt`. */
 const writing: Ask = (attempt) => {
   const way = wayTo({
     KvOpenSession: () => Effect.void,
@@ -84,7 +87,7 @@ const writing: Ask = (attempt) => {
 
 type Endpoints = Effect.Success<ReturnType<typeof RpcEndpoints.make>>
 
-const asked = Effect.fnUntraced(function* (tag: string, endpoints: Endpoints) {
+const policiesFor = Effect.fnUntraced(function* (tag: string, endpoints: Endpoints) {
   const patience = yield* Patience.make
   const client =
     (repeat: RpcEndpoints.Repeat): Ask =>
@@ -100,18 +103,19 @@ const asked = Effect.fnUntraced(function* (tag: string, endpoints: Endpoints) {
     across: patience.acrossLeaders,
     election: patience.duringElection
   }
-  const again: Array<string> = []
+  const retrying: Array<string> = []
   for (const [name, ask] of Object.entries(ways)) {
     const result = yield* Effect.result(ask(scripted(tag, "done")))
-    if (result._tag === "Success") again.push(name)
+    if (result._tag === "Success") retrying.push(name)
   }
   const open: Array<string> = []
   const afterOpen = yield* Effect.flip(writing(scripted(tag, "SpaceLow")))
-  if (again.includes("session") && afterOpen._tag === "WriteOutcomeUnknown") open.push("session")
+  if (retrying.includes("session") && afterOpen._tag === "WriteOutcomeUnknown") open.push("session")
   const atDeadline = RpcIdempotent.ask(scripted(tag, "EndpointUnreachable"), { deadlineMillis: 50 })
-  const isTold = (yield* Effect.flip(atDeadline))._tag === tag
-  if (again.includes("enable") && isTold && tag !== "EndpointUnreachable") open.push("enable")
-  return [again.join(" "), ...(open.length > 0 ? [`open: ${open.join(" ")}`] : [])].join("; ")
+  const isReported = (yield* Effect.flip(atDeadline))._tag === tag
+  if (retrying.includes("enable") && isReported && tag !== "EndpointUnreachable")
+    open.push("enable")
+  return [retrying.join(" "), ...(open.length > 0 ? [`open: ${open.join(" ")}`] : [])].join("; ")
 }, Effect.scoped)
 
 const services = Layer.mergeAll(
@@ -123,11 +127,11 @@ it.live("each failure has one meaning, whoever meets it", () =>
   Effect.gen(function* () {
     const node = serve({ beforeWrite: Effect.void })
     const endpoints = yield* RpcEndpoints.make([yield* node, yield* node])
-    const found: Record<string, string> = {}
+    const actualPolicies: Record<string, string> = {}
     for (const tag of Object.keys(meanings)) {
-      const words = yield* asked(tag, endpoints)
-      if (words !== "") found[tag] = words
+      const words = yield* policiesFor(tag, endpoints)
+      if (words !== "") actualPolicies[tag] = words
     }
-    expect(found).toEqual(seen)
+    expect(actualPolicies).toEqual(expectedPolicies)
   }).pipe(Effect.provide(services))
 )

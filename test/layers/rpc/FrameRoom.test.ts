@@ -1,4 +1,4 @@
-/** SPEC §9: requests that never end take a bounded amount of memory, and keep nobody waiting for long. */
+/** SPEC §9: incomplete requests use a bounded amount of memory, and do not block other clients for long. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -32,20 +32,20 @@ const serve = (settings: Partial<NodeSettings>) =>
   )
 
 /** The length of a frame of 8 MiB less one byte, as LEB128, and a first byte. */
-const begun = Buffer.from([0xff, 0xff, 0xff, 0x03, 0x01])
+const frameStart = Buffer.from([0xff, 0xff, 0xff, 0x03, 0x01])
 
 describe("requests that never end", () => {
   it.live("make room once others wait, and small requests need none", () =>
     Effect.gen(function* () {
       const to = yield* serve({ clientStallMillis: 1_000 })
       const held = yield* Effect.forEach(Array(16).keys(), () => Sockets.connecting(to))
-      for (const { socket } of held) socket.write(begun)
+      for (const { socket } of held) socket.write(frameStart)
       const client = yield* RpcClientSocket.connect(to)
       yield* client.put("small", "v")
       const large = yield* Effect.forkChild(client.put("large", new Uint8Array(Limits.mebibyte)), {
         startImmediately: true
       })
-      // A connection reads one request after the other, so another one shows that nobody else waits.
+      // A connection reads its requests in order, so use a second connection to show that others do not wait.
       const other = yield* RpcClientSocket.connect(to)
       yield* other.put("small", "w")
       yield* Fiber.join(large)
@@ -57,7 +57,7 @@ describe("requests that never end", () => {
     Effect.gen(function* () {
       const to = yield* serve({ clientStallMillis: 200, clientSilenceMillis: 60_000 })
       const slow = yield* Sockets.connecting(to)
-      slow.socket.write(begun)
+      slow.socket.write(frameStart)
       const client = yield* RpcClientSocket.connect(to)
       const until = performance.now() + 600
       while (performance.now() < until) {

@@ -1,4 +1,4 @@
-/** SPEC §9, §21: the calls of one frame are judged, refused and answered each for itself. */
+/** SPEC §9, §21: each call in a frame is authorized, rejected and answered separately. */
 import { assert, describe, expect, it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -24,7 +24,7 @@ const keyOf = (seed: number) => NodeKey.ofSeed(Buffer.alloc(32, seed))
 
 const cluster = keyOf(9)
 
-/** A node that serves whom the test gives access. */
+/** A node that serves the clients to which the test grants access. */
 const served = Effect.gen(function* () {
   const lines: Array<string> = []
   const logger = Logger.map(Logger.formatJson, (line) => void lines.push(line))
@@ -73,7 +73,7 @@ const served = Effect.gen(function* () {
   }
 })
 
-/** In one turn, so in one frame: the tag of each refusal, or `done`. */
+/** Sends the calls in one turn, and so in one frame. Returns each rejection's tag, or `done`. */
 const outcomes = (calls: ReadonlyArray<Effect.Effect<unknown, { readonly _tag: string }>>) =>
   Effect.forEach(
     calls,

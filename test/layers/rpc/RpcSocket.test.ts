@@ -28,7 +28,7 @@ import * as Stub from "../../support/ProcessStubServices.ts"
 import * as Sockets from "../../support/Sockets.ts"
 
 const anyPort = { host: "127.0.0.1", port: 0 }
-const willing: Stub.Script = { beforeWrite: Effect.void }
+const accepting: Stub.Script = { beforeWrite: Effect.void }
 
 /** Serves until the scope closes. */
 const serve = (script: Stub.Script, proposalTimeoutMillis = 2_000) =>
@@ -52,7 +52,7 @@ describe("the connections of clients", () => {
         RpcServerSocket.layer(anyPort).pipe(
           Layer.provide(NodeConfigLive.layer({ clientConnectionsMax: 2 })),
           Layer.provide(NodeFront.layer),
-          Layer.provide(Stub.layer({ script: willing, proposalTimeoutMillis: 2_000 }))
+          Layer.provide(Stub.layer({ script: accepting, proposalTimeoutMillis: 2_000 }))
         )
       )
       const { address } = Context.get(context, SocketServer.SocketServer)
@@ -76,12 +76,12 @@ describe("the connections of clients", () => {
 describe("RpcServerSocket and RpcClientSocket", () => {
   it.live("carries binary keys and values of the largest sizes", () =>
     Effect.gen(function* () {
-      const client = yield* RpcClientSocket.connect(yield* serve(willing))
+      const client = yield* RpcClientSocket.connect(yield* serve(accepting))
       const key = new Uint8Array(Limits.keyBytesMax).fill(0xff)
       const value = new Uint8Array(Limits.valueBytesMax).map((_, index) => index % 251)
       assert.deepStrictEqual(yield* client.put(key, value), { revision: 1 })
-      const found = yield* client.get(key)
-      assert.isTrue(Buffer.from(value).equals(found!.value))
+      const entry = yield* client.get(key)
+      assert.isTrue(Buffer.from(value).equals(entry!.value))
       assert.deepStrictEqual(yield* client.delete(key), { revision: 2, deleted: true })
       assert.isUndefined(yield* client.get(key))
       assert.strictEqual((yield* client.status).nodeName, "stub")
@@ -91,7 +91,7 @@ describe("RpcServerSocket and RpcClientSocket", () => {
 
   it.live("refuses what is too large before it is sent", () =>
     Effect.gen(function* () {
-      const client = yield* RpcClientSocket.connect(yield* serve(willing))
+      const client = yield* RpcClientSocket.connect(yield* serve(accepting))
       const key = new Uint8Array(Limits.keyBytesMax + 1)
       const value = new Uint8Array(Limits.valueBytesMax + 1)
       assert.instanceOf(yield* Effect.flip(client.put("", "v")), Kv.KeyEmpty)
@@ -136,14 +136,14 @@ describe("RpcServerSocket and RpcClientSocket", () => {
 
   it.live("a stop refuses new requests and lets those begun finish and be answered", () =>
     Effect.gen(function* () {
-      const begun = yield* Deferred.make<void>()
+      const started = yield* Deferred.make<void>()
       const gate = yield* Deferred.make<void>()
-      const beforeWrite = Effect.andThen(Deferred.succeed(begun, undefined), Deferred.await(gate))
+      const beforeWrite = Effect.andThen(Deferred.succeed(started, undefined), Deferred.await(gate))
       const scope = yield* Scope.make()
       const endpoint = yield* Scope.provide(serve({ beforeWrite }), scope)
       const client = yield* RpcClientSocket.connect(endpoint)
       const writing = yield* Effect.forkChild(client.put("k", "v"), { startImmediately: true })
-      yield* Deferred.await(begun)
+      yield* Deferred.await(started)
       const stopping = yield* Effect.forkChild(Scope.close(scope, Exit.void), {
         startImmediately: true
       })
@@ -160,8 +160,8 @@ describe("RpcServerSocket and RpcClientSocket", () => {
     ["for a leader", true, 3_600_000]
   ] as const)("a stop does not wait %s", ([, isLeaderless, timeoutMillis]) =>
     Effect.gen(function* () {
-      const begun = yield* Deferred.make<void>()
-      const beforeWrite = Effect.andThen(Deferred.succeed(begun, undefined), Effect.never)
+      const started = yield* Deferred.make<void>()
+      const beforeWrite = Effect.andThen(Deferred.succeed(started, undefined), Effect.never)
       const scope = yield* Scope.make()
       const client = yield* RpcClientSocket.connect(
         yield* Scope.provide(serve({ beforeWrite, isLeaderless }, timeoutMillis), scope)
@@ -169,7 +169,7 @@ describe("RpcServerSocket and RpcClientSocket", () => {
       const writing = yield* Effect.forkChild(Effect.flip(client.put("k", "v")), {
         startImmediately: true
       })
-      yield* Deferred.await(begun)
+      yield* Deferred.await(started)
       yield* Scope.close(scope, Exit.void)
       assert.instanceOf(yield* Fiber.join(writing), ConnectionLost)
     })
@@ -178,7 +178,7 @@ describe("RpcServerSocket and RpcClientSocket", () => {
   it.live("an endpoint where nobody listens is unreachable, at once", () =>
     Effect.gen(function* () {
       const scope = yield* Scope.make()
-      const endpoint = yield* Scope.provide(serve(willing), scope)
+      const endpoint = yield* Scope.provide(serve(accepting), scope)
       yield* Scope.close(scope, Exit.void)
       const failure = yield* Effect.flip(RpcClientSocket.connect(endpoint))
       assert.instanceOf(failure, EndpointUnreachable)
@@ -204,14 +204,14 @@ describe("RpcServerSocket and RpcClientSocket", () => {
 
   it.live("serves loopback addresses only, and says when one is taken", () =>
     Effect.gen(function* () {
-      const taken = yield* serve(willing)
+      const busyEndpoint = yield* serve(accepting)
       const failureAt = (endpoint: typeof anyPort) =>
         Layer.build(RpcServerSocket.layer(endpoint)).pipe(
-          Effect.provide(Stub.layer({ script: willing, proposalTimeoutMillis: 100 })),
+          Effect.provide(Stub.layer({ script: accepting, proposalTimeoutMillis: 100 })),
           Effect.flip
         )
       assert.instanceOf(yield* failureAt({ host: "0.0.0.0", port: 0 }), ListenRefused)
-      assert.instanceOf(yield* failureAt(taken), ListenFailure)
+      assert.instanceOf(yield* failureAt(busyEndpoint), ListenFailure)
     })
   )
 })

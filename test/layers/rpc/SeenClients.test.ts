@@ -1,4 +1,4 @@
-/** SPEC §21: what a node saw of its clients is recorded once a leader answers, and open connections count. */
+/** SPEC §21: a node records its clients' key uses once a leader responds. Open connections count as uses. */
 import { EventEmitter } from "node:events"
 import type { Socket } from "node:net"
 import { expect, it } from "@effect/vitest"
@@ -20,7 +20,7 @@ it.effect(
   "a client is recorded when a leader answers, and noted again while it is connected",
   () => {
     const uses = new Set<KeyUse>()
-    /** Does the replicated state have it? */
+    /** Whether the replicated state has recorded the use. */
     let isKnown = false
     let askedCount = 0
     let hasLeader = false
@@ -43,15 +43,15 @@ it.effect(
     })
     return Effect.scoped(
       Effect.gen(function* () {
-        const seen = yield* SeenClients.make
+        const noteClient = yield* SeenClients.make
         const socket = new EventEmitter() as Socket
-        seen(socket, client)
+        noteClient(socket, client)
         yield* seconds(3)
         expect([isKnown, askedCount, uses.size], "cut off").toEqual([false, 3, 1])
         hasLeader = true
         yield* seconds(10)
         expect([isKnown, askedCount, uses.size]).toEqual([true, 4, 0])
-        // Another program of the client has used a new file, which counts as the only one.
+        // Another program of the client has used a new access file, which replaces the recorded use.
         isKnown = false
         yield* TestClock.adjust(SeenKeys.notedWithinMillis)
         expect([isKnown, askedCount], "it is still connected").toEqual([true, 5])

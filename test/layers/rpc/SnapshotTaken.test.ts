@@ -1,4 +1,4 @@
-/** SPEC §16: a snapshot is made as its client takes it, and for nobody who takes nothing. */
+/** SPEC §16: a snapshot is produced only as fast as its client reads it. */
 import { assert, expect, it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -45,16 +45,16 @@ it.live("keeps pace with its client, and ends when that takes nothing any more",
     const { address } = Context.get(context, SocketServer.SocketServer)
     assert(address._tag === "InetAddressV4")
     const client = yield* RpcClientSocket.connect({ host: "127.0.0.1", port: address.port })
-    let taken = 0
+    let receivedCount = 0
     const all = client.saveSnapshot(() =>
       Effect.sync(() => {
-        taken += 1
-        // What is on its way between them is little.
-        expect(counts.made - taken).toBeLessThan(20)
+        receivedCount += 1
+        // Only a few pieces are in flight between them.
+        expect(counts.made - receivedCount).toBeLessThan(20)
       })
     )
     yield* all
-    expect([taken, counts.ended]).toEqual([pieceCount, 1])
+    expect([receivedCount, counts.ended]).toEqual([pieceCount, 1])
 
     yield* Effect.forkChild(client.saveSnapshot(() => Effect.never))
     yield* Sockets.until(() => counts.ended === 2)

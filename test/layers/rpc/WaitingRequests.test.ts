@@ -1,4 +1,4 @@
-/** SPEC §9: what clients send while nothing can be answered is bounded, and nothing is lost of it. */
+/** SPEC §9: requests that arrive while the node cannot respond use bounded memory, and none is lost. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
@@ -51,7 +51,7 @@ describe("writes that wait", () => {
       const txn = { compares: [], onFailure: [] }
       const onSuccess = [{ _tag: "Put", key: new Uint8Array(1), value }] as const
       assert.instanceOf(yield* Effect.flip(client.txn({ ...txn, onSuccess })), TooManyProposals)
-      // Small ones still have room, and reads need none.
+      // Small writes still fit, and reads need no room.
       const small = yield* Effect.forkChild(client.put("d", "v"), { startImmediately: true })
       assert.isUndefined(yield* client.get("e"))
       yield* Deferred.succeed(gate, undefined)
@@ -90,10 +90,10 @@ describe("writes that wait", () => {
         Effect.forkChild(client.get(key), { startImmediately: true })
       )
       assert.instanceOf(yield* Effect.flip(client.get("d")), TooManyProposals)
-      const asked = yield* Effect.flip(client.statusSurvey)
-      assert.strictEqual(asked._tag, "RequestDied")
-      assert.match(asked.message, /too much is waiting \(3 proposals/)
-      // Who asks whether anybody is there is answered.
+      const rejection = yield* Effect.flip(client.statusSurvey)
+      assert.strictEqual(rejection._tag, "RequestDied")
+      assert.match(rejection.message, /too much is waiting \(3 proposals/)
+      // A new client's liveness check is still answered.
       yield* RpcClientSocket.connect(at)
       yield* Deferred.succeed(gate, undefined)
       yield* Effect.forEach(reads, Fiber.join)

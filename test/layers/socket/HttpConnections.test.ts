@@ -1,4 +1,4 @@
-/** SPEC §21: a client that holds all connections of an HTTP port locks no other out. */
+/** SPEC §21: a client that holds all connections of an HTTP port does not lock out other clients. */
 import { createServer, type ServerResponse } from "node:http"
 import { type AddressInfo, connect, type Socket } from "node:net"
 import { assert, describe, it } from "@effect/vitest"

@@ -1,4 +1,4 @@
-/** Which names of a request could belong to a page of somebody else's. */
+/** Which host names in a request could belong to another site's page. */
 import { expect, it } from "vitest"
 import * as HttpHost from "../../../src/layers/socket/HttpHost.ts"
 

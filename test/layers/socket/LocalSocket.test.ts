@@ -1,4 +1,4 @@
-/** A socket for the owner of a directory alone, whatever the length of its path. */
+/** A socket that only the directory's owner can use, however long its path is. */
 import { mkdirSync, mkdtempSync, rmSync, statSync, writeFileSync } from "node:fs"
 import * as net from "node:net"
 import { tmpdir } from "node:os"
@@ -12,7 +12,7 @@ const directory = Effect.acquireRelease(
   (path) => Effect.sync(() => rmSync(path, { recursive: true }))
 )
 
-/** Says one word to whoever comes. */
+/** A server that sends one word to every client. */
 const greeting = (path: string) =>
   Effect.acquireRelease(
     Effect.callback<net.Server>((resume) => {

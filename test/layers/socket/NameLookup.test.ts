@@ -1,4 +1,4 @@
-/** A node whose name cannot be looked up yet waits for a while, and then is to be started again. */
+/** A node whose host name does not resolve yet waits for a while, and then has to be restarted. */
 import { expect, it } from "@effect/vitest"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"

@@ -1,11 +1,11 @@
-/** When a connection on which nothing comes is given up. */
+/** When a silent connection is abandoned. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as TestClock from "effect/testing/TestClock"
 import * as Silence from "../../../src/layers/socket/Silence.ts"
 
-/** One that is over after four beats of 10 ms. */
+/** Starts a silence timer that expires after four beats of 10 ms. */
 const listening = (heard: () => number | undefined) =>
   Effect.map(Effect.forkChild(Silence.of(heard, 50), { startImmediately: true }), (silence) => ({
     silence,

@@ -1,4 +1,4 @@
-/** Both ends of a real connection: one writes through `SocketWriter`, the other reads, stalls or goes. */
+/** One end of a real connection writes through `SocketWriter` while the other reads, stalls or closes. */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"

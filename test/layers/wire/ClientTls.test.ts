@@ -1,4 +1,4 @@
-/** SPEC §21: behind a handshake a client is who its key says, and the node is of the cluster it says. */
+/** SPEC §21: the handshake authenticates the client by its key, and the node as part of its cluster. */
 import * as tls from "node:tls"
 import { assert, describe, expect, it } from "@effect/vitest"
 import * as Clock from "effect/Clock"
@@ -33,7 +33,7 @@ const access: Access = new Map([
   ["app", { name: "app", role: "write", prefix: new Uint8Array(), pin: NodeKey.pinOf(app) }]
 ])
 
-/** Writes that a node has begun. */
+/** Counts the writes that a node has started. */
 const counted = () => {
   const written = { count: 0 }
   const beforeWrite = Effect.sync(() => {
@@ -75,16 +75,16 @@ const served = Effect.fnUntraced(function* (
 const live = <E>(name: string, body: () => Effect.Effect<void, E, Scope.Scope>) =>
   it.live(name, () => Effect.scoped(body()))
 
-/** All that is said to whoever dials so, until it is hung up on. */
-const saidTo = (options: tls.ConnectionOptions) =>
+/** Connects with these options and returns everything received until the server closes the connection. */
+const responseTo = (options: tls.ConnectionOptions) =>
   Effect.callback<string>((resume) => {
-    let said = ""
+    let received = ""
     const socket = tls.connect(options, () => socket.write("anybody there?"))
     socket.on("data", (bytes) => {
-      said += String(bytes)
+      received += String(bytes)
     })
     socket.on("error", () => {})
-    socket.on("close", () => resume(Effect.succeed(said)))
+    socket.on("close", () => resume(Effect.succeed(received)))
   })
 
 describe("a node that listens beyond its machine", () => {
@@ -114,7 +114,7 @@ describe("a node that listens beyond its machine", () => {
       const until = (yield* Clock.currentTimeMillis) + 1.5 * silenceMillis
       while ((yield* Clock.currentTimeMillis) < until) yield* client.put("k", "v")
       yield* RpcClientSocket.connect(at, { credentials })
-      // Two are a quarter of eight.
+      // The limit is two, a quarter of eight.
       const third = RpcClientSocket.connect(at, { credentials })
       expect((yield* Effect.flip(third))._tag).toBe("EndpointUnreachable")
       yield* RpcClientSocket.connect(at, { credentials: { key: stranger, fingerprint } })
@@ -139,10 +139,10 @@ describe("a node that listens beyond its machine", () => {
       const { at } = yield* served()
       const inClear = yield* Effect.flip(RpcClientSocket.connect(at))
       expect(inClear._tag).toBe("EndpointUnreachable")
-      expect(yield* saidTo({ ...at, ALPNProtocols: ["sealog/1"], rejectUnauthorized: false })).toBe(
-        ""
-      )
-      expect(yield* saidTo({ ...at, ...NodeTls.keysOf(app, ["h2"]) })).toBe("")
+      expect(
+        yield* responseTo({ ...at, ALPNProtocols: ["sealog/1"], rejectUnauthorized: false })
+      ).toBe("")
+      expect(yield* responseTo({ ...at, ...NodeTls.keysOf(app, ["h2"]) })).toBe("")
     })
   )
 
@@ -155,7 +155,7 @@ describe("a node that listens beyond its machine", () => {
       )
       expect((yield* Effect.flip(connecting))._tag).toBe("EndpointUnreachable")
       key = stranger
-      // A client that knows it from before is served on.
+      // A client with the earlier fingerprint is still served.
       yield* connecting
       const ofAnother = { key: app, fingerprint: NodeKey.pinOf(app) }
       const asking = Effect.scoped(RpcClientSocket.connect(at, { credentials: ofAnother }))

@@ -1,4 +1,4 @@
-/** Nodes of earlier releases, which know no frames: asked one by one, and never both ways. */
+/** Earlier releases do not support frames, so their nodes get calls one by one. No call is sent both ways. */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type * as KvFrame from "../../../src/domain/api/KvFrame.ts"
@@ -27,12 +27,12 @@ const writes = [
 ]
 const full = new SpaceLow({ freeBytes: 1, freeBytesMin: 2 })
 
-/** What was asked of a node, which answers frames as the test says. */
+/** A node that records its requests and responds to frames with `framed`. */
 const nodeWith = (framed: Effect.Effect<unknown, unknown>) => {
-  const asked: Array<string> = []
+  const requests: Array<string> = []
   const called = <A>(tag: string, answer: Effect.Effect<A, unknown>) =>
     Effect.suspend(() => {
-      asked.push(tag)
+      requests.push(tag)
       return answer
     })
   const revision = 3 as Revision
@@ -42,13 +42,13 @@ const nodeWith = (framed: Effect.Effect<unknown, unknown>) => {
     KvDelete: () => called("KvDelete", Effect.fail(full)),
     KvTxn: () => called("KvTxn", Effect.succeed({ succeeded: true, revision, results: [] }))
   }
-  return { asked, node: node as unknown as Rpc }
+  return { asked: requests, node: node as unknown as Rpc }
 }
 
 describe("calls of a node that knows no frames", () => {
   it.effect("are made one by one, from then on without asking it for frames", () =>
     Effect.gen(function* () {
-      const { asked, node } = nodeWith(Effect.die("Unknown request tag: KvWriteAll"))
+      const { asked: requests, node } = nodeWith(Effect.die("Unknown request tag: KvWriteAll"))
       const answers = yield* FramedCalls.writeAll(node, writes)
       const revision = 3 as Revision
       expect(answers).toEqual([
@@ -57,23 +57,23 @@ describe("calls of a node that knows no frames", () => {
         KvResult.encode({ _tag: "TxnDone", succeeded: true, revision, results: [] })
       ])
       yield* FramedCalls.writeAll(node, writes.slice(0, 1))
-      expect(asked).toEqual(["KvWriteAll", "KvPut", "KvDelete", "KvTxn", "KvPut"])
+      expect(requests).toEqual(["KvWriteAll", "KvPut", "KvDelete", "KvTxn", "KvPut"])
     })
   )
 
   it.effect("are not made again where a frame may have been taken in", () =>
     Effect.gen(function* () {
       for (const framed of [Effect.die("a bug"), Effect.fail(new NotLeader({ leader: 2 }))]) {
-        const { asked, node } = nodeWith(framed)
+        const { asked: requests, node } = nodeWith(framed)
         expect((yield* Effect.exit(FramedCalls.writeAll(node, writes)))._tag).toBe("Failure")
-        expect(asked).toEqual(["KvWriteAll"])
+        expect(requests).toEqual(["KvWriteAll"])
       }
     })
   )
 
   it.live("are answered over a socket, where it says so in its own words", () =>
     Effect.gen(function* () {
-      // The store of a stub has no frames, and its node says what an earlier release says.
+      // The stub's store has no frames, so its node responds like an earlier release.
       const at = yield* serve({ beforeWrite: Effect.void })
       const way = yield* RpcEndpoints.make([at])
       yield* way.ask("never", (node) => node.KvPut({ key: bytes("k"), value: bytes("v") }))
