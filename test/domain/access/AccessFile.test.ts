@@ -1,4 +1,4 @@
-/** SPEC §21: the file of a client, however people save it. */
+/** SPEC §21: a client's access file is read correctly, however an editor has saved it. */
 import { inspect } from "node:util"
 import { describe, expect, it } from "vitest"
 import * as AccessFile from "../../../src/domain/access/AccessFile.ts"

@@ -1,4 +1,4 @@
-/** SPEC §21: what each role may ask for, on which keys, and how a caller travels between members. */
+/** SPEC §21: which requests and keys each role may use, and how members pass on a caller's identity. */
 import { describe, expect, it } from "vitest"
 import * as CallerHeader from "../../../src/domain/access/CallerHeader.ts"
 import * as Judgement from "../../../src/domain/access/Judgement.ts"
@@ -26,7 +26,7 @@ const payloads: Readonly<Record<string, unknown>> = {
   Watch: { span: Span.all }
 }
 
-/** By hand, and of every request that there is. */
+/** Written by hand, and covers every request. */
 const expected: Readonly<Record<Role, ReadonlyArray<string>>> = {
   metrics: [
     ...["AdminStatus", "CutoverProgress", "EncryptionStatus", "EncryptionSurvey"],
@@ -53,9 +53,9 @@ const expected: Readonly<Record<Role, ReadonlyArray<string>>> = {
     ...["Rewrite", "RotateDek"],
     ...["SlotAdd", "SlotsRemove", "SnapshotProve", "UpgradeFinish", "WatchLimit"],
     ...["ScrubMember", "ScrubPlan", "ScrubReadiness"],
-    // What these mean, only the program's own machine knows.
+    // Only the embedder's state machine knows what these requests do.
     ...["ReplicaCloseSession", "ReplicaOpenSession", "ReplicaPropose", "ReplicaProposeOnce"],
-    // Judged call by call: asked as a whole, a frame would be nobody's.
+    // Frames are authorized call by call. Judged as a whole, a frame passes only for `admin`.
     ...["KvGetAll", "KvWriteAll"]
   ]
 }
@@ -112,7 +112,7 @@ describe("a caller", () => {
             letters.map((letter) => Buffer.concat([one, Buffer.of(letter)]))
           )
     const all = [0, 1, 2, 3, 4].flatMap(ofLength)
-    const seen = { allowed: 0, refused: 0 }
+    const counts = { allowed: 0, refused: 0 }
     for (let round = 0; round < 3_000; round++) {
       const prefix = bytes(2)
       const [from, until] = [bytes(3), bytes(3)].toSorted(Buffer.compare) as [Buffer, Buffer]
@@ -127,7 +127,7 @@ describe("a caller", () => {
           : Buffer.compare(one, from) >= 0 && Buffer.compare(one, until) < 0
       const access = accessOf("write", prefix)
       const isAllowed = Judgement.refusalOf(access, client, "KvRange", { span }) === undefined
-      // What is allowed has no key outside; what has one is refused.
+      // A span that contains a key outside the grant must be rejected.
       if (all.some((one) => isOfSpan(one) && !isIn(one))) expect(isAllowed).toBe(false)
       if (span._tag === "Prefix" && isIn(from)) expect(isAllowed).toBe(true)
       const one = bytes(3)
@@ -139,9 +139,9 @@ describe("a caller", () => {
         const isDone = Judgement.refusalOf(access, client, "KvTxn", txn) === undefined
         expect(isDone).toBe(isIn(one))
       }
-      seen[isAllowed ? "allowed" : "refused"] += 1
+      counts[isAllowed ? "allowed" : "refused"] += 1
     }
-    expect(Math.min(seen.allowed, seen.refused)).toBeGreaterThan(300)
+    expect(Math.min(counts.allowed, counts.refused)).toBeGreaterThan(300)
   })
 
   it("has read, or may have written: what was written cannot be refused any more", () => {
@@ -190,7 +190,7 @@ describe("a caller", () => {
     }
     const administrator = Judgement.judgeOf(accessOf("admin"), client)
     expect(administrator("LeaseRevoke", { leaseId: foreign })).toBeUndefined()
-    // It is to be granted, under a name of its own.
+    // The lease is not granted yet, so a newly drawn id is allowed.
     expect(judge("LeaseGrant", { leaseId: drawn, ttlMillis: 1_000 })).toBeUndefined()
   })
 

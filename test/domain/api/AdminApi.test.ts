@@ -3,7 +3,7 @@ import * as SchemaBinary from "effect/encoding/SchemaBinary"
 import * as Schema from "effect/Schema"
 import { NodeStatus } from "../../../src/domain/api/AdminApi.ts"
 
-/** The fields that every release has: a node and a client of different releases understand each other. */
+/** The fields that every release has, which let nodes and clients of different releases interoperate. */
 const first = Schema.Struct({
   nodeName: Schema.String,
   memberId: Schema.Int,
@@ -38,8 +38,8 @@ const status = {
   phase: 2
 } as const
 
-/** As RPC carries it. */
-const carried = <A, B>(
+/** Encodes a value as RPC does, and decodes it with another schema. */
+const roundTrip = <A, B>(
   from: Schema.Codec<A, unknown>,
   to: Schema.Codec<B, unknown>,
   value: unknown
@@ -50,12 +50,12 @@ const carried = <A, B>(
 
 describe("the status of a node on the wire", () => {
   it("of the first release is read by this one", () => {
-    expect(carried(first, NodeStatus, status)).toEqual(status)
+    expect(roundTrip(first, NodeStatus, status)).toEqual(status)
   })
 
   it("of this release is read by a client of the first, without what that does not know", () => {
     const halted = { error: "ApplyFailed", reason: "entry 9 cannot be applied" }
-    expect(carried(NodeStatus, first, { ...status, halted })).toEqual(status)
-    expect(carried(NodeStatus, NodeStatus, { ...status, halted })).toEqual({ ...status, halted })
+    expect(roundTrip(NodeStatus, first, { ...status, halted })).toEqual(status)
+    expect(roundTrip(NodeStatus, NodeStatus, { ...status, halted })).toEqual({ ...status, halted })
   })
 })

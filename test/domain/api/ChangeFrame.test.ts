@@ -17,7 +17,7 @@ const sets: ReadonlyArray<ChangeSet> = [
     ]
   }
 ]
-// By hand from SPEC §22.
+// Written by hand from SPEC §22.
 const golden = hex(
   "01 0000000000000007 00000000 0000000000000102 00000002" +
     "01 0001 6b 0000000000000005 00000001 76  02 0001 6b"

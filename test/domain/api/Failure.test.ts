@@ -1,4 +1,4 @@
-/** Each row of the table against the predicates, and the types that they narrow to. */
+/** Checks each row of the failure table against the predicates and the types that they narrow to. */
 import * as Effect from "effect/Effect"
 import { describe, expect, expectTypeOf, it } from "vitest"
 import * as Failure from "../../../src/domain/api/Failure.ts"
@@ -9,7 +9,7 @@ import type * as Public from "../../../src/index.ts"
 
 const rows: ReadonlyArray<readonly [tag: string, meaning: Meaning]> = Object.entries(meanings)
 
-/** Written by hand: a change of the table that moves a failure to another family is seen here. */
+/** Written by hand, so that this test fails if a failure moves to another family. */
 const open = `ConnectionLost NodeStopped ProposalTimedOut RequestDied WriteOutcomeUnknown LeaderLost
   SequenceForgotten SessionUnknown CutoverOutcomeUnknown RotationOutcomeUnknown LeadershipTransferFailed
   MembershipOutcomeUnknown`.split(/\s+/)
@@ -77,7 +77,7 @@ describe("the compiler", () => {
   })
 })
 
-/** What the services of an embedder fail with, but for reads of bytes that are none of the format. */
+/** The union of the errors of a service's methods. */
 type FailureOf<Shape> = {
   [Member in keyof Shape]-?: Shape[Member] extends Effect.Effect<unknown, infer E>
     ? E
@@ -87,24 +87,24 @@ type FailureOf<Shape> = {
 }[keyof Shape]
 
 it("every failure of a write of the services is in the table", () => {
-  type Told =
+  type ServiceFailure =
     | FailureOf<Omit<Public.Replica["Service"], "stopped" | "read">>
     | FailureOf<Public.KvStore["Service"]>
     | FailureOf<Public.EncryptionAdmin["Service"]>
     | FailureOf<Public.Cutover["Service"]>
-  expectTypeOf<Exclude<Told["_tag"], Tag>>().toBeNever()
+  expectTypeOf<Exclude<ServiceFailure["_tag"], Tag>>().toBeNever()
 })
 
 it("repeats what may be repeated, and nothing that may be applied", async () => {
-  let asked = 0
+  let attempts = 0
   const write = Effect.suspend(() => {
-    asked += 1
+    attempts += 1
     const failure =
-      asked < 3 ? { _tag: "NotLeader" as const } : new ProposalTimedOut({ timeoutMillis: 1 })
+      attempts < 3 ? { _tag: "NotLeader" as const } : new ProposalTimedOut({ timeoutMillis: 1 })
     return Effect.fail(failure)
   })
   const failure = await Effect.runPromise(
     Effect.flip(Effect.retry(write, { while: Failure.mayRepeat, times: 10 }))
   )
-  expect([failure._tag, asked]).toEqual(["ProposalTimedOut", 3])
+  expect([failure._tag, attempts]).toEqual(["ProposalTimedOut", 3])
 })

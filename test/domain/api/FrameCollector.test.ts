@@ -18,7 +18,7 @@ const frameOf = (length: number, random: { below: (max: number) => number }): Bu
 describe("the frames of a connection", () => {
   it("arrive whole and in order, however they are cut", () => {
     const random = seededNumbers(5)
-    const seen = { partial: 0, joined: 0 }
+    const counts = { partial: 0, joined: 0 }
     for (let round = 0; round < 500; round++) {
       const frames = Array.from({ length: 1 + random.below(8) }, () =>
         frameOf(1 + random.below(random.below(3) === 0 ? 20_000 : 200), random)
@@ -42,14 +42,14 @@ describe("the frames of a connection", () => {
         // Everything that is complete was returned, and nothing else.
         expect(ends.has(given)).toBe(true)
         expect(Math.max(...[...ends].filter((one) => one <= fed))).toBe(given)
-        if (complete.length === 0) seen.partial += 1
-        else if (given < fed) seen.joined += 1
+        if (complete.length === 0) counts.partial += 1
+        else if (given < fed) counts.joined += 1
         if (given === fed) expect(collector.frameBytes).toBe(0)
         else if (collector.frameBytes > 0) expect(ends.has(given + collector.frameBytes)).toBe(true)
       }
       expect(Buffer.concat(received).equals(all)).toBe(true)
     }
-    expect(Math.min(seen.partial, seen.joined)).toBeGreaterThan(500)
+    expect(Math.min(counts.partial, counts.joined)).toBeGreaterThan(500)
   })
 
   it("say how long they are as soon as that is known", () => {

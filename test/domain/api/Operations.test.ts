@@ -1,4 +1,4 @@
-/** SPEC §9 shows the table of operations as the code has it, operations with equal rows together. */
+/** The table of operations in SPEC §9 matches the code. Operations with equal rows share a line. */
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
 import { expect, it } from "vitest"

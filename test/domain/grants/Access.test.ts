@@ -1,4 +1,4 @@
-/** SPEC §21: who has access, as a command and as state. */
+/** SPEC §21: access grants, as commands and as state. */
 import * as Result from "effect/Result"
 import { describe, expect, it } from "vitest"
 import * as Access from "../../../src/domain/grants/Access.ts"
@@ -30,13 +30,13 @@ describe("access", () => {
     for (let step = 0; step < 2_000; step++) {
       const grant = grantOf(numbers.below(8), { pin: pinOf(numbers.below(8)) })
       const isGiven = numbers.below(2) === 0
-      const known = model.find(({ name }) => name === grant.name)
+      const existing = model.find(({ name }) => name === grant.name)
       const { access: after, outcome } = isGiven ? give(access, grant) : take(access, grant.name)
       if (!isGiven) {
-        expect(outcome._tag).toBe(known === undefined ? "AlreadySo" : "Applied")
-        model = model.filter((one) => one !== known)
-      } else if (known !== undefined) {
-        expect(outcome._tag).toBe(known.pin === grant.pin ? "AlreadySo" : "NameTaken")
+        expect(outcome._tag).toBe(existing === undefined ? "AlreadySo" : "Applied")
+        model = model.filter((one) => one !== existing)
+      } else if (existing !== undefined) {
+        expect(outcome._tag).toBe(existing.pin === grant.pin ? "AlreadySo" : "NameTaken")
       } else if (model.some(({ pin }) => pin === grant.pin)) {
         expect(outcome._tag).toBe("NameTaken")
       } else {
@@ -61,17 +61,20 @@ describe("access", () => {
   it("is the golden bytes as a command", () => {
     const pin = "ab".repeat(32) as Pin
     const grant = grantOf(1, { name: "app", prefix: Buffer.from("o/"), pin })
-    const given = AccessCommand.encode({ _tag: "GrantAccess", grant })
-    expect(given.toString("hex")).toBe(`0801${"03617070"}${"02"}${"00026f2f"}${pin}`)
-    const taken = AccessCommand.encode({ _tag: "RevokeAccess", name: "app" })
-    expect(taken.toString("hex")).toBe("080203617070")
+    const grantBytes = AccessCommand.encode({ _tag: "GrantAccess", grant })
+    expect(grantBytes.toString("hex")).toBe(`0801${"03617070"}${"02"}${"00026f2f"}${pin}`)
+    const revokeBytes = AccessCommand.encode({ _tag: "RevokeAccess", name: "app" })
+    expect(revokeBytes.toString("hex")).toBe("080203617070")
     const renewed = { _tag: "RenewClusterKey", keyId: 0x01020304 as KeyId } as const
     expect(AccessCommand.encode(renewed).toString("hex")).toBe("080301020304")
     expect(Result.getOrThrow(AccessCommand.decode(AccessCommand.encode(renewed)))).toEqual(renewed)
-    const seen = { _tag: "ClusterKeySeen", pin, keyId: 0x01020304 as KeyId, day: 20444 } as const
-    expect(AccessCommand.encode(seen).toString("hex")).toBe(`0804${pin}0102030400004fdc`)
-    expect(Result.getOrThrow(AccessCommand.decode(AccessCommand.encode(seen)))).toEqual(seen)
-    expect(Result.getOrThrow(AccessCommand.decode(given))).toEqual({ _tag: "GrantAccess", grant })
+    const keySeen = { _tag: "ClusterKeySeen", pin, keyId: 0x01020304 as KeyId, day: 20444 } as const
+    expect(AccessCommand.encode(keySeen).toString("hex")).toBe(`0804${pin}0102030400004fdc`)
+    expect(Result.getOrThrow(AccessCommand.decode(AccessCommand.encode(keySeen)))).toEqual(keySeen)
+    expect(Result.getOrThrow(AccessCommand.decode(grantBytes))).toEqual({
+      _tag: "GrantAccess",
+      grant
+    })
   })
 
   it("is refused as a command with a name or role that nobody can have", () => {

@@ -1,4 +1,4 @@
-/** SPEC §21: which key of the cluster a client needs is known, and costs few entries of the log. */
+/** SPEC §21: the cluster records which of its keys each client needs, with few log entries. */
 import { describe, expect, it } from "vitest"
 import * as SeenKeys from "../../../src/domain/grants/SeenKeys.ts"
 import type { KeyId } from "../../../src/domain/Ids.ts"
@@ -6,7 +6,7 @@ import type { KeyId } from "../../../src/domain/Ids.ts"
 const key = (id: number) => id as KeyId
 const [first, second] = [key(7), key(3)]
 
-/** The keys that a client uses, each on a day, while `current` is the present one. */
+/** Records a client's uses, each a key and a day, while `current` is the cluster's key. */
 const withUses = (
   seen: SeenKeys.SeenKeys | undefined,
   current: KeyId,
@@ -22,12 +22,12 @@ const stateOf = (seen: SeenKeys.SeenKeys | undefined, current: KeyId, today: num
 
 describe("by which keys a client knows the cluster", () => {
   it("is known from the access file on, and is written again only when it changes", () => {
-    const given = SeenKeys.given(first)
-    expect(stateOf(given, first, 1)).toBe("current")
-    const used = withUses(given, first, [first, 100])
+    const initial = SeenKeys.given(first)
+    expect(stateOf(initial, first, 1)).toBe("current")
+    const used = withUses(initial, first, [first, 100])
     expect(used).toEqual([{ keyId: first, day: 100 }])
     expect(withUses(used, first, [first, 101], [first, 300])).toBe(used)
-    // Nor once the key is an older one: on the same day, however often.
+    // Once the key is outdated, further uses on the same day do not change the record either.
     const old = withUses(used, second, [first, 301])
     expect(old).toEqual([{ keyId: first, day: 301 }])
     expect(withUses(old, second, [first, 301], [first, 301])).toBe(old)
@@ -65,7 +65,7 @@ describe("by which keys a client knows the cluster", () => {
     const scraper = withUses(SeenKeys.given(first), first, [certificate, 100])
     expect(scraper).toEqual([{ keyId: certificate, day: 100 }])
     expect(stateOf(scraper, second, 200)).toBe("current")
-    // Another program with the same file, which does need a key.
+    // Another program uses the same access file, and does need a key.
     const both = withUses(scraper, first, [first, 100], [certificate, 101])
     expect(stateOf(both, second, 200)).toBe("outdated")
     expect(stateOf(withUses(both, second, [second, 200]), second, 200)).toBe("current")

@@ -1,4 +1,4 @@
-/** SPEC §15: which changes of the cluster are made, and what is said of those that are not. */
+/** SPEC §15: which membership changes are accepted, and how the others are rejected. */
 import { describe, expect, it } from "@effect/vitest"
 import * as Result from "effect/Result"
 import type { Endpoint } from "../../../src/domain/Endpoint.ts"
@@ -70,7 +70,7 @@ const newcomer = (
   introduction
 })
 
-/** Applies what is proposed to the members it was decided for; the state must not refuse it. */
+/** Applies the proposed step to the members that it was decided for. The state must accept it. */
 const applied = (from: Members.Members, decided: Result.Result<Administration.Step, unknown>) => {
   const step = Result.getOrThrow(decided)
   if (step._tag === "Done") return "done"
@@ -101,8 +101,8 @@ describe("adding a member", () => {
 
   it("refuses a wiped directory under its old name, and says how it comes back", () => {
     const wiped = newcomer(2, introduced(2, { incarnation: incarnation(99) }))
-    const told = refusal(Administration.add(facts(voters(1, 2)), wiped))
-    expect(told).toMatch(
+    const rejection = refusal(Administration.add(facts(voters(1, 2)), wiped))
+    expect(rejection).toMatch(
       /^MemberNameTaken: .*wiped.*`member remove n2` first, start .* --join, then add it/
     )
   })

@@ -38,7 +38,7 @@ it("says which clients may be lost with an older key, and of which that is not k
     })
   expect(lockedBy(1)).toEqual({ recorded: ["old"], unrecorded: ["any"] })
   expect(lockedBy(2)).toEqual({ recorded: [], unrecorded: ["any"] })
-  // The key of the cluster was never made of a newer one, nor of a raft key.
+  // The cluster's key is never derived from a newer key or from a raft key.
   expect(lockedBy(4)).toEqual({ recorded: [], unrecorded: [] })
   expect(lockedBy(9)).toEqual({ recorded: [], unrecorded: [] })
 })

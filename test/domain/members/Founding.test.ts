@@ -53,11 +53,11 @@ describe("a founding", () => {
 
   it("waits for the key of a node that has one, and gives all members pins or none", () => {
     const [pinned, second, third] = [1, 2, 3].map((id) => identityOf(id)) as [Id, Id, Id]
-    const begun = Founding.begin(list, { ...founder, pin: pinned.pin })
+    const initial = Founding.begin(list, { ...founder, pin: pinned.pin })
     const founded = (...introductions: ReadonlyArray<Introduction>) =>
       introductions.reduce(
         (founding, introduction) => Founding.introduce(founding, introduction).founding,
-        begun
+        initial
       )
     const able = { softwareVersion: "1+10" }
     const shown = introductionOf(2, { ...able, pin: second.pin })
@@ -66,7 +66,7 @@ describe("a founding", () => {
     const complete = founded(shown, cutShort, introductionOf(3, { ...able, pin: third.pin }))
     const pinsOf = (founding: Founding.Founding) => Founding.voters(founding)?.map(({ pin }) => pin)
     expect(pinsOf(complete)).toEqual([pinned.pin, second.pin, third.pin])
-    // What it says in plaintext later takes nothing away.
+    // A later plaintext introduction does not remove the node's pin.
     expect(pinsOf(Founding.introduce(complete, cutShort).founding)).toEqual(pinsOf(complete))
     const ofEarlierRelease = introductionOf(3)
     expect(pinsOf(founded(shown, ofEarlierRelease))).toEqual([undefined, undefined, undefined])

@@ -47,7 +47,7 @@ describe("the members of a group", () => {
     )
     const bytes = Members.founding(voters).map((step) => MembershipChange.encode(step).length)
     const sum = bytes.reduce((total, each) => total + each, 0)
-    // The levels and pins that follow them are of the same size.
+    // The margin leaves room for the level and pin steps that follow, which have a similar size.
     expect(sum).toBeLessThan(Limits.appendBytesMax / 100)
   })
 

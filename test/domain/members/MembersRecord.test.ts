@@ -35,7 +35,7 @@ const members: Members = {
   clusterKeyId: 0 as KeyId
 }
 
-// Fields by hand.
+// The fields are encoded by hand.
 const firstBytes =
   "0000000000000001 02 6e31 202122232425262728292a2b2c2d2e2f 0a 5b3a3a315d3a37303031"
 const secondBytes = "0000000102030405 01 62 303132333435363738393a3b3c3d3e3f 00"

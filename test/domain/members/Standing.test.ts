@@ -1,4 +1,4 @@
-/** SPEC §9: what a member answers about a node that another one does not know. */
+/** SPEC §9: what a member answers when a peer asks about a node that the peer does not know. */
 import { expect, it } from "@effect/vitest"
 import type { MemberId } from "../../../src/domain/Ids.ts"
 import type { Member } from "../../../src/domain/members/Member.ts"

@@ -5,7 +5,7 @@ import { seededNumbers } from "../../support/SeededNumbers.ts"
 
 const limits = { connection: 10, node: 25 }
 
-/** Takes bytes for connections and notes in which order they are granted. */
+/** Requests bytes for connections and records the order in which they are granted. */
 class Takers {
   readonly budget = new ByteBudget(limits)
   readonly connections = Array.from({ length: 4 }, () => new ConnectionBudget())

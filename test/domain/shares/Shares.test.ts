@@ -1,6 +1,4 @@
-/**
- * SPEC §9: what one client may hold, what strangers may, and all of them together, against a count by hand.
- */
+/** SPEC §9: the limits for one client, for unknown clients and for all clients, checked against a model. */
 import { describe, expect, it } from "vitest"
 import * as Operations from "../../../src/domain/api/Operations.ts"
 import type { Pin } from "../../../src/domain/Ids.ts"
@@ -64,7 +62,7 @@ describe("what clients hold", () => {
     expect(Operations.loadOf("KvPut", { key, value }).bytes).toBe(110 + 1024)
     const put = { _tag: "Put", key, value } as const
     const txn = { compares: [], onSuccess: [put, put], onFailure: [] }
-    // Each put takes 7 bytes of its own there, and the transaction 3.
+    // The encoding adds 7 bytes per put and 3 bytes for the transaction.
     expect(Operations.loadOf("KvTxn", txn).bytes).toBe(220 + 17 + 1024)
     expect(Operations.loadOf("KvGet", { key })).toEqual({ requests: 1 })
     expect(Operations.loadOf("AdminStatus", undefined)).toEqual({})
