@@ -18,15 +18,15 @@ const usual: ReadonlyArray<string> = [
   "test/simulation/{SomeSeeds,invariants/*}.test.ts",
   "test/nemesis/OneEpisode.test.ts",
   "test/security/StolenDirectory.test.ts",
-  // One of each main command.
+  // One test for each main command.
   "test/e2e/{Access,EncryptionEnable,HttpGateway,Kv,Leases,Log,Members}.test.ts",
   "test/e2e/{OpenLevel,Recover,Report,RotateKek,Serve,Snapshot}.test.ts"
 ]
 
-/** They measure time or memory, or fill a disk: nothing runs beside them. */
+/** These measure time or memory, or fill a disk, so no other test runs at the same time. */
 const alone: ReadonlyArray<string> = ["test/e2e/{FullDisk,Progress}.test.ts"]
 
-/** They begin first, in this order. `.ci/run` prints how long the slowest files take. */
+/** These files start first, in this order. `.ci/run` prints how long the slowest files take. */
 const slowest: ReadonlyArray<string> = [
   "test/package/Package.test.ts",
   "test/e2e/Upgrade.test.ts",
@@ -52,10 +52,10 @@ export const tierOf = (variable: string | undefined): Tier => {
   throw new Error(`TEST_TIER is "${variable}"; set it to usual, rest or all`)
 }
 
-const found = (globs: ReadonlyArray<string>): ReadonlySet<string> =>
+const filesMatching = (globs: ReadonlyArray<string>): ReadonlySet<string> =>
   new Set(globSync([...globs], { cwd: root }))
 
-/** For the test of these lists. */
+/** Exported for the test that checks these lists. */
 export const named: ReadonlyArray<string> = [...usual, ...alone, ...slowest]
 
 export interface Files {
@@ -65,11 +65,11 @@ export interface Files {
 
 /** Paths relative to the checkout. */
 export const filesOf = (tier: Tier): Files => {
-  const usualFiles = found(usual)
-  const files = [...found(["test/**/*.test.ts"])].filter(
+  const usualFiles = filesMatching(usual)
+  const files = [...filesMatching(["test/**/*.test.ts"])].filter(
     (file) => tier === "all" || usualFiles.has(file) === (tier === "usual")
   )
-  const aloneFiles = found(alone)
+  const aloneFiles = filesMatching(alone)
   return {
     together: files.filter((file) => !aloneFiles.has(file)),
     alone: files.filter((file) => aloneFiles.has(file))
@@ -77,8 +77,10 @@ export const filesOf = (tier: Tier): Files => {
 }
 
 const ranks = new Map(
-  slowest.flatMap((glob, rank) => [...found([glob])].map((file) => [join(root, file), rank]))
+  slowest.flatMap((glob, rank) =>
+    [...filesMatching([glob])].map((file) => [join(root, file), rank])
+  )
 )
 
-/** Files of a lower rank begin earlier. */
+/** Files with a lower rank start earlier. */
 export const rankOf = (path: string): number => ranks.get(path) ?? slowest.length

@@ -1,8 +1,8 @@
 /**
- * The documentation points at what is there: files, headings, sections of the specification.
+ * The files, headings and specification sections that the documentation refers to must exist.
  *
- * Each rule is a function over a path and a text; the last suite feeds every one of them samples that it
- * must report and samples that it must not.
+ * Each rule is a function of a path and a text. The last suite gives every rule samples that it must report
+ * and samples that it must accept.
  */
 import { existsSync, globSync, readFileSync, statSync } from "node:fs"
 import { join } from "node:path"

@@ -1,9 +1,9 @@
 /**
- * The house rules that neither the compiler nor the linter knows.
+ * The house rules that neither the compiler nor the linter checks.
  *
- * Each rule is a function over a path and a text; the last suite feeds every one of them a sample
- * that it must report and one that it must not. The length of functions is Biome's
- * (`noExcessiveLinesPerFunction` in biome.json); a file may suppress it only if it is listed here.
+ * Each rule is a function of a path and a text. The last suite gives every rule a sample that it must
+ * report and a sample that it must accept. Biome limits the length of functions
+ * (`noExcessiveLinesPerFunction` in biome.json); a file may suppress that limit only if it is listed here.
  */
 import { spawnSync } from "node:child_process"
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"
@@ -51,7 +51,7 @@ const bannedWords: ReadonlyArray<BannedWord> = [
   { pattern: /\bQueue\.unbounded\b/, appliesTo: sourceAndTests, instead: "a bounded queue" },
   {
     pattern: /\brunPromise/,
-    // The client for programs without Effect is what runs effects for them.
+    // The Promise client has to run effects on behalf of programs that do not use Effect.
     appliesTo: /^src\/(?!(main|layers\/client\/PromiseClient)\.ts$)/,
     instead: "an effect that src/main.ts runs"
   },
@@ -84,7 +84,7 @@ const bannedWords: ReadonlyArray<BannedWord> = [
   { pattern: /biome-ignore-all\b/, appliesTo: everywhere, instead: "`biome-ignore` at one place" }
 ]
 
-/** Comments may speak of a banned word; directives live in comments, so they are looked for there. */
+/** Comments may mention a banned word. Directives are the exception, because they appear in comments. */
 const isComment = (line: string) => /^\s*(\/\/|\/?\*)/.test(line)
 
 const bannedWordsRule: Rule = {
@@ -145,7 +145,7 @@ const headerComment: Rule = {
 
 const noBarrels: Rule = {
   name: "barrels",
-  // What programs import names whole modules, as `Sealog.layer`.
+  // The entry points export whole modules, so that programs can write `Sealog.layer`.
   appliesTo: /^src\/(?!(index|client|cluster|extend|shared)\.ts$)/,
   report: (_path, text) =>
     /^export\s+(type\s+)?\*/m.test(text) ? ["re-exports a whole module"] : []

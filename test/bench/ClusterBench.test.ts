@@ -1,11 +1,11 @@
-/** `npm run -s bench:cluster`: every figure is there and makes sense, however fast anything is. */
+/** `npm run -s bench:cluster` reports every figure with a plausible value, whatever the machine's speed. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as ProgramRun from "../processes/ProgramRun.ts"
 
 const small = ["--callers", "8", "--rounds", "1", "--seconds", "0.2", "--warm-seconds", "0.1"]
 
-/** What it prints for programs. */
+/** Runs the benchmark and returns its JSON output. */
 const run = <Found>(...options: ReadonlyArray<string>) =>
   Effect.promise(async () => {
     const line = ["--json", ...small, ...options]
@@ -31,7 +31,7 @@ const makesSense = (what: string, stretch: Stretch) => {
   assert.strictEqual(errors, 0, what)
 }
 
-/** Those whose figures all are there; etcd may be missing. */
+/** Asserts that the expected sides were measured. etcd is optional. */
 const expectSides = (
   sides: ReadonlyArray<{ readonly name: string }>,
   own: ReadonlyArray<string>
@@ -40,7 +40,7 @@ const expectSides = (
   assert.deepStrictEqual(names, names.includes("etcd") ? ["etcd", ...own] : own)
 }
 
-// One after the other: a machine with much to do has no room for several clusters.
+// These run one at a time, because a busy machine cannot run several clusters.
 describe("bench:cluster", () => {
   it.live("tells what writers notice of a cutover", () =>
     Effect.gen(function* () {
@@ -48,11 +48,11 @@ describe("bench:cluster", () => {
         readonly switch: { readonly seconds: number; readonly barrierClosedMillis: number }
         readonly errors: number
       }
-      const found = yield* run<Found>("--scenario", "cutover")
-      for (const part of ["before", "over", "after"] as const) makesSense(part, found[part])
-      assert.isAbove(found.switch.barrierClosedMillis, 0)
-      assert.isAbove(1_000 * found.switch.seconds, found.switch.barrierClosedMillis)
-      assert.strictEqual(found.errors, 0)
+      const report = yield* run<Found>("--scenario", "cutover")
+      for (const part of ["before", "over", "after"] as const) makesSense(part, report[part])
+      assert.isAbove(report.switch.barrierClosedMillis, 0)
+      assert.isAbove(1_000 * report.switch.seconds, report.switch.barrierClosedMillis)
+      assert.strictEqual(report.errors, 0)
     })
   )
 
@@ -61,11 +61,11 @@ describe("bench:cluster", () => {
       type Found = Record<"all" | "back" | "catchingUp" | "down", Stretch> & {
         readonly errors: number
       }
-      const found = yield* run<Found>("--scenario", "member-down")
+      const report = yield* run<Found>("--scenario", "member-down")
       for (const part of ["all", "down", "catchingUp", "back"] as const) {
-        makesSense(part, found[part])
+        makesSense(part, report[part])
       }
-      assert.strictEqual(found.errors, 0)
+      assert.strictEqual(report.errors, 0)
     })
   )
 
@@ -80,13 +80,13 @@ describe("bench:cluster", () => {
         readonly parts: ReadonlyArray<Stretch & { writes: number; members: Members }>
         readonly errors: number
       }
-      const found = yield* run<Found>("--scenario", "long", "--writes", "505")
-      assert.include(found, { writes: 505, errors: 0 })
-      assert.isAbove(found.lastToFirst, 0)
-      assert.isAbove(found.diskEndToHalf, 0)
-      assert.lengthOf(found.parts, 10)
-      for (const part of found.parts) makesSense(`until ${part.writes}`, part)
-      for (const members of [found.atFirst, ...found.parts.map((part) => part.members)]) {
+      const report = yield* run<Found>("--scenario", "long", "--writes", "505")
+      assert.include(report, { writes: 505, errors: 0 })
+      assert.isAbove(report.lastToFirst, 0)
+      assert.isAbove(report.diskEndToHalf, 0)
+      assert.lengthOf(report.parts, 10)
+      for (const part of report.parts) makesSense(`until ${part.writes}`, part)
+      for (const members of [report.atFirst, ...report.parts.map((part) => part.members)]) {
         assert.lengthOf(members, 3)
         for (const { logBytes, residentBytes, stateBytes } of members) {
           for (const bytes of [logBytes, residentBytes, stateBytes]) assert.isAbove(bytes, 0)
@@ -138,7 +138,7 @@ describe("bench:cluster beside etcd, where that is", () => {
       for (const { calls, clientCpuMicros, errors, name, nodeCpuMicros, syncs } of load!.sides) {
         assert.isAbove(calls, 0, name)
         assert.isAbove(syncs, 0, name)
-        // Linux counts in ticks: a short round may take none.
+        // Linux counts CPU time in ticks, so a short round may measure zero.
         assert.isAtLeast(nodeCpuMicros, 0, name)
         assert.isAtLeast(clientCpuMicros, 0, name)
         assert.strictEqual(errors, 0, name)

@@ -1,6 +1,6 @@
 /**
- * `deploy/kubernetes.yaml`: the schemas of Kubernetes take it, its parts find each other, and nodes that
- * are started with its settings, on hosts that are called as its pods are, serve as OPERATIONS says.
+ * `deploy/kubernetes.yaml` passes the Kubernetes schemas, and its resources refer to each other correctly.
+ * Nodes started with its settings, on hosts named like its pods, behave as OPERATIONS describes.
  */
 import { readFileSync, rmSync } from "node:fs"
 import { join } from "node:path"
@@ -14,14 +14,14 @@ import * as KubernetesSchemas from "./KubernetesSchemas.ts"
 import * as Manifest from "./Manifest.ts"
 import * as Pods from "./Pods.ts"
 
-/** Fails with what the command has said. */
+/** Asserts that the command succeeds, and shows its stderr if it does not. */
 const done = <E, R>(command: Effect.Effect<NodeProcess.Ended, E, R>) =>
   Effect.map(command, ({ code, stderr, stdout }) => {
     assert.strictEqual(code, 0, stderr)
     return stdout.trim()
   })
 
-/** A new file of `sealog kek generate` or `sealog secret generate`. */
+/** Creates a file with `sealog kek generate` or `sealog secret generate`. */
 const generated = Effect.fnUntraced(function* (directory: string, what: "kek" | "secret") {
   const path = join(directory, what)
   yield* done(sealog(what, "generate", "--out", path))
@@ -128,7 +128,7 @@ describe("deploy/kubernetes.yaml", () => {
         )
       yield* client("kv", "put", "orders/1", "two books")
 
-      // Deleted, and created again at another address; the secret of the founding is gone.
+      // The pod is deleted and recreated at another address, without the bootstrap secret.
       second!.kill("SIGTERM")
       expect((yield* second!.end).code).toBe(0)
       yield* hosts.move("sealog-1", "10.77.0.101")
@@ -149,7 +149,7 @@ describe("deploy/kubernetes.yaml", () => {
       expect(yield* members).toEqual(Pods.names)
       expect(yield* client("kv", "get", "orders/1", ...through("sealog-2"))).toBe("two books")
 
-      // A member does not mind the list of founders, also one that was invited.
+      // An existing member ignores the list of founders, even if it joined by invitation.
       invited.kill("SIGTERM")
       expect((yield* invited.end).code).toBe(0)
       yield* pods.start("sealog-2", secrets)

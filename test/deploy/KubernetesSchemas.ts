@@ -1,6 +1,6 @@
 /**
- * What the schemas of Kubernetes say of a manifest. Validators that are made of them let misspelt names
- * pass; types that are made of them let wrong numbers pass. So both are asked.
+ * Checks a manifest against the Kubernetes schemas. The generated validators miss misspelt names and the
+ * generated types miss invalid numbers, so both are used.
  */
 import { spawnSync } from "node:child_process"
 import { symlinkSync, writeFileSync } from "node:fs"
@@ -23,7 +23,7 @@ const wrongValues = async (described: Described): Promise<ReadonlyArray<string>>
   }
 }
 
-/** What is wrong with each. */
+/** Returns the problems found in the resources. */
 export const complaints = Effect.fnUntraced(function* (all: ReadonlyArray<Described>) {
   const directory = yield* TemporaryDirectory.make("schemas")
   symlinkSync(modules, join(directory, "node_modules"))

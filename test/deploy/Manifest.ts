@@ -1,4 +1,4 @@
-/** `deploy/kubernetes.yaml` and `deploy/Containerfile`, as the tests beside them read them. */
+/** Parses `deploy/kubernetes.yaml` and `deploy/Containerfile` for the tests in this folder. */
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
 import type { IStatefulSet } from "kubernetes-models/apps/v1"
@@ -11,11 +11,11 @@ export type Described = IPodDisruptionBudget | IService | IStatefulSet
 const textOf = (name: string) =>
   readFileSync(join(import.meta.dirname, "../../deploy", name), "utf8")
 
-/** By the rules of Kubernetes, for which 0440 is octal. */
+/** Parses as YAML 1.1, like Kubernetes, so 0440 is octal. */
 export const parse = (text: string): ReadonlyArray<Described> =>
   parseAllDocuments(text, { version: "1.1", uniqueKeys: true }).map((document) => {
-    const [wrong] = document.errors
-    if (wrong !== undefined) throw wrong
+    const [error] = document.errors
+    if (error !== undefined) throw error
     return document.toJS() as Described
   })
 
@@ -28,7 +28,7 @@ export const ofKind = <K extends Described["kind"]>(kind: K) =>
 const containerFile = textOf("Containerfile")
 const path = "/usr/local/bin:/usr/bin:/bin"
 
-/** What the image adds to its environment. */
+/** The environment variables that the image sets. */
 export const imageEnvironment: Readonly<Record<string, string>> = Object.fromEntries(
   Array.from(containerFile.matchAll(/^(?:ENV)? +([A-Z_]+)=(\S+)/gm), ([, name, value]) => [
     name!,

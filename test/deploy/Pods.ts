@@ -1,9 +1,9 @@
 /**
- * Pods of `deploy/kubernetes.yaml` without a Kubernetes: each on a host of its own, with the settings,
- * names, volumes, modes and user that a node would find there, and nothing else that it may write to. The
- * program is that of this checkout, or of the image that `npm run -s image` has built.
+ * Runs the pods of `deploy/kubernetes.yaml` without Kubernetes. Each pod has its own host, with the
+ * settings, names, volumes, modes and user that the manifest specifies, and can write nowhere else. The
+ * program comes from this checkout, or from the image that `npm run -s image` has built.
  *
- * Needs what `Hosts.ts` needs. Every mount is of the process alone, and gone with it.
+ * Has the same requirements as `Hosts.ts`. Every mount is private to the process and disappears with it.
  */
 import { chmodSync, chownSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
@@ -13,10 +13,10 @@ import type { Hosts } from "../machines/Hosts.ts"
 import * as NodeProcess from "../processes/NodeProcess.ts"
 import * as Manifest from "./Manifest.ts"
 
-/** What `kubectl create secret generic` was given, by the names of the secrets and of their files. */
+/** The input of `kubectl create secret generic`, by secret name and file name. */
 export type Secrets = Readonly<Record<string, Readonly<Record<string, Uint8Array>>>>
 
-/** What `kubectl set env` changes; `undefined` takes a variable away. */
+/** The changes of `kubectl set env`. `undefined` removes a variable. */
 export type Changes = Readonly<Record<string, string | undefined>>
 
 export const namespace = "default"
@@ -29,12 +29,12 @@ const [container] = pod.containers as [IContainer]
 
 const checkout = join(import.meta.dirname, "../..")
 const program = { from: checkout, to: checkout, isReadOnly: true }
-/** The root of an image. */
+/** The root directory of an image, if the tests should use one. */
 const image = process.env.SEALOG_TEST_IMAGE
 
 export const names = Array.from({ length: replicas! }, (_, ordinal) => `${set!.name}-${ordinal}`)
 
-/** `$(NAME)` is the variable of that name, if it stands further up. */
+/** Resolves a container's variables. `$(NAME)` expands to a variable that is defined earlier. */
 export const environmentOf = (
   variables: ReadonlyArray<IEnvVar>,
   fields: Readonly<Record<string, string>>
@@ -49,7 +49,7 @@ export const environmentOf = (
   return environment
 }
 
-/** A folder as a volume of secrets is: links to files of root, which the group of the pod may read. */
+/** Lays out a folder like a secret volume: links to root-owned files that the pod's group may read. */
 const writeSecrets = (directory: string, { projected }: IVolume, secrets: Secrets) => {
   rmSync(directory, { recursive: true, force: true })
   mkdirSync(join(directory, "..written"), { recursive: true })
@@ -69,7 +69,7 @@ const writeSecrets = (directory: string, { projected }: IVolume, secrets: Secret
   }
 }
 
-/** A disk that was empty; its root is the group's. */
+/** Creates a volume like a newly claimed disk, whose root belongs to the pod's group. */
 const claim = (directory: string) => {
   mkdirSync(directory, { recursive: true })
   chownSync(directory, 0, fsGroup!)
@@ -82,7 +82,7 @@ interface Bind {
   readonly isReadOnly?: boolean | undefined
 }
 
-/** Below `$1`, which is empty: the image or this machine, read-only, with the volumes in their places. */
+/** A script that mounts the image, or this machine, read-only under the empty `$1`, and adds the volumes. */
 const sandbox = (binds: ReadonlyArray<Bind>) => `
 set -e
 mount -t tmpfs -o mode=755 tmpfs "$1"
@@ -101,12 +101,12 @@ ${binds
 exec chroot root "$@"`
 
 export interface Options {
-  /** Has the volumes. */
+  /** The directory that holds the volumes. */
   readonly directory: string
   readonly hosts: Hosts
 }
 
-/** The pods by their names, as `sealog-0`. */
+/** Controls the pods by name, such as `sealog-0`. */
 export const make = ({ directory, hosts }: Options) => {
   const volumeOf = (name: string, volume: string) => join(directory, name, volume)
 
@@ -132,7 +132,7 @@ export const make = ({ directory, hosts }: Options) => {
         ...["sh", "-c", sandbox(image ? volumes : [program, ...volumes]), "sh", scratch],
         ...["setpriv", ...user, ...rights],
         ...["env", "-i", ...Object.entries(environment).map((entry) => entry.join("="))],
-        // In the place of Node and the program of this checkout, which follow.
+        // Run the image's entry point instead of this checkout's Node and program, which follow.
         ...(image ? ["sh", "-c", `shift; exec ${Manifest.entrypoint.join(" ")} "$@"`] : [])
       ]
     }
@@ -140,7 +140,7 @@ export const make = ({ directory, hosts }: Options) => {
 
   return {
     volumeOf,
-    /** The pod as it is created; returns when its node serves. */
+    /** Creates the pod and waits until its node serves. */
     start: Effect.fnUntraced(function* (name: string, secrets: Secrets, changes: Changes = {}) {
       for (const { metadata } of volumeClaimTemplates!) claim(volumeOf(name, metadata!.name!))
       for (const volume of pod.volumes!) writeSecrets(volumeOf(name, volume.name), volume, secrets)

@@ -1,4 +1,4 @@
-/** The units of `deploy/`: systemd takes them, finds little to blame, and lets a node make its calls. */
+/** systemd accepts the units in `deploy/`, rates them as safe, and allows the system calls of a node. */
 import { execFile, execFileSync } from "node:child_process"
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
@@ -27,7 +27,7 @@ const temporary = Effect.acquireRelease(
   (path) => Effect.sync(() => rmSync(path, { recursive: true, force: true }))
 )
 
-/** Of the filter in the unit: what it names, without what it takes back. */
+/** The system calls that the unit's filter includes, minus those that it excludes. */
 const allowedCalls = Effect.gen(function* () {
   const { stdout } = yield* Effect.promise(() => run("systemd-analyze", ["syscall-filter"]))
   const sets = new Map<string, Array<string>>()
@@ -57,7 +57,7 @@ describe("the units of deploy/", () => {
       const copies = units.map((name) => join(directory, name))
       for (const copy of copies) {
         const text = readFileSync(join(deploy, basename(copy)), "utf8")
-        // The program is where OPERATIONS installs it.
+        // The unit names the path where OPERATIONS installs the program, so use a program that exists here.
         writeFileSync(copy, text.replace(/^(ExecStart=)\/opt\S+/m, "$1/bin/true"))
       }
       const verified = yield* Effect.promise(() => run("systemd-analyze", ["verify", ...copies]))
@@ -84,7 +84,7 @@ describe("the units of deploy/", () => {
         [...readFileSync(traced, "utf8").matchAll(/^\d+ +(\w+)\(/gm)].map(([, call]) => call!)
       )
       const allowed = yield* allowedCalls
-      // Of root alone, when it makes a file for somebody else; the unit is not root.
+      // Only root calls `fchown`, to create a file for another user. The unit does not run as root.
       const refused = [...calls].filter((call) => !allowed.has(call) && call !== "fchown")
       expect(calls.size).toBeGreaterThan(40)
       expect(refused).toEqual([])

@@ -1,4 +1,4 @@
-/** The alerts and the dashboard of `deploy/`: right for Prometheus, and about metrics that there are. */
+/** The alerts and the dashboard in `deploy/` are valid for Prometheus and use only metrics that exist. */
 import { spawnSync } from "node:child_process"
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
@@ -7,8 +7,8 @@ import { parse } from "yaml"
 
 const root = join(import.meta.dirname, "../..")
 const read = (path: string) => readFileSync(join(root, path), "utf8")
-/** `Documented.test.ts` sees to it that these are the ones that nodes have. */
-const known = new Set(
+/** `Documented.test.ts` checks that these are the metrics that nodes export. */
+const documentedMetrics = new Set(
   Array.from(
     read("docs/REFERENCE.md").matchAll(/`((?:sealog|process|nodejs)_\w+)/g),
     ([, name]) => name!
@@ -32,7 +32,7 @@ describe("what is watched", () => {
     const named = expression.match(/\b(sealog|process|nodejs)_\w+|\bup\b/g) ?? []
     expect(named).not.toEqual([])
     const unknown = named.filter(
-      (name) => name !== "up" && !known.has(name.replace(/_bucket$/, ""))
+      (name) => name !== "up" && !documentedMetrics.has(name.replace(/_bucket$/, ""))
     )
     expect(unknown).toEqual([])
   })

@@ -1,6 +1,6 @@
 /**
- * The embedded example as its own tests would be: the same program on memory layers, with a key
- * service and a clock of the test's; then as a real process on LMDB. Imports what an embedder may.
+ * Tests the embedded example as an embedder would: first on memory layers, with a fake key service and the
+ * test clock, then as a real process on LMDB. Imports only what an embedder can import.
  */
 import { spawnSync } from "node:child_process"
 import { mkdtempSync, rmSync } from "node:fs"
@@ -29,7 +29,7 @@ import {
 } from "../../src/index.ts"
 import { hangMillis } from "../processes/HangGuard.ts"
 
-/** A key service across a network: slow, and not always there. */
+/** A fake remote key service that is slow and sometimes unavailable. */
 class KeyService {
   calls = 0
   private readonly failures: number
@@ -52,7 +52,7 @@ class KeyService {
   })
 }
 
-/** The provider an embedder writes for it: asynchronous, and patient for a while. */
+/** The asynchronous KEK provider that an embedder would write for it. It retries for a limited time. */
 const kekFrom = (service: KeyService): Layer.Layer<KekProvider> => {
   const source = "kms://keys/ledger"
   return Layer.succeed(KekProvider, {
@@ -117,11 +117,11 @@ describe("the embedded example, in memory", () => {
       })
       yield* Effect.provide(bring, ledgerOn(disk))
       disk.crash({ keptCommits: 0 })
-      const found = Effect.all([balance("ada"), balance("carl")])
-      expect(yield* Effect.provide(found, ledgerOn(disk))).toEqual([70, 30])
+      const balances = Effect.all([balance("ada"), balance("carl")])
+      expect(yield* Effect.provide(balances, ledgerOn(disk))).toEqual([70, 30])
 
       const wrongKey = ledgerOn(disk, new KeyService({ keyByte: 8 }))
-      expect(yield* Effect.flip(Effect.provide(found, wrongKey))).toMatchObject({
+      expect(yield* Effect.flip(Effect.provide(balances, wrongKey))).toMatchObject({
         _tag: "KekMismatch"
       })
     })

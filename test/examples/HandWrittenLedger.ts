@@ -1,7 +1,6 @@
 /**
- * The ledger of the embedded example with byte code of its own, JSON in UTF-8, as a program has it that was
- * written without the schemas of `SchemaMachine`. Directories that it has written stay readable: see
- * `LedgerBytes.test.ts`.
+ * The ledger of the embedded example with a hand-written encoding (JSON in UTF-8), like a program that does
+ * not use `SchemaMachine`. `LedgerBytes.test.ts` checks that the directories it writes stay readable.
  */
 import * as Layer from "effect/Layer"
 import { StateMachine, type ValueReader, type ValueStore } from "../../src/index.ts"
@@ -25,8 +24,8 @@ const decode = (bytes: Uint8Array) => JSON.parse(Buffer.from(bytes).toString())
 
 const accountKey = (account: string) => Buffer.from(`account:${account}`)
 const balanceOf = (store: ValueReader, account: string): number | undefined => {
-  const found = store.get(accountKey(account))
-  return found === undefined ? undefined : decode(found.value)
+  const entry = store.get(accountKey(account))
+  return entry === undefined ? undefined : decode(entry.value)
 }
 
 function answerTo(store: ValueStore, request: Request): unknown {

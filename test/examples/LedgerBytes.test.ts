@@ -1,6 +1,7 @@
 /**
- * A program that leaves its own byte code for schemas keeps its data: the requests in its log, the values
- * in its state, and the results that its sessions have recorded; and both write the same bytes.
+ * A program that replaces its hand-written encoding with schemas keeps its data: the requests in its log,
+ * the values in its state, and the results that its sessions have recorded. Both versions write the same
+ * bytes.
  */
 import { mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
@@ -59,8 +60,8 @@ const bySchema = Effect.gen(function* () {
   yield* ledger.proposeOnce(gift, ofSession)
 })
 
-/** What is there, and that what was done before is known to have been. */
-const found = Effect.gen(function* () {
+/** Asserts the balances, and that earlier requests are recognized and not applied again. */
+const assertLedger = Effect.gen(function* () {
   const { propose, proposeOnce, read } = yield* LedgerMachine.machine.replica
   expect(yield* read({ _tag: "Balance", account: "ada" })).toEqual({ _tag: "Done", balance: 61 })
   expect(yield* read({ _tag: "Total" })).toEqual({ _tag: "Done", balance: 100 })
@@ -75,7 +76,7 @@ it.live("a directory of the hand-written machine is opened with that of schemas"
   onTestFinished(() => rmSync(directory, { recursive: true }))
   return Effect.gen(function* () {
     yield* Effect.provide(byHand, onLmdb(directory, HandWrittenLedger.layer))
-    yield* Effect.provide(found, onLmdb(directory, LedgerMachine.layer))
+    yield* Effect.provide(assertLedger, onLmdb(directory, LedgerMachine.layer))
   })
 })
 
@@ -85,7 +86,7 @@ it.effect("its log is applied anew to the same state, where the state was lost",
     yield* Effect.provide(byHand, inMemory(disk, HandWrittenLedger.layer))
     disk.crash({ keptCommits: 0 })
     expect(disk.tables.kv.range({}), "nothing is left of its state").toEqual([])
-    yield* Effect.provide(found, inMemory(disk, LedgerMachine.layer))
+    yield* Effect.provide(assertLedger, inMemory(disk, LedgerMachine.layer))
   })
 )
 
@@ -94,7 +95,7 @@ it.effect("both write the same bytes", () =>
     const [one, other] = [new MemoryDisk(), new MemoryDisk()]
     yield* Effect.provide(byHand, inMemory(one, HandWrittenLedger.layer))
     yield* Effect.provide(bySchema, inMemory(other, LedgerMachine.layer))
-    // Any byte can stand before and behind them.
+    // Arbitrary bytes can precede and follow the JSON payloads.
     const payloads = (disk: MemoryDisk) =>
       [...disk.entries.values()]
         .map((bytes) => /\{"_tag"[^}]*\}/.exec(Buffer.from(bytes).toString("latin1"))?.[0])

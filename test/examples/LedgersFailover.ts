@@ -51,7 +51,7 @@ export const run = Effect.fnUntraced(function* (
   return yield* Fiber.join(example)
 }, Effect.scoped)
 
-/** One address that leads to the current primary, as a managed database has. */
+/** Forwards one address to the current primary, as a managed database does. */
 const forward = (port: number, targetPort: () => number) =>
   Effect.acquireRelease(
     Effect.sync(() =>

@@ -1,6 +1,6 @@
 /**
- * A node whose keystore is of the program, and whose barrier is watched while it cuts over under writes:
- * the order of its steps is that of SPEC §12, and each of the wrong orders planted here is told.
+ * A node with the embedder's own keystore cuts over under load while the test observes its barrier. The
+ * steps must follow the order of SPEC §12, and every planted wrong order must be detected.
  */
 import { mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
@@ -26,7 +26,7 @@ import { KvStore, MemoryDisk, NodeName, NodeStatus } from "../../src/index.ts"
 const nodeName = NodeName.make("n1")
 const quiet = Layer.succeed(References.MinimumLogLevel, "None")
 
-/** The parts that stay as they are. */
+/** The parts that are not replaced. */
 const others = Layer.merge(SidecarLive.layer, WrapFlagLive.layer)
 const keystoreOf = (key: number) =>
   Layer.provide(VaultKeystore.layer, Vault.inMemory(Buffer.alloc(32, key)))
@@ -39,14 +39,14 @@ const directory = () => {
   return path
 }
 
-/** A disk that takes its time, so that writes are on their way when the barrier closes. */
+/** A slow disk, so that writes are in flight when the barrier closes. */
 const slowDisk = () => {
   const disk = new MemoryDisk()
   disk.logWriteMillis = 2
   return disk
 }
 
-/** What is wrong with the order of the steps; nothing, of a cutover as it should be. */
+/** Returns what is wrong with the order of the steps, or `undefined` for a correct cutover. */
 function problemOf(steps: ReadonlyArray<WatchedBarrier.Step>): string | undefined {
   const at = (wanted: WatchedBarrier.Step["step"]) => steps.findIndex(({ step }) => step === wanted)
   const [closed, drained, opened] = [at("closed"), at("drained"), at("opened")]
@@ -108,8 +108,8 @@ describe("a barrier that is watched during a cutover under writes", () => {
 describe("a keystore of the program", () => {
   const barrier = QuiescenceBarrierLive.layer
   const read = Effect.gen(function* () {
-    const found = yield* (yield* KvStore).get(Buffer.from("client-0/0"))
-    return { value: Buffer.from(found!.value).toString(), ...(yield* NodeStatus).read() }
+    const result = yield* (yield* KvStore).get(Buffer.from("client-0/0"))
+    return { value: Buffer.from(result!.value).toString(), ...(yield* NodeStatus).read() }
   })
 
   it.live.each([
@@ -119,8 +119,8 @@ describe("a keystore of the program", () => {
     Effect.gen(function* () {
       const node = nodeOf()
       yield* Effect.provide(program, Layer.provide(node, partsOf(barrier)))
-      const found = yield* Effect.provide(read, Layer.provide(node, partsOf(barrier)))
-      expect(found).toMatchObject({ value: "written", phase: 2, bootCount: 2 })
+      const result = yield* Effect.provide(read, Layer.provide(node, partsOf(barrier)))
+      expect(result).toMatchObject({ value: "written", phase: 2, bootCount: 2 })
       const refused = yield* Effect.flip(
         Effect.provide(read, Layer.provide(node, partsOf(barrier, 2)))
       )

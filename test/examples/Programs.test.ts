@@ -1,4 +1,4 @@
-/** The examples that are programs of several processes, or servers: run as their first comments say. */
+/** Runs the multi-process and server examples as their header comments describe. */
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { keptPorts } from "../processes/KeptPort.ts"
@@ -22,18 +22,18 @@ describe.concurrent("an example", () => {
     expect(lines).toContainEqual(expect.stringMatching(/^n\d is killed, and starts again$/))
     const done = lines.filter((line) => line.includes(" is done: "))
     expect(done).toHaveLength(3)
-    // One takes sixty from ada, the two others give her as much each; each transfer counts once.
+    // One process takes 60 from ada and the other two each give her 60. Each transfer counts once.
     expect(done.at(-1)).toMatch(/ada has 1060, 2000 in all$/)
   })
 
   it.effect("a cluster whose member cannot listen ends, and says so", () =>
     Effect.gen(function* () {
-      const taken = (yield* heldAddress).split(":")[1]!
+      const busyPort = (yield* heldAddress).split(":")[1]!
       const ports = yield* keptPorts(2)
-      const line = [taken, ...ports.map(String)]
+      const line = [busyPort, ...ports.map(String)]
       const ended = yield* Effect.promise(() => spawned("cluster/main.ts", ...line))
       expect(ended.code).toBe(1)
-      expect(ended.stdout + ended.stderr).toContain(`cannot listen on 127.0.0.1:${taken}`)
+      expect(ended.stdout + ended.stderr).toContain(`cannot listen on 127.0.0.1:${busyPort}`)
     })
   )
 

@@ -1,10 +1,9 @@
 /**
- * Programs that were written for earlier releases compile against the public module of today, and do what
- * they did.
+ * Programs written for earlier releases compile against the current public module and behave as before.
  *
- * Each folder `programs-COMMIT` has those that README.md, docs/EMBEDDING.md and examples/embedded showed at
- * that commit. Nothing in them is changed but the place that they import, and the layout of that line. The
- * program of a client is not among them: it imported the inside of a checkout.
+ * Each folder `programs-COMMIT` holds the programs that README.md, docs/EMBEDDING.md and examples/embedded
+ * showed at that commit. Only their import path and the formatting of that line have changed. The client
+ * program is not included, because it imported internal modules.
  */
 import { spawnSync } from "node:child_process"
 import { globSync, mkdtempSync, rmSync, writeFileSync } from "node:fs"

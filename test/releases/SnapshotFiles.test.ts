@@ -1,4 +1,6 @@
-/** SPEC §16: backups of earlier releases restore here, and those of today with an earlier release. */
+/**
+ * SPEC §16: this release restores backups of earlier releases, and an earlier release restores new backups.
+ */
 
 import { assert, describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -34,7 +36,7 @@ describe("a backup", () => {
         yield* released("snapshot", "save", "--out", at("one-kek"), ...cluster)
         yield* released("encryption", "slot", "add", "safe", "--recovery", ...cluster)
         yield* released("snapshot", "save", "--out", at("old"), ...cluster)
-        // Such a node proves nothing, and here the KEK that was given does.
+        // A node of that release cannot prove the file, so here the proof comes from the given KEK.
         const early = ["snapshot", "rewrap", at("old"), "--out", at("early"), ...kek, ...cluster]
         const warned = yield* sealog(...early, "--allow-unauthenticated")
         assert.strictEqual(warned.code, 0, warned.stderr)
@@ -52,7 +54,7 @@ describe("a backup", () => {
           ...["snapshot", "restore", at(name), "--data-dir", into.directory],
           ...["--name", into.nodeName, ...kek, ...more]
         ]
-        // Its key is wrapped under the KEK itself, so that only a holder of the KEK can have made it.
+        // This file's key is wrapped by the KEK itself, so only a holder of the KEK can have made it.
         const verify = ["snapshot", "verify", at("one-kek"), ...kek, "--json"]
         expect(json(yield* sealog(...verify))).toMatchObject({ authenticated: true })
         assertRefused(yield* sealog(...restore("old", restored)), /--allow-unauthenticated/)

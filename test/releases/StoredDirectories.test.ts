@@ -1,6 +1,6 @@
 /**
- * Data that a released version has stored is opened whole, and goes on from where it is: it is written,
- * its keys are rotated, it is cut over, and another member is taken in (SPEC §8).
+ * Data stored by a released version opens completely and keeps working: it accepts writes, key rotations, a
+ * cutover and a new member (SPEC §8).
  */
 import { join } from "node:path"
 import * as NodeServices from "@effect/platform-node/NodeServices"
@@ -35,7 +35,7 @@ import { exported, releases, unpacked } from "./StoredDirectories.ts"
 const silence = Logger.layer([])
 const base64 = (bytes: Uint8Array) => Buffer.from(bytes).toString("base64")
 
-/** All that a node holds, as an export has it. */
+/** Reads all of a node's keys and values in the form of an export. */
 const everything = Effect.gen(function* () {
   const store = yield* KvStore
   const { continuation, entries } = yield* store.range({ span: Span.all, limit: 10_000 })
@@ -43,15 +43,16 @@ const everything = Effect.gen(function* () {
   return new Map(entries.map(({ key, value }) => [base64(key), base64(value)]))
 })
 
-/** A leader registers anew under each raft key before it seals; clients have this patience in front. */
-const patiently = <A, E extends { readonly _tag: string }, R>(asked: Effect.Effect<A, E, R>) =>
-  Effect.retry(asked, { while: ({ _tag }) => _tag === "LeaderNotReady" })
+/** Retries as a client does, because a leader must register under each new raft key before it can seal. */
+const retryUntilReady = <A, E extends { readonly _tag: string }, R>(
+  request: Effect.Effect<A, E, R>
+) => Effect.retry(request, { while: ({ _tag }) => _tag === "LeaderNotReady" })
 
 const rotate = (purpose: "storage" | "raft") =>
-  patiently(Effect.flatMap(EncryptionAdmin, (admin) => admin.rotateDek({ purpose })))
+  retryUntilReady(Effect.flatMap(EncryptionAdmin, (admin) => admin.rotateDek({ purpose })))
 
 const written = (key: string, value: string) =>
-  Effect.as(patiently(put(key, value)), [btoa(key), btoa(value)] as const)
+  Effect.as(retryUntilReady(put(key, value)), [btoa(key), btoa(value)] as const)
 
 for (const release of releases) {
   describe(`a node that ${release} has stored`, () => {
@@ -165,10 +166,10 @@ it.live("changes and leases that e19fb37 has stored are there", () =>
       const leases = yield* Leases
       const [lease] = yield* leases.list
       expect(lease).toMatchObject({ ttlMillis: 2_592_000_000, keyCount: 2 })
-      yield* patiently(leases.revoke(lease!.leaseId))
-      const left = yield* everything
-      expect(left.size).toBe(exported(stored, "lone-phase2").size - 2)
-      expect(left.has(btoa("leased/1"))).toBe(false)
+      yield* retryUntilReady(leases.revoke(lease!.leaseId))
+      const remaining = yield* everything
+      expect(remaining.size).toBe(exported(stored, "lone-phase2").size - 2)
+      expect(remaining.has(btoa("leased/1"))).toBe(false)
     }).pipe(Effect.provide(Layer.provide(node, kek)))
   }).pipe(Effect.provide(silence))
 )

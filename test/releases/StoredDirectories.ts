@@ -1,21 +1,26 @@
 /**
- * What released versions have stored, unpacked for a test: `COMMIT.tar.gz` holds data directories that the
- * release at that commit wrote, each with an export beside it of all that must be read back.
+ * Unpacks data that released versions have stored. `COMMIT.tar.gz` holds data directories written by the
+ * release at that commit, each with an export of everything that must be read back.
  *
- *     lone/phase0, phase1, phase2   one node each, of that phase of encryption
- *     cluster/n1, n2, n3            three members in phase 2, that know each other at `clusterPorts`
- *     kek                           the key of all of them
+ *     lone/phase0, phase1, phase2   one node each, in that phase of encryption
+ *     cluster/n1, n2, n3            three members in phase 2, which reach each other at `clusterPorts`
+ *     kek                           the KEK of all of them
  *
- * Those from `c31954d` on are of clusters whose upgrade was finished; from `21ae330` on those with keys
- * have a client, `app`, that has access, and those of `50f7301` another key by which that knows them. Those
- * of `61d87ea` have no client, and their state was sealed anew. Of `a474a5d` the KEK was replaced, and
- * there is a recovery key. Those of `ff00b70` have the session of a client that was killed, those of
- * `b194a20` entries in pieces, those of `e19fb37` a history of changes and a lease with two keys. Those of
- * `cb64c79` are as that release stores them by default, at level 1. Those of `bd3df9e` are at level 10: keys
- * of nodes are sealed, `lone/phase2` and the cluster were encrypted from their first entry on, and the
- * cluster has recorded by which key its client `app` knows it.
+ * What is special about each archive:
  *
- * `e7b9fa7.snapshot` is the file that this release has saved of `lone/phase2` of `50f7301`.
+ *     c31954d and later   the clusters have finished their upgrade
+ *     21ae330 and later   the directories with keys grant access to a client, `app`
+ *     50f7301             `app` knows the cluster by another key
+ *     61d87ea             there is no client, and the state was resealed
+ *     a474a5d             the KEK was replaced, and there is a recovery key
+ *     ff00b70             a killed client has left its session behind
+ *     b194a20             some entries are stored in pieces
+ *     e19fb37             there is a history of changes, and a lease with two keys
+ *     cb64c79             the defaults of that release, at level 1
+ *     bd3df9e             level 10: node keys are sealed, `lone/phase2` and the cluster were encrypted from
+ *                         their first entry, and the cluster has recorded which of its keys `app` uses
+ *
+ * `e7b9fa7.snapshot` is a snapshot that release `e7b9fa7` saved of `lone/phase2` from `50f7301`.
  */
 import { execFileSync } from "node:child_process"
 import { mkdtempSync, readFileSync, rmSync } from "node:fs"
@@ -23,7 +28,7 @@ import { tmpdir } from "node:os"
 import { join } from "node:path"
 import * as Effect from "effect/Effect"
 
-/** Every release that has stored another format, and the newest of each. */
+/** For each storage format, the newest release that wrote it. */
 export const releases = [
   "e4d73ba",
   "c31954d",
@@ -50,7 +55,10 @@ export const unpacked = (release: (typeof releases)[number]) =>
     (directory) => Effect.sync(() => rmSync(directory, { recursive: true, force: true }))
   )
 
-/** Key to value, both in base64, of an export; read by hand, since our reader could err as a store does. */
+/**
+ * Reads an export as a map from key to value, both in base64. It is parsed by hand, because Sealog's own
+ * reader could share a bug with the store.
+ */
 export function exported(directory: string, name: string): ReadonlyMap<string, string> {
   const [, ...lines] = readFileSync(join(directory, `${name}.jsonl`), "utf8")
     .trimEnd()

@@ -45,7 +45,7 @@ const showsKeyNames = Effect.fnUntraced(function* (log: string) {
 
 const useTables = Effect.gen(function* () {
   yield* loadDump
-  // The snapshot that has it takes several rows.
+  // A snapshot with this value takes several rows.
   const large = "x".repeat(600_000)
   for (const log of ["plaintext", "plaintext-compacted", ...encrypted]) {
     yield* Effect.provide(Effect.andThen(assertWhole, put("new", large)), open(log))

@@ -1,4 +1,6 @@
-/** A mistyped option: one line on stderr, exit code 1, nothing begun. */
+/**
+ * On a mistyped option, a script prints one line on stderr and exits with code 1 before it starts any work.
+ */
 import { spawnSync } from "node:child_process"
 import { expect, it } from "@effect/vitest"
 
