@@ -27,14 +27,20 @@ let pausedMillis = 0
 export const isSystem = (clock: Clock.Clock): boolean =>
   clock === Context.get(Context.empty(), Clock.Clock)
 
-/** Milliseconds since an arbitrary moment. */
-export function nowMillisUnsafe(clock: Clock.Clock): number {
+/** Returns the time of `MonotonicClock`, and keeps it as the latest sample of this clock. */
+export function sampleUnsafe(clock: Clock.Clock): number {
   const millis = MonotonicClock.nowMillisUnsafe(clock)
   if (!isSystem(clock)) return millis
   if (sampledAtMillis === undefined) setInterval(nowMillisUnsafe, sampleMillis, clock).unref()
   else pausedMillis += Math.max(0, millis - sampledAtMillis - gapMillisMax)
   sampledAtMillis = millis
-  return millis - pausedMillis
+  return millis
+}
+
+/** Milliseconds since an arbitrary moment. */
+export function nowMillisUnsafe(clock: Clock.Clock): number {
+  const millis = sampleUnsafe(clock)
+  return isSystem(clock) ? millis - pausedMillis : millis
 }
 
 export const nowMillis: Effect.Effect<number> = Clock.clockWith((clock) =>
@@ -47,11 +53,12 @@ export const now: Effect.Effect<() => number> = Clock.clockWith((clock) =>
 )
 
 /** Returns after the process has run for this time. */
-const sleep = (millis: number): Effect.Effect<void> =>
+const sleep = (millis: number, isSampled = false): Effect.Effect<void> =>
   Clock.clockWith((clock) => {
     const timer = clock.sleep(Duration.millis(millis))
     if (!isSystem(clock)) return timer
-    const deadline = nowMillisUnsafe(clock) + millis
+    const sample = isSampled ? sampledAtMillis : undefined
+    const deadline = (sample ?? sampleUnsafe(clock)) - pausedMillis + millis
     return Effect.flatMap(timer, () => {
       const remainingMillis = deadline - nowMillisUnsafe(clock)
       return remainingMillis < 1 ? Effect.void : sleep(remainingMillis)
@@ -61,17 +68,26 @@ const sleep = (millis: number): Effect.Effect<void> =>
 /** `Effect.timeoutOption` by this clock. */
 export const timeoutOption = <A, E, R>(
   effect: Effect.Effect<A, E, R>,
-  millis: number
+  millis: number,
+  isSampled = false
 ): Effect.Effect<Option.Option<A>, E, R> =>
-  Effect.raceFirst(Effect.asSome(effect), Effect.as(sleep(millis), Option.none()))
+  Effect.raceFirst(Effect.asSome(effect), Effect.as(sleep(millis, isSampled), Option.none()))
 
-/** `Effect.timeoutOrElse` by this clock; `duration` is in milliseconds. */
+interface Timeout<B, F> {
+  /** In milliseconds. */
+  readonly duration: number
+  readonly orElse: () => Effect.Effect<B, F>
+  /** The effect calls `sampleUnsafe` when it starts, so the deadline needs no clock reading of its own. */
+  readonly isSampled?: boolean
+}
+
+/** `Effect.timeoutOrElse` by this clock. */
 export const timeoutOrElse = <A, E, R, B, F>(
   effect: Effect.Effect<A, E, R>,
-  { duration, orElse }: { readonly duration: number; readonly orElse: () => Effect.Effect<B, F> }
+  { duration, isSampled, orElse }: Timeout<B, F>
 ): Effect.Effect<A | B, E | F, R> =>
   Effect.flatMap(
-    timeoutOption(effect, duration),
+    timeoutOption(effect, duration, isSampled),
     (result): Effect.Effect<A | B, F> =>
       Option.isSome(result) ? Effect.succeed(result.value) : orElse()
   )

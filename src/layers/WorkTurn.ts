@@ -21,11 +21,15 @@ export class WorkTurn {
     this.clock = clock
   }
 
+  /** The time of the monotonic clock that measures the portions. */
+  nowMillis(): number {
+    return MonotonicClock.nowMillisUnsafe(this.clock)
+  }
+
   /** Runs a portion, which does one step at least, and no other once `isOver` says so. */
   portion<A>(work: (isOver: () => boolean) => A): A {
-    const startedAt = MonotonicClock.nowMillisUnsafe(this.clock)
-    const workedMillis = () =>
-      this.workedMillis + MonotonicClock.nowMillisUnsafe(this.clock) - startedAt
+    const startedAt = this.nowMillis()
+    const workedMillis = () => this.workedMillis + this.nowMillis() - startedAt
     try {
       return work(() => workedMillis() >= workMillisMax)
     } finally {

@@ -8,6 +8,7 @@
  */
 import type { KeyPurpose } from "../encryption/DataKey.ts"
 import type { RenouncedReason } from "../engine/Candidacy.ts"
+import type { Phase, PhaseMillis } from "../engine/Timeline.ts"
 import type {
   ClusterId,
   Incarnation,
@@ -22,6 +23,14 @@ import * as PrintableText from "../PrintableText.ts"
 import type { Message } from "../raft/Message.ts"
 import type { Implausible } from "../raft/Plausibility.ts"
 import type { CutoverEndTag } from "./Counters.ts"
+
+/** The figures that the event and the span of a slow write share. */
+export interface SlowRequest extends PhaseMillis {
+  /** `Applied`, `Abandoned` if the caller stopped waiting, or the tag of the error. */
+  readonly outcome: string
+  /** The phase in which the request ended. */
+  readonly lastPhase: Phase
+}
 
 export type NodeEvent =
   /** Every guard of the node has passed; its loop begins. */
@@ -122,6 +131,8 @@ export type NodeEvent =
       /** Slow writes since the last report that were not reported. */
       readonly unreportedCount: number
     }
+  /** A write took longer than `slowRequestMillis` on this leader. */
+  | ({ readonly _tag: "RequestSlow"; readonly unreportedCount: number } & SlowRequest)
   /** The node did one thing for so long, or was not run, and answered nobody meanwhile. */
   | {
       readonly _tag: "ThreadHeld"
@@ -280,6 +291,7 @@ const lines: Record<NodeEventTag, Line> = {
   CutoverEnded: { severity: "Info", message: "cutover: ended, the barrier opens" },
   CutoverRefused: { severity: "Warn", message: "cutover refused" },
   LogSyncSlow: { severity: "Warn", message: "a write to the log was slow; check the disk" },
+  RequestSlow: { severity: "Warn", message: "a write request was slow; see its longest phase" },
   ThreadHeld: {
     severity: "Warn",
     message: "the node answered nobody for a while; see whether it gets enough of the processor"

@@ -9,6 +9,7 @@
 import * as Effect from "effect/Effect"
 import { CutoverInFlight } from "../../domain/encryption/Errors.ts"
 import { AppendGuard } from "../../domain/engine/AppendGuard.ts"
+import { EntryTimelines } from "../../domain/engine/EntryTimelines.ts"
 import {
   LeaderNotReady,
   MembershipChangeRefused,
@@ -53,6 +54,7 @@ export interface Parts extends Omit<WriterParts, "leadership">, MembersParts {
 export class Driver {
   readonly guard: AppendGuard
   readonly leadership = new Leadership()
+  readonly timelines = new EntryTimelines()
   readonly writer: Writer
   readonly members: RaftEngineMembers
   readonly received: RaftEngineReceived
@@ -269,6 +271,7 @@ export class Driver {
     invariant(appended.term === term, "a proposal is appended in the term it was taken in")
     this.parts.telemetry.counters.entriesAppended += 1
     if (!toBeSealed) this.guard.proposed(appended.index, body)
+    this.timelines.appended(appended, proposal.timeline)
     this.appended.push({ position: appended, resume })
   }
 

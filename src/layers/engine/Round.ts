@@ -68,7 +68,7 @@ export const makeRound = Effect.fnUntraced(function* (machinery: Machinery) {
   }
   const install = yield* makeInstall(driver)
   const rotate = yield* makeRotate(driver)
-  const write = yield* makeWrite(machinery.held)
+  const write = yield* makeWrite(machinery)
 
   let hardState = yield* attempt(store.hardState)
   return Effect.gen(function* () {
@@ -80,11 +80,12 @@ export const makeRound = Effect.fnUntraced(function* (machinery: Machinery) {
       })
     )
     if (moments.isAsked) yield* moments.run
-    if (!raft.hasReady()) return
+    if (!raft.hasReady()) return driver.timelines.idled()
     const ready = yield* attempt(() => turn.portion(() => raft.ready()))
     // A commit index alone is not worth a sync: it travels with the next write, whatever that is for.
     const termBefore = hardState.term
     hardState = ready.hardState ?? hardState
+    driver.timelines.roundStarted(hardState, turn.nowMillis())
     const written = { entries: ready.entries, hardState }
     if (ready.snapshot !== undefined) yield* install(ready.snapshot, hardState)
     const { durable, rest } = split(ready)
@@ -104,6 +105,7 @@ export const makeRound = Effect.fnUntraced(function* (machinery: Machinery) {
     })
     compaction.progressed()
     yield* turn.pause
+    driver.timelines.roundEnded(turn.nowMillis())
     const worn = driver.keyToRotate()
     if (worn !== undefined) yield* rotate(worn)
     const keyId = driver.writer.keyToRegister()
@@ -135,7 +137,7 @@ const together = <E, F>(writing: Effect.Effect<void, E>, applying: Effect.Effect
   })
 
 /** A durable write of the log, timed: what the disk takes, not what its end waits for this thread. */
-const makeWrite = Effect.fnUntraced(function* (held: HeldThread) {
+const makeWrite = Effect.fnUntraced(function* ({ driver, held }: Machinery) {
   const clock = yield* Clock.Clock
   const store = yield* RaftLogStore
   const { counters, report } = yield* Telemetry
@@ -147,6 +149,7 @@ const makeWrite = Effect.fnUntraced(function* (held: HeldThread) {
       const heldBefore = held.totalAt(startedAt)
       return Effect.map(store.persist(write), () => {
         const endedAt = nowMillis()
+        driver.timelines.synced(endedAt)
         const heldMillis = held.totalAt(endedAt) - heldBefore
         const millis = Math.max(0, endedAt - startedAt - heldMillis)
         counters.logSyncSeconds.record(millis / 1_000)

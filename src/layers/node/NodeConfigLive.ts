@@ -26,6 +26,7 @@ export const defaults: NodeSettings = {
   heartbeatTicks: 1,
   proposalTimeoutMillis: 10_000,
   readTimeoutMillis: 10_000,
+  slowRequestMillis: 500,
   drainTimeoutMillis: 5_000,
   cutoverTimeoutMillis: 10_000,
   registrationTimeoutMillis: 5_000,

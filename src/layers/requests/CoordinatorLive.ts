@@ -5,14 +5,13 @@
  * happen: a request counted in flight and never settled; one answered with another's result.
  * Proof: `test/layers/requests/Coordinator.test.ts`, `CoordinatorClosing.test.ts`.
  */
-import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Latch from "effect/Latch"
 import * as Layer from "effect/Layer"
 import * as Result from "effect/Result"
 import * as KeyDates from "../../domain/encryption/KeyDates.ts"
-import { NodeStopped, ProposalSuperseded, ProposalTimedOut } from "../../domain/engine/Errors.ts"
+import { NodeStopped, ProposalTimedOut } from "../../domain/engine/Errors.ts"
 import { GroupCommit } from "../../domain/engine/GroupCommit.ts"
 import type { AppliedOutcome, RequestOutcome, SessionRefusal } from "../../domain/engine/Outcome.ts"
 import type { ProposalEvent } from "../../domain/engine/PendingProposals.ts"
@@ -36,11 +35,12 @@ import {
   Coordinator,
   type ProposeFailure
 } from "../../services/requests/Coordinator.ts"
-import { FreeSpace } from "../../services/storage/FreeSpace.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as RunningClock from "../RunningClock.ts"
+import { failureOf, makeAdminister, type Unapplied } from "./AdminProposals.ts"
 import type { Answer, Answered, Asked, OutcomeOfOne, TakenIn } from "./ProposalIntake.ts"
 import * as ProposalIntake from "./ProposalIntake.ts"
+import { currentContext, SlowRequests, type Timed } from "./SlowRequests.ts"
 
 const { batchAnswerBytesMax } = Limits
 
@@ -50,9 +50,10 @@ const make = Effect.gen(function* () {
   const administer = yield* makeAdminister
   const { counters } = yield* Telemetry
   const timeoutMillis = config.proposalTimeoutMillis
-  const within = <A>(answer: Effect.Effect<A, ProposeFailure>) =>
+  const within = <A>(answer: Effect.Effect<A, ProposeFailure>, isSampled = true) =>
     RunningClock.timeoutOrElse(answer, {
       duration: timeoutMillis,
+      isSampled,
       orElse: () => {
         counters.proposalTimeouts += 1
         return Effect.fail(new ProposalTimedOut({ timeoutMillis }))
@@ -76,7 +77,7 @@ const make = Effect.gen(function* () {
   const administered = <Tag extends AppliedOutcome["_tag"]>(
     [body, administering]: readonly [Uint8Array, Administering],
     tag: Tag
-  ) => Effect.map(within(administer(body, administering)), (applied) => expected(applied, tag))
+  ) => Effect.map(within(administer(body, administering), false), (done) => expected(done, tag))
   return Coordinator.of({
     propose: (request, answerBytesMax) =>
       Effect.map(ofRequest(request, undefined, answerBytesMax), resultOf),
@@ -89,6 +90,7 @@ const make = Effect.gen(function* () {
         const told = () => answers.map((answer) => outcomeOf(answer, timeoutMillis))
         return RunningClock.timeoutOrElse(Effect.map(proposeAll(asked, answers), told), {
           duration: timeoutMillis,
+          isSampled: true,
           orElse: () => {
             counters.proposalTimeouts += answers.filter((answer) => answer === undefined).length
             return Effect.sync(told)
@@ -176,28 +178,24 @@ function resultOf(answer: Answer): Uint8Array {
 const makePropose = Effect.gen(function* () {
   const engine = yield* RaftEngine
   const wrapFlag = yield* WrapFlag
-  const { counters, depths } = yield* Telemetry
+  const { counters, depths, report } = yield* Telemetry
   const config = yield* NodeConfig
   const group = new GroupCommit<TakenIn>({ ...config, batchAnswerBytesMax })
   const { takeIn, leave, shut } = yield* ProposalIntake.make(group)
   depths.pendingCount = () => group.count
   depths.pendingBytes = () => group.pendingBytes
   const isWaiting = yield* Latch.make(false)
-
-  const settle = (batch: ReadonlyArray<TakenIn>, answer: (position: number) => Answered) => {
-    leave(batch)
-    for (const [position, { resume }] of batch.entries()) resume(answer(position))
-  }
+  const slow = new SlowRequests(config.slowRequestMillis, report)
+  const { fail, succeed } = settling(leave, slow)
   const onEvent = (batch: ReadonlyArray<TakenIn>) => (event: ProposalEvent) => {
     if (event._tag === "TermLeft") return
     if (event._tag !== "Applied") {
       counters.proposals[fateOf[event._tag]] += batch.length
-      const failure = Result.fail(failureOf(event, config.proposalTimeoutMillis))
-      return settle(batch, () => failure)
+      return fail(batch, failureOf(event, config.proposalTimeoutMillis))
     }
     const answers = answersOf(event.outcome)
     counters.proposals.applied += batch.length
-    settle(batch, (position) => Result.succeed(answers[position]!))
+    succeed(batch, answers)
   }
 
   /** One entry per batch; returns when it is durable here, so that the next batch may form. */
@@ -210,13 +208,14 @@ const makePropose = Effect.gen(function* () {
       body: bodyOf(batch),
       term: first.term,
       toBeSealed: wrapFlag.isSet(),
-      onEvent: onEvent(batch)
+      onEvent: onEvent(batch),
+      timeline: slow.batched(batch)
     }
     return Effect.match(engine.propose(proposal), {
       onSuccess: () => counters.batchRequests.record(batch.length),
       onFailure: (rejection) => {
         counters.notAppended(rejection._tag, batch.length)
-        settle(batch, () => Result.fail(rejection))
+        fail(batch, rejection)
       }
     })
   })
@@ -225,7 +224,7 @@ const makePropose = Effect.gen(function* () {
     shut()
     for (let batch = group.takeBatch(); batch.length > 0; batch = group.takeBatch()) {
       counters.notAppended("NodeStopped", batch.length)
-      settle(batch, () => Result.fail(new NodeStopped({ reason: ProposalIntake.shuttingDown })))
+      fail(batch, new NodeStopped({ reason: ProposalIntake.shuttingDown }))
     }
   })
   yield* Effect.addFinalizer(() => close)
@@ -235,41 +234,74 @@ const makePropose = Effect.gen(function* () {
     Fiber.join
   )
   yield* Effect.forkScoped(Effect.forever(Effect.andThen(isWaiting.await, appended)))
-  return yield* makeWaysIn({ group, takeIn, leave, isWaiting })
+  return yield* makeWaysIn({ group, takeIn, leave, isWaiting, slow })
 })
 
 type Intake = Effect.Success<ReturnType<typeof ProposalIntake.make>>
 
+/** The two ways in which a batch ends. */
+const settling = (leave: Intake["leave"], slow: SlowRequests) => ({
+  succeed: (batch: ReadonlyArray<TakenIn>, answers: ReadonlyArray<Answer>) => {
+    slow.answering(batch)
+    leave(batch)
+    for (const [position, { resume }] of batch.entries()) resume(Result.succeed(answers[position]!))
+    slow.answered(batch)
+  },
+  fail: (batch: ReadonlyArray<TakenIn>, failure: ProposeFailure) => {
+    slow.failed(batch, failure._tag)
+    leave(batch)
+    for (const { resume } of batch) resume(Result.fail(failure))
+  }
+})
+
 interface WayIn extends Pick<Intake, "takeIn" | "leave"> {
   readonly group: GroupCommit<TakenIn>
   readonly isWaiting: Latch.Latch
+  readonly slow: SlowRequests
 }
 
 /** For one request, and for many in one go. */
-const makeWaysIn = Effect.fnUntraced(function* ({ group, isWaiting, leave, takeIn }: WayIn) {
+const makeWaysIn = Effect.fnUntraced(function* ({ group, isWaiting, leave, slow, takeIn }: WayIn) {
   const { counters } = yield* Telemetry
   /** Answers at once if it is not taken in. */
-  const take = (asked: Asked, resume: TakenIn["resume"]): TakenIn | undefined => {
+  const take = (
+    asked: Asked,
+    startedAt: number,
+    context: Timed["context"],
+    resume: TakenIn["resume"]
+  ): TakenIn | undefined => {
     const term = takeIn(asked)
     if (typeof term !== "number") {
       counters.refused(term._tag)
       resume(Result.fail(term))
       return undefined
     }
-    const taken: TakenIn = { ...asked, term, resume }
+    const taken: TakenIn = {
+      ...asked,
+      term,
+      resume,
+      startedAt,
+      context,
+      timeline: undefined,
+      isAbandoned: false
+    }
     group.add(taken)
     return taken
   }
   /** A caller that goes away before its request is in a batch: nothing is proposed. */
   const withdraw = (taken: TakenIn | undefined) => {
-    if (taken === undefined || !group.withdraw(taken)) return
+    if (taken === undefined) return
+    slow.abandoned(taken)
+    if (!group.withdraw(taken)) return
     counters.proposals.withdrawn += 1
     leave([taken])
   }
   return {
     propose: (asked: Asked) =>
       Effect.callback<Answer, ProposeFailure>((resume) => {
-        const taken = take(asked, (answer) => resume(Effect.fromResult(answer)))
+        const taken = take(asked, slow.arrivalMillis(), currentContext(), (answer) =>
+          resume(Effect.fromResult(answer))
+        )
         if (taken !== undefined) isWaiting.openUnsafe()
         return Effect.sync(() => withdraw(taken))
       }),
@@ -282,7 +314,13 @@ const makeWaysIn = Effect.fnUntraced(function* ({ group, isWaiting, leave, takeI
           leftCount -= 1
           if (leftCount === 0) resume(Effect.void)
         }
-        const taken = all.map((asked, position) => take(asked, answered(position)))
+        const startedAt = slow.arrivalMillis()
+        // One call gets one span: that of its last write, which no other write outlasts.
+        const contextAt = (position: number) =>
+          position === all.length - 1 ? currentContext() : undefined
+        const taken = all.map((asked, position) =>
+          take(asked, startedAt, contextAt(position), answered(position))
+        )
         // Only now: this wakes the loop at once, and they are to be one batch.
         if (group.count > 0) isWaiting.openUnsafe()
         if (all.length === 0) resume(Effect.void)
@@ -303,73 +341,10 @@ function answersOf(outcome: AppliedOutcome): ReadonlyArray<Answer> {
   return [outcome]
 }
 
-/** The path of the encryption administration: an entry of its own, past the barrier. */
-const makeAdminister = Effect.gen(function* () {
-  const engine = yield* RaftEngine
-  const { proposalTimeoutMillis } = yield* NodeConfig
-  const space = yield* FreeSpace
-  const wrapFlag = yield* WrapFlag
-  const proposed = (body: Uint8Array, { keep, term }: Administering) => {
-    const settle = keep?.() ?? (() => {})
-    const answered = Deferred.makeUnsafe<AppliedOutcome, ProposeFailure>()
-    const refused = (failure: ProposeFailure) => {
-      settle()
-      Deferred.doneUnsafe(answered, Effect.fail(failure))
-    }
-    const onEvent = (event: ProposalEvent) => {
-      settle()
-      if (event._tag === "TermLeft") return
-      Deferred.doneUnsafe(answered, answerOf(event, proposalTimeoutMillis))
-    }
-    const intake = engine.intake()
-    const refusal = intake._tag === "Shut" ? intake.reason : space.refusal()
-    if (refusal !== undefined) {
-      refused(refusal)
-      return Effect.succeed(answered)
-    }
-    const proposal = { body, term, toBeSealed: wrapFlag.isSet(), onEvent }
-    // A fibre of its own: what becomes of the proposal is heard also when the caller has gone.
-    const told = Effect.match(engine.propose(proposal), { onSuccess: () => {}, onFailure: refused })
-    return Effect.as(Effect.forkDetach(told, { startImmediately: true }), answered)
-  }
-  return (body: Uint8Array, administering: Administering) =>
-    Effect.uninterruptibleMask((restore) =>
-      Effect.flatMap(
-        Effect.suspend(() => proposed(body, administering)),
-        (answered) => restore(Deferred.await(answered))
-      )
-    )
-})
-
-type LastEvent = Exclude<ProposalEvent, { readonly _tag: "TermLeft" }>
-
-function answerOf(
-  event: LastEvent,
-  timeoutMillis: number
-): Effect.Effect<AppliedOutcome, ProposeFailure> {
-  return event._tag === "Applied"
-    ? Effect.succeed(event.outcome)
-    : Effect.fail(failureOf(event, timeoutMillis))
-}
-
-type Unapplied = Exclude<LastEvent, { readonly _tag: "Applied" }>
-
 const fateOf: Record<Unapplied["_tag"], ProposalFate> = {
   Superseded: "superseded",
   Stopped: "stopped",
   Covered: "unknown"
-}
-
-/** Whoever waits for an entry that a snapshot has covered would wait in vain. */
-function failureOf(event: Unapplied, timeoutMillis: number): ProposeFailure {
-  switch (event._tag) {
-    case "Superseded":
-      return new ProposalSuperseded({ index: event.index })
-    case "Stopped":
-      return new NodeStopped({ reason: event.reason })
-    case "Covered":
-      return new ProposalTimedOut({ timeoutMillis })
-  }
 }
 
 /** Requires the engine, which tells those who still wait that it stops. */

@@ -22,6 +22,7 @@ import { type ProposeRejection, RaftEngine } from "../../services/engine/RaftEng
 import type { ProposeFailure } from "../../services/requests/Coordinator.ts"
 import { FreeSpace } from "../../services/storage/FreeSpace.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
+import type { Timed } from "./SlowRequests.ts"
 import { SpaceReport } from "./SpaceReport.ts"
 
 const tagsOfOne = [
@@ -38,10 +39,10 @@ export const isOfOne = (outcome: AppliedOutcome): outcome is OutcomeOfOne =>
 export type Answer = RequestOutcome | OutcomeOfOne
 
 /** A user request. One that is alone is a payload already. */
-export type Asked = Omit<TakenIn, "term" | "resume">
+export type Asked = Omit<TakenIn, "term" | "resume" | keyof Timed>
 
 /** One that was taken in, with its caller. */
-export interface TakenIn extends Waiting {
+export interface TakenIn extends Waiting, Timed {
   readonly session: SessionSequence | undefined
   /** The term in which it was decided, if it counts in no other. */
   readonly inTerm?: Term | undefined

@@ -22,6 +22,7 @@ import type {
 import type { Halt } from "../../domain/engine/Halt.ts"
 import type { RegistrationOutcome } from "../../domain/engine/Outcome.ts"
 import type { ProposalEvent } from "../../domain/engine/PendingProposals.ts"
+import type { Timeline } from "../../domain/engine/Timeline.ts"
 import type { LogIndex, MemberId, Term } from "../../domain/Ids.ts"
 import type { Membership } from "../../domain/raft/Membership.ts"
 import type { MembershipChange } from "../../domain/raft/MembershipChange.ts"
@@ -36,6 +37,8 @@ export interface Proposal {
   readonly term: Term
   readonly toBeSealed: boolean
   readonly onEvent: (event: ProposalEvent) => void
+  /** The engine records here when the entry is written and committed. */
+  readonly timeline?: Timeline
 }
 
 /** May proposals come in, and in which term (SPEC §13)? */

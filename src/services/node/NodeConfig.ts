@@ -12,6 +12,8 @@ export interface NodeSettings {
   readonly proposalTimeoutMillis: number
   /** How long a linearizable read waits for its index to be confirmed and applied. */
   readonly readTimeoutMillis: number
+  /** A write that takes longer on the leader is reported as `RequestSlow`. */
+  readonly slowRequestMillis: number
   /** How long the cutover waits for user proposals that are already in; then nothing has happened. */
   readonly drainTimeoutMillis: number
   /** How long the caller of the cutover waits once its marker may be in the log. */

@@ -67,6 +67,10 @@ const samples: {
   CutoverEnded: { end: "CutOver", barrierClosedMillis: 3.5 },
   CutoverRefused: { error: "CutoverInFlight", reason: "in words" },
   LogSyncSlow: { millis: 700, entryCount: 1, unreportedCount: 0 },
+  RequestSlow: {
+    ...{ outcome: "Applied", lastPhase: "answer", totalMillis: 700, unreportedCount: 0 },
+    ...{ queueMillis: 1, syncMillis: 690, commitMillis: 6, applyMillis: 2, answerMillis: 1 }
+  },
   ThreadHeld: { millis: 900, unreportedCount: 2 },
   ClientConnectionsFull: { connectionsMax: 1_024, unreportedCount: 3 },
   SpaceBelowMark: space,
@@ -136,6 +140,7 @@ describe("an event in the log", () => {
       "Removed",
       "CutoverRefused",
       "LogSyncSlow",
+      "RequestSlow",
       "ThreadHeld",
       "ClientConnectionsFull",
       "HandedOverForSpace",

@@ -1,0 +1,74 @@
+/**
+ * Where the time of one batch of writes goes on the leader: queue, sync, commit, apply, answer.
+ *
+ * A batch is in exactly one phase at any moment, so the phases add up to the total. All times are
+ * milliseconds of one monotonic clock. Proof: `test/domain/engine/Timeline.test.ts`.
+ */
+
+export type Phase = "queue" | "sync" | "commit" | "apply" | "answer"
+
+/** Whole milliseconds. The five phases add up to `totalMillis` exactly. */
+export type PhaseMillis = Readonly<Record<`${Phase | "total"}Millis`, number>>
+
+/** Mutable: one per batch. The coordinator creates it, and the engine advances it. */
+export class Timeline {
+  private current: Phase = "queue"
+  private enteredAt = 0
+  /** Time spent in the phases that have ended. Each request has its own queue time, so none is kept. */
+  private readonly millis = { sync: 0, commit: 0, apply: 0, answer: 0 }
+  private isEnded = false
+
+  get phase(): Phase {
+    return this.current
+  }
+
+  /** Does nothing once the batch is being answered: the engine may still hold an entry that has failed. */
+  enter(phase: Exclude<Phase, "queue">, at: number): void {
+    if (this.isAnswered) return
+    if (this.current !== "queue") this.millis[this.current] += at - this.enteredAt
+    this.current = phase
+    this.enteredAt = at
+  }
+
+  /** The batch has failed, and stays in its current phase. */
+  fail(): void {
+    this.isEnded = true
+  }
+
+  get isAnswered(): boolean {
+    return this.isEnded || this.current === "answer"
+  }
+
+  /** Moves time out of the commit phase, which has ended. Never moves more than that phase holds. */
+  moveFromCommit(phase: "sync" | "apply", millis: number): void {
+    const movedMillis = Math.min(millis, this.millis.commit)
+    this.millis.commit -= movedMillis
+    this.millis[phase] += movedMillis
+  }
+
+  /** Returns the figures of a request of this batch. Whatever no later phase covers is queue time. */
+  millisOf({ startedAt, endedAt }: Interval): PhaseMillis {
+    const millis = { ...this.millis }
+    if (this.current !== "queue") millis[this.current] += endedAt - this.enteredAt
+    // Rounds the boundaries between the phases instead of the phases, so that the sum is exact.
+    const totalMillis = Math.round(endedAt - startedAt)
+    const rounded = (sum: number) => Math.min(totalMillis, Math.round(sum))
+    const fromAnswer = rounded(millis.answer)
+    const fromApply = rounded(millis.answer + millis.apply)
+    const fromCommit = rounded(millis.answer + millis.apply + millis.commit)
+    const fromSync = rounded(millis.answer + millis.apply + millis.commit + millis.sync)
+    return {
+      totalMillis,
+      queueMillis: totalMillis - fromSync,
+      syncMillis: fromSync - fromCommit,
+      commitMillis: fromCommit - fromApply,
+      applyMillis: fromApply - fromAnswer,
+      answerMillis: fromAnswer
+    }
+  }
+}
+
+interface Interval {
+  readonly startedAt: number
+  readonly endedAt: number
+}

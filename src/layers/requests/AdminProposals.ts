@@ -1,0 +1,77 @@
+/**
+ * Proposes administrative commands. Each gets an entry of its own, and bypasses the queue and the barrier.
+ *
+ * Proof: `test/layers/requests/Coordinator.test.ts`.
+ */
+import * as Deferred from "effect/Deferred"
+import * as Effect from "effect/Effect"
+import { NodeStopped, ProposalSuperseded, ProposalTimedOut } from "../../domain/engine/Errors.ts"
+import type { AppliedOutcome } from "../../domain/engine/Outcome.ts"
+import type { ProposalEvent } from "../../domain/engine/PendingProposals.ts"
+import { WrapFlag } from "../../services/cutover/WrapFlag.ts"
+import { RaftEngine } from "../../services/engine/RaftEngine.ts"
+import { NodeConfig } from "../../services/node/NodeConfig.ts"
+import type { Administering, ProposeFailure } from "../../services/requests/Coordinator.ts"
+import { FreeSpace } from "../../services/storage/FreeSpace.ts"
+
+export const makeAdminister = Effect.gen(function* () {
+  const engine = yield* RaftEngine
+  const { proposalTimeoutMillis } = yield* NodeConfig
+  const space = yield* FreeSpace
+  const wrapFlag = yield* WrapFlag
+  const proposed = (body: Uint8Array, { keep, term }: Administering) => {
+    const settle = keep?.() ?? (() => {})
+    const answered = Deferred.makeUnsafe<AppliedOutcome, ProposeFailure>()
+    const refused = (failure: ProposeFailure) => {
+      settle()
+      Deferred.doneUnsafe(answered, Effect.fail(failure))
+    }
+    const onEvent = (event: ProposalEvent) => {
+      settle()
+      if (event._tag === "TermLeft") return
+      Deferred.doneUnsafe(answered, answerOf(event, proposalTimeoutMillis))
+    }
+    const intake = engine.intake()
+    const refusal = intake._tag === "Shut" ? intake.reason : space.refusal()
+    if (refusal !== undefined) {
+      refused(refusal)
+      return Effect.succeed(answered)
+    }
+    const proposal = { body, term, toBeSealed: wrapFlag.isSet(), onEvent }
+    // A fibre of its own: what becomes of the proposal is heard also when the caller has gone.
+    const told = Effect.match(engine.propose(proposal), { onSuccess: () => {}, onFailure: refused })
+    return Effect.as(Effect.forkDetach(told, { startImmediately: true }), answered)
+  }
+  return (body: Uint8Array, administering: Administering) =>
+    Effect.uninterruptibleMask((restore) =>
+      Effect.flatMap(
+        Effect.suspend(() => proposed(body, administering)),
+        (answered) => restore(Deferred.await(answered))
+      )
+    )
+})
+
+type LastEvent = Exclude<ProposalEvent, { readonly _tag: "TermLeft" }>
+
+function answerOf(
+  event: LastEvent,
+  timeoutMillis: number
+): Effect.Effect<AppliedOutcome, ProposeFailure> {
+  return event._tag === "Applied"
+    ? Effect.succeed(event.outcome)
+    : Effect.fail(failureOf(event, timeoutMillis))
+}
+
+export type Unapplied = Exclude<LastEvent, { readonly _tag: "Applied" }>
+
+/** Whoever waits for an entry that a snapshot has covered would wait in vain. */
+export function failureOf(event: Unapplied, timeoutMillis: number): ProposeFailure {
+  switch (event._tag) {
+    case "Superseded":
+      return new ProposalSuperseded({ index: event.index })
+    case "Stopped":
+      return new NodeStopped({ reason: event.reason })
+    case "Covered":
+      return new ProposalTimedOut({ timeoutMillis })
+  }
+}

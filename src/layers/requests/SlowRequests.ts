@@ -1,0 +1,136 @@
+/**
+ * Reports where the time of a slow write went: as a paced `RequestSlow` event, and as a span.
+ *
+ * Reports hold only numbers and fixed words, never a key or a value. This module runs no Effect, not even
+ * while a node is built: the simulator draws a random number for each step of a fiber, so one more step
+ * would change the run of every recorded seed. Proof: `test/layers/requests/SlowRequests.test.ts`.
+ */
+import * as Clock from "effect/Clock"
+import * as Context from "effect/Context"
+import * as Exit from "effect/Exit"
+import * as Fiber from "effect/Fiber"
+import * as Option from "effect/Option"
+import * as References from "effect/References"
+import * as Tracer from "effect/Tracer"
+import { Timeline } from "../../domain/engine/Timeline.ts"
+import type { SlowRequest } from "../../domain/telemetry/NodeEvent.ts"
+import { Pace } from "../../domain/telemetry/Pace.ts"
+import type { Telemetry } from "../../services/telemetry/Telemetry.ts"
+import * as MonotonicClock from "../MonotonicClock.ts"
+import * as RunningClock from "../RunningClock.ts"
+
+/** What a request carries so that it can be reported. */
+export interface Timed {
+  readonly startedAt: number
+  /** The caller's tracer and span are in here. `undefined` for a request that gets no span. */
+  readonly context: Context.Context<never> | undefined
+  /** Set when the request joins a batch. */
+  timeline: Timeline | undefined
+  /** The caller has stopped waiting, and the request was reported then if it was slow. */
+  isAbandoned: boolean
+}
+
+/** Returns the context of the running fiber, without a step of that fiber. */
+export const currentContext = (): Context.Context<never> =>
+  Fiber.getCurrent()?.context ?? Context.empty()
+
+/** Mutable: one per coordinator. Uses the clock of the fiber that creates it. */
+export class SlowRequests {
+  private readonly clock = Context.get(currentContext(), Clock.Clock)
+  private readonly pace = new Pace()
+  private readonly slowMillis: number
+  private readonly report: Telemetry["Service"]["report"]
+
+  constructor(slowMillis: number, report: Telemetry["Service"]["report"]) {
+    this.slowMillis = slowMillis
+    this.report = report
+  }
+
+  /** The time at which a call arrives. Its time-out reuses this reading (`isSampled` in `RunningClock`). */
+  arrivalMillis(): number {
+    return RunningClock.sampleUnsafe(this.clock)
+  }
+
+  /** Returns the timeline that all requests of a new batch share. */
+  batched(batch: ReadonlyArray<Timed>): Timeline {
+    const timeline = new Timeline()
+    for (const request of batch) request.timeline = timeline
+    return timeline
+  }
+
+  /** The batch is applied, and its callers are about to be resumed. */
+  answering(batch: ReadonlyArray<Timed>): void {
+    batch[0]!.timeline?.enter("answer", this.nowMillis())
+  }
+
+  /** All callers of an applied batch were resumed. */
+  answered(batch: ReadonlyArray<Timed>): void {
+    this.ended(batch, "Applied")
+  }
+
+  /** The batch has failed with the error of this tag, perhaps before it was proposed. */
+  failed(batch: ReadonlyArray<Timed>, tag: string): void {
+    const timeline = batch[0]!.timeline ?? this.batched(batch)
+    timeline.fail()
+    this.ended(batch, tag)
+  }
+
+  /** The caller's time-out has expired, or the caller was interrupted. */
+  abandoned(request: Timed): void {
+    if (request.timeline?.isAnswered === true) return
+    this.ended([request], "Abandoned")
+    request.isAbandoned = true
+  }
+
+  private nowMillis(): number {
+    return MonotonicClock.nowMillisUnsafe(this.clock)
+  }
+
+  /** The requests are in order of arrival, so the first that is not slow ends the search. */
+  private ended(requests: ReadonlyArray<Timed>, outcome: string): void {
+    const endedAt = this.nowMillis()
+    for (const request of requests) {
+      const { context, isAbandoned, startedAt } = request
+      if (endedAt - startedAt <= this.slowMillis) return
+      if (isAbandoned) continue
+      const timeline = request.timeline ?? new Timeline()
+      const millis = timeline.millisOf({ startedAt, endedAt })
+      const figures = { outcome, lastPhase: timeline.phase, ...millis }
+      if (context !== undefined) recordSpan(context, figures)
+      const unreportedCount = this.pace.toReport(endedAt)
+      if (unreportedCount === undefined) continue
+      this.report({ _tag: "RequestSlow", ...figures, unreportedCount })
+    }
+  }
+}
+
+/** Records a span that ends now and covers the whole request, if the caller has a tracer. */
+function recordSpan(context: Context.Context<never>, figures: SlowRequest): void {
+  const tracer = Context.get(context, Tracer.Tracer)
+  if (tracer === Tracer.nativeTracer || !Context.get(context, References.TracerEnabled)) return
+  const parent = propagated(Context.getOption(context, Tracer.ParentSpan))
+  const endTime = Context.get(context, Clock.Clock).currentTimeNanosUnsafe()
+  try {
+    const span = tracer.span({
+      name: "RequestSlow",
+      parent,
+      annotations: Context.empty(),
+      links: [],
+      startTime: endTime - BigInt(figures.totalMillis) * 1_000_000n,
+      kind: "internal",
+      root: Option.isNone(parent),
+      sampled: Option.isNone(parent) || parent.value.sampled
+    })
+    for (const [name, value] of Object.entries(figures)) span.attribute(name, value)
+    span.end(endTime, figures.outcome === "Applied" ? Exit.void : Exit.fail(figures.outcome))
+  } catch {
+    // This runs in the engine's loop, and a tracer that throws must not halt the node.
+  }
+}
+
+/** Skips the spans that must not become parents, as Effect does for its own spans. */
+const propagated = (span: Option.Option<Tracer.AnySpan>): Option.Option<Tracer.AnySpan> =>
+  Option.flatMap(span, (parent) => {
+    if (!Context.get(parent.annotations, Tracer.DisablePropagation)) return span
+    return parent._tag === "Span" ? propagated(parent.parent) : Option.none()
+  })
