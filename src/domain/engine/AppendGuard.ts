@@ -2,19 +2,19 @@
  * The append guard: keeps plaintext from entering the log above an effective cutover marker, whatever
  * the races above it (SPEC §10).
  *
- * It knows the markers in `(applied, last]`; while one of them counts, or the cutover has been
- * applied, a proposal that is not to be sealed is refused, and while none does, one that is to be
- * sealed is. What must never happen: a marker in the log that the guard does not know. So it is told
- * of every change of the log, by whoever made it. Proof: `test/domain/engine/AppendGuard.test.ts`.
+ * The guard tracks the markers in `(applied, last]`. While a marker counts, or once the cutover is applied,
+ * it accepts only proposals that will be sealed. Otherwise it accepts only plaintext proposals. It must know
+ * every marker in the log, so every change of the log is reported to it, whichever leader made the change.
+ * Proof: `test/domain/engine/AppendGuard.test.ts`.
  */
 import * as Command from "../encryption/Command.ts"
 import type { LogIndex } from "../Ids.ts"
 import * as ProposalEnvelope from "../log/ProposalEnvelope.ts"
 import type { Entry } from "../raft/Entry.ts"
 
-/** Mutable: one per engine, driven by its single fibre. */
+/** Mutable: one per engine, driven by its single fiber. */
 export class AppendGuard {
-  /** Ascending. */
+  /** The indexes of the markers, in ascending order. */
   private markers: Array<LogIndex> = []
   private isCutOver: boolean
 
@@ -22,7 +22,7 @@ export class AppendGuard {
     this.isCutOver = options.isCutOver
   }
 
-  /** Does a marker count? Then only proposals to be sealed may be appended. */
+  /** Whether a marker counts. If so, only proposals that will be sealed may be appended. */
   get markerCounts(): boolean {
     return this.isCutOver || this.markers.length > 0
   }
@@ -32,7 +32,7 @@ export class AppendGuard {
     return proposal.toBeSealed === this.markerCounts
   }
 
-  /** The log was extended; the entries replace all from the first one's index on. */
+  /** These entries were written. They replace everything from the index of the first entry on. */
   appended(entries: ReadonlyArray<Entry>): void {
     const first = entries[0]
     if (first === undefined) return
@@ -40,7 +40,7 @@ export class AppendGuard {
     for (const entry of entries) if (isMarker(entry)) this.markers.push(entry.index)
   }
 
-  /** This leader has appended a plain proposal; a marker counts from here on, before it is durable. */
+  /** This leader has appended a plaintext proposal. A marker counts from now on, before it is durable. */
   proposed(index: LogIndex, body: Uint8Array): void {
     if (Command.isEnableRaftEnvelope(body)) this.markers.push(index)
   }
@@ -50,7 +50,7 @@ export class AppendGuard {
     while (this.markers.length > 0 && this.markers.at(-1)! >= from) this.markers.pop()
   }
 
-  /** Entries up to `index` were applied, or came in a snapshot: a stale marker counts no longer. */
+  /** The state has reached `index`, by apply or by a snapshot. A stale marker no longer counts. */
   applied(index: LogIndex, { isCutOver }: { readonly isCutOver: boolean }): void {
     this.isCutOver = isCutOver
     while (this.markers.length > 0 && this.markers[0]! <= index) this.markers.shift()
@@ -58,8 +58,8 @@ export class AppendGuard {
 }
 
 /**
- * Only asked while no marker counts or below one that does, where bodies are plaintext by SPEC §10;
- * the body of a sealed entry begins with the envelope's version, which is no opcode of a marker.
+ * The answer matters only where SPEC §10 makes bodies plaintext: while no marker counts, or below a marker.
+ * A sealed body is never mistaken for a marker: it starts with the envelope's version, not that opcode.
  */
 function isMarker(entry: Entry): boolean {
   if (entry.kind !== "normal") return false

@@ -5,9 +5,9 @@
 import * as Schema from "effect/Schema"
 
 /**
- * - `LocalEpochExhausted`: its directory has no epoch left for the active raft DEK. Over with the next one.
- * - `LocalEpochRollback`: another opening used this epoch: the disk is an old copy or a clone.
- * - `WriterIdsExhausted`: the cluster has given out all writer ids.
+ * - `LocalEpochExhausted`: the directory has no epoch left for the active raft DEK. A rotation ends this.
+ * - `LocalEpochRollback`: another opening used this epoch, so the disk is an old copy or a clone.
+ * - `WriterIdsExhausted`: the cluster has assigned all writer ids.
  */
 export const RenouncedReason = Schema.Literals([
   "LocalEpochExhausted",

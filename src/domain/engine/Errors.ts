@@ -1,13 +1,13 @@
 /**
- * Why a proposal or a read was refused. What that means for a write: `domain/api/FailureMeaning`.
+ * Why a proposal or a read failed. `domain/api/FailureMeaning` says what each error means for a write.
  */
 import * as Schema from "effect/Schema"
 import { NodeName } from "../Ids.ts"
 
-/** This node does not lead, or leads in another term than the one that took the proposal in. */
+/** This node is not the leader, or no longer leads in the term in which it accepted the proposal. */
 export class NotLeader extends Schema.TaggedError<NotLeader>()("NotLeader", {
   leader: Schema.UndefinedOr(Schema.Int),
-  /** Why it knows no leader, and what to do, where trying again is no help. */
+  /** Why no leader is known and what to do about it. Present only if a retry will not help. */
   detail: Schema.optionalKey(Schema.String)
 }) {
   override get message() {
@@ -31,7 +31,7 @@ export class LeaderNotReady extends Schema.TaggedError<LeaderNotReady>()("Leader
 export class TooManyProposals extends Schema.TaggedError<TooManyProposals>()("TooManyProposals", {
   pendingCount: Schema.Int,
   pendingBytes: Schema.Int,
-  /** The limit that was reached, if it is not that of proposals. */
+  /** The resource whose limit was reached. Absent for the limit on proposals. */
   held: Schema.optionalKey(Schema.Literals(["watches", "audits", "snapshots"]))
 }) {
   override get message() {
@@ -42,21 +42,20 @@ export class TooManyProposals extends Schema.TaggedError<TooManyProposals>()("To
   }
 }
 
-/** With what is under way, this proposal would leave too little space; nothing was proposed. */
+/** This proposal and those in flight would leave too little disk space. Nothing was proposed. */
 export class SpaceLow extends Schema.TaggedError<SpaceLow>()("SpaceLow", {
   freeBytes: Schema.Int,
   freeBytesMin: Schema.Int,
-  /** Whose disk it is. */
+  /** The node whose disk is low. */
   nodeName: Schema.optionalKey(NodeName)
 }) {
   override get message() {
-    const disk =
-      this.nodeName === undefined ? "the node's disk" : `the disk of node ${this.nodeName}`
-    return `this would leave ${this.freeBytes} bytes free on ${disk}, which keeps ${this.freeBytesMin}; free some disk space, then try again`
+    const node = this.nodeName === undefined ? "this node" : `node ${this.nodeName}`
+    return `not enough disk space on ${node}: ${this.freeBytes} bytes would remain, the minimum is ${this.freeBytesMin}; free some disk space, then try again`
   }
 }
 
-/** Another leader's entry took the place of this proposal, which will never be applied. */
+/** Another leader's entry replaced this proposal, which will never be applied. */
 export class ProposalSuperseded extends Schema.TaggedError<ProposalSuperseded>()(
   "ProposalSuperseded",
   { index: Schema.Int }
@@ -66,7 +65,7 @@ export class ProposalSuperseded extends Schema.TaggedError<ProposalSuperseded>()
   }
 }
 
-/** The wait is over; the proposal may still be applied. */
+/** No answer came in time. The proposal may still be applied. */
 export class ProposalTimedOut extends Schema.TaggedError<ProposalTimedOut>()("ProposalTimedOut", {
   timeoutMillis: Schema.Int
 }) {
@@ -77,7 +76,7 @@ export class ProposalTimedOut extends Schema.TaggedError<ProposalTimedOut>()("Pr
 
 /** The request was handed to the leader, and no answer came; it may still be applied. */
 export class LeaderLost extends Schema.TaggedError<LeaderLost>()("LeaderLost", {
-  /** 0 from a client, which does not know who led: released nodes answer with a number. */
+  /** 0 if a client creates the error, since it does not know the leader. Released nodes send a number. */
   leader: Schema.Int,
   cause: Schema.String
 }) {
@@ -87,7 +86,7 @@ export class LeaderLost extends Schema.TaggedError<LeaderLost>()("LeaderLost", {
   }
 }
 
-/** The change of the membership cannot be made; nothing was proposed, or nothing changed. */
+/** The membership change was refused. Either nothing was proposed, or its entry changed nothing. */
 export class MembershipChangeRefused extends Schema.TaggedError<MembershipChangeRefused>()(
   "MembershipChangeRefused",
   { reason: Schema.String }
@@ -99,17 +98,17 @@ export class MembershipChangeRefused extends Schema.TaggedError<MembershipChange
   }
 }
 
-/** This node led no longer when the change was in its log; it may still be applied. */
+/** This node lost the leadership after it appended the change. The change may still be applied. */
 export class MembershipOutcomeUnknown extends Schema.TaggedError<MembershipOutcomeUnknown>()(
   "MembershipOutcomeUnknown",
   { index: Schema.Int }
 ) {
   override get message() {
-    return `this node ceased to lead with the change at index ${this.index} on its way; it may or may not be made, list the members before you repeat it`
+    return `this node lost the leadership before the change at index ${this.index} was applied; it may or may not be made, list the members before you repeat it`
   }
 }
 
-/** The leadership was not handed over. After `timedOut` it may still be, in this moment. */
+/** The leadership was not transferred. After `timedOut` the transfer may still be about to succeed. */
 export class TransferFailed extends Schema.TaggedError<TransferFailed>()("TransferFailed", {
   to: Schema.Int,
   reason: Schema.Literals(["notAVoter", "inProgress", "timedOut", "anotherLeads"])
@@ -123,14 +122,14 @@ const transferAdvice = {
   notAVoter: "only a voter can lead, promote it first",
   inProgress: "another transfer is under way, try again after it",
   timedOut:
-    "it did not take over within an election time-out, see that it is running and try again",
-  anotherLeads: "another member was elected meanwhile, ask that one"
+    "it did not take over within an election time-out, check that it is running and try again",
+  anotherLeads: "another member was elected meanwhile, send the request to the new leader"
 } as const
 
-/** The node has stopped; a proposal that was on its way may or may not be applied after a restart. */
+/** The node has stopped. A proposal in flight may or may not be applied after a restart. */
 export class NodeStopped extends Schema.TaggedError<NodeStopped>()("NodeStopped", {
   reason: Schema.String,
-  /** Of an answer of another node. */
+  /** Present if the error came from another node. */
   nodeName: Schema.optionalKey(NodeName)
 }) {
   override get message() {

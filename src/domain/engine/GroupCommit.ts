@@ -1,19 +1,19 @@
 /**
  * The user requests that wait to become one entry (SPEC §9): a bounded queue cut into batches.
  *
- * In order of arrival, one term per batch, within a count, a size and what may be answered; a request
- * larger than a batch, and one that is an entry of its own, is a batch of its own. Pure bookkeeping:
- * who is woken and answered is the coordinator's business.
+ * Batches keep the order of arrival. A batch has one term, and limits on its count, its size and the size of
+ * its answers. An oversized request, or a request with `isAlone`, gets a batch to itself. This is pure
+ * bookkeeping: the coordinator wakes and answers the callers.
  * Proof: `test/domain/engine/GroupCommit.test.ts`.
  */
 import type { Term } from "../Ids.ts"
 
 export interface Waiting {
   readonly request: Uint8Array
-  /** What it may answer beside a few bytes for each operation. */
+  /** The most bytes in its answer, apart from a few bytes for each operation. */
   readonly answerBytesMax: number
   readonly term: Term
-  /** Is it an entry of its own? */
+  /** Whether the request needs an entry of its own. */
   readonly isAlone: boolean
 }
 
@@ -22,14 +22,14 @@ export interface GroupCommitLimits {
   readonly pendingBytesMax: number
   readonly batchCountMax: number
   readonly batchBytesMax: number
-  /** A batch is answered as a whole: its answers are held at a time, on every replica. */
+  /** Every replica holds all answers of a batch in memory at once. */
   readonly batchAnswerBytesMax: number
 }
 
 /** Mutable: one per coordinator. */
 export class GroupCommit<W extends Waiting> {
   private readonly limits: GroupCommitLimits
-  /** In order of arrival; each may be withdrawn, and all of them at once. */
+  /** In order of arrival. A set keeps withdrawals cheap, even if all callers leave at once. */
   private readonly waiting = new Set<W>()
   private bytes = 0
 
@@ -52,20 +52,20 @@ export class GroupCommit<W extends Waiting> {
     return this.waiting.size < pendingCountMax && this.bytes + requestBytes <= pendingBytesMax
   }
 
-  /** Each request once. */
+  /** Add each request only once. */
   add(waiting: W): void {
     this.waiting.add(waiting)
     this.bytes += waiting.request.length
   }
 
-  /** Takes a request back that is in no batch yet; false if it is, or was never here. */
-  withdraw(gone: W): boolean {
-    if (!this.waiting.delete(gone)) return false
-    this.bytes -= gone.request.length
+  /** Removes a request that is not in a batch yet. Returns false if the request is not in the queue. */
+  withdraw(withdrawal: W): boolean {
+    if (!this.waiting.delete(withdrawal)) return false
+    this.bytes -= withdrawal.request.length
     return true
   }
 
-  /** The next batch; empty if nothing waits. */
+  /** Removes and returns the next batch, which is empty if no request waits. */
   takeBatch(): ReadonlyArray<W> {
     const { batchAnswerBytesMax, batchBytesMax, batchCountMax } = this.limits
     const batch: Array<W> = []
@@ -84,7 +84,7 @@ export class GroupCommit<W extends Waiting> {
       answerBytes += answerBytesMax
       batch.push(next)
     }
-    for (const taken of batch) this.waiting.delete(taken)
+    for (const member of batch) this.waiting.delete(member)
     this.bytes -= bytes
     return batch
   }

@@ -1,15 +1,15 @@
-/** What has stopped a node for good, as its log and its status say it (SPEC §11). */
+/** Why a node halted, as its log and its status report it (SPEC §11). */
 import * as Schema from "effect/Schema"
 
-/** Of a process whose node has halted: EX_SOFTWARE of sysexits.h. */
+/** The exit code of a process whose node has halted: EX_SOFTWARE of sysexits.h. */
 export const exitCode = 70
 
 export const Halt = Schema.Struct({
-  /** The name of the error, under which docs/REFERENCE.md has it; `Bug` of one that has none. */
+  /** The tag of the error, as listed in docs/REFERENCE.md; `Bug` for a defect. */
   error: Schema.String,
-  /** Its sentence. */
+  /** The message of the error. */
   reason: Schema.String,
-  /** Of the entry it is about; a start tries that one again. */
+  /** The index of the entry that failed. The next start tries that entry again. */
   index: Schema.optionalKey(Schema.Int)
 })
 export type Halt = typeof Halt.Type

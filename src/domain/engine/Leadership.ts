@@ -1,29 +1,29 @@
 /**
- * May this node take proposals in, and may it seal them (SPEC §6, §13)?
+ * Tracks whether this node may accept proposals, and when it must register to seal them (SPEC §6, §13).
  *
- * A leader takes proposals in only after it has applied its own noop: by then every entry of an
- * earlier term that survived is applied, a cutover marker among them. What must never happen: intake
- * that stays open across a change of term. Proof: `test/domain/engine/Leadership.test.ts`.
+ * A leader accepts proposals only after it has applied its own noop. By then every surviving entry of an
+ * earlier term is applied, including any cutover marker. The intake closes at every change of term.
+ * Proof: `test/domain/engine/Leadership.test.ts`.
  */
 import type { KeyId, MemberId, Term } from "../Ids.ts"
 import { NotLeader } from "./Errors.ts"
 
-/** What the driver reads off the core after each round. */
+/** What the driver reads from the core after each round. */
 export interface Standing {
   readonly term: Term
   readonly isLeader: boolean
   readonly leader: MemberId | undefined
 }
 
-/** Mutable: one per engine, driven by its single fibre. */
+/** Mutable: one per engine, driven by its single fiber. */
 export class Leadership {
   private standing: Standing = { term: 0 as Term, isLeader: false, leader: undefined }
   private noopTerm: Term | undefined = undefined
-  /** The DEK a registration is on its way for, in the current term. */
+  /** The DEK for which a registration was started in the current term. */
   private registering: KeyId | undefined = undefined
-  /** The DEK a rotation was begun for by this leader itself, in the current term. */
+  /** The DEK whose automatic rotation this leader started in the current term. */
   private rotating: KeyId | undefined = undefined
-  /** Without a leader. */
+  /** Ticks since a leader was last known. */
   private ticks = 0
   private readonly watchers = new Set<() => void>()
   private refusal = new NotLeader({ leader: undefined })
@@ -46,8 +46,8 @@ export class Leadership {
   }
 
   /**
-   * What it says to whoever asks for the leader. It names another member: nobody is sent back to where he
-   * comes from. The same as long as that is so: each read of a follower asks, and an error is dear to make.
+   * Returns the error for a request that needs the leader. It never names this node, so no caller is sent
+   * back here. The error is cached: errors are costly to create, and every read on a follower needs it.
    */
   notLeader(): NotLeader {
     const leader = this.isLeader ? undefined : this.leader
@@ -55,7 +55,7 @@ export class Leadership {
     return this.refusal
   }
 
-  /** Takes over the core's standing; answers the term in which this node has just ceased to lead. */
+  /** Records the core's standing. Returns the term in which this node has just stopped leading, if any. */
   observe(standing: Standing): Term | undefined {
     const before = this.standing
     this.standing = standing
@@ -64,19 +64,20 @@ export class Leadership {
       this.registering = undefined
       this.rotating = undefined
     }
-    const isNews = before.leader !== standing.leader || before.isLeader !== standing.isLeader
-    if (isNews || before.term !== standing.term) this.tell()
+    const hasLeaderChanged =
+      before.leader !== standing.leader || before.isLeader !== standing.isLeader
+    if (hasLeaderChanged || before.term !== standing.term) this.notify()
     return hasLeft ? before.term : undefined
   }
 
-  /** `told` is called after each change of who leads, or may; returns what ends that. */
-  watch(told: () => void): () => void {
-    this.watchers.add(told)
-    return () => void this.watchers.delete(told)
+  /** Calls `listener` when the leader, the term or the readiness changes. Returns a function to stop that. */
+  watch(listener: () => void): () => void {
+    this.watchers.add(listener)
+    return () => void this.watchers.delete(listener)
   }
 
-  private tell(): void {
-    for (const told of this.watchers) told()
+  private notify(): void {
+    for (const listener of this.watchers) listener()
   }
 
   /** Ticks since this node last knew a leader; 0 while it knows one. */
@@ -92,7 +93,7 @@ export class Leadership {
   /** A noop of this term was applied. */
   noopApplied(term: Term): void {
     this.noopTerm = term
-    if (this.isReady) this.tell()
+    if (this.isReady) this.notify()
   }
 
   /** Should a registration for this DEK be appended now? True once per term and DEK. */

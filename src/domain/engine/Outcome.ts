@@ -1,4 +1,4 @@
-/** What applying one entry did, as its proposer is told. Refusals are outcomes (SPEC §11). */
+/** The result of applying one entry, as its proposer receives it. Refusals are outcomes too (SPEC §11). */
 
 import type { ResealOutcome } from "../encryption/ResealCommand.ts"
 import type { SidecarOutcome } from "../encryption/SidecarState.ts"
@@ -13,7 +13,7 @@ import type * as SessionTable from "../session/SessionTable.ts"
 export type AppliedOutcome =
   /** A leader's first entry. */
   | { readonly _tag: "Noop" }
-  /** What became of each request, in the order of the batch. */
+  /** The outcome of each request, in the order of the batch. */
   | { readonly _tag: "Results"; readonly results: ReadonlyArray<RequestOutcome> }
   | { readonly _tag: "SessionOpened"; readonly outcome: SessionTable.OpenOutcome }
   | { readonly _tag: "SessionsExpired"; readonly count: number }
@@ -30,13 +30,13 @@ export type AppliedOutcome =
   | { readonly _tag: "LeaseTimesRecorded" }
   | { readonly _tag: "KeysDated" }
 
-/** The state machine's result; of a repeated write the recorded one, or why there is none. */
+/** The state machine's result. A repeated write gets the recorded result, or the reason why there is none. */
 export type RequestOutcome = Uint8Array | SessionRefusal
 
-/** The write was not applied now. After `SequenceForgotten` it may have been before. */
+/** The write was not applied this time. After `SequenceForgotten` an earlier attempt may have been. */
 export type SessionRefusal = SessionUnknown | SequenceForgotten
 
-/** What became of a registration. `KeyUnknown`: it names no raft DEK of this cluster. */
+/** The outcome of a registration. `KeyUnknown` means that it names no raft DEK of this cluster. */
 export type RegistrationOutcome = RegisterOutcome | { readonly _tag: "KeyUnknown" }
 
 /** Bytes of the results that the proposers of an entry get. */

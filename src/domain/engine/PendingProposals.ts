@@ -1,40 +1,40 @@
 /**
  * The proposals in this node's log whose proposers wait for an answer (SPEC §7).
  *
- * A proposer is answered by the position its entry got at append; the proposal id is checked as well.
- * What must never happen: an answer from another proposal's entry; a definite failure told of an entry
- * that may still be committed. An entry that this node has replaced in its own log is not gone: another
- * member may hold it, be elected and commit it. Only what is applied at its index decides. Bounded by
- * the engine's limit on uncommitted bytes. Proof: `test/domain/engine/PendingProposals.test.ts`.
+ * An applied entry is matched to its proposer by index, term and proposal id, so no proposer gets the result
+ * of another entry. A definite failure is never reported while the entry may still commit. An entry that was
+ * overwritten in this node's log can still commit, if another member holds it and is elected. So only the
+ * entry applied at that index decides. Bounded by the engine's limit on uncommitted bytes.
+ * Proof: `test/domain/engine/PendingProposals.test.ts`.
  */
 import type { LogIndex, ProposalId, Term } from "../Ids.ts"
 import type { Entry } from "../raft/Entry.ts"
 import type { Position } from "../raft/Position.ts"
 import type { AppliedOutcome } from "./Outcome.ts"
 
-/** Told to whoever proposed, in the driver's fibre: must be quick and must not throw. */
+/** An event for the proposer. Its handler runs in the driver's fiber: it must be quick and must not throw. */
 export type ProposalEvent =
   /** The last event. */
   | { readonly _tag: "Applied"; readonly position: Position; readonly outcome: AppliedOutcome }
-  /** The last event: another entry was applied in its place. */
+  /** The last event: another entry was applied at this index. */
   | { readonly _tag: "Superseded"; readonly index: LogIndex }
-  /** The last event: a snapshot has taken the place of its index, and nobody here knows what was there. */
+  /** The last event: a snapshot covers the index, so this node cannot know which entry was applied there. */
   | { readonly _tag: "Covered" }
-  /** This node leads that term no longer. The entry may still come to be applied. */
+  /** This node no longer leads in that term. The entry may still be applied. */
   | { readonly _tag: "TermLeft" }
   /** The last event: the node has stopped. */
   | { readonly _tag: "Stopped"; readonly reason: string }
 
 interface Pending {
   readonly term: Term
-  /** `undefined` of an entry that carries none: its position is enough. */
+  /** `undefined` for a kind of entry that has no id. Its position identifies it. */
   readonly proposalId: ProposalId | undefined
   readonly onEvent: (event: ProposalEvent) => void
 }
 
-/** Mutable: one per engine, driven by its single fibre. */
+/** Mutable: one per engine, driven by its single fiber. */
 export class PendingProposals {
-  /** At one index there is one for each term in which this node appended there. */
+  /** An index has one proposal for each term in which this node appended there. */
   private readonly byIndex = new Map<LogIndex, Array<Pending>>()
   private pendingCount = 0
 
@@ -61,7 +61,7 @@ export class PendingProposals {
     }
   }
 
-  /** Its proposer is told in another way. */
+  /** Removes a proposal without an event. The caller must notify its proposer. */
   forget({ index, term }: Position): void {
     for (const pending of this.take(index)) {
       if (pending.term !== term) this.appended(index, pending)
@@ -75,7 +75,7 @@ export class PendingProposals {
     }
   }
 
-  /** A snapshot has taken the place of the log up to `through`. */
+  /** A snapshot has replaced the log up to `through`. */
   covered(through: LogIndex): void {
     for (const index of [...this.byIndex.keys()]) {
       if (index > through) continue

@@ -1,12 +1,11 @@
 /**
- * The linearizable reads that wait at this member (SPEC §9): first for a leader to say from which index
- * on they may be served, then until this member has applied that index.
+ * The linearizable reads that wait at this member (SPEC §9). A read first waits for the leader to confirm a
+ * read index, and then for this member to apply that index.
  *
- * All reads of one round share one request. What must never happen: a read served at an index that no
- * leader has confirmed after it was asked; a read that waits for good, because a request or its answer
- * may be lost. So a request is repeated while there is time; who is not confirmed then is told to ask
- * again, and so is each when the leader changes: the answer of another leader never comes. Proof:
- * `test/domain/engine/PendingReads.test.ts`.
+ * All reads of one round share one request. A read is served only at an index that a leader confirmed after
+ * the read arrived. No read waits forever: a request or its answer may be lost, so the request is repeated.
+ * An unconfirmed read fails with `NotLeader` when its time is up or the leader changes, and its caller
+ * retries. Proof: `test/domain/engine/PendingReads.test.ts`.
  */
 import * as Result from "effect/Result"
 import type { LogIndex } from "../Ids.ts"
@@ -14,16 +13,16 @@ import { type LeaderNotReady, NodeStopped, NotLeader, TooManyProposals } from ".
 
 export type ReadFailure = NotLeader | LeaderNotReady | TooManyProposals | NodeStopped
 
-/** Told once, in the driver's fibre: must be quick and must not throw. */
+/** Called once, in the driver's fiber: it must be quick and must not throw. */
 export type ReadAnswer = (answer: Result.Result<LogIndex, ReadFailure>) => void
 
 interface Batch {
   readonly answers: ReadonlyArray<ReadAnswer>
-  /** The tick at which it is given up. */
+  /** The tick at which the batch times out. */
   readonly until: number
 }
 
-/** How many times a leader is asked in all, before the reads are given up. */
+/** How many times a request is sent in all, before its reads time out. */
 const requestsMax = 3
 
 interface Confirmed extends Batch {
@@ -31,16 +30,16 @@ interface Confirmed extends Batch {
 }
 
 export interface PendingReadsOptions {
-  /** Random: a late answer to a request of another opening is not one to a request of this. */
+  /** Random, so that a late answer meant for an earlier opening matches no request of this opening. */
   readonly firstRequestId: bigint
   readonly countMax: number
-  /** How long a read waits to be confirmed; then it is to be asked again. */
+  /** How long a read waits to be confirmed. After that its caller must retry. */
   readonly confirmTicksMax: number
-  /** How long a confirmed one waits to be applied; longer than anybody waits for it. */
+  /** How long a confirmed read waits for its index to be applied. Longer than any caller waits. */
   readonly applyTicksMax: number
 }
 
-/** Mutable: one per engine, driven by its single fibre. */
+/** Mutable: one per engine, driven by its single fiber. */
 export class PendingReads {
   private readonly options: PendingReadsOptions
   private nextRequestId: bigint
@@ -59,7 +58,7 @@ export class PendingReads {
     return this.pendingCount
   }
 
-  /** Does any read wait to be asked of a leader? */
+  /** Whether any read still needs a request to the leader. */
   get isAsked(): boolean {
     return this.asked.length > 0
   }
@@ -74,7 +73,7 @@ export class PendingReads {
     this.asked.push(answer)
   }
 
-  /** Names the request that all reads asked so far are to share; `isSent` says whether it was. */
+  /** Makes one request for all new reads. `isSent` sends it, and returns false if no leader is known. */
   request(isSent: (requestId: bigint) => boolean): void {
     const requestId = this.nextRequestId
     if (!isSent(requestId)) return this.refuse(new NotLeader({ leader: undefined }))
@@ -84,7 +83,7 @@ export class PendingReads {
     this.asked = []
   }
 
-  /** The reads asked so far are not asked of anybody. */
+  /** Fails the new reads without asking the leader. */
   refuse(reason: ReadFailure): void {
     const answers = this.asked
     this.asked = []
@@ -108,14 +107,14 @@ export class PendingReads {
     for (const { answers, index } of released) this.settle(answers, Result.succeed(index))
   }
 
-  /** The leader is another one, or none: nobody answers the requests. A confirmed read stays good. */
+  /** Fails the unconfirmed reads, whose requests will never be answered. Confirmed reads stay valid. */
   leaderChanged(): void {
     const batches = [...this.unconfirmed.values()]
     this.unconfirmed.clear()
     for (const { answers } of batches) this.fail(answers, new NotLeader({ leader: undefined }))
   }
 
-  /** `ask` repeats a request that may be lost; one that is answered twice is answered by the first. */
+  /** Times reads out. `ask` repeats a request that may be lost; only the first answer to it counts. */
   tick(ask: (requestId: bigint) => void): void {
     this.now += 1
     const isOver = ({ until }: Batch) => until <= this.now
@@ -129,9 +128,9 @@ export class PendingReads {
       this.fail(batch.answers, new NotLeader({ leader: undefined }))
     }
     if (!this.confirmedReads.some(isOver)) return
-    const over = this.confirmedReads.filter(isOver)
+    const expired = this.confirmedReads.filter(isOver)
     this.confirmedReads = this.confirmedReads.filter((batch) => !isOver(batch))
-    for (const { answers } of over) this.fail(answers, new NotLeader({ leader: undefined }))
+    for (const { answers } of expired) this.fail(answers, new NotLeader({ leader: undefined }))
   }
 
   stopped(reason: string): void {
@@ -152,6 +151,6 @@ export class PendingReads {
     answer: Result.Result<LogIndex, ReadFailure>
   ): void {
     this.pendingCount -= answers.length
-    for (const tell of answers) tell(answer)
+    for (const resume of answers) resume(answer)
   }
 }

@@ -1,8 +1,8 @@
 /**
- * The wait of whoever asked this leader to hand over the leadership (SPEC §15): at most one at a time.
+ * The leadership transfer that a caller is waiting for (SPEC §15). There is at most one at a time.
  *
- * It is over when the new leader is known, or an election time-out has passed: then the leader goes on
- * as before. What must never happen: a success told for another member than the one asked for.
+ * The wait ends when the new leader is known, or after an election time-out, when the old leader carries on.
+ * Success is reported only if the requested member became the leader.
  * Proof: `test/domain/engine/PendingTransfer.test.ts`.
  */
 import * as Result from "effect/Result"
@@ -17,7 +17,7 @@ interface Pending {
   ticksLeft: number
 }
 
-/** Mutable: one per engine, driven by its single fibre. */
+/** Mutable: one per engine, driven by its single fiber. */
 export class PendingTransfer {
   private pending: Pending | undefined = undefined
 
@@ -32,7 +32,7 @@ export class PendingTransfer {
     this.pending = { to, answer: options.answer, ticksLeft: options.ticksMax }
   }
 
-  /** Another member than this one, or nobody, is known to lead now. */
+  /** This node no longer leads. `leader` is the new leader, if it is known yet. */
   leaderIs(leader: MemberId | undefined): void {
     const { pending } = this
     if (pending === undefined || leader === undefined) return

@@ -1,14 +1,14 @@
 /**
- * May requests be sent to this node, and if not, why?
+ * Decides whether a load balancer should send requests to this node, and if not, why.
  *
- * A load balancer asks it. An election makes no node unready: requests wait for the next leader, and only a
- * node that has known none for as long as they would wait is of no use. What must never happen: a
- * cluster that is taken out of service by each failover. Proof: `Readiness.test.ts`.
+ * An election does not make a node unready, or every failover would take the cluster out of service.
+ * Requests wait for the next leader, so a node is unready only after it has had no leader for as long as a
+ * request would wait. Proof: `Readiness.test.ts`.
  */
 import * as Schema from "effect/Schema"
 import type { Halt } from "./Halt.ts"
 
-/** Why requests had better go elsewhere. */
+/** Why requests should go to another node. */
 export const Unready = Schema.Struct({
   reason: Schema.Literals(["Halted", "Removed", "RefusedByPeers", "Empty", "NoLeader"]),
   /** A sentence that says what to do. */
@@ -16,21 +16,21 @@ export const Unready = Schema.Struct({
 })
 export type Unready = typeof Unready.Type
 
-/** What a node knows of itself. */
+/** What a node knows about itself. */
 export interface Standing {
   readonly halted: Halt | undefined
   readonly isRemoved: boolean
-  /** Nothing of the cluster's log is applied here. */
+  /** No entry of the cluster's log is applied here yet. */
   readonly isEmpty: boolean
-  /** How long it has known no leader by now; 0 while it knows one. */
+  /** How long the node has been without a leader; 0 while it knows the leader. */
   readonly leaderlessMillis: number
-  /** What its peers say that will not talk to it. */
+  /** The reasons that peers gave for refusing this node. */
   readonly refusals: ReadonlyArray<string>
   /** How long a request waits for a leader. */
   readonly patienceMillis: number
 }
 
-/** `undefined`: send them. */
+/** Returns `undefined` if the node is ready. */
 export function unready(standing: Standing): Unready | undefined {
   const { halted, isEmpty, isRemoved, leaderlessMillis, patienceMillis, refusals } = standing
   if (halted !== undefined) {
@@ -41,16 +41,16 @@ export function unready(standing: Standing): Unready | undefined {
       "the node was removed from the cluster; stop it, and delete its data directory before it joins again"
     return { reason: "Removed", detail }
   }
-  // Whoever follows a leader is of use, whatever another member thinks of it.
+  // A node that follows a leader can serve requests, even if another member refuses it.
   const isLeaderless = leaderlessMillis > 0
   if (isLeaderless && refusals.length > 0) {
     return { reason: "RefusedByPeers", detail: refusals.join("; ") }
   }
   if (isEmpty) {
-    return { reason: "Empty", detail: "nothing of the cluster's log has arrived here yet; wait" }
+    return { reason: "Empty", detail: "this node has not received the cluster's log yet; wait" }
   }
   if (leaderlessMillis < patienceMillis) return undefined
   const seconds = Math.floor(leaderlessMillis / 1_000)
-  const detail = `no leader has been known for ${seconds} s; see that a majority of the members runs and is reached`
+  const detail = `no leader has been known for ${seconds} s; check that a majority of the members is running and reachable`
   return { reason: "NoLeader", detail }
 }

@@ -1,8 +1,8 @@
 /**
- * What waits of the messages that peers have sent: the room there is for them (SPEC §9).
+ * Bounds the memory of peers' messages that wait for the engine (SPEC §9).
  *
- * A member whose disk is slow is sent more than it can write. What must never happen: memory that grows
- * with what peers send. A message that finds no room is dropped, which Raft makes good.
+ * A member with a slow disk receives more than it can write. A message that does not fit is dropped, and
+ * Raft recovers from the loss.
  * Proof: `test/domain/engine/ReceivedMessages.test.ts`.
  */
 import * as Entry from "../raft/Entry.ts"
@@ -29,7 +29,7 @@ export class ReceivedMessages {
     return true
   }
 
-  /** The message waits no longer. */
+  /** The message has left the inbox. */
   taken(message: Message): void {
     this.waitingBytes -= bytesOf(message)
   }

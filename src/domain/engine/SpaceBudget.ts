@@ -1,12 +1,12 @@
 /**
- * Who may still write how much to a disk that is filling up (SPEC §8).
+ * Decides which writes may still go to a disk that is filling up (SPEC §8).
  *
- * Why it exists: on a full disk LMDB cannot be opened, so it must never meet one. Three lines of
- * defence, from far to near: a user's request is refused while what is in flight and itself would leave
- * less than `freeBytesMin`; a command of the encryption administration below `freeBytesHalt`; and
- * no store begins a commit that would leave less than `freeBytesHalt` (the node stops instead).
+ * LMDB cannot be opened on a full disk, so the disk must never fill. There are three lines of defence:
+ * 1. A user's request is refused if it and the requests in flight would leave less than `freeBytesMin`.
+ * 2. An administrative command is refused if it would leave less than `freeBytesHalt`.
+ * 3. No store starts a commit that would leave less than `freeBytesHalt`. The node stops instead.
  *
- * What must never happen here: a request taken in on room that another one in flight was promised.
+ * Space that is reserved for one request in flight is never promised to another.
  * Proof: `test/domain/engine/SpaceBudget.test.ts`.
  */
 import type { NodeName } from "../Ids.ts"
@@ -23,29 +23,28 @@ export interface SpaceMarks {
 }
 
 /**
- * What one user request may take on disk: its bytes in the log and in the state, and of its answer
- * what a session records, each rounded up to a page, and a leaf of the state that is copied and split
- * for it. Pages that a commit only copies come back with the next ones; for those of a commit that
- * touches far more leaves than that, and for the entries nobody reserves for, there is what lies
- * between the two marks.
+ * The most disk space that one user request may take: its bytes in the log and in the state, and the part of
+ * its answer that a session records, each rounded up to a page, plus one copied and split leaf of the state.
+ * Pages that a commit only copies are freed by later commits. The gap between the two marks covers commits
+ * that touch far more leaves, and entries that have no reservation.
  */
 export const costBytes = (requestBytes: number, recordedBytes = 0): number =>
   2 * requestBytes + recordedBytes + 4 * Limits.lmdbPageBytes
 
-/** Free again, and free enough to lead: with a margin, or a disk at the mark would go to and fro. */
+/** Whether space has recovered enough to write and to lead. The margin prevents flapping at the mark. */
 export const isAmple = (freeBytes: number, { freeBytesMin }: Pick<SpaceMarks, "freeBytesMin">) =>
   freeBytes >= 1.1 * freeBytesMin
 
-/** What is applied and not in the state's file yet; its promises are released already. */
+/** Space for writes that are applied but not yet in the state's file. Their reservations have ended. */
 const behindBytes = 2 * (Limits.stateWaitingBytesMax + Limits.stateRunBytesMax)
 
 /** Mutable: one per opening of a data directory. */
 export class SpaceBudget {
   private readonly marks: SpaceMarks
-  /** What may still be written: as recent as the last release, or so much that it does not matter. */
+  /** Returns the free space. The figure is as recent as the last release, unless space is plentiful. */
   private readonly freeBytes: () => number
   private reservedBytes = 0
-  /** Whose disk it is, for those who are refused. */
+  /** The node to name in errors. */
   private readonly owner: { readonly nodeName?: NodeName }
 
   constructor(marks: SpaceMarks, freeBytes: () => number, nodeName?: NodeName) {
@@ -55,26 +54,26 @@ export class SpaceBudget {
     this.freeBytes = freeBytes
   }
 
-  /** Promises room to a user's request, until {@link release}; or says why not, changing nothing. */
+  /** Reserves space for a user's request until {@link release}. A refusal changes nothing. */
   reserve(requestBytes: number, recordedBytes = 0): SpaceLow | undefined {
     const cost = costBytes(requestBytes, recordedBytes)
-    const low = this.refusalOf(this.reservedBytes + cost, this.marks.freeBytesMin)
-    if (low === undefined) this.reservedBytes += cost
-    return low
+    const refusal = this.refusalOf(this.reservedBytes + cost, this.marks.freeBytesMin)
+    if (refusal === undefined) this.reservedBytes += cost
+    return refusal
   }
 
-  /** That request is written, or never will be. */
+  /** Ends the reservation of a request that was written, or never will be. */
   release(requestBytes: number, recordedBytes = 0): void {
     this.reservedBytes -= costBytes(requestBytes, recordedBytes)
     invariant(this.reservedBytes >= 0, "what is released was reserved")
   }
 
-  /** Why a command of the encryption administration is refused. */
+  /** Returns why an administrative command must be refused, if it must. */
   refusal(): SpaceLow | undefined {
     return this.refusalOf(costBytes(Limits.entryDataBytesMax), this.marks.freeBytesHalt)
   }
 
-  /** Why a commit of this size must not begin. */
+  /** Returns why a commit of this size must not start, if it must not. */
   shortage(commitBytes: number): DiskFullFailure | undefined {
     const { freeBytesHalt } = this.marks
     const freeBytes = this.freeBytes()
@@ -84,9 +83,9 @@ export class SpaceBudget {
   }
 
   private refusalOf(takenBytes: number, freeBytesMin: number): SpaceLow | undefined {
-    const left = this.freeBytes() - takenBytes
-    return left < freeBytesMin
-      ? new SpaceLow({ freeBytes: Math.max(0, left), freeBytesMin, ...this.owner })
+    const remainingBytes = this.freeBytes() - takenBytes
+    return remainingBytes < freeBytesMin
+      ? new SpaceLow({ freeBytes: Math.max(0, remainingBytes), freeBytesMin, ...this.owner })
       : undefined
   }
 }

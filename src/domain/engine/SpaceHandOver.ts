@@ -1,26 +1,26 @@
 /**
- * When a leader without room for writes hands over, and to whom (SPEC §8).
+ * Decides when a leader that is short of disk space hands over, and to which member (SPEC §8).
  *
- * Every member looks now and then, and remembers the little that is here. What must never happen:
- * members that pass the leadership to and fro: each hands over once a minute at most, to nobody who says
- * that it cannot lead, and not to whom it came from unless that one says that it can.
+ * Every member checks periodically. Members must not pass the leadership back and forth. So a node hands
+ * over at most once a minute, and never to a member that says it cannot lead. It hands back to the previous
+ * leader only if that member says it can lead.
  * Proof: `test/domain/engine/SpaceHandOver.test.ts`.
  */
 import type { MemberId } from "../Ids.ts"
 import type { Status } from "../raft/Status.ts"
 import { successorsOf } from "../raft/Successor.ts"
 
-/** Between two hand-overs of one node. */
+/** The least time between two hand-overs of one node. */
 export const pauseMillis = 60_000
 
-/** Between two questions, if nobody could take over. */
+/** The time before the members are asked again, if none could take over. */
 export const askAgainMillis = 10_000
 
-/** What a node remembers from one look to the next. */
+/** What a node remembers from one check to the next. */
 export interface Memory {
-  /** Whom it followed last: the leadership came from there. */
+  /** The last leader that this node followed. */
   readonly followed: MemberId | undefined
-  /** Nobody is asked before. */
+  /** No member is asked before this time. */
   readonly notBeforeMillis: number
 }
 
@@ -28,12 +28,12 @@ export const initial: Memory = { followed: undefined, notBeforeMillis: 0 }
 
 export interface Seen {
   readonly status: Status
-  /** Is a user's request refused here? */
+  /** Whether this node refuses users' requests for lack of space. */
   readonly isLow: boolean
   readonly nowMillis: number
 }
 
-/** The members to ask for room, the furthest first: of nobody there is nothing to do. */
+/** Returns the members to ask for space, the most up to date first. Empty if there is nothing to do. */
 export function look(
   memory: Memory,
   { isLow, nowMillis, status }: Seen
@@ -41,18 +41,18 @@ export function look(
   if (status.role !== "Leader") {
     return { memory: { ...memory, followed: status.leader ?? memory.followed }, asked: [] }
   }
-  const asked = isLow && nowMillis >= memory.notBeforeMillis ? successorsOf(status) : []
-  if (asked.length === 0) return { memory, asked }
-  return { memory: { ...memory, notBeforeMillis: nowMillis + askAgainMillis }, asked }
+  const candidates = isLow && nowMillis >= memory.notBeforeMillis ? successorsOf(status) : []
+  if (candidates.length === 0) return { memory, asked: candidates }
+  return { memory: { ...memory, notBeforeMillis: nowMillis + askAgainMillis }, asked: candidates }
 }
 
-/** What a member has answered; one of an earlier release, or that cannot be reached, does not say. */
+/** A member's answer. `canLead` is `undefined` if the member is unreachable or runs an earlier release. */
 export interface Answer {
   readonly member: MemberId
   readonly canLead: boolean | undefined
 }
 
-/** Of members in the order in which they were asked. */
+/** Picks the successor. `answers` are in the order in which the members were asked. */
 export const chosen = (
   { followed }: Memory,
   answers: ReadonlyArray<Answer>
@@ -60,7 +60,7 @@ export const chosen = (
   answers.find(({ canLead }) => canLead === true)?.member ??
   answers.find(({ canLead, member }) => canLead === undefined && member !== followed)?.member
 
-/** The next one is a minute away, also if this one comes to nothing. */
+/** Records the start of a hand-over. The next is a minute away, even if this attempt fails. */
 export const begun = (memory: Memory, nowMillis: number): Memory => ({
   ...memory,
   notBeforeMillis: nowMillis + pauseMillis

@@ -1,4 +1,4 @@
-/** What the applier has applied; it is asked itself, and lets nobody apply anything. */
+/** Provides the applier itself as a read-only view of the applied state. */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { AppliedState } from "../../services/engine/AppliedState.ts"

@@ -2,8 +2,8 @@
  * Loads the applied state, checks it against the log and the keystore, and makes the applier
  * (SPEC §11, §13, §17).
  *
- * What must never happen: an opening that serves with a key it cannot unwrap, with the state of
- * another cluster, or with a wrap flag that is not what the state says.
+ * The node must not open if it cannot unwrap a key, or if the state belongs to another cluster. The wrap
+ * flag must match the state.
  * Proof: `test/layers/admission/StartUpGuards.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -43,8 +43,8 @@ const make = Effect.gen(function* () {
   }
   yield* guardAppliedIndex(state)
   yield* guardCutover(state)
-  const sealed = SealedState.problemOf(state, store.reader)
-  if (sealed !== undefined) return yield* sealed
+  const sealingProblem = SealedState.problemOf(state, store.reader)
+  if (sealingProblem !== undefined) return yield* sealingProblem
   const { keys } = state.sidecar
   if (keys.length > 0) yield* keystore.unwrap(keys)
 
@@ -64,18 +64,18 @@ const make = Effect.gen(function* () {
   return applier
 })
 
-/** A state that was lost before its first flush is made anew: the log replays into it. */
+/** Recreates a state that was lost before its first flush. The log is then replayed into it. */
 const loadOrCreate = Effect.gen(function* () {
   const { clusterId, groupId } = yield* Opening
   const store = yield* StateStore
-  const found = yield* Effect.fromResult(ReplicatedState.load(store.reader, groupId))
-  if (found !== undefined) return found
-  const created = ReplicatedState.initial({ groupId, clusterId })
-  yield* attempt(() => store.transact((transaction) => created.save(transaction, undefined)))
-  return created
+  const stored = yield* Effect.fromResult(ReplicatedState.load(store.reader, groupId))
+  if (stored !== undefined) return stored
+  const initial = ReplicatedState.initial({ groupId, clusterId })
+  yield* attempt(() => store.transact((transaction) => initial.save(transaction, undefined)))
+  return initial
 })
 
-/** SPEC §17: applied index within `[first log index − 1, last log index]`. */
+/** SPEC §17: the applied index must be within `[first log index − 1, last log index]`. */
 const guardAppliedIndex = Effect.fnUntraced(function* (state: ReplicatedState.ReplicatedState) {
   const { reader } = yield* RaftLogStore
   const { index } = state.applied
@@ -86,7 +86,7 @@ const guardAppliedIndex = Effect.fnUntraced(function* (state: ReplicatedState.Re
   }
 })
 
-/** SPEC §17: where the log begins and what the state says of the cutover tell one story. */
+/** SPEC §17: the log's snapshot pointer and the state must agree about the cutover. */
 const guardCutover = Effect.fnUntraced(function* (state: ReplicatedState.ReplicatedState) {
   const snapshot = (yield* RaftLogStore).snapshotPointer()
   const cutover = state.sidecar.raftEnvelopeCutoverIndex

@@ -1,9 +1,9 @@
 /**
- * The synchronous half of the engine: what each input does to the core, and who is told what.
+ * The synchronous half of the engine: passes each input to the core, and answers the waiting callers.
  *
- * Everything per entry, per message and per proposal happens here, without Effect; the loop around it
- * is `Round`. What must never happen: an append the guard has not let pass; an answer to a
- * proposer whose entry is not applied; a step that a message of another member makes fail.
+ * All work per entry, message and proposal happens here, without Effect. `Round` is the loop around it.
+ * Every proposal must pass the append guard. A proposer gets its result only after its entry is applied.
+ * No message from another member may make a step of the core throw.
  * Proof: `test/layers/engine/RaftEngine.test.ts`, `test/simulation/Simulation.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -46,7 +46,7 @@ export interface Parts extends Omit<WriterParts, "leadership">, MembersParts {
     NodeSettings,
     "electionTicks" | "inboxCountMax" | "readTimeoutMillis" | "receivedBytesMax" | "tickMillis"
   >
-  /** Random: the ids of another opening are different ones. */
+  /** Random, so that each opening uses different ids. */
   readonly firstProposalId: ProposalId
   readonly firstReadId: bigint
 }
@@ -62,11 +62,11 @@ export class Driver {
   private readonly parts: Parts
   private readonly pending = new PendingProposals()
   private readonly transfer: Transfer
-  /** Appended in this round, not durable yet. */
+  /** Entries appended in this round that are not durable yet. */
   private appended: Array<{ readonly position: Position.Position; readonly resume: AppendResume }> =
     []
   private awaitingSealing: Array<SealingResume> = []
-  /** Snapshots of this round. */
+  /** Snapshots that arrived in this round. */
   private arrived: Array<SnapshotArrived> = []
   private nextProposalId: ProposalId
   private readonly encryption: EncryptionReport
@@ -105,7 +105,7 @@ export class Driver {
     return { _tag: "Open", term: this.leadership.term }
   }
 
-  /** Who is to be told later is noted last: if a step throws, nobody here knows of the input. */
+  /** A waiting caller is recorded last, so that a step that throws leaves no trace of the input here. */
   accept(input: Input): void {
     switch (input._tag) {
       case "Tick":
@@ -134,7 +134,7 @@ export class Driver {
     }
   }
 
-  /** All inputs of a round were accepted: reads of one round share one read index. */
+  /** Called after a round has accepted all its inputs. The reads of one round share one read index. */
   accepted(): void {
     this.observe()
     if (this.reads.isAsked) this.askReadIndex()
@@ -150,7 +150,7 @@ export class Driver {
     for (const { index, requestId } of ready.readStates) this.reads.confirmed(requestId, index)
   }
 
-  /** One entry has been applied, durably or not: the log is what makes it durable. */
+  /** Answers for an applied entry. The state need not be durable yet, because the log is. */
   answer(entry: Entry, outcome: AppliedOutcome): void {
     this.guard.applied(entry.index, { isCutOver: this.isCutOver() })
     if (entry.kind === "noop") this.leadership.noopApplied(entry.term)
@@ -160,17 +160,17 @@ export class Driver {
     this.pending.applied(entry, id, outcome)
   }
 
-  /** Has this node everything up to this index? Then it needs no snapshot of it. */
+  /** Whether the commit index has reached `index`. If so, this node needs no snapshot at that index. */
   holds(index: LogIndex): boolean {
     return index <= this.parts.raft.status().commit
   }
 
-  /** The content of a snapshot that the core has taken over in this round. */
+  /** Returns the content of the snapshot that the core accepted in this round. */
   arrivedAt(index: LogIndex): Received | undefined {
     return this.arrived.find(({ received }) => received.of.ceiling === index)?.received
   }
 
-  /** The snapshot is in place of log and state: every entry that was in the log is void. */
+  /** The snapshot has replaced the log and the state, so every earlier entry of the log is gone. */
   installed(index: LogIndex): void {
     this.guard.applied(index, { isCutOver: this.isCutOver() })
     this.guard.truncated(Position.after(index))
@@ -179,7 +179,7 @@ export class Driver {
     this.parts.telemetry.report({ _tag: "SnapshotInstalled", index })
   }
 
-  /** A round is over: what it has changed is told to those who wait. */
+  /** Ends a round: reports what changed, and answers the callers that waited for it. */
   finished(): void {
     this.members.settle()
     this.observe()
@@ -191,7 +191,7 @@ export class Driver {
     for (const { resume } of arrived) resume(Effect.void)
   }
 
-  /** The raft DEK that this leader should replace by itself, and has not begun to; disturbs no cutover. */
+  /** Returns the raft DEK that this leader should start to rotate now. Never during a cutover. */
   keyToRotate(): KeyId | undefined {
     const { applier, barrier } = this.parts
     if (!this.writer.isKeyWorn() || !this.writer.isRegistered) return undefined
@@ -201,7 +201,7 @@ export class Driver {
     return this.leadership.startsRotation(keyId) ? keyId : undefined
   }
 
-  /** Proposes the command that replaces the raft DEK. Nobody waits for it: it shows when it is applied. */
+  /** Proposes the command that replaces the raft DEK. No caller waits; the rotation is logged at apply. */
   rotate(body: Uint8Array): void {
     const { term } = this.leadership
     let isAnswered = false
@@ -209,18 +209,18 @@ export class Driver {
       isAnswered = true
     }
     this.propose({ body, term, toBeSealed: this.isCutOver(), onEvent: () => {} }, resume)
-    // What is appended is answered in a later turn, when it is durable.
+    // Only a rejection is answered at once. An appended entry is answered later, when it is durable.
     if (isAnswered) this.leadership.rotationRefused()
   }
 
-  /** Nothing is applied or answered any more; everybody who waits is told. */
+  /** Fails every waiting caller with `NodeStopped`. Nothing is applied or answered after this. */
   stop(reason: string): void {
     this.stopReason = reason
     const stopped = Effect.fail(new NodeStopped({ reason }))
     const { appended, awaitingSealing } = this
     this.appended = []
     this.awaitingSealing = []
-    // Each proposer is told once: by its rejection if it was not durable yet, else by an event.
+    // Each proposer is notified once: by a rejection if its entry is not durable yet, otherwise by an event.
     for (const { position } of appended) this.pending.forget(position)
     this.pending.stopped(reason)
     for (const { resume } of appended) resume(stopped)
@@ -231,7 +231,7 @@ export class Driver {
     this.arrived = []
   }
 
-  /** An input that came after the stop, or was not accepted before it. */
+  /** Fails an input that arrived after the stop, or that was not accepted before it. */
   refuse(input: Input): void {
     const stopped = Effect.fail(new NodeStopped({ reason: this.stopReason ?? "shut down" }))
     if ("resume" in input) input.resume(stopped)
@@ -244,7 +244,7 @@ export class Driver {
     this.leadership.tick()
   }
 
-  /** The core takes it over, or has no use for it; either way the round answers. */
+  /** The core may accept or ignore the snapshot. The end of the round answers in both cases. */
   private snapshotArrived(arrived: SnapshotArrived): void {
     if (this.parts.raft.problemOf(arrived.message) === undefined) {
       this.parts.raft.step(arrived.message)
@@ -275,7 +275,7 @@ export class Driver {
     this.appended.push({ position: appended, resume })
   }
 
-  /** The one way into this leader's log; `waiting` is told what becomes of the entry at its index. */
+  /** Appends an entry that a caller waits for. `waiting` returns the listener for the entry's events. */
   private append(
     { data, kind, proposalId }: Draft & { readonly proposalId?: ProposalId },
     waiting: (index: LogIndex) => (event: ProposalEvent) => void
@@ -287,7 +287,7 @@ export class Driver {
     return { index, term }
   }
 
-  /** Why this proposal is not to be appended, in the order of SPEC §9, §10, §13. */
+  /** Returns why this proposal must not be appended. The checks follow the order of SPEC §9, §10, §13. */
   private rejectionOf({ term, toBeSealed }: Proposal): ProposeRejection | undefined {
     const refusal = this.refusalIn(term)
     if (refusal !== undefined) return refusal
@@ -296,21 +296,21 @@ export class Driver {
     return maySeal ? undefined : new LeaderNotReady({ awaits: "registration" })
   }
 
-  /** Why nothing is taken in that was decided in this term; `undefined`: in whatever term. */
+  /** Returns why a request decided in `term` is refused. With `undefined`, any term will do. */
   private refusalIn(term: Term | undefined): Shut["reason"] | undefined {
     const intake = this.intake()
     if (intake._tag === "Shut") return intake.reason
     return term === undefined || intake.term === term ? undefined : this.leadership.notLeader()
   }
 
-  /** A leader that hands over, or was removed, takes nothing in: soon there is another to be asked. */
+  /** A leader that is handing over or was removed answers `NotLeader`: another node will lead soon. */
   private refusalOf(rejected: Rejected): NotLeader | TooManyProposals {
     if (rejected._tag !== "UncommittedTooLarge") return this.leadership.notLeader()
     const { uncommittedBytes: pendingBytes } = rejected
     return new TooManyProposals({ pendingCount: this.pending.count, pendingBytes })
   }
 
-  /** Its asker is answered when it is applied, or when this term is left. */
+  /** The caller is answered when the change is applied, or when this node stops leading in this term. */
   private changeMembership({ change, resume, term }: ChangeMembership): void {
     const refusal = this.refusalIn(term)
     if (refusal !== undefined) return resume(Effect.fail(refusal))
@@ -326,7 +326,7 @@ export class Driver {
     resume(Effect.fail(new MembershipChangeRefused({ reason: appended.reason })))
   }
 
-  /** On behalf of another node; its asker is answered in the same way. */
+  /** Registers another node as a writer. The caller is answered as for a membership change. */
   private registerWriter({ resume, term, writer }: RegisterWriter): void {
     const refusal = this.refusalIn(term)
     if (refusal !== undefined) return resume(Effect.fail(refusal))
@@ -347,30 +347,30 @@ export class Driver {
     const { leader, role, term } = this.parts.raft.standing()
     const { isLeader: wasLeader, leader: leaderBefore, term: termBefore } = this.leadership
     const isRequested = this.transfer.pending.isPending
-    const left = this.leadership.observe({ term, isLeader: role === "Leader", leader })
+    const endedTerm = this.leadership.observe({ term, isLeader: role === "Leader", leader })
     if (leader !== leaderBefore || term !== termBefore) this.reads.leaderChanged()
     if (role !== "Leader") this.transfer.pending.leaderIs(leader)
-    if (left !== undefined) {
-      const event = { _tag: "LeadershipLost", term: left, leader } as const
+    if (endedTerm !== undefined) {
+      const event = { _tag: "LeadershipLost", term: endedTerm, leader } as const
       this.parts.telemetry.report(isRequested ? { ...event, isRequested } : event)
     }
-    if (this.leadership.isLeader && (!wasLeader || left !== undefined)) {
+    if (this.leadership.isLeader && (!wasLeader || endedTerm !== undefined)) {
       this.parts.telemetry.counters.leadershipsGained += 1
       this.parts.telemetry.report({ _tag: "LeadershipGained", term })
     }
     this.parts.barrier.enterTerm(term)
-    if (left === undefined) return
-    // Also if it steps down within the term: it never leads that one again.
-    this.parts.barrier.enterTerm(Position.nextTerm(left))
-    this.pending.termLeft(left)
+    if (endedTerm === undefined) return
+    // The node may have stepped down within the term. It never leads that term again.
+    this.parts.barrier.enterTerm(Position.nextTerm(endedTerm))
+    this.pending.termLeft(endedTerm)
     const notLeader = Effect.fail(this.leadership.notLeader())
     for (const resume of this.awaitingSealing) resume(notLeader)
     this.awaitingSealing = []
   }
 
   /**
-   * A leader's own reads wait for its noop: before it, even a lone voter's commit index may be an old
-   * one. Anybody else asks the leader, which sees to the same.
+   * A leader refuses its own reads until its noop is applied: before that, even a sole voter's commit index
+   * may be stale. Any other member asks the leader, which follows the same rule.
    */
   private askReadIndex(): void {
     const intake = this.intake()

@@ -1,8 +1,8 @@
 /**
- * What is told of the replicated encryption state as it changes, on every node: phases, active DEKs, and the
- * end of a rewrite.
+ * Logs changes of the replicated encryption state on every node: a new phase, a new active DEK, and the end
+ * of a rewrite.
  *
- * What must never happen: a report per round; one of a state that is not applied. Proof:
+ * Each change is logged once, and only after it is applied. Proof:
  * `test/layers/telemetry/NodeEvents.test.ts`.
  */
 import type { Resealing } from "../../domain/apply/ResealingRecord.ts"
@@ -10,21 +10,21 @@ import * as SidecarState from "../../domain/encryption/SidecarState.ts"
 import type { Applier } from "../../services/engine/Applier.ts"
 import type { Telemetry } from "../../services/telemetry/Telemetry.ts"
 
-type Reported = Pick<Applier["Service"], "resealing" | "sidecar">
+type EncryptionState = Pick<Applier["Service"], "resealing" | "sidecar">
 
 export class EncryptionReport {
   private readonly telemetry: Telemetry["Service"]
   private before: SidecarState.SidecarState
   private rewrite: Resealing | undefined
 
-  constructor(telemetry: Telemetry["Service"], opened: Reported) {
+  constructor(telemetry: Telemetry["Service"], initial: EncryptionState) {
     this.telemetry = telemetry
-    this.before = opened.sidecar
-    this.rewrite = opened.resealing
+    this.before = initial.sidecar
+    this.rewrite = initial.resealing
   }
 
-  /** A round is over. */
-  applied({ resealing, sidecar }: Reported): void {
+  /** Called at the end of each round. */
+  applied({ resealing, sidecar }: EncryptionState): void {
     if (resealing !== this.rewrite) this.rewritten(resealing)
     const { before } = this
     if (sidecar === before) return

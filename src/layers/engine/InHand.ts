@@ -1,9 +1,9 @@
 /**
- * What a round has taken from the inbox, while the driver accepts it one after the other.
+ * Holds the inputs that a round has taken from the inbox, while the driver accepts them one by one.
  *
- * An input is here until it is accepted in full; from then on the driver knows who waits for it. What
- * must never happen: an input that is neither in the inbox, nor here, nor known to the driver, because
- * a step threw or the loop was interrupted; one that is told twice how it ended.
+ * An input stays here until it is fully accepted; from then on the driver tracks its caller. So an input is
+ * always in the inbox, here, or known to the driver, even if a step throws or the loop is interrupted.
+ * No caller is answered twice.
  * Proof: `test/layers/engine/InHand.test.ts`.
  */
 import type { Driver } from "./Driver.ts"
@@ -11,7 +11,7 @@ import type { Input } from "./Input.ts"
 
 const nothing: ReadonlyArray<Input> = []
 
-/** Mutable: one per engine, driven by its single fibre. */
+/** Mutable: one per engine, driven by its single fiber. */
 export class InHand {
   private inputs = nothing
   private acceptedCount = 0
@@ -21,7 +21,7 @@ export class InHand {
     this.acceptedCount = 0
   }
 
-  /** If one makes this throw, that one and those after it stay here. */
+  /** If the driver throws, the failing input and all later inputs stay here. */
   acceptAll(driver: Pick<Driver, "accept">): void {
     const { inputs } = this
     for (; this.acceptedCount < inputs.length; this.acceptedCount += 1) {
@@ -30,10 +30,10 @@ export class InHand {
     this.take(nothing)
   }
 
-  /** Those that nobody accepts any more. */
+  /** Removes and returns the inputs that were not accepted. */
   giveUp(): ReadonlyArray<Input> {
-    const left = this.inputs.slice(this.acceptedCount)
+    const remaining = this.inputs.slice(this.acceptedCount)
     this.take(nothing)
-    return left
+    return remaining
   }
 }

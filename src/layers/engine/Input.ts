@@ -1,4 +1,4 @@
-/** What the inbox of the engine's driver carries, and how those who ask are answered. */
+/** The inputs in the inbox of the engine's driver, and the callbacks that answer their callers. */
 import type * as Effect from "effect/Effect"
 import type { WriterIdentity } from "../../domain/encryption/WriterIdentity.ts"
 import type { NodeStopped, NotLeader, TooManyProposals } from "../../domain/engine/Errors.ts"
@@ -18,7 +18,7 @@ import type {
 } from "../../services/engine/RaftEngine.ts"
 import type { Received } from "./SnapshotInstall.ts"
 
-/** Answers whoever asked, once; a later answer is not heard. */
+/** Answers the caller. Only the first call has an effect. */
 export type Resume<A, E> = (effect: Effect.Effect<A, E>) => void
 
 export type AppendResume = Resume<Position, ProposeRejection>
@@ -38,9 +38,9 @@ export type Input =
     }
   | Question
 
-/** Somebody waits for the answer. */
+/** An input whose caller waits for an answer. */
 export type Question =
-  /** Its content is complete and durable, beside the state that counts. */
+  /** The snapshot's content is complete and durable, staged beside the current state. */
   | {
       readonly _tag: "SnapshotArrived"
       readonly message: InstallSnapshot
@@ -53,7 +53,7 @@ export type Question =
   | {
       readonly _tag: "ChangeMembership"
       readonly change: MembershipChange
-      /** In which it is to be made, if it matters. */
+      /** The term in which the change must be made; `undefined` for any term. */
       readonly term: Term | undefined
       readonly resume: ChangeResume
     }

@@ -1,10 +1,9 @@
 /**
- * Compacts the log in a fibre of its own, which waits until there is something to do (SPEC §16).
+ * Compacts the log in a fiber of its own, so that it never delays the engine's loop (SPEC §16).
  *
- * How far is read from the durable state when it begins, not from what has been applied: applied entries may
- * be lost with the commits that wait. Behind a change of the KEKs it forgets what was before. What must never
- * happen here: a compaction that holds up the engine's loop. Proof:
- * `test/layers/engine/LogCompaction.test.ts`.
+ * The limit of a compaction comes from the durable state, not from the applied index: a crash can lose
+ * applied entries that are not flushed yet. After a change of the KEKs, the log is compacted through that
+ * change. Proof: `test/layers/engine/LogCompaction.test.ts`.
  */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -30,7 +29,7 @@ import { StateStore } from "../../services/storage/StateStore.ts"
 
 export interface Options {
   readonly groupId: GroupId
-  /** Done before anything is forgotten that the state holds durably. */
+  /** Runs before each compaction. */
   readonly before?: Effect.Effect<void, LogWriteFailure> | undefined
 }
 
@@ -50,44 +49,44 @@ const make = Effect.fnUntraced(function* ({ before = Effect.void, groupId }: Opt
     bytes: bytes()
   })
 
-  /** Both records are read in one turn, so of one commit. */
-  const due = (
-    asked: ReadonlyArray<Asked>
+  /** Reads both records synchronously, so that they come from the same commit. */
+  const dueCompaction = (
+    requests: ReadonlyArray<CompactionRequest>
   ): Result.Result<Due | undefined, RecordCorrupted | SidecarInconsistent> =>
     Result.gen(function* () {
       const applied = yield* ReplicatedState.appliedOf(durable, groupId)
       const index = applied?.index ?? Position.noIndex
-      const through = throughOf(extent(), index, limits, asked)
+      const through = throughOf(extent(), index, limits, requests)
       if (through === undefined) return undefined
       const cutover = yield* ReplicatedState.cutoverOf(durable, groupId)
       return { through, cutover }
     })
 
-  /** What is in front of it has DEKs that another KEK opens: nobody who joins must come by that. */
+  /** Entries before this index hold DEKs that an old KEK opens. A joining node must not receive them. */
   const rewrapped = (): LogIndex | undefined => {
     const { rewrappedIndex } = sidecar.state()
     return rewrappedIndex >= reader.firstIndex() ? rewrappedIndex : undefined
   }
-  const withRewrapped = Effect.fnUntraced(function* (asked: ReadonlyArray<Asked>) {
+  const withRewrapped = Effect.fnUntraced(function* (requests: ReadonlyArray<CompactionRequest>) {
     const through = rewrapped()
-    if (through === undefined) return asked
+    if (through === undefined) return requests
     yield* flush
-    return [...asked, { through, done: Deferred.makeUnsafe<void>() }]
+    return [...requests, { through, done: Deferred.makeUnsafe<void>() }]
   })
 
-  const wanted = Latch.makeUnsafe(false)
-  const waiting: Array<Asked> = []
+  const hasWork = Latch.makeUnsafe(false)
+  const waiting: Array<CompactionRequest> = []
   const step = Effect.gen(function* () {
-    yield* wanted.await
-    wanted.closeUnsafe()
+    yield* hasWork.await
+    hasWork.closeUnsafe()
     if (Compaction.isDue(extent(), limits)) yield* flush
-    const asked = yield* withRewrapped(waiting.splice(0))
-    const compaction = yield* Effect.suspend(() => Effect.fromResult(due(asked))).pipe(
-      // The opening has read it: this node has written what contradicts itself.
+    const requests = yield* withRewrapped(waiting.splice(0))
+    const compaction = yield* Effect.suspend(() => Effect.fromResult(dueCompaction(requests))).pipe(
+      // Start-up has checked the sidecar, so an inconsistency now is a bug in this node.
       Effect.catchTag("SidecarInconsistent", Effect.die)
     )
     if (compaction !== undefined) yield* Effect.andThen(before, compact(compaction))
-    for (const { done } of asked) Deferred.doneUnsafe(done, Exit.void)
+    for (const { done } of requests) Deferred.doneUnsafe(done, Exit.void)
   })
   const failure = yield* Deferred.make<
     never,
@@ -98,26 +97,26 @@ const make = Effect.fnUntraced(function* ({ before = Effect.void, groupId }: Opt
   )
   return LogCompaction.of({
     progressed: () => {
-      if (Compaction.isDue(extent(), limits) || rewrapped() !== undefined) wanted.openUnsafe()
+      if (Compaction.isDue(extent(), limits) || rewrapped() !== undefined) hasWork.openUnsafe()
     },
     forget: (through) =>
       Effect.suspend(() => {
         const done = Deferred.makeUnsafe<void>()
         waiting.push({ through, done })
-        wanted.openUnsafe()
+        hasWork.openUnsafe()
         return Effect.raceFirst(Deferred.await(done), Deferred.await(failure))
       }),
     failed: Deferred.await(failure)
   })
 })
 
-/** Somebody who waits until it is forgotten. */
-interface Asked {
+/** A caller that waits until the log is compacted through an index. */
+interface CompactionRequest {
   readonly through: LogIndex
   readonly done: Deferred.Deferred<void>
 }
 
-/** What is left when somebody asks: members that lag a little need no snapshot. */
+/** The tail that a requested compaction keeps, so that members that lag a little need no snapshot. */
 const shortest: Compaction.CompactionLimits = {
   entriesMax: 0,
   bytesMax: 16 * Limits.mebibyte,
@@ -128,13 +127,13 @@ function throughOf(
   extent: Compaction.LogExtent,
   durable: LogIndex,
   limits: Compaction.CompactionLimits,
-  asked: ReadonlyArray<Asked>
+  requests: ReadonlyArray<CompactionRequest>
 ): LogIndex | undefined {
-  if (asked.length === 0) return Compaction.through(extent, durable, limits)
-  const least = Math.max(...asked.map(({ through }) => through)) as LogIndex
-  invariant(least <= durable, "what is forgotten is durable in the state")
+  if (requests.length === 0) return Compaction.through(extent, durable, limits)
+  const throughMin = Math.max(...requests.map(({ through }) => through)) as LogIndex
+  invariant(throughMin <= durable, "what is forgotten is durable in the state")
   const through = Compaction.through(extent, durable, shortest) ?? Position.before(extent.first)
-  const end = Position.larger(through, least)
+  const end = Position.larger(through, throughMin)
   return end < extent.first ? undefined : end
 }
 

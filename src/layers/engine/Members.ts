@@ -1,10 +1,10 @@
 /**
- * What a change of the membership does to this node: to its core, to its transport, and to whether it
- * has anything left to do here (SPEC §15).
+ * Applies membership changes to this node's core and transport, and detects that the node was removed
+ * (SPEC §15).
  *
- * A configuration counts once it is applied, in the core as in the state. What must never happen: a core
- * with another configuration than the applied state; a campaign of a node that is no sole voter before
- * its time. Proof: `test/simulation/Simulation.test.ts`, `test/layers/engine/RaftEngineCluster.test.ts`.
+ * A configuration takes effect when it is applied, so the core and the applied state always have the same
+ * configuration. Only a sole voter campaigns without waiting for the election time-out.
+ * Proof: `test/simulation/Simulation.test.ts`, `test/layers/engine/RaftEngineCluster.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import {
@@ -42,7 +42,7 @@ export interface Parts {
 
 export class RaftEngineMembers {
   private readonly parts: Parts
-  /** Changes of this round, to be told of when it is over. */
+  /** Whether the members changed in this round. `settle` acts on it. */
   private hasChanged = false
   private wasRemoved: boolean
 
@@ -52,8 +52,8 @@ export class RaftEngineMembers {
   }
 
   /**
-   * Was this node a member, and is none any more? One that is about to join is not removed: its id is
-   * one that the members it knows of do not know yet.
+   * Whether this node was a member and no longer is. A joining node does not count as removed: the state
+   * that it has applied so far has not assigned its id yet.
    */
   get isRemoved(): boolean {
     const { applier, opening } = this.parts
@@ -61,13 +61,13 @@ export class RaftEngineMembers {
     return opening.memberId < nextMemberId && !byId.has(opening.memberId)
   }
 
-  /** At start: whom to talk to, and whether there is anybody to wait for. */
+  /** At start-up: gives the transport its peers, and campaigns if this node is the sole voter. */
   begin(): void {
     this.setPeers()
     this.campaignIfAlone()
   }
 
-  /** The entry is applied to the state; between `ready` and `advance`. */
+  /** Called between `ready` and `advance`, after the entry was applied to the state. */
   applied({ data, index }: Entry, applied: AppliedOutcome): void {
     if (applied._tag === "Level") this.replaced()
     if (applied._tag !== "Membership") return
@@ -84,14 +84,14 @@ export class RaftEngineMembers {
     })
   }
 
-  /** The rows are others: a snapshot has brought them, to the core as well, or they have pins now. */
+  /** The member rows changed without a membership entry: a snapshot replaced them, or they gained pins. */
   replaced(): void {
     this.hasChanged = true
   }
 
   /**
-   * The round is over. Only now, because a member that is removed is still sent, in the round that
-   * removes it, the commit index by which it learns so.
+   * Updates the peers at the end of the round, and no earlier. The round that removes a member must still
+   * send it the commit index, from which it learns of its removal.
    */
   settle(): void {
     if (!this.hasChanged) return
@@ -108,11 +108,11 @@ export class RaftEngineMembers {
   private setPeers(): void {
     const { applier, opening, transport } = this.parts
     const { byId, level, nextMemberId } = applier.members
-    const known = { nextMemberId, isPinned: level >= Level.pinned }
-    transport.setPeers(peersOf(byId.values(), opening.memberId), known)
+    const roster = { nextMemberId, isPinned: level >= Level.pinned }
+    transport.setPeers(peersOf(byId.values(), opening.memberId), roster)
   }
 
-  /** Nobody else's vote is needed, so nothing is waited for. */
+  /** A sole voter needs no other vote, so it does not wait for the election time-out. */
   campaignIfAlone(): void {
     const { raft } = this.parts
     const { id, membership, role } = raft.status()
@@ -120,13 +120,13 @@ export class RaftEngineMembers {
   }
 }
 
-/** Everybody else who can be reached. */
+/** Returns the other members that have an address. */
 const peersOf = (members: Iterable<Member>, self: MemberId): ReadonlyArray<Peer> =>
   [...members].flatMap(({ address, id, incarnation, nodeName, pin }) =>
     id === self || address === undefined ? [] : [{ id, nodeName, incarnation, address, pin }]
   )
 
-/** What the asker of a change is told by the first event: the first one ends its wait. */
+/** Turns the first event of a membership change into its caller's answer. */
 export function changeAnswer(
   index: LogIndex,
   event: ProposalEvent

@@ -1,9 +1,8 @@
 /**
- * Work of others that must not meet a write of the engine or an entry being applied: the loop does it itself,
- * between two rounds.
+ * Work that must not overlap with a log write or an apply. The engine's loop runs it between two rounds.
  *
- * The next round comes with the next tick at the latest. What must never happen:
- * work that is begun and nobody is told how it ended; a round after one that has failed.
+ * The work starts with the next tick at the latest. Its caller always learns how it ended. If the work
+ * fails, no further round runs.
  * Proof: `test/layers/engine/Moments.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -11,7 +10,7 @@ import { NodeStopped } from "../../domain/engine/Errors.ts"
 import type { EngineFailure } from "../../services/engine/EngineFailure.ts"
 
 interface Moment {
-  /** Tells whoever asked, unless it fails. */
+  /** Runs the work, and answers the caller if it succeeds. */
   readonly work: Effect.Effect<void, EngineFailure>
   readonly refuse: (stopped: NodeStopped) => void
 }
@@ -32,14 +31,14 @@ export class Moments {
       Effect.callback<A, NodeStopped>((resume) => {
         const refuse = (stopped: NodeStopped) => resume(Effect.fail(stopped))
         if (this.stopped !== undefined) return refuse(this.stopped)
-        const told = Effect.map(work, (answer) => resume(Effect.succeed(answer)))
-        this.waiting = [...this.waiting, { work: told, refuse }]
+        const workAndAnswer = Effect.map(work, (answer) => resume(Effect.succeed(answer)))
+        this.waiting = [...this.waiting, { work: workAndAnswer, refuse }]
         this.onAsked()
       })
     )
   }
 
-  /** By the loop. One that fails stays here, and is told when the engine stops for it. */
+  /** The loop runs this. Work that fails stays in the list, so that `stop` answers its caller. */
   get run(): Effect.Effect<void, EngineFailure> {
     return Effect.whileLoop({
       while: () => this.isAsked,

@@ -1,10 +1,10 @@
 /**
- * The engine: one fibre that loops over the rounds of `Round`, one bounded inbox, and how it
- * begins and ends (SPEC §9–§13).
+ * The engine: one fiber that runs `Round` in a loop, one bounded inbox, start-up and shutdown
+ * (SPEC §9–§13).
  *
- * Everything that takes time, waits or may fail in the world is here and in the round; what is decided
- * is in `Driver`. What must never happen: somebody who waits and is told nothing. No promise,
- * timer, clock or randomness but through a service, so that a simulated scheduler can run it.
+ * Everything that waits or does I/O is here and in `Round`; `Driver` makes the decisions. Every waiting
+ * caller must get an answer. Timers, clocks and randomness come only from services, and there are no
+ * promises, so that a simulated scheduler can run the engine.
  * Proof: `test/layers/engine/RaftEngine.test.ts`, `test/simulation/`.
  */
 import * as Cause from "effect/Cause"
@@ -79,18 +79,18 @@ const make = Effect.gen(function* () {
   yield* reportOpened(raft)
   const parts = { driver, inbox, inHand: new InHand(), failure, moments, replay }
   const { halted, onExit } = makeEnd({ ...parts, report })
-  /** Waits for the driver's answer, which comes in any case once the input is in the inbox. */
+  /** Waits for the driver's answer. Every input that enters the inbox gets an answer. */
   const ask = <A, E>(
     input: (resume: (answer: Effect.Effect<A, E | TooManyProposals>) => void) => Question
   ) =>
     Effect.callback<A, E | TooManyProposals>((resume) => {
-      const asked = input(resume)
-      if (driver.isStopped) driver.refuse(asked)
-      else if (!Queue.offerUnsafe(inbox, asked)) {
+      const question = input(resume)
+      if (driver.isStopped) driver.refuse(question)
+      else if (!Queue.offerUnsafe(inbox, question)) {
         resume(Effect.fail(new TooManyProposals({ pendingCount: inboxCountMax, pendingBytes: 0 })))
       }
     })
-  /** For what must not be lost; there is room again after some rounds. */
+  /** Offers an input that must not be lost. Retries every tick while the inbox is full. */
   const offer = (input: Input): Effect.Effect<void> =>
     Effect.suspend(() =>
       driver.isStopped || Queue.offerUnsafe(inbox, input)
@@ -118,7 +118,7 @@ const make = Effect.gen(function* () {
         resume
       })),
     registerWriter: (writer, term) =>
-      ask<RegistrationOutcome, RegisterWriterFailure>(registering(writer, term)),
+      ask<RegistrationOutcome, RegisterWriterFailure>(registrationInput(writer, term)),
     transferLeadership: (to) =>
       ask<void, TransferFailure>((resume) => ({ _tag: "Transfer", to, resume })),
     betweenRounds: (work) => moments.ask(work),
@@ -126,7 +126,7 @@ const make = Effect.gen(function* () {
     isMembershipPending: () => raft.isMembershipPending,
     markerCounts: () => driver.guard.markerCounts,
     status: () => (driver.isStopped ? leaderless(raft.status()) : raft.status()),
-    watchLeadership: (told) => driver.leadership.watch(told),
+    watchLeadership: (listener) => driver.leadership.watch(listener),
     isRemoved: () => driver.members.isRemoved,
     leaderlessMillis: () => driver.leadership.leaderlessTicks * tickMillis,
     candidacyRenounced: () => driver.writer.renounced,
@@ -161,7 +161,7 @@ const startLoop = Effect.fnUntraced(function* (
   return appliedBeyond
 })
 
-/** The core stands still as it was when the engine stopped, which may be as the leader. */
+/** Hides the role of a stopped core, which keeps its last state and may still claim to lead. */
 const leaderless = (status: Status): Status => ({
   ...status,
   role: "Follower",
@@ -170,7 +170,7 @@ const leaderless = (status: Status): Status => ({
   progress: new Map()
 })
 
-/** Whoever still waits is told, and only then that the engine has stopped. */
+/** Handles the end of the loop: fails all waiting callers first, and only then fails `stopped`. */
 const makeEnd = (parts: {
   readonly driver: Driver
   readonly inbox: Queue.Queue<Input>
@@ -198,7 +198,7 @@ const makeEnd = (parts: {
   return { onExit, halted: () => halt }
 }
 
-const registering =
+const registrationInput =
   (writer: WriterIdentity, term: Term) =>
   (resume: RegisterWriterResume): Question => ({ _tag: "RegisterWriter", writer, term, resume })
 
@@ -220,14 +220,14 @@ const makeProgress = Effect.map(Applier, (applier) => {
   return { appliedBeyond, notify }
 })
 
-/** What peers send waits in the inbox, as far as there is room. */
+/** Puts the messages of peers into the inbox, and drops those that do not fit. */
 const makeReceiver = (parts: {
   readonly driver: Driver
   readonly inbox: Queue.Queue<Input>
   readonly counters: Counters
 }): Receiver => {
   const { counters, driver, inbox } = parts
-  const isTaken = (message: Message) => {
+  const tryEnqueue = (message: Message) => {
     if (!driver.received.room.letIn(message)) return false
     if (Queue.offerUnsafe(inbox, { _tag: "Receive", message })) return true
     driver.received.room.taken(message)
@@ -235,13 +235,13 @@ const makeReceiver = (parts: {
   }
   return {
     message: (message) => {
-      if (!driver.isStopped && !isTaken(message)) counters.receivedMessages.dropped += 1
+      if (!driver.isStopped && !tryEnqueue(message)) counters.receivedMessages.dropped += 1
     },
     unreachable: (peer) => void Queue.offerUnsafe(inbox, { _tag: "Unreachable", peer })
   }
 }
 
-/** Every guard of the node has passed. */
+/** Logs `Opened`. Every start-up guard has passed by now. */
 const reportOpened = Effect.fnUntraced(function* (raft: Raft) {
   const { position, sidecar } = yield* Applier
   const { hasKek } = yield* Keystore
@@ -251,9 +251,9 @@ const reportOpened = Effect.fnUntraced(function* (raft: Raft) {
   const phase = SidecarState.phase(sidecar)
   const cutoverIndex = sidecar.raftEnvelopeCutoverIndex
   const { index: appliedIndex } = position
-  const where = { term, firstIndex, lastIndex, appliedIndex }
+  const logState = { term, firstIndex, lastIndex, appliedIndex }
   const { report } = yield* Telemetry
-  report({ _tag: "Opened", ...identity, ...where, phase, cutoverIndex, hasKek })
+  report({ _tag: "Opened", ...identity, ...logState, phase, cutoverIndex, hasKek })
 })
 
 const haltOf = (cause: Cause.Cause<EngineFailure>): Halt => {
@@ -264,7 +264,7 @@ const haltOf = (cause: Cause.Cause<EngineFailure>): Halt => {
   return { error: unwrapFenced(failure)._tag, reason, ...place }
 }
 
-/** Where a bug is, be it ours or that of a state machine; the world's failures need none. */
+/** Returns the stack of a bug in Sealog or in the state machine. Typed failures need no stack. */
 function stackOf(error: unknown): string | undefined {
   if (error instanceof ApplyFailed) {
     return error.cause instanceof Error ? error.cause.stack : undefined
@@ -331,7 +331,7 @@ const makeDriver = Effect.fnUntraced(function* (raft: Raft) {
   return { driver, replay: new Replay({ raft, driver, applier }) }
 })
 
-/** The markers already in the log above the applied index (SPEC §10), read in bounded pieces. */
+/** Gives the guard the markers above the applied index (SPEC §10). Reads the log in bounded pieces. */
 const findMarkers = Effect.fnUntraced(function* (
   driver: Driver,
   reader: RaftLogStore["Service"]["reader"],
@@ -353,7 +353,7 @@ const findMarkers = Effect.fnUntraced(function* (
 })
 
 /**
- * Fails to build with a damaged log. On release the loop is interrupted between two writes, and
- * whoever still waits is told `NodeStopped`.
+ * Fails to build if the log is damaged. On release the loop is interrupted between two writes, and callers
+ * that still wait get `NodeStopped`.
  */
 export const layer = Layer.effect(RaftEngine, make)

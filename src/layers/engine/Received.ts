@@ -1,9 +1,8 @@
 /**
- * The messages of peers on their way into the core: bounded while they wait, and believed only as far as
- * a correct member could have sent them.
+ * Passes the messages of peers to the core, and drops those that no correct member could have sent.
  *
- * What must never happen: a step that a message of another member makes fail; memory that grows with
- * what peers send. Proof: `test/domain/raft/Plausibility.test.ts`,
+ * No message may make a step of the core throw. The memory of waiting messages is bounded, however much the
+ * peers send. Proof: `test/domain/raft/Plausibility.test.ts`,
  * `test/layers/engine/RaftEngineCluster.test.ts`.
  */
 import { ReceivedMessages } from "../../domain/engine/ReceivedMessages.ts"
@@ -12,8 +11,8 @@ import type { Raft } from "../../domain/raft/Raft.ts"
 import type { NodeSettings } from "../../services/node/NodeConfig.ts"
 import type { Telemetry } from "../../services/telemetry/Telemetry.ts"
 
-/** Lines about messages that make no sense; whoever sends more of them has been heard of. */
-const toldProblemsMax = 64
+/** The most log lines about implausible messages. Further problems are only counted. */
+const loggedProblemsMax = 64
 
 export interface Parts {
   readonly raft: Raft
@@ -24,8 +23,8 @@ export interface Parts {
 export class RaftEngineReceived {
   readonly room: ReceivedMessages
   private readonly parts: Parts
-  /** Of whom what was refused, so that it is told once. */
-  private readonly toldProblems = new Set<string>()
+  /** Problems already logged, by peer and reason. */
+  private readonly loggedProblems = new Set<string>()
 
   constructor(parts: Parts) {
     this.parts = parts
@@ -35,7 +34,7 @@ export class RaftEngineReceived {
   step(message: Message): void {
     this.room.taken(message)
     const { raft, telemetry } = this.parts
-    // A snapshot comes with its content, and not this way.
+    // A real snapshot arrives with its content, as `SnapshotArrived`.
     const isBare = message._tag === "InstallSnapshot"
     const problem = isBare ? "bareSnapshot" : raft.problemOf(message)
     if (problem === undefined) {
@@ -44,9 +43,9 @@ export class RaftEngineReceived {
     }
     telemetry.counters.receivedMessages.implausible += 1
     const { _tag: kind, from: peer } = message
-    const told = `${peer} ${problem}`
-    if (this.toldProblems.has(told) || this.toldProblems.size >= toldProblemsMax) return
-    this.toldProblems.add(told)
+    const key = `${peer} ${problem}`
+    if (this.loggedProblems.has(key) || this.loggedProblems.size >= loggedProblemsMax) return
+    this.loggedProblems.add(key)
     telemetry.report({ _tag: "MessageImplausible", peer, kind, problem })
   }
 }

@@ -1,10 +1,10 @@
 /**
- * When an opening has caught up with its own log (SPEC §8): until then phase, revision and values are
- * those of an earlier moment.
+ * Signals when an opening has caught up with its own log (SPEC §8). Until then its phase, revision and
+ * values are out of date.
  *
- * A member of several has applied what its log says is committed; what was committed beyond that only a
- * leader can tell it. A lone voter has applied all of its log, and leads. It is over as well when the
- * engine stops, so nobody waits for ever. Proof: `test/layers/node/NodeStatus.test.ts`.
+ * A member of a larger cluster has caught up when it has applied its stored commit index; only a leader
+ * knows of later commits. A sole voter has caught up when it has applied its whole log and leads. The wait
+ * also ends when the engine stops. Proof: `test/layers/node/NodeStatus.test.ts`.
  */
 import type * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
@@ -32,7 +32,7 @@ export class Replay {
     return this.latch.await
   }
 
-  /** The engine has begun, a round has ended, or the loop. */
+  /** Called when the engine starts, after each round, and when the loop ends. */
   progressed(): void {
     if (this.isOver || !this.hasCaughtUp()) return
     this.isOver = true

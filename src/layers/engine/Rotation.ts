@@ -1,9 +1,9 @@
 /**
- * The rotation of the raft DEK that a leader begins by itself, before the epochs under it run out
- * (SPEC §6): at the end of a round, one proposal in a term for a DEK.
+ * The leader rotates the raft DEK by itself before the epochs under that key run out (SPEC §6). It proposes
+ * the rotation at the end of a round, once per term and DEK.
  *
- * It names the DEK it replaces, as an operator's does, so that of two leaders, or an operator beside, one
- * rotates. What must never happen: a node that stops because a DEK could not be drawn. Proof:
+ * The command names the DEK that it replaces, so of two concurrent rotations only the first takes effect.
+ * A failure to generate a DEK is logged and does not stop the node. Proof:
  * `test/layers/encryption/DekRotationByItself.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -14,10 +14,10 @@ import { attempt } from "../SynchronousFailure.ts"
 import type { Driver } from "./Driver.ts"
 
 export const makeRotate = Effect.fnUntraced(function* (driver: Driver) {
-  const drawn = yield* DekRotation.makeDrawn
+  const drawKey = yield* DekRotation.makeDrawn
   const { report } = yield* Telemetry
   return (keyId: KeyId) =>
-    Effect.matchEffect(drawn({ purpose: "raft", replaces: keyId }), {
+    Effect.matchEffect(drawKey({ purpose: "raft", replaces: keyId }), {
       onSuccess: ({ body }) => attempt(() => driver.rotate(body)),
       onFailure: ({ message: reason }) =>
         Effect.sync(() => report({ _tag: "DekNotRotated", keyId, reason }))

@@ -1,11 +1,10 @@
 /**
- * One round of the engine's loop: **persist → send → apply → answer** (SPEC §9–§13). What an earlier round
- * has persisted is applied while this one's entries are being written, and the entries themselves are on
- * their way to the others by then.
+ * One round of the engine's loop: **persist → send → apply → answer** (SPEC §9–§13). While a round writes
+ * its entries, they are already on their way to the followers, and earlier committed entries are applied.
  *
- * What must never happen: a message or an answer before the write that makes it true; a step past a failure;
- * a log that holds a change of the membership, and beside it a commit index from before the one that precedes
- * it. Proof: `test/layers/engine/RaftEngine.test.ts`, `test/simulation/`.
+ * A message or an answer is sent only after the write that makes it true. No step runs after a failure.
+ * A log that holds a membership change also holds a commit index that covers the previous change.
+ * Proof: `test/layers/engine/RaftEngine.test.ts`, `test/simulation/`.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -48,11 +47,11 @@ export interface Machinery {
   readonly inHand: InHand
   readonly held: HeldThread
   readonly moments: Moments
-  /** Takes an `InstallSnapshot`, whose content goes beside it. Its end comes as an input. */
+  /** Sends an `InstallSnapshot` with its content. The outcome comes back as an input. */
   readonly sendSnapshot: (message: InstallSnapshot) => void
 }
 
-/** One turn of the loop: the inputs that are there, then at most one Ready. */
+/** Builds one iteration of the loop: it accepts the waiting inputs, then handles at most one Ready. */
 export const makeRound = Effect.fnUntraced(function* (machinery: Machinery) {
   const { driver, inHand, inbox, moments, raft, replay } = machinery
   const opening = yield* Opening
@@ -82,20 +81,20 @@ export const makeRound = Effect.fnUntraced(function* (machinery: Machinery) {
     if (moments.isAsked) yield* moments.run
     if (!raft.hasReady()) return driver.timelines.idled()
     const ready = yield* attempt(() => turn.portion(() => raft.ready()))
-    // A commit index alone is not worth a sync: it travels with the next write, whatever that is for.
+    // A new commit index alone is not worth a sync. It is stored with the next write.
     const termBefore = hardState.term
     hardState = ready.hardState ?? hardState
     driver.timelines.roundStarted(hardState, turn.nowMillis())
-    const written = { entries: ready.entries, hardState }
+    const logWrite = { entries: ready.entries, hardState }
     if (ready.snapshot !== undefined) yield* install(ready.snapshot, hardState)
     const { durable, rest } = split(ready)
-    // They vouch for nothing of this node: its own copy counts once it is written (thesis §10.2.1).
+    // Appends may leave before the write: the leader counts its own copy only after it (thesis §10.2.1).
     const early =
       ready.mustSync && hardState.term === termBefore ? ready.messages.filter(isAppend) : []
     if (early.length > 0) transport.send(early)
-    yield* ready.mustSync ? together(write(written), apply(durable)) : apply(durable)
+    yield* ready.mustSync ? together(write(logWrite), apply(durable)) : apply(durable)
     driver.persisted(ready)
-    send(early.length > 0 ? ready.messages.filter((one) => !isAppend(one)) : ready.messages)
+    send(early.length > 0 ? ready.messages.filter((message) => !isAppend(message)) : ready.messages)
     yield* apply(rest)
     yield* attempt(() => {
       raft.advance(ready)
@@ -106,11 +105,11 @@ export const makeRound = Effect.fnUntraced(function* (machinery: Machinery) {
     compaction.progressed()
     yield* turn.pause
     driver.timelines.roundEnded(turn.nowMillis())
-    const worn = driver.keyToRotate()
-    if (worn !== undefined) yield* rotate(worn)
+    const wornKeyId = driver.keyToRotate()
+    if (wornKeyId !== undefined) yield* rotate(wornKeyId)
     const keyId = driver.writer.keyToRegister()
     if (keyId === undefined) return
-    // A node without an epoch left for it has stepped down before it came here.
+    // A node with no epoch left for this key has already stepped down, so it does not get here.
     const epoch = yield* Effect.catchTag(opening.epochFor(keyId), "LocalEpochExhausted", Effect.die)
     yield* attempt(() => driver.writer.register(keyId, epoch))
   })
@@ -119,8 +118,8 @@ export const makeRound = Effect.fnUntraced(function* (machinery: Machinery) {
 const isAppend = ({ _tag }: Message): boolean => _tag === "Append"
 
 /**
- * The committed entries that an earlier round has made durable, and those that this one is to: an
- * entry is applied only when it is durable in this node's own log (SPEC §11).
+ * Splits the committed entries into those that are durable already and those that this round writes.
+ * An entry is applied only after it is durable in this node's own log (SPEC §11).
  */
 function split({ committedEntries, entries }: Ready) {
   const firstWritten = entries[0]?.index ?? Number.POSITIVE_INFINITY
@@ -129,14 +128,14 @@ function split({ committedEntries, entries }: Ready) {
   return { durable: committedEntries.slice(0, at), rest: committedEntries.slice(at) }
 }
 
-/** The write begins at the end of the turn; what is applied meanwhile costs no time of its own. */
+/** Yields first so that the write starts. Applying then overlaps with the wait for the disk. */
 const together = <E, F>(writing: Effect.Effect<void, E>, applying: Effect.Effect<void, F>) =>
   Effect.all([writing, Effect.andThen(Effect.yieldNow, applying)], {
     concurrency: "unbounded",
     discard: true
   })
 
-/** A durable write of the log, timed: what the disk takes, not what its end waits for this thread. */
+/** Writes the log durably. The sync metric leaves out the time in which this thread was blocked. */
 const makeWrite = Effect.fnUntraced(function* ({ driver, held }: Machinery) {
   const clock = yield* Clock.Clock
   const store = yield* RaftLogStore
@@ -161,8 +160,8 @@ const makeWrite = Effect.fnUntraced(function* ({ driver, held }: Machinery) {
 })
 
 /**
- * Applies committed entries in order, and answers each before the next run (SPEC §11). A run holds the
- * thread for a few milliseconds, but an entry is applied whole.
+ * Applies committed entries in order, in runs, and answers a run before it starts the next (SPEC §11).
+ * A run holds the thread for a few milliseconds, but never ends in the middle of an entry.
  */
 const makeApply = Effect.fnUntraced(function* (driver: Driver, turn: WorkTurn.WorkTurn) {
   const applier = yield* Applier

@@ -1,7 +1,7 @@
 /**
- * The encryption state that the applier has in memory, which is asked anew at each reading.
+ * Provides the encryption state that the applier holds in memory. Each read goes to the applier.
  *
- * What must never happen: a reading before there is a state, or of two appliers.
+ * The sidecar follows exactly one applier, and must not be read before that applier exists.
  * Proof: `test/layers/node/NodeParts.test.ts`.
  */
 import * as Layer from "effect/Layer"
@@ -9,15 +9,15 @@ import { invariant } from "../../domain/Invariant.ts"
 import { type AppliedEncryption, Sidecar } from "../../services/engine/Sidecar.ts"
 
 function make(): Sidecar["Service"] {
-  let followed: AppliedEncryption | undefined
+  let applier: AppliedEncryption | undefined
   const applied = (): AppliedEncryption => {
-    invariant(followed !== undefined, "the sidecar is read once the applier is there")
-    return followed
+    invariant(applier !== undefined, "the sidecar is read once the applier is there")
+    return applier
   }
   return {
     follow: (source) => {
-      invariant(followed === undefined, "a sidecar follows one applier")
-      followed = source
+      invariant(applier === undefined, "a sidecar follows one applier")
+      applier = source
     },
     state: () => applied().sidecar,
     registry: () => applied().registry

@@ -1,10 +1,10 @@
 /**
- * A snapshot that arrives: made into a state beside the one that counts, checked, and then put in its
- * place together with the log's prefix (SPEC §16).
+ * Receives a snapshot: stages it beside the current state, checks it, and then replaces the state and the
+ * log with it (SPEC §16).
  *
- * Two steps, because only the second is the engine's: until `install` nothing has happened, whatever
- * ends the first. What must never happen here: a state that counts and is not whole, or that the next
- * opening would refuse; memory that grows with the snapshot.
+ * Only the second step, `install`, runs in the engine's loop. Until then a failure changes nothing. An
+ * installed state must be complete, and must pass the checks of the next opening. Memory use must not grow
+ * with the size of the snapshot.
  * Proof: `test/layers/engine/SnapshotTransfer.test.ts`, `test/layers/engine/SnapshotCrash.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -24,15 +24,15 @@ import { SnapshotDecoder, type SnapshotOf } from "../../domain/snapshot/Snapshot
 import { RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import { type Staging, type StagingFailure, StateStore } from "../../services/storage/StateStore.ts"
 
-/** Whole, durable and checked; nothing counts it yet. */
+/** A snapshot that is complete, durable and checked, but not installed yet. */
 export interface Received {
   readonly of: SnapshotOf
-  /** What it says about encryption, members and progress. */
+  /** The snapshot's encryption state, members and applied position. */
   readonly state: ReplicatedState.ReplicatedState
   readonly staging: Staging
 }
 
-/** Why a snapshot is not taken in. Of these only a `StateWriteFailure` is fatal to the node. */
+/** Why a snapshot is rejected. Only a `StateWriteFailure` is fatal to the node. */
 export type ReceiveFailure =
   | SnapshotCorrupted
   | SnapshotVersionUnknown
@@ -40,7 +40,7 @@ export type ReceiveFailure =
   | ReplicatedState.LoadFailure
   | StagingFailure
 
-/** Takes in the bytes no faster than the disk does. Gone with the scope, unless it is installed. */
+/** Reads no faster than the disk writes. Closing the scope deletes the snapshot unless it was installed. */
 export const receive = <E>(
   identity: { readonly groupId: GroupId; readonly clusterId: ClusterId },
   bytes: Stream.Stream<Uint8Array, E>
@@ -64,8 +64,8 @@ export const receive = <E>(
   })
 
 /**
- * From here on it counts: first in the log, whose one commit decides, then in the store. Between two
- * runs of applied entries, and never beside a `persist`. `hardState` goes with that commit.
+ * Installs the snapshot in the log and then in the store. The log's single commit decides, and also stores
+ * `hardState`. Call this between two runs of applied entries, and never during a `persist`.
  */
 export const install = (
   { of, staging }: Received,

@@ -1,8 +1,8 @@
 /**
- * Makes snapshot files of this node's state (SPEC §16), one after the other.
+ * Creates snapshot files of this node's state, one at a time (SPEC §16).
  *
- * What must never happen: a file that lacks what was acknowledged before it was asked for; memory that
- * grows with the state. Proof: `test/e2e/Snapshot.test.ts`.
+ * A file holds every write that was acknowledged before the file was requested. Memory use must not grow
+ * with the size of the state. Proof: `test/e2e/Snapshot.test.ts`.
  */
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
@@ -30,7 +30,7 @@ type Parts = ClusterKey | Keystore | Opening | Sidecar | StateStore | Telemetry
 
 const end = new Uint8Array()
 
-const ofDurable = Effect.gen(function* () {
+const saveDurable = Effect.gen(function* () {
   const keystore = yield* Keystore
   const sidecar = yield* Sidecar
   const { clusterId, groupId } = yield* Opening
@@ -39,15 +39,17 @@ const ofDurable = Effect.gen(function* () {
   const source = yield* Effect.orDie(SnapshotSource.open(groupId, { isForFile: true }))
   invariant(source !== undefined, "a member has applied something")
   const { level, revision, snapshot } = source
-  const beside = sidecar.state().keys[0]?.wrapped
-  const drawn = keystore.hasKek ? yield* keystore.drawFileKey(clusterId, beside) : undefined
+  const wrappedSibling = sidecar.state().keys[0]?.wrapped
+  const fileKey = keystore.hasKek
+    ? yield* keystore.drawFileKey(clusterId, wrappedSibling)
+    : undefined
   const savedAtMillis = yield* Clock.currentTimeMillis
-  const slot = drawn && { keyId: drawn.key.id, wrapped: drawn.wrapped }
+  const slot = fileKey && { keyId: fileKey.key.id, wrapped: fileKey.wrapped }
   const { index } = snapshot
   const place = { level, clusterId, savedAtMillis, index, revision }
   const head: SnapshotFile.Head = { ...place, slot, origin: SnapshotProof.unknown }
-  const origin = yield* proven(head)
-  const writer = new SnapshotFile.SnapshotFileWriter({ ...head, origin }, drawn?.key)
+  const origin = yield* originOf(head)
+  const writer = new SnapshotFile.SnapshotFileWriter({ ...head, origin }, fileKey?.key)
   return Stream.make<ReadonlyArray<Uint8Array>>(writer.begin).pipe(
     Stream.concat(Stream.map(source.bytes, (piece) => writer.frame(piece, false))),
     Stream.concat(
@@ -59,8 +61,8 @@ const ofDurable = Effect.gen(function* () {
   )
 })
 
-/** A file in plaintext has no frames that a proof would cover. */
-const proven = Effect.fnUntraced(function* (head: SnapshotFile.Head) {
+/** Returns the proofs and the signature for a file. A plaintext file has no sealed frames to prove. */
+const originOf = Effect.fnUntraced(function* (head: SnapshotFile.Head) {
   if (head.slot === undefined) return SnapshotProof.unknown
   const { proveFile } = yield* Keystore
   const key = (yield* ClusterKey).current()
@@ -70,12 +72,12 @@ const proven = Effect.fnUntraced(function* (head: SnapshotFile.Head) {
   return { proofs, ...(signature && { signature }) } satisfies SnapshotProof.Origin
 })
 
-/** Of the beginning of a snapshot file, and of nothing else. */
-const provenFor = (begin: Uint8Array) => {
+/** Proves only bytes that parse as the head of a snapshot file. */
+const originOfBytes = (begin: Uint8Array) => {
   const reader = new SnapshotFile.SnapshotFileReader()
   reader.push(begin)
   const head = Result.getOrUndefined(reader.head())
-  return head === undefined ? Effect.succeed(SnapshotProof.unknown) : proven(head)
+  return head === undefined ? Effect.succeed(SnapshotProof.unknown) : originOf(head)
 }
 
 const make = Effect.gen(function* () {
@@ -83,31 +85,31 @@ const make = Effect.gen(function* () {
   const context = yield* Effect.context<Parts>()
   const turn = yield* Semaphore.make(1)
   const save = Effect.gen(function* () {
-    // Each holds the pages of its moment: several at once would take the disk.
+    // Each snapshot keeps old pages of the state from being reused. Several at once could fill the disk.
     yield* Effect.acquireRelease(turn.take(1), () => turn.release(1))
     yield* engine.readIndex
-    return yield* ofDurable
+    return yield* saveDurable
   })
   return SnapshotSaver.of({
-    save: provided(save, context),
-    saveOwn: provided(ofDurable, context),
-    prove: (begin) => Effect.provideContext(provenFor(begin), context)
+    save: withServices(save, context),
+    saveOwn: withServices(saveDurable, context),
+    prove: (begin) => Effect.provideContext(originOfBytes(begin), context)
   })
 })
 
 /**
- * All but the scope, which is the caller's. What a failed attempt has taken is given back at once: the caller
- * tries again in the same scope, and would wait for itself.
+ * Provides every service except the scope, which is the caller's. A failed attempt releases its resources at
+ * once: the caller retries in the same scope, and would otherwise wait for its own permit.
  */
-const provided = <A, E, R>(
+const withServices = <A, E, R>(
   effect: Effect.Effect<A, E, R | Scope.Scope>,
   context: Context.Context<R>
 ): Effect.Effect<A, E, Scope.Scope> =>
   Effect.uninterruptibleMask((restore) =>
     Effect.gen(function* () {
       const attempt = yield* Scope.fork(yield* Effect.scope)
-      const within = Effect.provideContext(effect, Context.add(context, Scope.Scope, attempt))
-      return yield* Effect.onExit(restore(within), (exit) =>
+      const scoped = Effect.provideContext(effect, Context.add(context, Scope.Scope, attempt))
+      return yield* Effect.onExit(restore(scoped), (exit) =>
         Exit.isFailure(exit) ? Scope.close(attempt, exit) : Effect.void
       )
     })

@@ -1,9 +1,9 @@
 /**
- * A snapshot to send: one moment of this node's durable state, as a stream that is pulled (SPEC §16).
+ * A snapshot to send: this node's durable state at one moment, as a pull-based stream (SPEC §16).
  *
- * Nothing is stored for it: the state environment is the snapshot, and a read transaction holds the
- * moment for as long as the scope lives. What must never happen here: a state announced that is not
- * durable, for its log could be lost. Proof: `test/layers/engine/SnapshotTransfer.test.ts`.
+ * No copy is stored. A read transaction on the state keeps that moment visible until the scope closes.
+ * Only durable state may be sent, because the log behind newer state could still be lost.
+ * Proof: `test/layers/engine/SnapshotTransfer.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
@@ -18,19 +18,19 @@ import { StateStore } from "../../services/storage/StateStore.ts"
 
 export interface SnapshotSource {
   readonly of: SnapshotOf
-  /** What the message that announces it must say; the core may have been told of an older one. */
+  /** What the `InstallSnapshot` message must announce. The core may know only an older snapshot. */
   readonly snapshot: Snapshot
-  /** Of the state machine then. */
+  /** The revision of the state machine in this snapshot. */
   readonly revision: Revision
-  /** Of the cluster then: what a reader must know. */
+  /** The cluster's level in this snapshot. A reader must support that level. */
   readonly level: number
   /** The keys in this snapshot. */
   readonly sidecar: SidecarState
-  /** The header, then chunks; each is made when it is asked for. From its beginning at every run. */
+  /** The header, then the chunks, each built on demand. Every run of the stream starts from the header. */
   readonly bytes: Stream.Stream<Uint8Array>
 }
 
-/** The durable state of this moment; `undefined` while nothing was applied. */
+/** Opens the current durable state. Returns `undefined` if no entry was applied yet. */
 export const open = (
   groupId: GroupId,
   options?: { readonly isForFile: boolean }
@@ -46,13 +46,13 @@ export const open = (
     const { applied, members, sidecar } = state
     const { index, revision, term } = applied
     const of = { ceiling: index, cutover: sidecar.raftEnvelopeCutoverIndex, term }
-    const bytes = Stream.suspend(() => pulled(new SnapshotChunks(reader, of, options)))
+    const bytes = Stream.suspend(() => streamOf(new SnapshotChunks(reader, of, options)))
     const snapshot = { index, term, membership: members.configuration }
     return { of, snapshot, revision, level: members.level, sidecar, bytes }
   })
 
-/** Once per chunk. */
-const pulled = (chunks: SnapshotChunks): Stream.Stream<Uint8Array> =>
+/** Runs one Effect per chunk. */
+const streamOf = (chunks: SnapshotChunks): Stream.Stream<Uint8Array> =>
   Stream.unfold(chunks, () =>
     Effect.sync(() => {
       const piece = chunks.next()

@@ -1,10 +1,10 @@
 /**
- * Snapshots at the engine: one is sent beside the loop, taken in beside the loop, and installed by the
- * loop, between two runs of applied entries (SPEC §13, §16).
+ * The engine's handling of snapshots (SPEC §13, §16). Sending and receiving run outside the loop. The loop
+ * installs a snapshot between two runs of applied entries.
  *
- * What must never happen: a core that takes a snapshot for installed whose content is not durable; an
- * entry applied above a snapshot before its keys, its cutover index and the wrap flag are in place; a
- * state removed that the core is about to install. Proof: `test/simulation/Simulation.test.ts`.
+ * The core treats a snapshot as installed only once its content is durable. No later entry is applied until
+ * the snapshot's keys, its cutover index and the wrap flag are in place. A staged state is never removed
+ * while the core is about to install it. Proof: `test/simulation/Simulation.test.ts`.
  */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
@@ -27,18 +27,18 @@ import type { Input, Question } from "./Input.ts"
 import * as SnapshotInstall from "./SnapshotInstall.ts"
 import * as SnapshotSource from "./SnapshotSource.ts"
 
-/** Sends one in a fibre of its own; how it ended comes as an input, in any case. */
+/** Sends each snapshot in a fiber of its own. The outcome always comes back as an input. */
 export const makeSend = Effect.fnUntraced(function* (offer: (input: Input) => Effect.Effect<void>) {
   const { groupId } = yield* Opening
   const store = yield* StateStore
   const transport = yield* Transport
   const { report } = yield* Telemetry
-  const underWay = yield* FiberSet.make<void>()
-  const fork = yield* FiberSet.runtime(underWay)<never>()
+  const transfers = yield* FiberSet.make<void>()
+  const fork = yield* FiberSet.runtime(transfers)<never>()
 
-  const sent = (message: InstallSnapshot) =>
+  const send = (message: InstallSnapshot) =>
     Effect.gen(function* () {
-      // As new as can be: a member that has just joined refuses a state that does not know it.
+      // Send the newest state: a member that has just joined refuses a state that does not list it.
       yield* store.flush
       const source = yield* SnapshotSource.open(groupId)
       invariant(source !== undefined, "a snapshot that the core was told of is there")
@@ -49,18 +49,18 @@ export const makeSend = Effect.fnUntraced(function* (offer: (input: Input) => Ef
 
   return (message: InstallSnapshot): void => {
     const { to: peer } = message
-    const ended = Effect.matchCauseEffect(sent(message), {
+    const sendAndReport = Effect.matchCauseEffect(send(message), {
       onSuccess: (index) => {
         report({ _tag: "SnapshotSent", peer, index })
         return offer({ _tag: "SnapshotEnded", peer, outcome: "delivered" })
       },
-      // A bug too: the member would be left behind as long as this node leads.
+      // Defects are reported too. Otherwise the member would stay behind for as long as this node leads.
       onFailure: (cause) => {
         report({ _tag: "SnapshotNotSent", peer, reason: reasonOf(cause) })
         return offer({ _tag: "SnapshotEnded", peer, outcome: "failed" })
       }
     })
-    fork(ended)
+    fork(sendAndReport)
   }
 })
 
@@ -74,24 +74,24 @@ type Ask = <A, E>(
 ) => Effect.Effect<A, E | TooManyProposals>
 
 /**
- * Takes in what a leader sends. Once the snapshot is handed to the loop this waits for it, whatever ends
- * the connection: with the scope the state that is to be installed would go.
+ * Receives a snapshot from the leader. After handing it to the loop, this waits even if the connection
+ * closes: leaving the scope would delete the state that the loop is about to install.
  */
 export const makeReceive = Effect.fnUntraced(function* (driver: Driver, ask: Ask) {
   const { clusterId, groupId } = yield* Opening
   const store = yield* StateStore
   const { report } = yield* Telemetry
-  const taken: NonNullable<Receiver["snapshot"]> = (message, bytes) =>
+  const receive: NonNullable<Receiver["snapshot"]> = (message, bytes) =>
     Effect.gen(function* () {
       if (driver.holds(message.snapshot.index)) return
       const received = yield* SnapshotInstall.receive({ groupId, clusterId }, bytes)
       const { ceiling: index, term } = received.of
       const membership = received.state.members.configuration
-      const announced = { ...message, snapshot: { index, term, membership } }
+      const announcement = { ...message, snapshot: { index, term, membership } }
       yield* Effect.uninterruptible(
         ask<void, NodeStopped>((resume) => ({
           _tag: "SnapshotArrived",
-          message: announced,
+          message: announcement,
           received,
           resume
         }))
@@ -103,10 +103,10 @@ export const makeReceive = Effect.fnUntraced(function* (driver: Driver, ask: Ask
       Effect.provideService(StateStore, store),
       Effect.scoped
     )
-  return taken
+  return receive
 })
 
-/** Installs what the core has taken over: first the keys, then the log and the state, then the rest. */
+/** Installs a snapshot that the core accepted: first the keys, then the log and the state, then the rest. */
 export const makeInstall = Effect.fnUntraced(function* (driver: Driver) {
   const applier = yield* Applier
   const keystore = yield* Keystore
@@ -117,12 +117,12 @@ export const makeInstall = Effect.fnUntraced(function* (driver: Driver) {
     const received = driver.arrivedAt(index)
     invariant(received !== undefined, "the core knows of no snapshot but those that arrived")
     const { keys } = received.state.sidecar
-    // A node without a KEK is one of a cluster that encrypts nothing.
+    // A snapshot without keys needs no KEK: its cluster encrypts nothing.
     yield* Effect.mapError(
       keys.length === 0 ? Effect.void : keystore.unwrap(keys),
       ({ message: reason }) => new EncryptionApplyFailed({ groupId, index, term, reason })
     )
-    // First: a release that does not know the level of this state must not open the directory.
+    // Raise the format first: a release that does not know this state's level must not open the directory.
     const { level } = received.state.members
     if (level > log.format()) yield* log.raiseFormat(level)
     yield* SnapshotInstall.install(received, hardState).pipe(

@@ -1,8 +1,8 @@
 /**
- * The timer of the engine. A tick is dropped if the inbox is full. A late tick shows a held thread.
+ * The timer of the engine. A tick is dropped if the inbox is full. A late tick reveals a blocked thread.
  *
- * A leader without other members has no use for ticks, and a day of them would make a test clock slow. So
- * the timer rests then. On the system clock it never rests, because it also detects a held thread.
+ * A leader without other members needs no ticks, and a day of them would make a test clock slow, so the
+ * timer pauses then. On the system clock it never pauses, because it must still detect a blocked thread.
  * Proof: `test/layers/node/IdleNode.test.ts`.
  */
 import * as Clock from "effect/Clock"
@@ -36,8 +36,8 @@ export const make = Effect.fnUntraced(function* (
   let rest: Latch.Latch | undefined
 
   const tick = Effect.suspend(() => {
-    const late = held.fired(nowMillis())
-    if (late !== undefined) report({ _tag: "ThreadHeld", ...late })
+    const delay = held.fired(nowMillis())
+    if (delay !== undefined) report({ _tag: "ThreadHeld", ...delay })
     Queue.offerUnsafe(inbox, { _tag: "Tick" })
     if (!canRest || isNeeded()) return Effect.void
     held.stopped()

@@ -1,5 +1,5 @@
 /**
- * Handing the leadership over, for who asks this leader to: one at a time, with a bound (SPEC §13).
+ * Transfers the leadership on request: one transfer at a time, with a time limit (SPEC §13).
  * Proof: `test/layers/engine/RaftEngineCluster.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -17,7 +17,7 @@ interface Parts {
 }
 
 export class Transfer {
-  /** Ticks, learns who leads, and tells who waits when the node stops. */
+  /** The driver passes ticks, leader changes and the stop of the node to this. */
   readonly pending = new PendingTransfer()
   private readonly parts: Parts
 
@@ -25,15 +25,15 @@ export class Transfer {
     this.parts = parts
   }
 
-  /** Of a leader. */
+  /** Call this only on a leader. */
   begin(to: MemberId, resume: TransferResume): void {
     const { raft, settings } = this.parts
-    const failed = (reason: TransferFailed["reason"]) =>
+    const fail = (reason: TransferFailed["reason"]) =>
       resume(Effect.fail(new TransferFailed({ to, reason })))
     const { id, membership } = raft.status()
     if (to === id) return resume(Effect.void)
-    if (!Membership.isVoter(membership, to)) return failed("notAVoter")
-    if (this.pending.isPending) return failed("inProgress")
+    if (!Membership.isVoter(membership, to)) return fail("notAVoter")
+    if (this.pending.isPending) return fail("inProgress")
     const answer = (result: Result.Result<void, TransferFailed | NodeStopped>) =>
       resume(Effect.fromResult(result))
     raft.transferLeadership(to)

@@ -1,9 +1,8 @@
 /**
- * This opening as a writer of the active raft DEK: its registration, and the sealing of bodies
- * (SPEC §6, §10).
+ * Registers this opening as a writer of the active raft DEK, and seals the bodies of entries (SPEC §6, §10).
  *
- * What must never happen: a body sealed before the registration of this opening is applied; a leader that
- * can never seal. Proof: `test/layers/engine/RaftEngine.test.ts`.
+ * No body is sealed before the registration of this opening is applied. A node that can never seal must not
+ * lead. Proof: `test/layers/engine/RaftEngine.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as RaftEnvelope from "../../domain/encryption/RaftEnvelope.ts"
@@ -39,14 +38,14 @@ export interface Parts {
 
 export class Writer {
   private readonly parts: Parts
-  /** Refused in this opening, so for all of it. */
+  /** Why the registration was refused. A refusal lasts until the node is opened again. */
   private refusedFor: RenouncedReason | undefined = undefined
-  /** The DEK that was looked at last, and whether this directory has no epoch left for it. */
+  /** The DEK that was checked last, and whether this directory has run out of epochs for it. */
   private judged: { readonly keyId: KeyId | 0; readonly isExhausted: boolean } = {
     keyId: 0,
     isExhausted: false
   }
-  /** Of the registry and the DEK that were looked at last: it has many rows, and changes seldom. */
+  /** Caches `isKeyWorn` for one registry and DEK. The registry has many rows and seldom changes. */
   private worn:
     | {
         readonly registry: WriterRegistry.WriterRegistry
@@ -69,14 +68,14 @@ export class Writer {
     return this.registeredEpoch() !== undefined
   }
 
-  /** The active raft DEK, if this leader has yet to register for it and has not begun to. */
+  /** Returns the active raft DEK if this leader must still register for it and has not started to. */
   keyToRegister(): KeyId | undefined {
     const keyId = this.parts.applier.sidecar.active.raft
     if (keyId === 0 || this.isRegistered) return undefined
     return this.parts.leadership.startsRegistration(keyId) ? keyId : undefined
   }
 
-  /** Is the active raft DEK one under which a registered epoch has passed the mark (SPEC §6)? */
+  /** Whether an epoch registered under the active raft DEK has passed the rotation mark (SPEC §6). */
   isKeyWorn(): boolean {
     const { registry, sidecar } = this.parts.applier
     const keyId = sidecar.active.raft
@@ -87,7 +86,7 @@ export class Writer {
     return this.worn.isWorn
   }
 
-  /** Appends the registration of this opening (SPEC §6); plaintext by kind, passes the barrier. */
+  /** Appends the registration of this opening (SPEC §6). It is always plaintext and bypasses the barrier. */
   register(keyId: KeyId, epoch: LocalEpoch): void {
     const { incarnation, nodeName, openingId } = this.parts.opening
     const data = Registration.encode({ keyId, nodeName, incarnation, epoch, openingId })
@@ -95,7 +94,7 @@ export class Writer {
     if (proposed._tag !== "Appended") this.parts.leadership.registrationRefused()
   }
 
-  /** The registration of another node: it gives it a writer id, and no epoch. */
+  /** Encodes a registration for another node, which gives that node a writer id but no epoch. */
   registrationOf({ incarnation, nodeName }: WriterIdentity): Uint8Array {
     const { applier, opening } = this.parts
     const keyId = applier.sidecar.active.raft
@@ -110,8 +109,8 @@ export class Writer {
   }
 
   /**
-   * Without an epoch left for the active raft DEK this node must not lead; it may again under another
-   * one (SPEC §6). Asked at the start, and whenever entries were applied.
+   * A node with no epoch left for the active raft DEK must not lead until another DEK is active (SPEC §6).
+   * The engine calls this at start-up and after each round.
    */
   judgeCandidacy(): void {
     const { applier, opening, raft, telemetry } = this.parts
@@ -128,8 +127,8 @@ export class Writer {
   }
 
   /**
-   * The registration of this opening, in whatever term it was appended; refused, its disk is an old or
-   * cloned one, and it follows for as long as it is open.
+   * Handles this opening's registration, whichever term appended it. A refusal means that the disk is an old
+   * copy or a clone, or that no writer id is left. The node then stays a follower until it closes.
    */
   registrationApplied({ data, term }: Entry, outcome: RegistrationOutcome): void {
     const { leadership, opening } = this.parts
@@ -151,7 +150,7 @@ export class Writer {
     this.parts.telemetry.report({ _tag: "CandidacyRenounced", reason })
   }
 
-  /** The data of an entry: the body is sealed into the buffer of it. */
+  /** Returns the data of an entry. The body is sealed directly into the entry's buffer. */
   sealed(
     { body, proposalId }: ProposalEnvelope.ProposalEnvelope,
     { index, term }: Position.Position
@@ -166,7 +165,7 @@ export class Writer {
     return data
   }
 
-  /** Of this opening under the active raft DEK, once its registration is applied. */
+  /** Returns this opening's epoch under the active raft DEK, once its registration is applied. */
   private registeredEpoch(): LocalEpoch | undefined {
     const { applier, opening } = this.parts
     const keyId = applier.sidecar.active.raft
@@ -180,7 +179,7 @@ export class Writer {
   }
 }
 
-/** What the asker of a registration is told by the first event: a repeat does no harm. */
+/** Turns the first event of a registration into its caller's answer. The caller can safely retry. */
 export function registrationAnswer(
   event: ProposalEvent
 ): Effect.Effect<RegistrationOutcome, RegisterWriterFailure> {

@@ -1,9 +1,9 @@
 /**
- * What this node has applied, beside its encryption state: the state machine, its sessions and who the
- * members are (SPEC §11, §15).
+ * A read-only view of what this node has applied, apart from the encryption state: the state machine, its
+ * sessions and the members (SPEC §11, §15).
  *
- * To be read only, and afresh each time: all of it changes at once, with the applied index. Applying is the
- * engine's. Proof: `test/domain/apply/Applier.test.ts`.
+ * Do not cache what you read: all of it changes together with the applied index. Only the engine applies
+ * entries. Proof: `test/domain/apply/Applier.test.ts`.
  */
 import * as Context from "effect/Context"
 import type { Applier } from "../../domain/apply/Applier.ts"

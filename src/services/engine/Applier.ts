@@ -1,8 +1,8 @@
 /**
- * Applies committed entries and answers what they have made (SPEC §11).
+ * Applies committed entries and returns their outcomes (SPEC §11).
  *
- * Owns the in-memory copy of the replicated encryption state: everybody else reads it here, and sees
- * it change exactly when the applied index does. Proof: `test/domain/apply/Applier.test.ts`.
+ * The applier owns the in-memory copy of the replicated encryption state. All other parts read that copy,
+ * which changes together with the applied index. Proof: `test/domain/apply/Applier.test.ts`.
  */
 import * as Context from "effect/Context"
 import type { Applier as Shape } from "../../domain/apply/Applier.ts"

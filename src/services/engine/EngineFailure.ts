@@ -1,4 +1,4 @@
-/** Everything that stops the engine for good. A restart, under a mended cause, replays from there. */
+/** The failures that halt the engine. Once the cause is fixed, a restart replays the log from there. */
 import type { ApplyFailure } from "../../domain/apply/Errors.ts"
 import type { RecordCorrupted } from "../../domain/bytes/Errors.ts"
 import type { LogCorrupted, LogWriteFailure } from "../../domain/log/Errors.ts"

@@ -1,8 +1,8 @@
 /**
- * Keeps the log from growing without bound: it forgets what the state holds durably (SPEC §16).
+ * Bounds the log by removing entries whose effects are durable in the state (SPEC §16).
  *
- * On every member alike, beside the engine's loop. What must never happen: an entry forgotten that the
- * state could lose. Proof: `test/layers/engine/LogCompaction.test.ts`.
+ * Every member compacts its own log, outside the engine's loop. No entry is removed while a crash could
+ * still lose its effects. Proof: `test/layers/engine/LogCompaction.test.ts`.
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
@@ -14,16 +14,16 @@ import type { StateWriteFailure } from "../../domain/state/Errors.ts"
 export class LogCompaction extends Context.Service<
   LogCompaction,
   {
-    /** Entries have been applied: has the log become too long? Plain and cheap; returns at once. */
+    /** Call this after entries were applied. It starts a compaction if one is due, and returns at once. */
     readonly progressed: () => void
     /**
-     * Forgets what the state holds durably, but for a short tail: at least through this index, which must be
-     * durable there. Returns when it is forgotten.
+     * Compacts the log down to a short tail, and at least through this index, which must be durable in the
+     * state. Returns when the entries are removed.
      */
     readonly forget: (
       through: LogIndex
     ) => Effect.Effect<void, LogWriteFailure | RecordCorrupted | StateWriteFailure>
-    /** Fails when a compaction does, which is as fatal as a failed `persist`: the driver races it. */
+    /** Fails when a compaction fails. That is as fatal as a failed `persist`, so it halts the engine. */
     readonly failed: Effect.Effect<never, LogWriteFailure | RecordCorrupted | StateWriteFailure>
   }
 >()("sealog/LogCompaction") {}

@@ -1,8 +1,8 @@
 /**
- * How the engine makes its Raft core.
+ * The function with which the engine creates its Raft core.
  *
- * Always `Raft.make`, but in the tests' own assemblies, which watch a core from outside or plant a bug
- * in it. No setting, flag or file leads here. Proof: `test/simulation/`.
+ * It is always `Raft.make`, except in tests that observe a core or plant a bug in it. No setting, flag or
+ * file can change it. Proof: `test/simulation/`.
  */
 import * as Context from "effect/Context"
 import type { Options } from "../../domain/raft/Options.ts"

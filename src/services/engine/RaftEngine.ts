@@ -2,8 +2,8 @@
  * The engine of one group: the Raft core, its log, and the loop persist → send → apply → answer
  * (SPEC §10, §11, §13).
  *
- * What must never happen: an answer before the entry is durable and applied; progress past an entry
- * that could not be applied. Proof: `test/layers/engine/RaftEngine.test.ts`, `test/simulation/`.
+ * No result is returned before its entry is durable and applied. The engine never moves past an entry that
+ * it could not apply. Proof: `test/layers/engine/RaftEngine.test.ts`, `test/simulation/`.
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
@@ -31,9 +31,9 @@ import type { Status } from "../../domain/raft/Status.ts"
 import type { EngineFailure } from "./EngineFailure.ts"
 
 export interface Proposal {
-  /** A payload (SPEC §7): becomes the body of the proposal envelope, sealed if it is to be. */
+  /** A payload (SPEC §7). It becomes the body of the proposal envelope, sealed if `toBeSealed`. */
   readonly body: Uint8Array
-  /** The term in which it was taken in; refused in any other. */
+  /** The term in which the proposal was accepted. The engine refuses it in any other term. */
   readonly term: Term
   readonly toBeSealed: boolean
   readonly onEvent: (event: ProposalEvent) => void
@@ -41,7 +41,7 @@ export interface Proposal {
   readonly timeline?: Timeline
 }
 
-/** May proposals come in, and in which term (SPEC §13)? */
+/** Whether the engine accepts proposals, and in which term (SPEC §13). */
 export type Intake =
   | { readonly _tag: "Open"; readonly term: Term }
   | { readonly _tag: "Shut"; readonly reason: NotLeader | LeaderNotReady | NodeStopped }
@@ -53,7 +53,7 @@ export type ProposeRejection =
   | TooManyProposals
   | NodeStopped
 
-/** A change that counts now. */
+/** A membership change that has taken effect. */
 export interface MembershipApplied {
   readonly index: LogIndex
   readonly configuration: Membership
@@ -85,67 +85,66 @@ export class RaftEngine extends Context.Service<
      */
     readonly propose: (proposal: Proposal) => Effect.Effect<Position, ProposeRejection>
     /**
-     * Returns once this node has applied all that was committed when it was asked (read index): of a
-     * follower by its leader. `NotLeader` of an unknown leader: nobody answered in time, ask again.
+     * Returns once this node has applied everything that was committed before the call (read index).
+     * A follower asks its leader. `NotLeader` without a leader means that no answer came in time: retry.
      */
     readonly readIndex: Effect.Effect<LogIndex, ReadRejection>
     /**
-     * Appends a change of the membership in the term this node leads; returns when it is applied here.
-     * `MembershipChangeRefused` by the core at once, or by the state when it is applied: void then.
-     * The caller sets the time: what it stops waiting for may still be made. With a term: in that one, or
-     * not at all.
+     * Appends a membership change, and returns when it is applied here. `MembershipChangeRefused` comes
+     * from the core at once, or from the state at apply; either way nothing changes. The caller sets the
+     * time-out, after which the change may still be made. With `term`, the change is made only in that term.
      */
     readonly changeMembership: (
       change: MembershipChange,
       term?: Term
     ) => Effect.Effect<MembershipApplied, ChangeMembershipFailure>
     /**
-     * Registers another node, epoch 0: it has a writer id once this returns (SPEC §6). In that term or not
-     * at all, and only once there is a raft DEK. Whoever is told that the term ended may ask again: a
-     * writer that has its id keeps it.
+     * Registers another node with epoch 0, which gives it a writer id (SPEC §6). This works only in `term`,
+     * and only once there is a raft DEK. If the term ends first, the caller may retry: a writer that has an
+     * id keeps it.
      */
     readonly registerWriter: (
       writer: WriterIdentity,
       term: Term
     ) => Effect.Effect<RegistrationOutcome, RegisterWriterFailure>
     /**
-     * Hands the leadership over to a voter; returns when it is known to lead. Proposals that come
-     * meanwhile are refused with `NotLeader` of an unknown leader: a pause for who tries again.
+     * Transfers the leadership to a voter, and returns when that voter is known to lead. Meanwhile proposals
+     * fail with a `NotLeader` that names no leader, so a caller that retries sees only a pause.
      */
     readonly transferLeadership: (to: MemberId) => Effect.Effect<void, TransferFailure>
     /**
-     * Runs this between two rounds: nothing is appended, persisted or applied meanwhile, so it had better be
-     * short. A failure of it stops the node. Uninterruptible from when it is asked.
+     * Runs `work` between two rounds. Nothing is appended, persisted or applied meanwhile, so keep it short.
+     * If `work` fails, the node stops. The call is uninterruptible.
      */
     readonly betweenRounds: <A>(
       work: Effect.Effect<A, EngineFailure>
     ) => Effect.Effect<A, NodeStopped>
     /** Returns once this leader may seal: its registration is applied. */
     readonly sealingReady: Effect.Effect<void, NotLeader | NodeStopped | TooManyProposals>
-    /** Has this leader a change of the membership in its log that is not applied here? */
+    /** Whether this leader's log holds a membership change that is not applied here yet. */
     readonly isMembershipPending: () => boolean
     /** Does a cutover marker count in this node's log (SPEC §10)? */
     readonly markerCounts: () => boolean
-    /** One that has stopped leads nobody, and follows nobody. */
+    /** A stopped engine reports itself as a follower without a leader. */
     readonly status: () => Status
-    /** `told` is called after each change of who leads, until what is returned is called. */
-    readonly watchLeadership: (told: () => void) => () => void
+    /** Calls `listener` after each change of leadership. Returns the unsubscribe function. */
+    readonly watchLeadership: (listener: () => void) => () => void
     /** Returns when an entry above this index is applied. It never returns on a stopped engine. */
     readonly appliedBeyond: (index: LogIndex) => Effect.Effect<void>
-    /** Was this node a member of the cluster, and is none any more? */
+    /** Whether this node was a member of the cluster and no longer is. */
     readonly isRemoved: () => boolean
-    /** How long this node has known no leader by now, to a tick; 0 while it knows one. */
+    /** How long this node has been without a leader, to the tick; 0 while it knows the leader. */
     readonly leaderlessMillis: () => number
     /** Why this node does not campaign (SPEC §6); `undefined` if it may. */
     readonly candidacyRenounced: () => RenouncedReason | undefined
     /**
-     * Returns once this node has applied what its own log knows to be committed: all of it, if it is the
-     * only voter. Or once it has stopped.
+     * Returns once this node has applied its stored commit index, or its whole log if it is the sole voter.
+     * Also returns when the engine stops.
      */
     readonly replayed: Effect.Effect<void>
-    /** What has stopped the engine for good; said before anybody is told that it has stopped. */
+    /** Why the engine halted. It is set before any caller learns of the halt. */
     readonly halted: () => Halt | undefined
-    /** Never succeeds; fails when the engine has stopped for good. */
+    /** Never succeeds; fails when the engine halts. */
     readonly stopped: Effect.Effect<never, EngineFailure>
   }
 >()("sealog/RaftEngine") {}

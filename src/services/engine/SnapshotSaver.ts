@@ -1,7 +1,7 @@
 /**
- * A copy of the cluster to be kept apart from it (SPEC §16): one moment of the whole state, as a file.
+ * Creates a backup of the cluster (SPEC §16): the whole state at one moment, as a file.
  *
- * Any member gives it. It holds all that was acknowledged before it was asked for. Proof:
+ * Any member can create it. It holds every write that was acknowledged before the call. Proof:
  * `test/e2e/Snapshot.test.ts`.
  */
 import * as Context from "effect/Context"
@@ -16,19 +16,19 @@ export class SnapshotSaver extends Context.Service<
   SnapshotSaver,
   {
     /**
-     * The bytes of the file (`snapshot/SnapshotFile`), made as they are taken: sealed if this node has a
-     * KEK. The moment is held until the scope closes, and costs disk space meanwhile.
+     * Streams the bytes of the file (`snapshot/SnapshotFile`), sealed if this node has a KEK. The state of
+     * that moment is kept until the scope closes, which costs disk space.
      */
     readonly save: Effect.Effect<
       Stream.Stream<Uint8Array>,
       KekUnavailable | ReadRejection,
       Scope.Scope
     >
-    /** The same of what this node has durably, which may be less: for one that is left alone. */
+    /** Like `save`, but needs no quorum: saves this node's durable state, which may lack recent writes. */
     readonly saveOwn: Effect.Effect<Stream.Stream<Uint8Array>, KekUnavailable, Scope.Scope>
     /**
-     * Proves and signs a file that was made elsewhere for the KEKs of this cluster, by the beginning of that
-     * file; other bytes get nothing. Only for administrators.
+     * Proves and signs a file that was created elsewhere for this cluster's KEKs, given the start of the
+     * file. Any other bytes get no proof. Only for administrators.
      */
     readonly prove: (begin: Uint8Array) => Effect.Effect<Origin>
   }
