@@ -19,34 +19,37 @@ export const makeAdminister = Effect.gen(function* () {
   const { proposalTimeoutMillis } = yield* NodeConfig
   const space = yield* FreeSpace
   const wrapFlag = yield* WrapFlag
-  const proposed = (body: Uint8Array, { keep, term }: Administering) => {
+  const propose = (body: Uint8Array, { keep, term }: Administering) => {
     const settle = keep?.() ?? (() => {})
-    const answered = Deferred.makeUnsafe<AppliedOutcome, ProposeFailure>()
-    const refused = (failure: ProposeFailure) => {
+    const answer = Deferred.makeUnsafe<AppliedOutcome, ProposeFailure>()
+    const refuse = (failure: ProposeFailure) => {
       settle()
-      Deferred.doneUnsafe(answered, Effect.fail(failure))
+      Deferred.doneUnsafe(answer, Effect.fail(failure))
     }
     const onEvent = (event: ProposalEvent) => {
       settle()
       if (event._tag === "TermLeft") return
-      Deferred.doneUnsafe(answered, answerOf(event, proposalTimeoutMillis))
+      Deferred.doneUnsafe(answer, answerOf(event, proposalTimeoutMillis))
     }
     const intake = engine.intake()
     const refusal = intake._tag === "Shut" ? intake.reason : space.refusal()
     if (refusal !== undefined) {
-      refused(refusal)
-      return Effect.succeed(answered)
+      refuse(refusal)
+      return Effect.succeed(answer)
     }
     const proposal = { body, term, toBeSealed: wrapFlag.isSet(), onEvent }
-    // A fibre of its own: what becomes of the proposal is heard also when the caller has gone.
-    const told = Effect.match(engine.propose(proposal), { onSuccess: () => {}, onFailure: refused })
-    return Effect.as(Effect.forkDetach(told, { startImmediately: true }), answered)
+    // A fiber of its own, so that a rejection is handled even if the caller has gone.
+    const append = Effect.match(engine.propose(proposal), {
+      onSuccess: () => {},
+      onFailure: refuse
+    })
+    return Effect.as(Effect.forkDetach(append, { startImmediately: true }), answer)
   }
   return (body: Uint8Array, administering: Administering) =>
     Effect.uninterruptibleMask((restore) =>
       Effect.flatMap(
-        Effect.suspend(() => proposed(body, administering)),
-        (answered) => restore(Deferred.await(answered))
+        Effect.suspend(() => propose(body, administering)),
+        (answer) => restore(Deferred.await(answer))
       )
     )
 })
@@ -64,7 +67,7 @@ function answerOf(
 
 export type Unapplied = Exclude<LastEvent, { readonly _tag: "Applied" }>
 
-/** Whoever waits for an entry that a snapshot has covered would wait in vain. */
+/** An entry that a snapshot covers has an unknown outcome, like a time-out, so its caller gets that error. */
 export function failureOf(event: Unapplied, timeoutMillis: number): ProposeFailure {
   switch (event._tag) {
     case "Superseded":

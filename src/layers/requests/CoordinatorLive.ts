@@ -1,8 +1,8 @@
 /**
- * Intake by free space and the barrier, then group commit (SPEC §9).
+ * Admits user requests by free space and the barrier, and commits them in batches (SPEC §9).
  *
- * Requests are taken in order of arrival and become one entry: one seal, one sync. What must never
- * happen: a request counted in flight and never settled; one answered with another's result.
+ * A batch keeps the order of arrival and becomes one entry, with one seal and one sync. Every request that
+ * is counted in flight is settled in the end, and no request gets the result of another.
  * Proof: `test/layers/requests/Coordinator.test.ts`, `CoordinatorClosing.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -50,7 +50,7 @@ const make = Effect.gen(function* () {
   const administer = yield* makeAdminister
   const { counters } = yield* Telemetry
   const timeoutMillis = config.proposalTimeoutMillis
-  const within = <A>(answer: Effect.Effect<A, ProposeFailure>, isSampled = true) =>
+  const withTimeout = <A>(answer: Effect.Effect<A, ProposeFailure>, isSampled = true) =>
     RunningClock.timeoutOrElse(answer, {
       duration: timeoutMillis,
       isSampled,
@@ -59,96 +59,102 @@ const make = Effect.gen(function* () {
         return Effect.fail(new ProposalTimedOut({ timeoutMillis }))
       }
     })
-  const ofRequest = (
+  const proposeRequest = (
     request: Uint8Array,
     session: SessionSequence | undefined,
     answerBytesMax = 0
-  ) => within(propose({ request, session, answerBytesMax, isAlone: false }))
+  ) => withTimeout(propose({ request, session, answerBytesMax, isAlone: false }))
   const alone = { session: undefined, answerBytesMax: 0, isAlone: true } as const
-  /** Of a request that is an entry of its own. */
-  const ofOne = <Tag extends OutcomeOfOne["_tag"]>(
+  /** Proposes a request that needs an entry of its own. */
+  const proposeAlone = <Tag extends OutcomeOfOne["_tag"]>(
     payload: Payload.Payload,
     tag: Tag,
     inTerm?: Term
   ) =>
-    Effect.map(within(propose({ request: Payload.encode(payload), ...alone, inTerm })), (answer) =>
-      expected(answer, tag)
+    Effect.map(
+      withTimeout(propose({ request: Payload.encode(payload), ...alone, inTerm })),
+      (answer) => expectOutcome(answer, tag)
     )
-  const administered = <Tag extends AppliedOutcome["_tag"]>(
+  const administerAs = <Tag extends AppliedOutcome["_tag"]>(
     [body, administering]: readonly [Uint8Array, Administering],
     tag: Tag
-  ) => Effect.map(within(administer(body, administering), false), (done) => expected(done, tag))
+  ) =>
+    Effect.map(withTimeout(administer(body, administering), false), (outcome) =>
+      expectOutcome(outcome, tag)
+    )
   return Coordinator.of({
     propose: (request, answerBytesMax) =>
-      Effect.map(ofRequest(request, undefined, answerBytesMax), resultOf),
+      Effect.map(proposeRequest(request, undefined, answerBytesMax), resultOf),
     proposeAll: (writes) =>
       Effect.suspend(() => {
         const answers: Array<Answered | undefined> = writes.map(() => undefined)
-        const asked = writes.map(({ content: request, session }) => ({
+        const submissions = writes.map(({ content: request, session }) => ({
           ...{ request, session, answerBytesMax: 0, isAlone: false }
         }))
-        const told = () => answers.map((answer) => outcomeOf(answer, timeoutMillis))
-        return RunningClock.timeoutOrElse(Effect.map(proposeAll(asked, answers), told), {
+        const outcomes = () => answers.map((answer) => outcomeOf(answer, timeoutMillis))
+        return RunningClock.timeoutOrElse(Effect.map(proposeAll(submissions, answers), outcomes), {
           duration: timeoutMillis,
           isSampled: true,
           orElse: () => {
             counters.proposalTimeouts += answers.filter((answer) => answer === undefined).length
-            return Effect.sync(told)
+            return Effect.sync(outcomes)
           }
         })
       }),
     proposeOnce: (request, write, answerBytesMax) =>
       isSequence(write.sequence)
-        ? Effect.flatMap(ofRequest(request, write, answerBytesMax), (answer) =>
+        ? Effect.flatMap(proposeRequest(request, write, answerBytesMax), (answer) =>
             isRefusal(answer) ? Effect.fail(answer) : Effect.succeed(resultOf(answer))
           )
         : Effect.fail(new SequenceOutOfRange({ sequence: write.sequence })),
     openSession: (sessionId) =>
-      Effect.flatMap(ofOne({ _tag: "OpenSession", sessionId }, "SessionOpened"), ({ outcome }) =>
-        outcome._tag === "Refused" ? Effect.fail(outcome.refusal) : Effect.void
+      Effect.flatMap(
+        proposeAlone({ _tag: "OpenSession", sessionId }, "SessionOpened"),
+        ({ outcome }) => (outcome._tag === "Refused" ? Effect.fail(outcome.refusal) : Effect.void)
       ),
     expireSessions: (sessions) =>
-      Effect.map(ofOne({ _tag: "ExpireSessions", sessions }, "SessionsExpired"), countOf),
+      Effect.map(proposeAlone({ _tag: "ExpireSessions", sessions }, "SessionsExpired"), countOf),
     keepHistory: (bytesMax) =>
-      Effect.asVoid(ofOne({ _tag: "KeepHistory", bytesMax }, "HistoryKept")),
+      Effect.asVoid(proposeAlone({ _tag: "KeepHistory", bytesMax }, "HistoryKept")),
     grantLease: (lease) =>
-      Effect.flatMap(ofOne({ _tag: "GrantLease", ...lease }, "LeaseGranted"), ({ outcome }) =>
-        outcome._tag === "Refused" ? Effect.fail(outcome.refusal) : Effect.void
+      Effect.flatMap(
+        proposeAlone({ _tag: "GrantLease", ...lease }, "LeaseGranted"),
+        ({ outcome }) => (outcome._tag === "Refused" ? Effect.fail(outcome.refusal) : Effect.void)
       ),
     endLeases: (leaseIds, inTerm) =>
-      Effect.map(ofOne({ _tag: "EndLeases", leaseIds }, "LeasesEnded", inTerm), countOf),
-    ...administrationBy(administered)
+      Effect.map(proposeAlone({ _tag: "EndLeases", leaseIds }, "LeasesEnded", inTerm), countOf),
+    ...administrationBy(administerAs)
   })
 })
 
-type Administered = <Tag extends AppliedOutcome["_tag"]>(
-  given: readonly [Uint8Array, Administering],
+type AdministerAs = <Tag extends AppliedOutcome["_tag"]>(
+  args: readonly [Uint8Array, Administering],
   tag: Tag
 ) => Effect.Effect<Extract<AppliedOutcome, { readonly _tag: Tag }>, ProposeFailure>
 
-/** Each in an entry of its own. */
-const administrationBy = (administered: Administered) =>
+/** The administrative methods. Each command gets an entry of its own. */
+const administrationBy = (administerAs: AdministerAs) =>
   ({
-    administer: (...given) => Effect.map(administered(given, "Encryption"), outcomeIn),
+    administer: (...args) => Effect.map(administerAs(args, "Encryption"), outcomeIn),
     raiseLevel: (command, administering) =>
-      Effect.map(administered([Level.encode(command), administering], "Level"), outcomeIn),
+      Effect.map(administerAs([Level.encode(command), administering], "Level"), outcomeIn),
     reseal: (command, administering) =>
-      Effect.map(administered([Payload.encode(command), administering], "Resealing"), outcomeIn),
+      Effect.map(administerAs([Payload.encode(command), administering], "Resealing"), outcomeIn),
     recordLeaseTimes: (leases, administering) => {
       const body = Payload.encode({ _tag: "RecordLeaseTimes", leases })
-      return Effect.asVoid(administered([body, administering], "LeaseTimesRecorded"))
+      return Effect.asVoid(administerAs([body, administering], "LeaseTimesRecorded"))
     },
     dateKeys: (command, administering) =>
-      Effect.asVoid(administered([KeyDates.encodeCommand(command), administering], "KeysDated")),
+      Effect.asVoid(administerAs([KeyDates.encodeCommand(command), administering], "KeysDated")),
     changeAccess: (command, administering) =>
-      Effect.map(administered([Payload.encode(command), administering], "Access"), outcomeIn)
+      Effect.map(administerAs([Payload.encode(command), administering], "Access"), outcomeIn)
   }) satisfies Partial<Coordinator["Service"]>
 
 const countOf = ({ count }: { readonly count: number }) => count
 const outcomeIn = <A>({ outcome }: { readonly outcome: A }) => outcome
 
-/** Each command has its own outcome. */
-function expected<Tag extends AppliedOutcome["_tag"]>(
+/** Narrows an outcome to the kind that its command produces. Any other kind is a bug. */
+function expectOutcome<Tag extends AppliedOutcome["_tag"]>(
   answer: Answer | AppliedOutcome,
   tag: Tag
 ): Extract<AppliedOutcome, { readonly _tag: Tag }> {
@@ -159,7 +165,7 @@ function expected<Tag extends AppliedOutcome["_tag"]>(
 const isRefusal = (answer: Answer): answer is SessionRefusal =>
   answer instanceof SessionUnknown || answer instanceof SequenceForgotten
 
-/** Of one request among many; whoever waits no longer does not know it. */
+/** Returns the outcome of one request of `proposeAll`. A request without an answer has timed out. */
 function outcomeOf(
   answer: Answered | undefined,
   timeoutMillis: number
@@ -174,7 +180,7 @@ function resultOf(answer: Answer): Uint8Array {
   return answer
 }
 
-/** The path of user requests: taken in, counted, batched, appended, answered. */
+/** Builds the path of user requests: admit, count, batch, append, answer. */
 const makePropose = Effect.gen(function* () {
   const engine = yield* RaftEngine
   const wrapFlag = yield* WrapFlag
@@ -198,7 +204,7 @@ const makePropose = Effect.gen(function* () {
     succeed(batch, answers)
   }
 
-  /** One entry per batch; returns when it is durable here, so that the next batch may form. */
+  /** Appends one batch as one entry. Returns when it is durable here; the next batch forms meanwhile. */
   const appendBatch = Effect.suspend(() => {
     const batch = group.takeBatch()
     if (group.count === 0) isWaiting.closeUnsafe()
@@ -219,7 +225,7 @@ const makePropose = Effect.gen(function* () {
       }
     })
   })
-  /** What is in no batch when the loop has ended never will be. */
+  /** Fails the requests that are still queued when the loop ends. */
   const close = Effect.sync(() => {
     shut()
     for (let batch = group.takeBatch(); batch.length > 0; batch = group.takeBatch()) {
@@ -228,12 +234,12 @@ const makePropose = Effect.gen(function* () {
     }
   })
   yield* Effect.addFinalizer(() => close)
-  // A fibre of its own: the engine outlives this loop, and answers each batch that was taken.
-  const appended = Effect.flatMap(
+  // Each append has its own fiber: the engine outlives this loop, and answers every batch that it accepted.
+  const appendDetached = Effect.flatMap(
     Effect.forkDetach(appendBatch, { startImmediately: true }),
     Fiber.join
   )
-  yield* Effect.forkScoped(Effect.forever(Effect.andThen(isWaiting.await, appended)))
+  yield* Effect.forkScoped(Effect.forever(Effect.andThen(isWaiting.await, appendDetached)))
   return yield* makeWaysIn({ group, takeIn, leave, isWaiting, slow })
 })
 
@@ -260,24 +266,24 @@ interface WayIn extends Pick<Intake, "takeIn" | "leave"> {
   readonly slow: SlowRequests
 }
 
-/** For one request, and for many in one go. */
+/** Builds `propose` for one request, and `proposeAll` for many. */
 const makeWaysIn = Effect.fnUntraced(function* ({ group, isWaiting, leave, slow, takeIn }: WayIn) {
   const { counters } = yield* Telemetry
-  /** Answers at once if it is not taken in. */
+  /** Queues a request, or answers it at once if it is refused. */
   const take = (
-    asked: Asked,
+    submission: Asked,
     startedAt: number,
     context: Timed["context"],
     resume: TakenIn["resume"]
   ): TakenIn | undefined => {
-    const term = takeIn(asked)
+    const term = takeIn(submission)
     if (typeof term !== "number") {
       counters.refused(term._tag)
       resume(Result.fail(term))
       return undefined
     }
-    const taken: TakenIn = {
-      ...asked,
+    const queued: TakenIn = {
+      ...submission,
       term,
       resume,
       startedAt,
@@ -285,46 +291,46 @@ const makeWaysIn = Effect.fnUntraced(function* ({ group, isWaiting, leave, slow,
       timeline: undefined,
       isAbandoned: false
     }
-    group.add(taken)
-    return taken
+    group.add(queued)
+    return queued
   }
-  /** A caller that goes away before its request is in a batch: nothing is proposed. */
-  const withdraw = (taken: TakenIn | undefined) => {
-    if (taken === undefined) return
-    slow.abandoned(taken)
-    if (!group.withdraw(taken)) return
+  /** The caller has stopped waiting. If its request is not in a batch yet, it is never proposed. */
+  const withdraw = (queued: TakenIn | undefined) => {
+    if (queued === undefined) return
+    slow.abandoned(queued)
+    if (!group.withdraw(queued)) return
     counters.proposals.withdrawn += 1
-    leave([taken])
+    leave([queued])
   }
   return {
-    propose: (asked: Asked) =>
+    propose: (submission: Asked) =>
       Effect.callback<Answer, ProposeFailure>((resume) => {
-        const taken = take(asked, slow.arrivalMillis(), currentContext(), (answer) =>
+        const queued = take(submission, slow.arrivalMillis(), currentContext(), (answer) =>
           resume(Effect.fromResult(answer))
         )
-        if (taken !== undefined) isWaiting.openUnsafe()
-        return Effect.sync(() => withdraw(taken))
+        if (queued !== undefined) isWaiting.openUnsafe()
+        return Effect.sync(() => withdraw(queued))
       }),
-    /** In one go; fills in `answers`, and returns when it has all of them. */
+    /** Queues all requests at once, fills in `answers`, and returns when every request has its answer. */
     proposeAll: (all: ReadonlyArray<Asked>, answers: Array<Answered | undefined>) =>
       Effect.callback<void>((resume) => {
-        let leftCount = all.length
-        const answered = (position: number) => (answer: Answered) => {
+        let remainingCount = all.length
+        const answerAt = (position: number) => (answer: Answered) => {
           answers[position] = answer
-          leftCount -= 1
-          if (leftCount === 0) resume(Effect.void)
+          remainingCount -= 1
+          if (remainingCount === 0) resume(Effect.void)
         }
         const startedAt = slow.arrivalMillis()
         // One call gets one span: that of its last write, which no other write outlasts.
         const contextAt = (position: number) =>
           position === all.length - 1 ? currentContext() : undefined
-        const taken = all.map((asked, position) =>
-          take(asked, startedAt, contextAt(position), answered(position))
+        const queued = all.map((submission, position) =>
+          take(submission, startedAt, contextAt(position), answerAt(position))
         )
-        // Only now: this wakes the loop at once, and they are to be one batch.
+        // Opening the latch wakes the loop at once, so open it last: the requests should share a batch.
         if (group.count > 0) isWaiting.openUnsafe()
         if (all.length === 0) resume(Effect.void)
-        return Effect.sync(() => taken.forEach(withdraw))
+        return Effect.sync(() => queued.forEach(withdraw))
       })
   }
 })
@@ -334,7 +340,7 @@ const bodyOf = (batch: ReadonlyArray<TakenIn>): Uint8Array =>
     ? batch[0]!.request
     : Payload.encodeRequests(batch.map(({ request, session }) => ({ session, content: request })))
 
-/** What applying a batch did, caller by caller. */
+/** Returns the answer for each caller of an applied batch. */
 function answersOf(outcome: AppliedOutcome): ReadonlyArray<Answer> {
   if (outcome._tag === "Results") return outcome.results
   invariant(ProposalIntake.isOfOne(outcome), "a batch of requests has results")
@@ -347,5 +353,5 @@ const fateOf: Record<Unapplied["_tag"], ProposalFate> = {
   Covered: "unknown"
 }
 
-/** Requires the engine, which tells those who still wait that it stops. */
+/** Requires the engine, which fails the callers that still wait when it stops. */
 export const layer = Layer.effect(Coordinator, make)

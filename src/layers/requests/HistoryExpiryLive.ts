@@ -1,8 +1,8 @@
 /**
- * The leader's housekeeping of the history: what nobody has watched for long is not kept any more, since it
- * costs every write (SPEC §22).
+ * The leader stops keeping the history once no client has watched for a long time, because the history
+ * slows every write (SPEC §22).
  *
- * Nodes at which somebody watches ask for it anew (`WatchFront`). Proof:
+ * Nodes that have watchers renew the history periodically (`WatchFront`). Proof:
  * `test/layers/requests/HistoryExpiry.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -20,23 +20,27 @@ const make = Effect.gen(function* () {
   const coordinator = yield* Coordinator
   const engine = yield* RaftEngine
   const { historyIdleMillis, sessionScanMillis } = yield* NodeConfig
-  /** Since when this leader has seen nobody ask for it. */
-  let seen: { readonly askedIndex: LogIndex; readonly sinceMillis: number } | undefined
+  /** The latest request for the history, and when this leader first saw it. */
+  let lastRenewal: { readonly askedIndex: LogIndex; readonly sinceMillis: number } | undefined
 
-  const look = Effect.gen(function* () {
+  const scan = Effect.gen(function* () {
     const { history } = applied
     if (engine.intake()._tag === "Shut" || !History.isKept(history)) {
-      seen = undefined
+      lastRenewal = undefined
       // A new leader and a new history both begin with an applied entry.
       return yield* engine.appliedBeyond(applied.position.index)
     }
     const now = yield* MonotonicClock.nowMillis
     const { askedIndex } = history
-    if (seen?.askedIndex !== askedIndex) seen = { askedIndex, sinceMillis: now }
-    if (now - seen.sinceMillis >= historyIdleMillis) yield* coordinator.keepHistory(0)
+    if (lastRenewal?.askedIndex !== askedIndex) lastRenewal = { askedIndex, sinceMillis: now }
+    if (now - lastRenewal.sinceMillis >= historyIdleMillis) yield* coordinator.keepHistory(0)
   })
-  const patient = Effect.catch(look, (cause) => Effect.logDebug("the history stays for now", cause))
-  yield* Effect.forkScoped(Effect.forever(Effect.andThen(Effect.sleep(sessionScanMillis), patient)))
+  const scanOrLog = Effect.catch(scan, (cause) =>
+    Effect.logDebug("cannot expire the history now", cause)
+  )
+  yield* Effect.forkScoped(
+    Effect.forever(Effect.andThen(Effect.sleep(sessionScanMillis), scanOrLog))
+  )
 })
 
 export const layer = Layer.effectDiscard(make)

@@ -1,9 +1,9 @@
 /**
- * Reads of the key-value store that may be long, or large (SPEC §7, §9): in turns of the thread, and only
- * when there is room for their answers.
+ * Reads of the key-value store that may be slow or large (SPEC §7, §9). They share the thread in turns, and
+ * start only when there is room for their answers.
  *
- * What must never happen: a page whose rows are of two moments, a linearizable read before its index is
- * applied. Proof: `test/contracts/KvStore.ts`, `test/layers/rpc/AnswerRoom.test.ts`,
+ * All rows of a page come from the same moment. A linearizable read runs only after its index is applied.
+ * Proof: `test/contracts/KvStore.ts`, `test/layers/rpc/AnswerRoom.test.ts`,
  * `test/e2e/LargeReads.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -21,8 +21,8 @@ import type { RangeOptions, RangePage, ReadOptions, Room } from "../../services/
 import * as ThreadTurns from "../ThreadTurns.ts"
 import type * as ReplicaLive from "./ReplicaLive.ts"
 
-/** Opening a row takes some microseconds, and a look at the clock a part of one. */
-const rowsPerLook = 16
+/** Opening a row takes a few microseconds, and reading the clock a fraction of one. */
+const rowsPerClockCheck = 16
 
 type Reader = Pick<Effect.Success<typeof ReplicaLive.make>, "caughtUp" | "view">
 
@@ -30,10 +30,10 @@ type Freshness = Pick<ReadOptions, "atLeast" | "stale">
 
 export const make = Effect.fnUntraced(function* ({ caughtUp, view }: Reader) {
   const thread = yield* ThreadTurns.make
-  /** One page after the other: many that are half done would only take more memory. */
+  /** Pages are read one at a time: many half-finished pages would only use more memory. */
   const pageTurn = yield* Semaphore.make(1)
 
-  /** Returns when this node has applied all that the reader has to see. */
+  /** Returns when this node has applied everything that the reader must see. */
   const ready = ({ atLeast, stale }: Freshness) => {
     if (stale === true) return Effect.void
     if (atLeast === undefined) return caughtUp
@@ -42,9 +42,11 @@ export const make = Effect.fnUntraced(function* ({ caughtUp, view }: Reader) {
       "Malformed",
       Effect.die
     )
-    return Effect.flatMap(revision, (seen) => (seen >= atLeast ? Effect.void : caughtUp))
+    return Effect.flatMap(revision, (appliedRevision) =>
+      appliedRevision >= atLeast ? Effect.void : caughtUp
+    )
   }
-  /** `read` is one of what is applied. */
+  /** Runs `read`, which reads the applied state, in a turn of the thread. */
   const inTurn = <A, E>(options: Freshness, read: Effect.Effect<A, E>) =>
     Effect.andThen(
       ready(options),
@@ -56,11 +58,11 @@ export const make = Effect.fnUntraced(function* ({ caughtUp, view }: Reader) {
   ) {
     if (freshness.stale !== true) yield* ready(freshness)
     yield* room.take(Limits.valueBytesMax)
-    const found = yield* thread.run(() => read)
-    room.settle(found?.value.length ?? 0)
-    return found
+    const stored = yield* thread.run(() => read)
+    room.settle(stored?.value.length ?? 0)
+    return stored
   })
-  /** Its rows are read in one turn, and opened in as many as that takes. */
+  /** Reads the rows of a page in one turn, then opens them in as many turns as needed. */
   const page = Effect.fnUntraced(
     function* ({ continuation, limit, span }: RangeOptions) {
       const bytesMax = Limits.answerBytesMax
@@ -84,26 +86,26 @@ export const make = Effect.fnUntraced(function* ({ caughtUp, view }: Reader) {
     )
     return read
   })
-  /** What has no room in one answer is left for another one. */
+  /** Keys whose values do not fit in this answer stay unanswered, and the client asks for them again. */
   const getAll = Effect.fnUntraced(
     function* (keys: ReadonlyArray<Uint8Array>, { room, ...freshness }: ReadOptions) {
       if (freshness.stale !== true) yield* ready(freshness)
       const bytesMax = Math.min(keys.length * Limits.valueBytesMax, KvFrame.resultBytesMax)
       if (room !== undefined) yield* room.take(bytesMax)
-      const got = new Got(keys)
-      while (!got.isComplete) {
-        yield* thread.run((isOver) => view((applied) => got.readSome(applied, isOver)))
+      const gets = new FrameGets(keys)
+      while (!gets.isComplete) {
+        yield* thread.run((isOver) => view((applied) => gets.readSome(applied, isOver)))
       }
-      room?.settle(got.bytes)
-      return got.answers
+      room?.settle(gets.bytes)
+      return gets.answers
     },
     Effect.catchTag("Malformed", Effect.die)
   )
   return { ready, inTurn, inRoom, range, getAll }
 })
 
-/** Mutable: the gets of one frame, as far as they are read. */
-class Got {
+/** Mutable: the progress of the gets of one frame. */
+class FrameGets {
   readonly answers: Array<KvFrame.Answer>
   bytes = 0
   private readonly keys: ReadonlyArray<Uint8Array>
@@ -118,7 +120,7 @@ class Got {
     return this.next === this.keys.length
   }
 
-  /** At least one more. */
+  /** Reads at least one more key. */
   readSome(applied: AppliedState["Service"], isOver: () => boolean): void {
     do {
       const answer = readOne(applied, this.keys[this.next]!)
@@ -130,11 +132,11 @@ class Got {
       this.answers[this.next] = answer
       this.bytes += bytes
       this.next += 1
-    } while (!this.isComplete && (this.next % rowsPerLook !== 0 || !isOver()))
+    } while (!this.isComplete && (this.next % rowsPerClockCheck !== 0 || !isOver()))
   }
 }
 
-/** A damaged value is told to whoever reads it, and to nobody else. */
+/** A damaged value fails only the get that reads it. */
 function readOne(applied: AppliedState["Service"], key: Uint8Array): KvFrame.Answer {
   try {
     return applied.read(Command.encode({ _tag: "Get", key }))
@@ -144,14 +146,14 @@ function readOne(applied: AppliedState["Service"], key: Uint8Array): KvFrame.Ans
   }
 }
 
-/** Opens at least one row more. */
+/** Opens at least one more row. */
 function openSome(
   { open, rows }: StoredPage,
   entries: Array<KeyedValue>,
   isOver: () => boolean
 ): void {
   do entries.push(open(rows[entries.length]!))
-  while (entries.length < rows.length && (entries.length % rowsPerLook !== 0 || !isOver()))
+  while (entries.length < rows.length && (entries.length % rowsPerClockCheck !== 0 || !isOver()))
 }
 
 function pageOf(

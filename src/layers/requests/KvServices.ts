@@ -1,4 +1,4 @@
-/** What a program calls of the key-value store: keys, their changes, and leases (SPEC §7, §22, §23). */
+/** The key-value services that a program calls: keys, watches and leases (SPEC §7, §22, §23). */
 import * as Layer from "effect/Layer"
 import * as HistoryExpiryLive from "./HistoryExpiryLive.ts"
 import * as KvStoreLive from "./KvStoreLive.ts"

@@ -1,7 +1,7 @@
 /**
- * The KV store in process: its requests and queries in the machine's bytes (SPEC §7).
+ * The key-value store in this process: encodes its requests and queries for the state machine (SPEC §7).
  *
- * What is beyond the limits is refused here, before anything is proposed: at apply it would halt the
+ * A request beyond the limits is refused here, before it is proposed, because applying it would halt the
  * node. Proof: `test/layers/requests/KvStore.test.ts`, `test/layers/node/Node.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -44,9 +44,9 @@ const make = Effect.gen(function* () {
   const { request, writeAll } = yield* makeWrites
   const read = (query: Command.Command, options?: { readonly stale?: boolean | undefined }) =>
     replica.read(Command.encode(query), options).pipe(
-      // It has encoded the query itself.
+      // This function encoded the query, so a malformed query is a bug.
       Effect.catchTag("Malformed", Effect.die),
-      Effect.map(decoded)
+      Effect.map(decodeResult)
     )
 
   return KvStore.of({
@@ -71,13 +71,13 @@ const make = Effect.gen(function* () {
       unlessRefused(Txn.keyRefusalOf(key), () => {
         const { atLeast, room, stale } = options ?? {}
         const isReadNow = stale === true || room !== undefined || atLeast !== undefined
-        const found = Effect.map(read({ _tag: "Get", key }, { stale: isReadNow }), (result) =>
+        const lookup = Effect.map(read({ _tag: "Get", key }, { stale: isReadNow }), (result) =>
           result._tag === "Found" ? result.found : undefined
         )
-        if (room !== undefined) return reads.inRoom(found, { atLeast, room, stale })
+        if (room !== undefined) return reads.inRoom(lookup, { atLeast, room, stale })
         return atLeast === undefined
-          ? found
-          : Effect.andThen(reads.ready({ atLeast, stale }), found)
+          ? lookup
+          : Effect.andThen(reads.ready({ atLeast, stale }), lookup)
       }),
     range: (options) => {
       const { continuation, limit, span } = options
@@ -104,13 +104,13 @@ const make = Effect.gen(function* () {
   })
 })
 
-/** What is proposed. */
+/** Builds the calls that propose writes. */
 const makeWrites = Effect.gen(function* () {
   const applied = yield* AppliedState
   const coordinator = yield* Coordinator
   /**
-   * Below the level of leases there is none, and a member of an earlier release would halt at a command that
-   * names one: nothing is proposed.
+   * Returns `LeaseUnknown` for a command that names a lease while the cluster's level has no leases. Such a
+   * command must not be proposed: it would halt a member of an earlier release.
    */
   const missingLeaseIn = (command: Command.Command) => {
     const leaseId = applied.members.level < Level.watchable ? Command.leaseOf(command) : undefined
@@ -122,22 +122,22 @@ const makeWrites = Effect.gen(function* () {
       session: SessionSequence | undefined
     ): Effect.Effect<KvResult.KvResult, KvWriteFailure> => {
       const missingLease = missingLeaseIn(command)
-      if (missingLease !== undefined) return unlessOfLease(missingLease)
+      if (missingLease !== undefined) return failOnLeaseRefusal(missingLease)
       const bytes = Command.encode(command)
       const answerBytesMax = command._tag === "Txn" ? Txn.answerBytesMax(command) : 0
       const result: Effect.Effect<Uint8Array, KvWriteFailure> =
         session === undefined
           ? coordinator.propose(bytes, answerBytesMax)
           : coordinator.proposeOnce(bytes, session, answerBytesMax)
-      return Effect.flatMap(result, (answer) => unlessOfLease(decoded(answer)))
+      return Effect.flatMap(result, (answer) => failOnLeaseRefusal(decodeResult(answer)))
     },
     writeAll: (
       writes: ReadonlyArray<KvFrame.Write>
     ): Effect.Effect<ReadonlyArray<KvFrame.Answer>> =>
       Effect.suspend(() => {
         const missing = writes.map(({ command }) => missingLeaseIn(command))
-        const proposed = writes.filter((_, at) => missing[at] === undefined)
-        return Effect.map(coordinator.proposeAll(proposed), (outcomes) => {
+        const proposals = writes.filter((_, at) => missing[at] === undefined)
+        return Effect.map(coordinator.proposeAll(proposals), (outcomes) => {
           let next = 0
           return writes.map((write, at) => {
             const missingLease = missing[at]
@@ -150,7 +150,7 @@ const makeWrites = Effect.gen(function* () {
   }
 })
 
-/** A sequence that was given to two writes has the answer of the first. */
+/** If a client uses one sequence for two writes, the second gets the first's answer, which may not fit. */
 const answerTo = ({ command }: KvFrame.Write, outcome: Outcome): KvFrame.Answer =>
   !(outcome instanceof Uint8Array) || KvFrame.isAnswerTo(command, outcome)
     ? outcome
@@ -158,16 +158,16 @@ const answerTo = ({ command }: KvFrame.Write, outcome: Outcome): KvFrame.Answer 
 
 type Outcome = Effect.Success<ReturnType<Coordinator["Service"]["proposeAll"]>>[number]
 
-/** One client does not keep the others from opening any. */
+/** Limits the sessions of each client, so that one client cannot keep the others from opening any. */
 const makeInRoomForSession = Effect.gen(function* () {
   const { reader } = yield* StateStore
   const { groupId } = yield* Opening
   const { ownedSessionsMax: sessionsMax } = Limits
-  /** Proposed, and not applied yet: they count too, or one client could open any number at once. */
+  /** Sessions proposed but not applied yet. They count too, or a client could open any number at once. */
   const opening = new Set<SessionId>()
   const requireRoom = Effect.fnUntraced(function* (sessionId: SessionId) {
     const page = { after: Owner.before(Owner.ownerIn(sessionId)) as SessionId, limit: sessionsMax }
-    // A record that is damaged is told to whoever uses that session.
+    // A damaged record is reported to the client that uses that session.
     const ids = yield* attempt(() => SessionTable.list(reader, groupId, page)).pipe(
       Effect.map((sessions) => sessions.map((session) => session.sessionId)),
       Effect.orDie
@@ -190,10 +190,11 @@ const makeInRoomForSession = Effect.gen(function* () {
   })
 })
 
-const decoded = (bytes: Uint8Array): KvResult.KvResult => Result.getOrThrow(KvResult.decode(bytes))
+const decodeResult = (bytes: Uint8Array): KvResult.KvResult =>
+  Result.getOrThrow(KvResult.decode(bytes))
 
-/** A write whose lease cannot take its keys has changed nothing. */
-const unlessOfLease = (
+/** Turns a lease refusal into a failure. Such a write has changed nothing. */
+const failOnLeaseRefusal = (
   result: KvResult.KvResult
 ): Effect.Effect<KvResult.KvResult, LeaseUnknown | LeaseFull> =>
   result._tag === "LeaseUnknown" || result._tag === "LeaseFull"
@@ -211,7 +212,7 @@ function doneOf(
   return Effect.succeed({ succeeded, revision, results })
 }
 
-/** Nothing is proposed, or read, if there is a refusal. */
+/** Fails with `refusal` if there is one, without proposing or reading anything. */
 const unlessRefused = <Refusal, A, E>(
   refusal: Refusal | undefined,
   andThen: () => Effect.Effect<A, E>

@@ -1,9 +1,9 @@
 /**
- * In the place of the key-value store, and of what is built on it, where a cluster runs the state machine of
- * a program: refuses whatever is asked of it (SPEC §9).
+ * Replaces the key-value store, watches and leases in a cluster that runs a program's own state machine.
+ * Every call is refused (SPEC §9).
  *
- * What must never happen: a request in the bytes of one machine proposed to another, which would halt every
- * node. Proof: `test/e2e/EmbeddedCluster.test.ts`.
+ * A key-value request must never be proposed to another state machine, because it would halt every node.
+ * Proof: `test/e2e/EmbeddedCluster.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -13,29 +13,29 @@ import { KvStore } from "../../services/requests/KvStore.ts"
 import { Leases } from "../../services/requests/Leases.ts"
 import { Watch } from "../../services/requests/Watch.ts"
 
-/** Whoever judges requests makes a refusal of it. */
-const refused = Effect.die(new AccessDenied({ reason: "noStore" }))
+/** `OnBehalf.refusalFails` turns this defect into a refusal. */
+const refusal = Effect.die(new AccessDenied({ reason: "noStore" }))
 
 const store = Layer.succeed(KvStore, {
-  put: () => refused,
-  delete: () => refused,
-  get: () => refused,
-  range: () => refused,
-  txn: () => refused,
-  openSession: () => refused,
-  closeSession: () => refused
+  put: () => refusal,
+  delete: () => refusal,
+  get: () => refusal,
+  range: () => refusal,
+  txn: () => refusal,
+  openSession: () => refusal,
+  closeSession: () => refusal
 })
 
 const watch = Layer.succeed(Watch, {
-  changes: () => Stream.fromEffect(refused),
-  keep: () => refused
+  changes: () => Stream.fromEffect(refusal),
+  keep: () => refusal
 })
 
 const leases = Layer.succeed(Leases, {
-  grant: () => refused,
-  keepAlive: () => refused,
-  revoke: () => refused,
-  list: refused
+  grant: () => refusal,
+  keepAlive: () => refusal,
+  revoke: () => refusal,
+  list: refusal
 })
 
 export const layer: Layer.Layer<KvStore | Leases | Watch> = Layer.mergeAll(store, watch, leases)

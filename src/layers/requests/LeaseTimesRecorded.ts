@@ -1,10 +1,11 @@
 /**
- * Records how much time leases have left, so that they end however often the leader changes (SPEC §23).
+ * Records the remaining time of leases in the log, so that they expire however often the leader changes
+ * (SPEC §23).
  *
- * A holder is told that it has its full time only once no later leader can give it less. What must never
- * happen: a record that follows such an answer and was decided before it. So records are made one after the
- * other, each in the term in which it was decided. Proof: `test/layers/requests/LeaseRecords.test.ts`, the
- * simulator.
+ * A renewal is confirmed only once no later leader can give the lease less than its full time. A record
+ * that was decided before a renewal must therefore never follow it in the log. So records are proposed one
+ * at a time, each in the term in which it was decided.
+ * Proof: `test/layers/requests/LeaseRecords.test.ts`, the simulator.
  */
 import * as Effect from "effect/Effect"
 import * as Semaphore from "effect/Semaphore"
@@ -16,10 +17,10 @@ import { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { Coordinator, type ProposeFailure } from "../../services/requests/Coordinator.ts"
 
-/** What one entry has every replica write: some milliseconds of its thread. */
+/** Leases in one entry. Writing this many takes each replica a few milliseconds. */
 const entryLeasesMax = 1_024
 
-/** `leading`: the term for which `times` are measured. */
+/** `leading` returns the term in which `times` are measured. */
 export const make = Effect.fnUntraced(function* (
   times: LeaseTimes,
   leading: Effect.Effect<Term, ProposeFailure>
@@ -28,29 +29,29 @@ export const make = Effect.fnUntraced(function* (
   const barrier = yield* QuiescenceBarrier
   const coordinator = yield* Coordinator
   const inTurn = (yield* Semaphore.make(1)).withPermits(1)
-  /** Their holders wait for an answer. */
-  const asking = new Set<LeaseId>()
-  // These entries pass the barrier, and a cutover is to have the log for itself.
+  /** Leases whose holders wait for a renewal to be recorded. */
+  const renewals = new Set<LeaseId>()
+  // These entries bypass the barrier, so check it here: a cutover must have the log to itself.
   const isClosed = () => barrier.state().isClosed
 
   const recordFull = Effect.flatMap(leading, (term) => {
     if (isClosed()) return Effect.fail(new CutoverInFlight({}))
-    const leaseIds = [...asking].slice(0, entryLeasesMax)
-    for (const leaseId of leaseIds) asking.delete(leaseId)
+    const leaseIds = [...renewals].slice(0, entryLeasesMax)
+    for (const leaseId of leaseIds) renewals.delete(leaseId)
     const leases = leaseIds.map((leaseId) => ({ leaseId, remainingMillis: 0 }))
     return coordinator.recordLeaseTimes(leases, { term }).pipe(
       Effect.andThen(Effect.sync(() => times.recordedFull(leaseIds))),
-      // The next one that waits tries it again, for all of them.
+      // The next waiting holder retries for all of them.
       Effect.onError(() =>
         Effect.sync(() => {
-          for (const leaseId of leaseIds) asking.add(leaseId)
+          for (const leaseId of leaseIds) renewals.add(leaseId)
         })
       )
     )
   })
 
   return {
-    /** To be called often: records those whose holders have been silent for a while. */
+    /** Call this often. It records the leases that have not been renewed for a while. */
     silent: inTurn(
       Effect.flatMap(leading, (term) => {
         const isPossible = applied.members.level >= Level.timedLeases && !isClosed()
@@ -58,11 +59,11 @@ export const make = Effect.fnUntraced(function* (
         return leases.length === 0 ? Effect.void : coordinator.recordLeaseTimes(leases, { term })
       })
     ),
-    /** Has the next leader give this lease its full time. One entry does it for all that ask meanwhile. */
+    /** Makes the next leader give this lease its full time. Concurrent calls share one entry. */
     full: (leaseId: LeaseId) =>
       Effect.suspend(() => {
-        asking.add(leaseId)
-        return inTurn(Effect.suspend(() => (asking.has(leaseId) ? recordFull : Effect.void)))
+        renewals.add(leaseId)
+        return inTurn(Effect.suspend(() => (renewals.has(leaseId) ? recordFull : Effect.void)))
       })
   }
 })

@@ -1,9 +1,9 @@
 /**
- * Leases at the leader: it measures their time, and ends them by an entry of the log (SPEC §23).
+ * Leases on the leader, which measures their time and ends them with a log entry (SPEC §23).
  *
- * A lease is kept alive only once a quorum has said, after the call came, that this node leads, and no record
- * gives it less (`LeaseTimesRecorded`): whoever leads later gives it its full time again. What must never
- * happen: a lease that ends before its holder was told. Proof: `test/layers/requests/Leases.test.ts`.
+ * A renewal succeeds only after a quorum has confirmed, since the call, that this node leads, and no record
+ * gives the lease less time (`LeaseTimesRecorded`). Any later leader then gives it its full time. So a lease
+ * never expires before the time promised to its holder. Proof: `test/layers/requests/Leases.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -27,15 +27,15 @@ import { attempt } from "../SynchronousFailure.ts"
 import * as LeaseTimesRecorded from "./LeaseTimesRecorded.ts"
 import * as WatchableLevel from "./WatchableLevel.ts"
 
-/** How often time is looked at; what is more than some of it was a pause. */
-const lookMillis = 250
-const stepMillisMax = 4 * lookMillis
-/** Looks after which all leases are read anew: what became of some calls is not known. */
-const looksPerReading = 20
+/** The interval between scans. A gap of more than `stepMillisMax` means that the process was paused. */
+const scanMillis = 250
+const stepMillisMax = 4 * scanMillis
+/** All leases are read again after this many scans, because the outcome of some calls is unknown. */
+const scansPerReading = 20
 const pageLeases = 256
-/** Keys that one entry removes, about: it is applied in one turn. */
+/** Roughly the most keys that one entry removes. An entry is applied in one turn. */
 const entryKeysMax = Limits.leaseKeysMax
-/** One client leaves leases for the others. */
+/** The share of one client, so that leases remain for the others. */
 const ownedLeasesMax = shareOf(Limits.leasesMax)
 
 const make = Effect.gen(function* () {
@@ -60,14 +60,14 @@ const make = Effect.gen(function* () {
       // Counted before it is granted, so that many requests at once do not pass the limit.
       const isNew = !times.has(leaseId) && (yield* find(leaseId)) === undefined
       if (isNew) times.expect({ leaseId, ttlMillis }, times.look(nowMillis()))
-      // It may have been granted before, and run since.
-      const granted = Effect.andThen(
+      // The lease may have been granted earlier, and used up some of its time.
+      const grant = Effect.andThen(
         coordinator.grantLease({ leaseId, ttlMillis }),
         Effect.suspend(() => keep(leaseId, times.look(nowMillis())))
       )
-      yield* granted.pipe(
-        // Its time was over, and nobody had ended it yet.
-        Effect.catchTag("LeaseUnknown", () => Effect.andThen(end([leaseId], term), granted)),
+      yield* grant.pipe(
+        // The lease had expired but was not ended yet: end it, and grant it again.
+        Effect.catchTag("LeaseUnknown", () => Effect.andThen(end([leaseId], term), grant)),
         Effect.catchTag("LeaseUnknown", () => Effect.fail(new NotLeader({ leader: undefined }))),
         Effect.tapError(() => Effect.sync(() => times.drop(isNew ? [leaseId] : [])))
       )
@@ -77,7 +77,7 @@ const make = Effect.gen(function* () {
       const term = yield* leading
       const calledAt = times.look(nowMillis())
       yield* engine.readIndex
-      // One that was deposed meanwhile has the index from its successor, who counts by himself.
+      // A leader that was deposed meanwhile got the index from its successor, which keeps its own times.
       if ((yield* leading) !== term) return yield* new NotLeader({ leader: undefined })
       const { ttlMillis } = yield* keep(leaseId, calledAt)
       return { ttlMillis }
@@ -102,7 +102,7 @@ const make = Effect.gen(function* () {
   })
 })
 
-/** What this node has measured, and ends when it is over. */
+/** Measures the time of each lease, and ends the leases that expire. */
 const makeTimes = Effect.gen(function* () {
   const coordinator = yield* Coordinator
   const engine = yield* RaftEngine
@@ -114,43 +114,43 @@ const makeTimes = Effect.gen(function* () {
     Effect.orDie(attempt(() => LeaseTable.find(reader, groupId, leaseId)))
   const all = readAll(reader, groupId)
 
-  let counted: Term | undefined
-  let looks = 0
+  let measuredTerm: Term | undefined
+  let scanCount = 0
   /** `times` knows all leases up to this applied index. */
   let readIndex = 0 as LogIndex
-  /** The term in which this node leads; what it has measured counts for no other. */
+  /** Returns the term in which this node leads. Times measured in another term are discarded. */
   const leading = Effect.suspend(() => {
     const intake = engine.intake()
     const term = intake._tag === "Shut" ? undefined : intake.term
-    if (term !== counted) {
+    if (term !== measuredTerm) {
       times.forget()
-      counted = term
-      looks = 0
+      measuredTerm = term
+      scanCount = 0
     }
     return intake._tag === "Shut" ? Effect.fail(intake.reason) : Effect.succeed(intake.term)
   })
   const records = yield* LeaseTimesRecorded.make(times, leading)
-  /** Gives it its full time from that moment on, now and under the next leader. */
+  /** Gives the lease its full time from `fromMillis`, under this leader and the next. */
   const keep = Effect.fnUntraced(function* (leaseId: LeaseId, fromMillis: number) {
     const term = yield* leading
     for (;;) {
       const lease = yield* find(leaseId)
-      // Its end may be on the way into the log.
+      // The entry that ends an expired lease may already be in flight.
       if (lease === undefined || times.isOver(leaseId)) return yield* new LeaseUnknown({ leaseId })
       if (times.keep(lease, fromMillis)) return lease
       yield* records.full(leaseId)
-      // Somebody else may have led meanwhile, and counts from a later moment.
+      // Another member may have led meanwhile, and counted from a later moment.
       if ((yield* leading) !== term) return yield* new NotLeader({ leader: undefined })
     }
   })
   const end = (leaseIds: ReadonlyArray<LeaseId>, term: Term) =>
     Effect.map(coordinator.endLeases(leaseIds, term), () => times.drop(leaseIds))
-  const look = Effect.gen(function* () {
+  const scan = Effect.gen(function* () {
     times.look(nowMillis())
     const { applied } = engine.status()
     if (engine.intake()._tag === "Shut") return yield* Effect.ignore(leading)
     const term = yield* leading
-    if (looks++ % looksPerReading === 0) {
+    if (scanCount++ % scansPerReading === 0) {
       const readFrom = times.look(nowMillis())
       const leases = yield* all
       if ((yield* leading) !== term) return
@@ -170,15 +170,17 @@ const makeTimes = Effect.gen(function* () {
     if (batch.length > 0) yield* end(batch, term)
     yield* records.silent
   })
-  // Refused for now: the next look goes on.
-  const patient = Effect.catch(look, (cause) => Effect.logDebug("leases stay for now", cause))
-  yield* Effect.forkScoped(keepLooking(patient, times, () => readIndex))
+  // After a refusal, the next scan tries again.
+  const scanOrLog = Effect.catch(scan, (cause) =>
+    Effect.logDebug("cannot expire leases now", cause)
+  )
+  yield* Effect.forkScoped(keepScanning(scanOrLog, times, () => readIndex))
   return { all, end, find, keep, leading, times }
 })
 
-/** Rests between two looks while no lease is due, and nothing was applied since the leases were read. */
-const keepLooking = Effect.fnUntraced(function* (
-  look: Effect.Effect<void>,
+/** Scans repeatedly, but sleeps while no lease is due and nothing was applied since the leases were read. */
+const keepScanning = Effect.fnUntraced(function* (
+  scan: Effect.Effect<void>,
   times: LeaseTimes,
   readIndex: () => LogIndex
 ) {
@@ -189,8 +191,8 @@ const keepLooking = Effect.fnUntraced(function* (
   while (applied.members.level < Level.watchable)
     yield* engine.appliedBeyond(applied.position.index)
   for (;;) {
-    yield* Effect.sleep(lookMillis)
-    yield* look
+    yield* Effect.sleep(scanMillis)
+    yield* scan
     if (engine.status().applied > readIndex()) continue
     const restMillis = times.beginRest()
     if (restMillis > 0) yield* Effect.timeoutOption(engine.appliedBeyond(readIndex()), restMillis)
@@ -198,20 +200,20 @@ const keepLooking = Effect.fnUntraced(function* (
   }
 })
 
-/** In pages, between which others have their turn. */
+/** Reads all leases, and yields to other fibers between pages. */
 const readAll = (
   reader: StateStore["Service"]["reader"],
   groupId: Opening["Service"]["groupId"]
 ): Effect.Effect<ReadonlyArray<LeaseTable.KnownLease>> =>
   Effect.gen(function* () {
-    const found: Array<LeaseTable.KnownLease> = []
+    const leases: Array<LeaseTable.KnownLease> = []
     for (;;) {
-      const after = found.at(-1)?.leaseId
+      const after = leases.at(-1)?.leaseId
       const page = yield* Effect.orDie(
         attempt(() => LeaseTable.list(reader, groupId, { after, limit: pageLeases }))
       )
-      found.push(...page)
-      if (page.length < pageLeases) return found
+      leases.push(...page)
+      if (page.length < pageLeases) return leases
       yield* Effect.yieldNow
     }
   })

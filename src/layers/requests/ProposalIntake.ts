@@ -1,7 +1,7 @@
 /**
- * Who comes into the queue of user requests: by the leader, free space and the barrier (SPEC §9).
+ * Admits user requests to the queue, by leadership, queue size, free space and the barrier (SPEC §9).
  *
- * What must never happen: a request counted in flight and never settled. Proof:
+ * Every request that is counted in flight must be settled through `leave`. Proof:
  * `test/layers/requests/Coordinator.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -30,21 +30,21 @@ const tagsOfOne = [
   ...["HistoryKept", "LeaseGranted", "LeasesEnded"]
 ] as const
 
-/** What becomes of a request that is an entry of its own. */
+/** The outcome of a request that has an entry of its own. */
 export type OutcomeOfOne = Extract<AppliedOutcome, { readonly _tag: (typeof tagsOfOne)[number] }>
 export const isOfOne = (outcome: AppliedOutcome): outcome is OutcomeOfOne =>
   (tagsOfOne as ReadonlyArray<string>).includes(outcome._tag)
 
-/** What applying it did, for one caller. */
+/** The result of an applied entry for one caller. */
 export type Answer = RequestOutcome | OutcomeOfOne
 
-/** A user request. One that is alone is a payload already. */
+/** A user request. With `isAlone`, its bytes are already an encoded payload. */
 export type Asked = Omit<TakenIn, "term" | "resume" | keyof Timed>
 
-/** One that was taken in, with its caller. */
+/** An admitted request, with the callback of its caller. */
 export interface TakenIn extends Waiting, Timed {
   readonly session: SessionSequence | undefined
-  /** The term in which it was decided, if it counts in no other. */
+  /** If set, the request is valid only in this term, in which it was decided. */
   readonly inTerm?: Term | undefined
   readonly resume: (answer: Answered) => void
 }
@@ -53,11 +53,11 @@ export type Answered = Result.Result<Answer, ProposeFailure>
 
 export const shuttingDown = "it is shutting down"
 
-/** A write of a session leaves its answer in the state. */
+/** A session records the answer of each write in the state, which takes disk space. */
 const recordedBytesOf = ({ answerBytesMax, session }: Asked): number =>
   session === undefined ? 0 : answerBytesMax
 
-/** Who comes in, and what becomes free when they leave. */
+/** Admits requests, and frees their reservations when they leave. */
 export const make = Effect.fnUntraced(function* (group: GroupCommit<TakenIn>) {
   const barrier = yield* QuiescenceBarrier
   const engine = yield* RaftEngine
@@ -68,21 +68,22 @@ export const make = Effect.fnUntraced(function* (group: GroupCommit<TakenIn>) {
     shut: (): void => {
       isShut = true
     },
-    /** The term the request is counted in, or why it is not taken in. */
-    takeIn: (asked: Asked): Term | ProposeRejection | SpaceLow => {
-      const { request } = asked
-      const recordedBytes = recordedBytesOf(asked)
+    /** Returns the term in which the request is counted, or the reason for refusing it. */
+    takeIn: (submission: Asked): Term | ProposeRejection | SpaceLow => {
+      const { request } = submission
+      const recordedBytes = recordedBytesOf(submission)
       if (isShut) return new NodeStopped({ reason: shuttingDown })
       const intake = engine.intake()
       if (intake._tag === "Shut") return intake.reason
-      if ((asked.inTerm ?? intake.term) !== intake.term) return new NotLeader({ leader: undefined })
+      if ((submission.inTerm ?? intake.term) !== intake.term)
+        return new NotLeader({ leader: undefined })
       if (!group.hasRoomFor(request.length)) {
         return new TooManyProposals({ pendingCount: group.count, pendingBytes: group.pendingBytes })
       }
-      const low = space.reserve(request.length, recordedBytes)
-      if (low !== undefined) {
-        report.refused(low)
-        return low
+      const refusal = space.reserve(request.length, recordedBytes)
+      if (refusal !== undefined) {
+        report.refused(refusal)
+        return refusal
       }
       report.takenIn()
       const { term } = intake
@@ -90,7 +91,7 @@ export const make = Effect.fnUntraced(function* (group: GroupCommit<TakenIn>) {
       space.release(request.length, recordedBytes)
       return new CutoverInFlight({})
     },
-    /** Of one term: applied, failed for certain, or withdrawn. */
+    /** Releases requests of one term that were applied, have failed, or were withdrawn. */
     leave: (requests: ReadonlyArray<TakenIn>): void => {
       barrier.settle({ count: requests.length, term: requests[0]!.term })
       for (const each of requests) space.release(each.request.length, recordedBytesOf(each))

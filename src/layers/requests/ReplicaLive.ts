@@ -1,11 +1,11 @@
 /**
- * Proposals and reads of the state machine in process: requests through the coordinator, queries
- * after a read index (SPEC §7, §9).
+ * Proposals and reads of the state machine in this process. Requests go through the coordinator, and
+ * queries wait for a read index (SPEC §7, §9).
  *
- * What must never happen: a linearizable read before its index is applied; a read answered by a node that
- * has halted; a request repeated after a failure that leaves it open whether it was applied; a request
- * proposed that the state machine cannot apply. Proof: `test/layers/requests/Replica.test.ts`,
- * `test/layers/engine/Halting.test.ts`, `test/security/ProposedBytes.test.ts`.
+ * A linearizable read runs only after its index is applied, and a halted node answers no reads. A request
+ * whose outcome is unknown is never repeated. A request that the state machine cannot apply is never
+ * proposed. Proof: `test/layers/requests/Replica.test.ts`, `test/layers/engine/Halting.test.ts`,
+ * `test/security/ProposedBytes.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -28,18 +28,18 @@ import {
 import { UnprovenRequest } from "../../services/rpc/UnprovenRequest.ts"
 import * as RunningClock from "../RunningClock.ts"
 
-/** What refuses for the moment refuses at once; `view` is for the stores that are built on it. */
+/** Temporary refusals are returned at once, without a retry. `view` is for the stores built on this. */
 export const make = Effect.gen(function* () {
   const applied = yield* AppliedState
   const coordinator = yield* Coordinator
   const engine = yield* RaftEngine
   const { readTimeoutMillis: timeoutMillis } = yield* NodeConfig
 
-  const confirmed = RunningClock.timeoutOrElse(engine.readIndex, {
+  const awaitReadIndex = RunningClock.timeoutOrElse(engine.readIndex, {
     duration: timeoutMillis,
     orElse: () => Effect.fail(new ProposalTimedOut({ timeoutMillis }))
   })
-  /** Of what is applied at this moment, whatever a quorum says. */
+  /** Reads the state as it is applied here now, without asking a quorum. */
   const view = <A>(read: (applied: AppliedState["Service"]) => A) =>
     Effect.suspend((): Effect.Effect<A, NodeStopped | ValueCorrupted | Malformed> => {
       const intake = engine.intake()
@@ -74,7 +74,7 @@ export const make = Effect.gen(function* () {
     ): Effect.Effect<Uint8Array, ReplicaWriteFailure | SessionRefusal | SequenceOutOfRange> =>
       ifApplicable(request, () => coordinator.proposeOnce(request, write)),
     openSession: coordinator.openSession,
-    /** Only who leads, and is ready, has applied every write that was answered. */
+    /** Only a leader that is ready has applied every write that was answered. */
     closeSession: (sessionId: SessionId): Effect.Effect<void, ProposeFailure> =>
       Effect.suspend((): Effect.Effect<void, ProposeFailure> => {
         const intake = engine.intake()
@@ -88,8 +88,8 @@ export const make = Effect.gen(function* () {
       query: Uint8Array,
       options?: { readonly stale?: boolean | undefined }
     ): Effect.Effect<Uint8Array, ReplicaReadFailure> =>
-      options?.stale === true ? readNow(query) : Effect.andThen(confirmed, readNow(query)),
-    caughtUp: Effect.asVoid(confirmed),
+      options?.stale === true ? readNow(query) : Effect.andThen(awaitReadIndex, readNow(query)),
+    caughtUp: Effect.asVoid(awaitReadIndex),
     view,
     stopped: engine.stopped
   }
@@ -108,8 +108,8 @@ const unlessTooLarge = <A, E>(
     : propose()
 
 /**
- * A damaged value, and a query that is none, are the reader's to know, and the node goes on; any other
- * throw is a bug.
+ * A damaged value or a malformed query fails only that read, and the node carries on. Any other exception
+ * is a bug.
  */
 function answerOf<A>(read: () => A): Effect.Effect<A, ValueCorrupted | Malformed> {
   try {

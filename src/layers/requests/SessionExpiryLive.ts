@@ -1,9 +1,9 @@
 /**
- * The leader's housekeeping of client sessions: those that were idle for too long are ended by an entry
- * of the log, on every replica alike (SPEC §7).
+ * The leader ends client sessions that were idle for too long. It does so with a log entry, so that all
+ * replicas agree (SPEC §7).
  *
- * What must never happen: a session ended by a clock at apply; a node that stops because a session
- * could not be ended, which the next look makes good. Proof: `test/layers/requests/SessionExpiry.test.ts`.
+ * Apply never reads a clock to end a session. A failed attempt does not stop the node; the next scan
+ * retries. Proof: `test/layers/requests/SessionExpiry.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -18,9 +18,9 @@ import { StateStore } from "../../services/storage/StateStore.ts"
 import * as RunningClock from "../RunningClock.ts"
 import { attempt } from "../SynchronousFailure.ts"
 
-/** Sessions read at a time, so that the loop of the node is not held up. */
+/** Sessions read at a time, so that the scan does not delay the engine's loop. */
 const pageSessions = 256
-/** Sessions that one entry ends, each with all its results: an entry is applied in one turn. */
+/** The most sessions that one entry ends. An entry is applied in one turn, and deletes all their results. */
 export const entrySessionsMax = 64
 
 const make = Effect.gen(function* () {
@@ -30,34 +30,38 @@ const make = Effect.gen(function* () {
   const sessions = yield* makeList
   const idle = new IdleSessions({ idleMillis: sessionIdleMillis })
 
-  const look = Effect.gen(function* () {
+  const scan = Effect.gen(function* () {
     if (engine.intake()._tag === "Shut") return idle.forget()
     const { applied } = engine.status()
     const open = yield* sessions
-    const ended = idle.look(open, yield* RunningClock.nowMillis)
+    const expired = idle.look(open, yield* RunningClock.nowMillis)
     if (open.length === 0) return yield* engine.appliedBeyond(applied)
-    for (let from = 0; from < ended.length; from += entrySessionsMax) {
-      yield* coordinator.expireSessions(ended.slice(from, from + entrySessionsMax))
+    for (let from = 0; from < expired.length; from += entrySessionsMax) {
+      yield* coordinator.expireSessions(expired.slice(from, from + entrySessionsMax))
     }
   })
-  // Refused for now, or a record that is damaged: whoever uses that session is told.
-  const patient = Effect.catch(look, (cause) => Effect.logDebug("sessions stay for now", cause))
-  yield* Effect.forkScoped(Effect.forever(Effect.andThen(Effect.sleep(sessionScanMillis), patient)))
+  // The proposal was refused for now, or a record is damaged, which the session's client will see.
+  const scanOrLog = Effect.catch(scan, (cause) =>
+    Effect.logDebug("cannot expire sessions now", cause)
+  )
+  yield* Effect.forkScoped(
+    Effect.forever(Effect.andThen(Effect.sleep(sessionScanMillis), scanOrLog))
+  )
 })
 
-/** All sessions, in pages. */
+/** Lists all sessions, a page at a time. */
 const makeList = Effect.gen(function* () {
   const { reader } = yield* StateStore
   const { groupId } = yield* Opening
   return Effect.gen(function* () {
-    const found: Array<IdleSession> = []
+    const sessions: Array<IdleSession> = []
     for (;;) {
-      const after = found.at(-1)?.sessionId
+      const after = sessions.at(-1)?.sessionId
       const page = yield* attempt(() =>
         SessionTable.list(reader, groupId, { after, limit: pageSessions })
       )
-      found.push(...page)
-      if (page.length < pageSessions) return found
+      sessions.push(...page)
+      if (page.length < pageSessions) return sessions
       yield* Effect.yieldNow
     }
   })

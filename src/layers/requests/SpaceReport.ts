@@ -1,6 +1,6 @@
 /**
- * Says once that requests are refused for want of space, and once that there is enough again: with a
- * margin, or a disk at the mark would say so at every request. Proof:
+ * Logs once when requests start to be refused for lack of space, and once when space has recovered.
+ * Recovery needs a margin, or a disk at the mark would log at every request. Proof:
  * `test/layers/telemetry/NodeEvents.test.ts`.
  */
 import type { SpaceLow } from "../../domain/engine/Errors.ts"
@@ -11,7 +11,7 @@ import type { Telemetry } from "../../services/telemetry/Telemetry.ts"
 export class SpaceReport {
   private readonly space: FreeSpace["Service"]
   private readonly telemetry: Telemetry["Service"]
-  /** The mark that was passed, while it is. */
+  /** The mark that free space has fallen below; `undefined` while there is enough. */
   private freeBytesMin: number | undefined = undefined
 
   constructor(space: FreeSpace["Service"], telemetry: Telemetry["Service"]) {

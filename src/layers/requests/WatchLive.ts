@@ -1,8 +1,8 @@
 /**
- * Tells the changes that this node applies, whoever leads (SPEC §22).
+ * Streams the changes that this node applies, whether or not it leads (SPEC §22).
  *
- * Each watcher is a place in the history and no more: what it has not taken yet is kept once for all, by the
- * state. What must never happen: a change left out between what is read and what is waited for. Proof:
+ * A watcher is only a position in the history: the state keeps undelivered changes once for all watchers.
+ * No change may be missed between a watcher's last read and its next wait. Proof:
  * `test/contracts/Watch.ts`, `test/layers/requests/Watch.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -31,11 +31,11 @@ import * as ReplicaLive from "./ReplicaLive.ts"
 import * as WatchableLevel from "./WatchableLevel.ts"
 
 /**
- * Who is told in the turn of the entry itself, and so not later than whoever wrote is answered. More of them
- * would hold it up.
+ * How many watchers are woken while the entry is applied, and so no later than the writer is answered.
+ * Waking more would delay the entry.
  */
 const atOnceMax = 4
-/** A renewal writes an entry. Clients that may only read ask for it, so there are few. */
+/** Renewals per idle period. Each writes an entry, and read-only clients can cause them, so allow few. */
 const renewalsMax = 8
 
 const make = Effect.gen(function* () {
@@ -44,60 +44,60 @@ const make = Effect.gen(function* () {
   const { view } = yield* ReplicaLive.make
   const thread = yield* ThreadTurns.make
   const keep = yield* makeKeep
-  const soon = yield* makeSoon
-  // Whoever waits is told that nothing will come.
-  const ended = Effect.onExit(engine.stopped, () => Effect.sync(() => applied.feed.wakeAll()))
-  yield* Effect.forkScoped(Effect.exit(ended))
+  const wakeSoon = yield* makeWakeSoon
+  // Wake all watchers when the engine halts, so that they fail instead of waiting forever.
+  const wakeOnHalt = Effect.onExit(engine.stopped, () => Effect.sync(() => applied.feed.wakeAll()))
+  yield* Effect.forkScoped(Effect.exit(wakeOnHalt))
 
-  /** Are changes from that revision on kept no more? */
+  /** Returns `Compacted` if the changes from this revision on are no longer kept. */
   const compactedAt = (from: Revision) => {
     const { history } = applied
     const next = (applied.revision + 1) as Revision
     const oldest = History.isKept(history) ? history.since : next
     return from < oldest ? new Compacted({ from, oldest }) : undefined
   }
-  /** What there is from a revision on; of what is new in this turn, of what is old when it is its turn. */
+  /** Reads changes from a revision on. Recent changes are read at once; older ones wait for a turn. */
   const page = ({ span }: WatchOptions, from: Revision) => {
     const read = Effect.flatMap(
       view(() => compactedAt(from) ?? applied.readChanges({ span, from })),
-      (found) => (found instanceof Compacted ? Effect.fail(found) : Effect.succeed(found))
+      (result) => (result instanceof Compacted ? Effect.fail(result) : Effect.succeed(result))
     )
     return from >= applied.feed.since ? read : thread.run(() => read)
   }
-  /** Until one of these keys has changed; returns where to go on. */
+  /** Waits until a key in the span changes. Returns the revision at which to continue. */
   const nextChange = ({ span }: WatchOptions, from: Revision) =>
     Effect.callback<Revision>((resume) => {
-      // Something was applied since it was read.
+      // An entry was applied since the last read.
       if (applied.revision >= from) return resume(Effect.succeed(from))
       const withdraw = applied.feed.wait(span, (revision, place) => {
         const next = Effect.succeed(Math.max(revision ?? from, from) as Revision)
         if (revision !== undefined && place < atOnceMax) resume(next)
-        else soon(() => resume(next))
+        else wakeSoon(() => resume(next))
       })
       return Effect.sync(withdraw)
     })
   const from = (options: WatchOptions, first: Revision): Stream.Stream<ChangeSet, WatchFailure> => {
     const mark = (next: Revision): ReadonlyArray<ChangeSet> =>
       options.marks === true ? [{ revision: (next - 1) as Revision, changes: [] }] : []
-    // Whoever comes too late is told that first of all.
-    const begun = Stream.suspend(() => {
+    // A watch that starts at a compacted revision fails before it emits a mark.
+    const opening = Stream.suspend(() => {
       const refusal = compactedAt(first)
       return refusal === undefined ? Stream.fromIterable(mark(first)) : Stream.fail(refusal)
     })
     const all = Stream.paginate({ next: first, isMarkDue: false }, ({ isMarkDue, next }) =>
       Effect.gen(function* () {
-        const found = yield* page(options, next)
-        const onwards = { next: found.next, isMarkDue: false }
-        if (found.sets.length > 0) return [found.sets, Option.some(onwards)] as const
-        if (found.next <= applied.revision) {
+        const result = yield* page(options, next)
+        const onwards = { next: result.next, isMarkDue: false }
+        if (result.sets.length > 0) return [result.sets, Option.some(onwards)] as const
+        if (result.next <= applied.revision) {
           return [[], Option.some({ ...onwards, isMarkDue })] as const
         }
-        if (isMarkDue) return [mark(found.next), Option.some(onwards)] as const
-        const woken = yield* nextChange(options, found.next)
-        return [[], Option.some({ next: woken, isMarkDue: woken > found.next })] as const
+        if (isMarkDue) return [mark(result.next), Option.some(onwards)] as const
+        const resumeAt = yield* nextChange(options, result.next)
+        return [[], Option.some({ next: resumeAt, isMarkDue: resumeAt > result.next })] as const
       }).pipe(Effect.catchTag("Malformed", Effect.die))
     )
-    return Stream.concat(begun, all)
+    return Stream.concat(opening, all)
   }
 
   return Watch.of({
@@ -112,7 +112,7 @@ const make = Effect.gen(function* () {
   })
 })
 
-/** Has the leader keep changes, and go on keeping them. */
+/** Makes the leader start or continue to keep changes. */
 const makeKeep = Effect.gen(function* () {
   const applied = yield* AppliedState
   const coordinator = yield* Coordinator
@@ -134,23 +134,23 @@ const makeKeep = Effect.gen(function* () {
     const isDue = isRenewed && nowMillis() - renewedAt >= historyIdleMillis / renewalsMax
     if (isDue || history?.bytesMax !== bytesMax) {
       yield* coordinator.keepHistory(bytesMax)
-      // Only the leader comes so far. The others must go on sending renewals to it.
+      // Only the leader gets here. Other nodes must keep sending their renewals to it.
       renewedAt = nowMillis()
     }
-    const kept = applied.history
-    invariant(kept !== undefined, "changes are kept from here on")
-    return { since: kept.since, bytes: kept.bytesMax }
+    const keptHistory = applied.history
+    invariant(keptHistory !== undefined, "changes are kept from here on")
+    return { since: keptHistory.since, bytes: keptHistory.bytesMax }
   })
 })
 
-/** Wakes one after the other, in portions: each of them reads and sends at once what has changed. */
-const makeSoon = Effect.gen(function* () {
+/** Wakes watchers one by one, in portions, because each reads and sends its changes as soon as it wakes. */
+const makeWakeSoon = Effect.gen(function* () {
   const turn = yield* WorkTurn.make
   const isAny = yield* Latch.make(false)
   let waiting: Array<() => void> = []
   const wakeAll = Effect.gen(function* () {
     yield* isAny.await
-    // Not in the turn of the entry, which they would hold up.
+    // Yield first, so that the watchers do not delay the entry that woke them.
     yield* Effect.yieldNow
     const all = waiting
     waiting = []

@@ -1,8 +1,9 @@
 /**
- * Watching and leases need a level that an upgraded cluster has only once its upgrade is finished (SPEC §15).
+ * Watches and leases need a level that an upgraded cluster reaches only when its upgrade is finished
+ * (SPEC §15).
  *
- * Whoever runs the cluster, or has a node in his program, brings it there by asking for them, as he does with
- * all that needs a level. A client does not: there is no way back. Proof:
+ * If an operator or an embedding program uses them, the level is raised, as for any feature that needs a
+ * level. A client's request does not raise it, because that cannot be undone. Proof:
  * `test/layers/requests/WatchableLevel.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -15,14 +16,14 @@ import * as LevelRise from "../administration/LevelRise.ts"
 export const make = Effect.gen(function* () {
   const applied = yield* AppliedState
   const raiseLevel = yield* LevelRise.make
-  const unfinished = () => Effect.fail(new UpgradeUnfinished({}))
-  const risen = Effect.catchTags(raiseLevel(Level.watchable), {
-    CapabilityCheckFailed: unfinished,
-    MembershipChangeInProgress: unfinished
+  const failUnfinished = () => Effect.fail(new UpgradeUnfinished({}))
+  const raise = Effect.catchTags(raiseLevel(Level.watchable), {
+    CapabilityCheckFailed: failUnfinished,
+    MembershipChangeInProgress: failUnfinished
   })
   return Effect.gen(function* () {
     if (applied.members.level >= Level.watchable) return
     if ((yield* RequestCaller)._tag === "Client") return yield* new UpgradeUnfinished({})
-    yield* risen
+    yield* raise
   })
 })

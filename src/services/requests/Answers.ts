@@ -1,20 +1,20 @@
 /**
- * Names for what the services answer where the services themselves have none, for those who write them down
- * in the types of their own program. Proof: `test/layers/node/PublicNames.test.ts`.
+ * Names for the result types that the services declare inline, so that a program can refer to them.
+ * Proof: `test/layers/node/PublicNames.test.ts`.
  */
 import type * as Effect from "effect/Effect"
 import type { EncryptionStatus } from "../encryption/EncryptionAdmin.ts"
 import type { KvStore } from "./KvStore.ts"
 
-type AnswerOf<Method extends (...given: never) => Effect.Effect<unknown, unknown>> = Effect.Success<
+type AnswerOf<Method extends (...args: never) => Effect.Effect<unknown, unknown>> = Effect.Success<
   ReturnType<Method>
 >
 
-/** Of a put: its revision. */
+/** The result of a put: its revision. */
 export type KvPut = AnswerOf<KvStore["Service"]["put"]>
-/** Of a delete: was there such a key, and the revision after it. */
+/** The result of a delete: whether the key existed, and the revision after the delete. */
 export type KvDeleted = AnswerOf<KvStore["Service"]["delete"]>
-/** Of a transaction: which branch was done, and what it answered. */
+/** The result of a transaction: which branch ran, and that branch's results. */
 export type KvTxn = AnswerOf<KvStore["Service"]["txn"]>
 
 /** A data key, without its bytes. */

@@ -1,7 +1,7 @@
 /**
- * Intake and group commit: from one caller's request to one entry of the log, and back (SPEC §9).
+ * Intake and group commit: turns callers' requests into log entries, and returns the results (SPEC §9).
  *
- * The source of a proposal is fixed by the method called, never taken from the wire.
+ * The method that is called decides the source of a proposal. It never comes from the wire.
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
@@ -21,16 +21,16 @@ import type { SequenceOutOfRange, TooManySessions } from "../../domain/session/E
 import type { Turn } from "../administration/AdministrationTurn.ts"
 import type { ProposeRejection } from "../engine/RaftEngine.ts"
 
-/** Of these only `ProposalTimedOut` and `NodeStopped` leave open whether the proposal is applied. */
+/** Only `ProposalTimedOut` and `NodeStopped` leave open whether the proposal is applied. */
 export type ProposeFailure = ProposeRejection | ProposalSuperseded | ProposalTimedOut | SpaceLow
 
-/** In which term a command of the administration is proposed, and in whose turn. */
+/** The term and the turn in which an administrative command is proposed. */
 export interface Administering {
-  /** The one it was decided in; in any other it is refused with `NotLeader`. */
+  /** The term in which the command was decided. In any other term it fails with `NotLeader`. */
   readonly term: Term
   /**
-   * A turn, kept whatever becomes of the caller until the command is applied here, or this node has left
-   * that term, or it is certain that the command is not in the log.
+   * Holds the caller's turn, even if the caller goes away, until the command is applied here, this node
+   * leaves the term, or the command is certainly not in the log.
    */
   readonly keep?: Turn["keep"]
 }
@@ -39,18 +39,17 @@ export class Coordinator extends Context.Service<
   Coordinator,
   {
     /**
-     * Proposes one state-machine request of a user; returns its result once it is applied. Requests
-     * that arrive while a batch is being appended form the next batch. `answerBytesMax`: what the
-     * answer may have, if that is more than a few bytes; a batch is closed before it passes
-     * `Limits.batchAnswerBytesMax`.
+     * Proposes one user request to the state machine, and returns its result once it is applied. Requests
+     * that arrive while a batch is being appended form the next batch. Pass `answerBytesMax` if the answer
+     * may be more than a few bytes: a batch is closed before it exceeds `Limits.batchAnswerBytesMax`.
      */
     readonly propose: (
       request: Uint8Array,
       answerBytesMax?: number
     ) => Effect.Effect<Uint8Array, ProposeFailure>
     /**
-     * Like `propose`, as a write of a session: proposed again under the same sequence, whatever
-     * became of it before, it is applied once and its first result is returned.
+     * Like `propose`, as a write of a session. However often it is proposed with the same sequence, it is
+     * applied once and returns its first result.
      */
     readonly proposeOnce: (
       request: Uint8Array,
@@ -58,13 +57,13 @@ export class Coordinator extends Context.Service<
       answerBytesMax?: number
     ) => Effect.Effect<Uint8Array, ProposeFailure | SessionRefusal | SequenceOutOfRange>
     /**
-     * Proposes many requests in one go, whose answers are small; returns what became of each, in their
-     * order, once that is known of all or their time is over. The caller has looked at their sequences.
+     * Proposes many requests with small answers at once. Returns their outcomes in order, when all are known
+     * or the time-out expires. The caller must have checked their sequences.
      */
     readonly proposeAll: (
       requests: ReadonlyArray<Request>
     ) => Effect.Effect<ReadonlyArray<RequestOutcome | ProposeFailure>>
-    /** Opens a session under an id the client has drawn; repeating it does no harm. */
+    /** Opens a session under a random id that the client chose. Safe to repeat. */
     readonly openSession: (
       sessionId: SessionId
     ) => Effect.Effect<void, ProposeFailure | TooManySessions>
@@ -72,49 +71,49 @@ export class Coordinator extends Context.Service<
     readonly expireSessions: (
       sessions: ReadonlyArray<IdleSession>
     ) => Effect.Effect<number, ProposeFailure>
-    /** Has changes kept for those who watch. */
+    /** Keeps up to this many bytes of changes for watchers; 0 stops keeping them. */
     readonly keepHistory: (bytesMax: number) => Effect.Effect<void, ProposeFailure>
-    /** Grants a lease under an id that was drawn; repeating it does no harm. */
+    /** Grants a lease under a random id. Safe to repeat. */
     readonly grantLease: (
       lease: Omit<GrantLease, "_tag">
     ) => Effect.Effect<void, ProposeFailure | TooManyLeases>
     /**
-     * Ends leases, and removes their keys; returns how many there were. With a term: in that one, or not at
-     * all.
+     * Ends leases and removes their keys. Returns how many of them existed. With `term`, this happens only
+     * in that term.
      */
     readonly endLeases: (
       leaseIds: ReadonlyArray<LeaseId>,
       term?: Term
     ) => Effect.Effect<number, ProposeFailure>
     /**
-     * Proposes a command of the encryption administration, in an entry of its own; passes a closed
-     * barrier. Returns what applying it did.
+     * Proposes an encryption command in an entry of its own, even while the barrier is closed. Returns the
+     * outcome of applying it.
      */
     readonly administer: (
       body: Uint8Array,
       administering: Administering
     ) => Effect.Effect<SidecarOutcome, ProposeFailure>
-    /** The same, of the level of the cluster. */
+    /** Like `administer`, for raising the level of the cluster. */
     readonly raiseLevel: (
       command: Omit<RaiseLevel, "_tag">,
       administering: Administering
     ) => Effect.Effect<LevelOutcome, ProposeFailure>
-    /** The same, of sealing the state anew. */
+    /** Like `administer`, for a step of a rewrite. */
     readonly reseal: (
       command: ResealCommand,
       administering: Administering
     ) => Effect.Effect<ResealOutcome, ProposeFailure>
-    /** The same, of what the next leader gives these leases. Only from level 11 on. */
+    /** Like `administer`, for the time that the next leader gives these leases. Needs level 11. */
     readonly recordLeaseTimes: (
       leases: ReadonlyArray<LeaseTime>,
       administering: Administering
     ) => Effect.Effect<void, ProposeFailure>
-    /** The same, of when keys were created. Only from level 11 on. */
+    /** Like `administer`, for the creation times of keys. Needs level 11. */
     readonly dateKeys: (
       command: Omit<DateKeys, "_tag">,
       administering: Administering
     ) => Effect.Effect<void, ProposeFailure>
-    /** The same, of who may use the cluster. */
+    /** Like `administer`, for a change of the access rules. */
     readonly changeAccess: (
       command: AccessCommand,
       administering: Administering

@@ -16,68 +16,68 @@ import type { KeyedValue, StoredValue } from "../../domain/machine/ValueStore.ts
 import type { SequenceOutOfRange, TooManySessions } from "../../domain/session/Errors.ts"
 import type { ProposeFailure } from "./Coordinator.ts"
 
-/** Beside its refusals, which come before anything is proposed. `AccessDenied`: only of a client. */
+/** Failures of a read, apart from refused arguments. Only a client gets `AccessDenied`. */
 export type KvReadFailure = ProposeFailure | KvErrors.ValueCorrupted | NodeStopped | AccessDenied
 
-/** Room for what a read answers, where answers have to wait until their readers take them. */
+/** A memory budget for the answers of reads, where answers wait until their readers receive them. */
 export interface Room {
-  /** Returns when there is room for so many bytes, and takes it. */
+  /** Waits until this many bytes are free, and reserves them. */
   readonly take: (bytes: number) => Effect.Effect<void>
-  /** The answer has only so many: gives back the rest of what was taken. */
+  /** Reports the actual size of the answer, and frees the rest of the reservation. */
   readonly settle: (bytes: number) => void
 }
 
 export interface ReadOptions {
   readonly stale?: boolean | undefined
   /**
-   * Not older than this answer that the caller has had: a node that is so far answers without asking others.
-   * For the second of two reads that belong together.
+   * Reads at this revision or later. A node that has reached it answers without asking other nodes.
+   * Use it for the second of two related reads, with the revision of the first.
    */
   readonly atLeast?: Revision | undefined
-  /** Taken before anything is read, and settled; endless if left out. */
+  /** The read reserves room here before it starts, and settles afterwards. Unlimited if absent. */
   readonly room?: Room | undefined
 }
 
 export interface RangeOptions extends ReadOptions {
   readonly span: Span
-  /** Entries, 1..10,000; fewer are answered where their bytes pass `Limits.answerBytesMax`. */
+  /** The most entries, 1..10,000. A page has fewer if their bytes would exceed `Limits.answerBytesMax`. */
   readonly limit: number
-  /** That of the page before; none for the first page. */
+  /** The `continuation` of the previous page; absent for the first page. */
   readonly continuation?: Uint8Array | undefined
 }
 
 export interface RangePage {
   readonly entries: ReadonlyArray<KeyedValue>
   /**
-   * Of the store when this page was read. Each page is consistent in itself and linearizable; pages
-   * of one revision are of one moment, others may not be.
+   * The store's revision when this page was read. Each page is consistent and linearizable. Several pages
+   * are known to show the same moment only if they have the same revision.
    */
   readonly revision: Revision
-  /** Absent if that was all, else what the next page goes on after: the last key of this one. */
+  /** The last key of this page, after which the next page starts. Absent on the last page. */
   readonly continuation?: Uint8Array
 }
 
 export interface TxnOptions {
-  /** If all hold `onSuccess` is done, else `onFailure`. At most 128, like each branch. */
+  /** If all hold, `onSuccess` runs; otherwise `onFailure`. At most 128, as for each branch. */
   readonly compares: ReadonlyArray<Compare>
   readonly onSuccess: ReadonlyArray<Operation>
   readonly onFailure: ReadonlyArray<Operation>
 }
 
-/** A write with a session is applied once, however often it is asked for (SPEC §7). */
+/** A write with a session is applied once, however often it is sent (SPEC §7). */
 export interface WriteOptions {
   readonly session?: SessionSequence | undefined
 }
 
 export interface PutOptions extends WriteOptions {
-  /** The key is removed when this lease ends, unless it was put again by then without it (SPEC §23). */
+  /** The key is removed when this lease ends, unless a later put has detached it (SPEC §23). */
   readonly lease?: LeaseId | undefined
 }
 
 /**
- * `SessionRefusal` and `SequenceOutOfRange`: only of a write with a session; `LeaseUnknown` and `LeaseFull`:
- * only of one with a lease; `LeaderLost`: only of one that went to another node; the last two: only of a
- * client.
+ * `SessionRefusal` and `SequenceOutOfRange` occur only with a session, and `LeaseUnknown` and `LeaseFull`
+ * only with a lease. `LeaderLost` occurs only if the write went to another node. Only a client gets
+ * `AccessDenied` and `TooManySessions`.
  */
 export type KvWriteFailure =
   | ProposeFailure
@@ -89,17 +89,17 @@ export type KvWriteFailure =
   | AccessDenied
   | TooManySessions
 
-/** Why a write may not be done, by what is applied when it is asked; `undefined` if it may. */
+/** Returns why a write is denied under the access rules applied now; `undefined` if it is allowed. */
 export type WriteJudge = (write: KvFrame.Write) => AccessDenied | undefined
 
-/** Many small calls at once, each answered for itself, in their order: what a node serves to clients. */
+/** Serves a client's frame of many small calls. Each call gets its own answer, in order. */
 export interface Together {
   readonly writeAll: (
     writes: ReadonlyArray<KvFrame.Write>,
-    /** Made before each attempt to propose them; without it all may be done. */
+    /** Called before each attempt to propose the writes. Without it, all writes are allowed. */
     judge?: () => WriteJudge
   ) => Effect.Effect<ReadonlyArray<KvFrame.Answer>>
-  /** By one read index, unless `stale`. Fails if none of them could be read. */
+  /** Reads all keys with one read index, unless `stale`. Fails if none of them could be read. */
   readonly getAll: (
     keys: ReadonlyArray<Uint8Array>,
     options: ReadOptions
@@ -133,9 +133,9 @@ export class KvStore extends Context.Service<
       options: RangeOptions
     ) => Effect.Effect<RangePage, KvReadFailure | KvErrors.RangeRefusal>
     /**
-     * Compares, then one of two branches, as one request with at most one revision. One that only
-     * reads is not proposed, and `atLeast` is for such a one. `TxnReadTooLarge`: it would open too many
-     * values; nothing was changed.
+     * Runs the compares and then one of two branches, as one request with at most one revision. A read-only
+     * transaction is not proposed, and only it uses `atLeast`. `TxnReadTooLarge` means that it would read
+     * too much; nothing was changed.
      */
     readonly txn: (
       options: TxnOptions & WriteOptions & Pick<ReadOptions, "atLeast">
@@ -143,18 +143,18 @@ export class KvStore extends Context.Service<
       Omit<KvResult.TxnDone, "_tag">,
       KvReadFailure | KvWriteFailure | KvErrors.TxnRefusal | KvErrors.TxnReadTooLarge
     >
-    /** Opens a session under an id that the client has drawn; repeating it does no harm. */
+    /** Opens a session under a random id that the client chose. Safe to repeat. */
     readonly openSession: (
       sessionId: SessionId
     ) => Effect.Effect<void, ProposeFailure | LeaderLost | TooManySessions | AccessDenied>
     /**
-     * Ends a session whose client writes no more, and forgets its results. One that is not there is no
-     * error; one that is used meanwhile stays, and ends when it has been idle for long.
+     * Ends a session whose client has finished writing, and deletes its results. An unknown session is not
+     * an error. A session that is used meanwhile stays open until it has been idle for long enough.
      */
     readonly closeSession: (
       sessionId: SessionId
     ) => Effect.Effect<void, ProposeFailure | LeaderLost | AccessDenied>
-    /** Absent where the store is not that of a node. */
+    /** Present only in the store of a node. */
     readonly together?: Together | undefined
   }
 >()("sealog/KvStore") {}

@@ -1,4 +1,4 @@
-/** Leases: keys that go with whoever has put them (SPEC §23). */
+/** Leases: keys that are removed when their holder stops renewing them (SPEC §23). */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
 import type { LeaderLost } from "../../domain/engine/Errors.ts"
@@ -11,9 +11,9 @@ import type { ProposeFailure } from "./Coordinator.ts"
 /** A lease, as the leader knows it. */
 export interface LeaseStatus {
   readonly leaseId: LeaseId
-  /** How long it lives after it was kept alive. */
+  /** How long the lease lives after each renewal. */
   readonly ttlMillis: number
-  /** Until it ends, if nobody keeps it alive. */
+  /** The time until the lease expires, unless it is renewed. */
   readonly remainingMillis: number
   readonly keyCount: number
 }
@@ -21,7 +21,7 @@ export interface LeaseStatus {
 export interface GrantOptions {
   /** From 1 second to 30 days. */
   readonly ttlMillis: number
-  /** 128 random bits that you draw: granted once, however often it is asked for. */
+  /** 128 random bits that you generate. Repeating a grant with the same id grants only one lease. */
   readonly leaseId: LeaseId
 }
 
@@ -30,7 +30,7 @@ export type LeaseFailure = ProposeFailure | LeaderLost | AccessDenied
 export class Leases extends Context.Service<
   Leases,
   {
-    /** Its time begins when this is called, at the earliest. The answer names it: a client's is its own. */
+    /** The time starts no earlier than this call. Use the returned id: a client's id includes its owner. */
     readonly grant: (
       options: GrantOptions
     ) => Effect.Effect<
@@ -38,17 +38,17 @@ export class Leases extends Context.Service<
       LeaseFailure | LeaseTimeOutOfRange | TooManyLeases | UpgradeUnfinished
     >
     /**
-     * Gives it its full time again, counted from this call: nothing is written. Its keys are there for as
-     * long, whoever leads meanwhile.
+     * Gives the lease its full time again, counted from this call. Its keys stay for at least that long, even
+     * if the leader changes. This writes to the log only if a shorter time was recorded there.
      */
     readonly keepAlive: (
       leaseId: LeaseId
     ) => Effect.Effect<{ readonly ttlMillis: number }, LeaseFailure | LeaseUnknown>
-    /** Ends it, and removes its keys. `wasThere` is false if it had ended. */
+    /** Ends the lease and removes its keys. `wasThere` is false if it had already ended. */
     readonly revoke: (
       leaseId: LeaseId
     ) => Effect.Effect<{ readonly wasThere: boolean }, LeaseFailure>
-    /** All of them; of a client those that it was granted. */
+    /** Lists all leases. A client sees only its own. */
     readonly list: Effect.Effect<ReadonlyArray<LeaseStatus>, LeaseFailure>
   }
 >()("sealog/Leases") {}

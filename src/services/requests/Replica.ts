@@ -2,8 +2,8 @@
  * This node's copy of the replicated state machine, as an embedder's own service calls it
  * (SPEC §7, §9).
  *
- * Requests and queries are bytes of the embedder's own making; only its `StateMachine` reads them.
- * A refusal that means "not yet" (an election, a cutover under way) is a pause here, not an error.
+ * Requests and queries are bytes in the embedder's own format, which only its `StateMachine` reads.
+ * A temporary refusal (an election, a running cutover) makes a call wait instead of fail.
  * Proof: `test/layers/requests/Replica.test.ts`.
  */
 import * as Context from "effect/Context"
@@ -21,8 +21,8 @@ import type { ProposeFailure } from "./Coordinator.ts"
 /** Only after `ProposalTimedOut`, `NodeStopped` and `LeaderLost` may the request still be applied. */
 export type ReplicaWriteFailure = ProposeFailure | LeaderLost | RequestTooLarge
 /**
- * Of a read; one that is stale can only fail with `ValueCorrupted`, `NodeStopped`, and with `Malformed`
- * if your state machine throws that at the query.
+ * Failures of a read. A stale read fails only with `ValueCorrupted` or `NodeStopped`, or with `Malformed`
+ * if your state machine throws that for the query.
  */
 export type ReplicaReadFailure = ReadRejection | ProposalTimedOut | ValueCorrupted | Malformed
 
@@ -30,42 +30,42 @@ export class Replica extends Context.Service<
   Replica,
   {
     /**
-     * Proposes one request; returns what the state machine answered, once it is durable on a quorum
-     * and applied by the leader, to which another member hands it on. Waits while there is no leader yet or
-     * a cutover holds writes off, for at most `proposalTimeoutMillis`. Interrupting it before the request
-     * is in a batch takes it back.
+     * Proposes one request. Returns the state machine's result once the request is durable on a quorum and
+     * applied by the leader. A follower forwards the request to the leader. During an election or a cutover
+     * the call waits, for at most `proposalTimeoutMillis`. An interruption withdraws the request if it is not
+     * in a batch yet.
      */
     readonly propose: (request: Uint8Array) => Effect.Effect<Uint8Array, ReplicaWriteFailure>
-    /** Opens a session under an id that you have drawn; repeating it does no harm. */
+    /** Opens a session under a random id that you chose. Safe to repeat. */
     readonly openSession: (
       sessionId: SessionId
     ) => Effect.Effect<void, ProposeFailure | LeaderLost | TooManySessions>
     /**
-     * Ends a session that writes no more, and forgets its results; one that is not there is no error.
-     * One that nobody ends is ended once it has been idle for `sessionIdleMillis`.
+     * Ends a session that has finished writing, and deletes its results. An unknown session is not an error.
+     * A session that you do not close ends after it has been idle for `sessionIdleMillis`.
      */
     readonly closeSession: (
       sessionId: SessionId
     ) => Effect.Effect<void, ProposeFailure | LeaderLost>
     /**
-     * Like `propose`, as a write of a session: repeated under the same sequence, after a time-out or a
-     * restart, it is applied once and answered as it was the first time.
+     * Like `propose`, as a write of a session. If you repeat it with the same sequence, after a time-out or
+     * a restart, it is applied once and returns its first result.
      */
     readonly proposeOnce: (
       request: Uint8Array,
       write: SessionSequence
     ) => Effect.Effect<Uint8Array, ReplicaWriteFailure | SessionRefusal | SequenceOutOfRange>
     /**
-     * Asks the state machine. Linearizable: sees every request that was answered before the call, on
-     * whatever node. With `stale` it answers at once from what this node has applied, unless it has halted.
+     * Queries the state machine. The read is linearizable: it sees every request that any node answered
+     * before the call. With `stale` it answers at once from this node's applied state, unless it has halted.
      */
     readonly read: (
       query: Uint8Array,
       options?: { readonly stale?: boolean | undefined }
     ) => Effect.Effect<Uint8Array, ReplicaReadFailure>
-    /** Returns once this node has applied all that was committed when it was asked. */
+    /** Returns once this node has applied everything that was committed before the call. */
     readonly caughtUp: Effect.Effect<void, ReadRejection | ProposalTimedOut>
-    /** Never succeeds; fails when the node has halted. A restart, under a mended cause, goes on. */
+    /** Never succeeds; fails when the node has halted. Fix the cause, then restart the node. */
     readonly stopped: Effect.Effect<never, EngineFailure>
   }
 >()("sealog/Replica") {}

@@ -1,13 +1,14 @@
 /**
- * What applied requests mean. The KV machine is one; an embedder brings its own.
+ * Defines what applying a request does. The key-value machine is built in; an embedder supplies its own.
  *
- * **Invariants** (1) deterministic: no clock, randomness or I/O, and no state of its own: everything
- * follows from the arguments, because every replica runs it, at its own time and again after a crash;
- * (2) refusals are results; (3) a throw stops the node at that entry, and every start after it, until
- * a release that can apply it (SPEC §11). That is `ApplyFailed`, with the index; what was thrown is its
- * cause, unless it is `Malformed` or `ValueCorrupted`, which have reasons of their own. So decode what
- * you have encoded yourself, and refuse what a user may have got wrong before you propose it; or implement
- * `canApply`.
+ * **Invariants**
+ * 1. The machine is deterministic: no clock, randomness, I/O or state of its own. Everything follows from the
+ *    arguments, because every replica runs it at its own time, and again after a crash.
+ * 2. A refusal is a result, not an exception.
+ * 3. An exception halts the node at that entry, and again at every start, until a release can apply the
+ *    entry (SPEC §11). The error is `ApplyFailed`, with the index and the exception as its cause. `Malformed`
+ *    and `ValueCorrupted` have reasons of their own. So decode only what you encoded yourself, and validate
+ *    user input before you propose it, or implement `canApply`.
  */
 import * as Context from "effect/Context"
 import type { ValueReader, ValueStore } from "../../domain/machine/ValueStore.ts"
@@ -16,19 +17,19 @@ export class StateMachine extends Context.Service<
   StateMachine,
   {
     /**
-     * Applies one committed request and returns its result, which its proposer gets. Synchronous:
-     * called per request. All it writes is one revision, and is stored whole or not at all.
+     * Applies one committed request, synchronously, and returns the result for its proposer. All its writes
+     * form one revision, and are stored atomically.
      */
     readonly apply: (request: Uint8Array, store: ValueStore) => Uint8Array
     /**
-     * Optional: whether `apply` can read this request. The node asks before it proposes one, and proposes
-     * nothing if the answer is `false`. It depends on the arguments alone; `level` is the cluster's, which
-     * matters only to formats of Sealog itself.
+     * Optional: whether `apply` can read this request. The node checks before it proposes a request, and
+     * proposes nothing on `false`. The answer must depend only on the arguments. `level` is the cluster's
+     * level, which matters only to Sealog's own formats.
      */
     readonly canApply?: (request: Uint8Array, level: number) => boolean
     /**
-     * Answers a query without changing anything. What it throws is its caller's, and not fatal: a failure
-     * if it is `Malformed` or `ValueCorrupted`, anything else a defect.
+     * Answers a query without changing anything. An exception goes to the caller and does not halt the node:
+     * `Malformed` and `ValueCorrupted` as failures, anything else as a defect.
      */
     readonly read: (query: Uint8Array, store: ValueReader) => Uint8Array
   }

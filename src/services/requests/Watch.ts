@@ -16,21 +16,21 @@ import type {
 import type { ProposeFailure } from "./Coordinator.ts"
 
 export interface WatchOptions {
-  /** A key is `{ _tag: "Between", from: key, until: key ‖ 0x00 }`. */
+  /** To watch one key, use `{ _tag: "Between", from: key, until: key ‖ 0x00 }`. */
   readonly span: Span
   /**
-   * The first revision to deliver: that of an answer plus one, to miss nothing since. Without it the watch
-   * begins some time after its stream is run; `SealogWatch.subscribe` waits for that moment.
+   * The first revision to deliver. To miss nothing after a read, pass its revision plus one. If absent, the
+   * watch starts some time after its stream is run; `SealogWatch.subscribe` waits for that moment.
    */
   readonly from?: Revision | undefined
   /**
-   * Also tells sets without changes: everything up to that revision was told. The first one says where the
-   * watch begins; another comes before it would be too late to go on from the last.
+   * Also emits empty sets, which mean that everything up to their revision was delivered. The first mark says
+   * where the watch starts. Another comes before the previous mark gets too old to resume from.
    */
   readonly marks?: boolean | undefined
 }
 
-/** `Compacted`: changes since then are forgotten; `LeaderLost` and `AccessDenied`: as of a write. */
+/** `Compacted`: the changes are no longer kept. `LeaderLost` and `AccessDenied` are as for a write. */
 export type WatchFailure =
   | AccessDenied
   | Compacted
@@ -46,27 +46,27 @@ export class Watch extends Context.Service<
   Watch,
   {
     /**
-     * What each request changes of these keys, in the order of the revisions, all of it together; none is
-     * left out or told twice. Who takes them slowly is told late, and `Compacted` in the end.
+     * Streams the changes to these keys in revision order, one set for each request. No change is skipped or
+     * repeated. A slow consumer falls behind, and finally fails with `Compacted`.
      */
     readonly changes: (options: WatchOptions) => Stream.Stream<ChangeSet, WatchFailure>
     /**
-     * Has changes kept from now on, unless they are: `changes` does it by itself, and a day after nobody has
-     * watched any more they are forgotten.
+     * Starts to keep changes, if they are not kept already. `changes` does this by itself. The history is
+     * deleted a day after the last watch has ended.
      */
     readonly keep: (options: KeepOptions) => Effect.Effect<Kept, KeepFailure>
   }
 >()("sealog/Watch") {}
 
 export interface KeepOptions {
-  /** How much is kept; as much as before if not given, 64 MiB at first. */
+  /** How many bytes of changes to keep. If absent, the size stays as it is; at first it is 64 MiB. */
   readonly bytes?: number | undefined
-  /** Somebody still watches, or will. */
+  /** Postpones the expiry of the history, because a client is still watching or soon will be. */
   readonly isRenewed?: boolean | undefined
 }
 
 export interface Kept {
-  /** From this revision on. */
+  /** Changes are kept from this revision on. */
   readonly since: Revision
   readonly bytes: number
 }
