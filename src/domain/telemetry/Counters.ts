@@ -1,29 +1,28 @@
 /**
  * What one node has done since it was opened, in plain numbers.
  *
- * Whoever does a thing adds one here, in the same turn: an addition costs some nanoseconds, so the
- * paths that run per request and per entry may do it. Reading and exporting is
- * `layers/telemetry/NodeMetrics`. What must never happen: a key, a value or key bytes in here; a number
- * that goes down.
+ * Each part increments its counters directly. An addition costs a few nanoseconds, so paths that run per
+ * request or entry can afford it. `layers/telemetry/NodeMetrics` exports the numbers. Nothing here may hold
+ * a key, a value or key material, and a counter never decreases.
  * Proof: `test/layers/telemetry/Metrics.test.ts`.
  */
 import type { Step } from "../cutover/CutoverTimings.ts"
 import type { EnvelopeReason } from "../encryption/Errors.ts"
 import { Histogram } from "./Histogram.ts"
 
-/** What finally became of a user request; each request has one fate. */
+/** The final outcome of a user request. Each request has exactly one. */
 export type ProposalFate =
-  /** Its result went to its caller, or would have, had the caller waited. */
+  /** The request was applied, whether or not its caller was still waiting. */
   | "applied"
-  /** Definitely not in the log. */
+  /** The request is definitely not in the log. */
   | "refused"
-  /** Another leader's entry took its place. */
+  /** Another leader's entry replaced the request's entry. */
   | "superseded"
-  /** The node stopped while it was on its way. */
+  /** The node stopped while the request was in flight. */
   | "stopped"
-  /** A snapshot took the place of its entry: what became of it is not known here. */
+  /** A snapshot covers the request's entry, so this node does not know the outcome. */
   | "unknown"
-  /** Its caller went away before it was in a batch. */
+  /** The caller went away before the request was in a batch. */
   | "withdrawn"
 
 /** Why a user request was refused: the tags of the rejections. */
@@ -35,24 +34,24 @@ export type RefusalReason =
   | "SpaceLow"
   | "TooManyProposals"
 
-/** What became of a message of a peer. */
+/** What happened to a message from a peer. */
 export type ReceivedFate =
-  /** The core took it in. */
+  /** The core processed the message. */
   | "stepped"
-  /** An answer of somebody who is no member. */
+  /** The message was a response from a node that is not a member. */
   | "unknownPeer"
-  /** No correct member can have sent it. */
+  /** No correct member could have sent the message. */
   | "implausible"
-  /** Too much was waiting. */
+  /** The inbox was full. */
   | "dropped"
 
-/** Why a client was hung up on. */
+/** Why a client was disconnected. */
 export type HangUpReason =
-  /** There were as many as there may be. */
+  /** The connection limit was reached. */
   | "limit"
-  /** Nothing has come from it for too long. */
+  /** The client sent nothing for too long. */
   | "silent"
-  /** It has not taken its answers for too long. */
+  /** The client did not read its answers for too long. */
   | "stalled"
 
 export type EnvelopeKind = "raft" | "storage"
@@ -74,7 +73,7 @@ const failureReasons = (): Record<EnvelopeReason, number> => ({
   unknownKeyId: 0
 })
 
-/** How far something is that goes through many rows, and about how many there are. */
+/** The progress of a scan over many rows. `rowCount` is an estimate. */
 export interface Pass {
   readonly seenCount: number
   readonly rowCount: number
@@ -91,7 +90,7 @@ export class Counters {
     unknown: 0,
     withdrawn: 0
   }
-  /** Of the refused ones: why. */
+  /** Refused requests, by reason. */
   readonly refusals: Record<RefusalReason, number> = {
     CutoverInFlight: 0,
     LeaderNotReady: 0,
@@ -100,30 +99,30 @@ export class Counters {
     SpaceLow: 0,
     TooManyProposals: 0
   }
-  /** Callers who stopped waiting; the fate of their requests is counted as well. */
+  /** Callers that timed out. Their requests are also counted in `proposals`. */
   proposalTimeouts = 0
   /** Requests in each batch that became an entry. */
   readonly batchRequests = new Histogram([1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1024])
-  /** Seconds of each durable write of entries or hard state. */
+  /** The duration of each durable write of entries or hard state. */
   readonly logSyncSeconds = new Histogram([
     0.000_25, 0.000_5, 0.001, 0.002, 0.004, 0.008, 0.016, 0.032, 0.064, 0.128, 0.256, 0.512, 1, 2, 4
   ])
-  /** Seconds of applying each run of committed entries. */
+  /** The time to apply each run of committed entries. */
   readonly applySeconds = new Histogram([
     0.000_25, 0.000_5, 0.001, 0.002, 0.004, 0.008, 0.016, 0.032, 0.064, 0.128, 0.256, 0.512, 1
   ])
   /** Normal entries appended as leader, and entries of any kind applied. */
   entriesAppended = 0
   entriesApplied = 0
-  /** When a snapshot file was last given out whole; 0 if none was since the start. */
+  /** When the last complete snapshot file was produced; 0 if none was since the start. */
   snapshotSavedAtMillis = 0
-  /** What goes through all that the node keeps, while it does. */
+  /** The progress of a running audit or scrub. */
   readonly passes: Partial<Record<"audit" | "scrub", Pass>> = {}
-  /** Envelopes made: of the log at append, of the state at apply. */
+  /** Envelopes sealed: for the log at append, and for the state at apply. */
   readonly seals: Record<EnvelopeKind, number> = { raft: 0, storage: 0 }
   /** Envelopes opened. */
   readonly opens: Record<EnvelopeKind, number> = { raft: 0, storage: 0 }
-  /** Envelopes that did not open. */
+  /** Envelopes that failed to open. */
   readonly openFailures: Record<EnvelopeKind, Record<EnvelopeReason, number>> = {
     raft: failureReasons(),
     storage: failureReasons()
@@ -135,13 +134,13 @@ export class Counters {
     implausible: 0,
     dropped: 0
   }
-  /** Connections of clients that this node has ended. */
+  /** Client connections that this node has closed. */
   readonly clientHangUps: Record<HangUpReason, number> = { limit: 0, silent: 0, stalled: 0 }
   /** Times this node has become leader. */
   leadershipsGained = 0
-  /** For how long cutovers have held user requests off, in all. */
+  /** The total time for which cutovers have blocked user requests. */
   barrierClosedSeconds = 0
-  /** For how long the steps of the cutovers that have ended took, in all. */
+  /** The total time of each step, over all finished cutovers. */
   readonly cutoverStepSeconds: Record<Step, number> = {
     gate: 0,
     registration: 0,
@@ -149,7 +148,7 @@ export class Counters {
     append: 0,
     apply: 0
   }
-  /** Runs of the cutover on this node, by their end. */
+  /** Runs of the cutover on this node, by how they ended. */
   readonly cutovers: Record<CutoverEndTag, number> = {
     CallerLeft: 0,
     CutOver: 0,
@@ -159,13 +158,13 @@ export class Counters {
     TermLeft: 0
   }
 
-  /** A user request was not taken in. */
+  /** A user request was refused at the intake. */
   refused(reason: RefusalReason): void {
     this.proposals.refused += 1
     this.refusals[reason] += 1
   }
 
-  /** A batch was not appended. Only a node that stopped may have it in its log all the same. */
+  /** A batch was not appended. After `NodeStopped` it may be in the log anyway, so that is not a refusal. */
   notAppended(reason: RefusalReason, count: number): void {
     if (reason === "NodeStopped") {
       this.proposals.stopped += count

@@ -1,14 +1,13 @@
 /**
- * For how long the node's one thread did something else than it was asked for: long work, or a process
- * that was not given the processor. Whatever ends meanwhile is noticed late, and seems to have taken as
- * long.
+ * Measures how long the node's only thread was blocked, by long work or because the process got no CPU time.
+ * An operation that ends during such a stall is noticed late, and seems to have taken that long itself.
  *
- * It is known by a timer that fires late. Times are in milliseconds of a monotonic clock. Proof:
+ * A timer that fires late reveals a stall. Times are milliseconds of a monotonic clock. Proof:
  * `HeldThread.test.ts`.
  */
 import { Pace } from "./Pace.ts"
 
-/** Whoever asks something of the node meanwhile notices. */
+/** Clients notice a stall of this length. */
 export const reportedMillisMin = 500
 
 /** Mutable: one per engine. */
@@ -18,7 +17,7 @@ export class HeldThread {
   private dueAt: number
   private heldMillis = 0
 
-  /** A timer that fires every so many milliseconds begins now. */
+  /** The timer starts at `startedAt` and fires every `intervalMillis`. */
   constructor({
     intervalMillis,
     startedAt
@@ -30,7 +29,7 @@ export class HeldThread {
     this.dueAt = startedAt + intervalMillis
   }
 
-  /** The timer has fired. If to be reported: by how much it was late, and how many before were not. */
+  /** The timer has fired. If a report is due, returns the delay and the number of unreported stalls. */
   fired(at: number): { readonly millis: number; readonly unreportedCount: number } | undefined {
     const millis = this.lateAt(at)
     this.heldMillis += millis
@@ -45,7 +44,7 @@ export class HeldThread {
     this.dueAt = Number.POSITIVE_INFINITY
   }
 
-  /** Since the beginning, also where the timer is still to fire. */
+  /** Returns the total time blocked so far, including the delay of a timer that is overdue. */
   totalAt(at: number): number {
     return this.heldMillis + this.lateAt(at)
   }

@@ -2,7 +2,7 @@
  * A histogram of numbers in fixed buckets, cheap enough for every log write.
  *
  * Its state has the shape of Effect's `Metric.HistogramState`, so that it can be read as one without a
- * copy of each sample. What must never happen: a sample that is lost or counted twice.
+ * copy of each sample. Each sample is counted exactly once.
  * Proof: `test/domain/telemetry/Histogram.test.ts`.
  */
 import { invariant } from "../Invariant.ts"

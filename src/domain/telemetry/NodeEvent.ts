@@ -1,9 +1,9 @@
 /**
- * What an operator wants to read in the log of a node: each thing once, when it happens.
+ * The events in a node's log. Each is logged once, when it happens.
  *
- * The fields are numbers, literals and the messages of typed errors, so a log line has no room for a
- * key or a value; only a bug is told as it is, with its stack. What must never happen: an event per
- * request or per entry. Proof: `test/domain/telemetry/NodeEvent.test.ts`,
+ * The fields are numbers, literals and the messages of typed errors, so a line cannot contain a key or a
+ * value. Only a bug is logged verbatim, with its stack. An event that can occur for each request or entry
+ * must be paced. Proof: `test/domain/telemetry/NodeEvent.test.ts`,
  * `test/layers/encryption/Secrecy.test.ts`.
  */
 import type { KeyPurpose } from "../encryption/DataKey.ts"
@@ -33,7 +33,7 @@ export interface SlowRequest extends PhaseMillis {
 }
 
 export type NodeEvent =
-  /** Every guard of the node has passed; its loop begins. */
+  /** Every start-up guard has passed, and the engine's loop starts. */
   | {
       readonly _tag: "Opened"
       readonly version: string
@@ -48,18 +48,18 @@ export type NodeEvent =
       readonly cutoverIndex: LogIndex
       readonly hasKek: boolean
     }
-  /** The file is taken; an access list for one user looks like rights of the group. */
+  /** The file is accepted anyway, because an ACL for a single user also shows up as group permissions. */
   | { readonly _tag: "KekReadableByGroup"; readonly file: string; readonly mode: string }
-  /** The one that outsiders are shown; from its files. */
+  /** The certificate that the node presents to outside clients was reloaded from its files. */
   | { readonly _tag: "CertificateRenewed"; readonly endsAt: string }
   | { readonly _tag: "CertificateNotRenewed"; readonly problem: string }
   | { readonly _tag: "LeadershipGained"; readonly term: Term }
   | {
       readonly _tag: "LeadershipLost"
-      /** The one that was led. */
+      /** The term in which this node led. */
       readonly term: Term
       readonly leader: MemberId | undefined
-      /** Somebody has asked this node to hand it over, or it stops. */
+      /** The node gave up the leadership on request, or because it is shutting down. */
       readonly isRequested?: boolean
     }
   /** This opening may seal under that raft DEK. */
@@ -67,24 +67,24 @@ export type NodeEvent =
   | { readonly _tag: "CandidacyRenounced"; readonly reason: RenouncedReason }
   | { readonly _tag: "CandidacyResumed"; readonly keyId: KeyId }
   | { readonly _tag: "PhaseEntered"; readonly phase: 1 | 2; readonly index: LogIndex }
-  /** Another DEK is the active one of its purpose; applied here. */
+  /** This node has applied a rotation: another DEK is now active for that purpose. */
   | {
       readonly _tag: "DekRotated"
       readonly purpose: KeyPurpose
       readonly keyId: KeyId
       readonly index: LogIndex
     }
-  /** All that the state holds is under that DEK; applied here. */
+  /** This node has applied the end of a rewrite: the whole state is sealed under that DEK. */
   | {
       readonly _tag: "RewriteEnded"
       readonly keyId: KeyId
       readonly index: LogIndex
-      /** Values, old ones too, and recorded results. */
+      /** How many values, old versions and recorded results the rewrite visited. */
       readonly seenCount: number
     }
-  /** By this leader itself, for which it was time. */
+  /** An automatic rotation was due, but this leader could not generate a key. */
   | { readonly _tag: "DekNotRotated"; readonly keyId: KeyId; readonly reason: string }
-  /** A change of the membership is applied here. */
+  /** This node has applied a membership change. */
   | {
       readonly _tag: "MembershipChanged"
       readonly index: LogIndex
@@ -93,19 +93,19 @@ export type NodeEvent =
       /** Both the old and the new voters decide until a second change. */
       readonly isJoint: boolean
     }
-  /** It was invited, and comes again. */
+  /** An invited node could not be added yet. It will try again. */
   | { readonly _tag: "InvitedNotAdded"; readonly name: NodeName; readonly detail: string }
   /** A member that was too far behind has been sent the state. */
   | { readonly _tag: "SnapshotSent"; readonly peer: MemberId; readonly index: LogIndex }
   | { readonly _tag: "SnapshotNotSent"; readonly peer: MemberId; readonly reason: string }
-  /** It is the state of this node now. */
+  /** A snapshot has become the state of this node. */
   | { readonly _tag: "SnapshotInstalled"; readonly index: LogIndex }
-  /** First what the log has held since, then with what the state was begun. */
+  /** The indexes at which the files of the log and of the state were last scrubbed. */
   | { readonly _tag: "Scrubbed"; readonly logIndex: LogIndex; readonly stateIndex: LogIndex }
   | { readonly _tag: "SnapshotNotInstalled"; readonly peer: MemberId; readonly reason: string }
   /** This node has founded a cluster that is sealed from its first entry on. */
   | { readonly _tag: "FoundedSealed" }
-  /** This node is not a member any more. Without an index another member said so. */
+  /** This node is no longer a member. `index` is absent if it learned this from another member. */
   | { readonly _tag: "Removed"; readonly index?: LogIndex }
   /** The barrier is closed to user requests. */
   | { readonly _tag: "CutoverStarted"; readonly term: Term; readonly inFlightCount: number }
@@ -121,7 +121,7 @@ export type NodeEvent =
       readonly end: CutoverEndTag
       readonly barrierClosedMillis: number
     }
-  /** Asked for, and refused before anything happened. */
+  /** A cutover was requested, and refused before it changed anything. */
   | { readonly _tag: "CutoverRefused"; readonly error: string; readonly reason: string }
   /** A write to the log took longer than it should. */
   | {
@@ -133,39 +133,39 @@ export type NodeEvent =
     }
   /** A write took longer than `slowRequestMillis` on this leader. */
   | ({ readonly _tag: "RequestSlow"; readonly unreportedCount: number } & SlowRequest)
-  /** The node did one thing for so long, or was not run, and answered nobody meanwhile. */
+  /** The thread was busy or not scheduled for this long, and the node answered nothing meanwhile. */
   | {
       readonly _tag: "ThreadHeld"
       readonly millis: number
-      /** The same since the last report that was not reported. */
+      /** Stalls since the last report that were not reported. */
       readonly unreportedCount: number
     }
-  /** A client was hung up on, because there are as many as there may be. */
+  /** A client was disconnected because the node has reached its connection limit. */
   | {
       readonly _tag: "ClientConnectionsFull"
       readonly connectionsMax: number
-      /** Clients hung up on since the last report that were not reported. */
+      /** Disconnections since the last report that were not reported. */
       readonly unreportedCount: number
     }
-  /** The socket in the data directory could not be made. */
+  /** The socket in the data directory could not be created. */
   | { readonly _tag: "LocalSocketMissing"; readonly cause: string }
-  /** Somebody has asked this node to change members, keys, access or who leads; `outcome` may be an error. */
+  /** A caller asked this node to change members, keys, access or the leader. `outcome` may be an error. */
   | {
       readonly _tag: "Administered"
       readonly request: string
-      /** The member, client, KEK or data key that it is about; absent if it is about the whole cluster. */
+      /** The member, client, KEK or data key concerned; absent if the request concerns the whole cluster. */
       readonly what?: string | undefined
       readonly caller: string
       readonly outcome: string
     }
-  /** Its access file has the fingerprint of a key of the cluster that was replaced. */
+  /** The client's access file has the fingerprint of a cluster key that was replaced. */
   | {
       readonly _tag: "ClientKnowsOldKey"
       readonly client: string
-      /** The same since the last report that was not reported. */
+      /** Such connections since the last report that were not reported. */
       readonly unreportedCount: number
     }
-  /** Somebody may not do what he has asked this node for. */
+  /** A caller lacks the permission for its request. */
   | {
       readonly _tag: "RequestDenied"
       readonly request: string
@@ -176,14 +176,14 @@ export type NodeEvent =
     }
   | { readonly _tag: "SpaceBelowMark"; readonly freeBytes: number; readonly freeBytesMin: number }
   | { readonly _tag: "SpaceAboveMark"; readonly freeBytes: number; readonly freeBytesMin: number }
-  /** Of the process; without any it takes no connection. */
+  /** The process is running out of file descriptors. Without them it cannot accept connections. */
   | { readonly _tag: "DescriptorsLow"; readonly openCount: number; readonly countMax: number }
   | { readonly _tag: "DescriptorsEnough"; readonly openCount: number; readonly countMax: number }
-  /** This node led, and refused writes; that member has room, or does not say. */
+  /** This leader was refusing writes, and handed over to a member that has space or did not say. */
   | { readonly _tag: "HandedOverForSpace"; readonly to: MemberId; readonly freeBytes: number }
-  /** Of a member that was connected before. */
+  /** Logged only for a member that was connected before. */
   | { readonly _tag: "PeerAway" | "PeerReached"; readonly peer: MemberId; readonly name: NodeName }
-  /** By either side; once for each new reason. */
+  /** Either side refused the connection. Logged once for each new reason. */
   | {
       readonly _tag: "PeerRefused"
       readonly peer: number
@@ -191,34 +191,34 @@ export type NodeEvent =
       readonly reason: string
       readonly detail: string
     }
-  /** A message that no correct member can have sent; once for each member and problem. */
+  /** A message that no correct member could have sent. Logged once for each member and problem. */
   | {
       readonly _tag: "MessageImplausible"
       readonly peer: MemberId
       readonly kind: Message["_tag"]
       readonly problem: Implausible
     }
-  /** Not yet a member of a cluster; once for each change of what it waits for. */
+  /** This node is not a member of a cluster yet. Logged whenever the reason for waiting changes. */
   | { readonly _tag: "AdmissionWaiting"; readonly detail: string }
-  /** By either side, before there is a cluster; once for each reason. */
+  /** Either side refused an introduction before there was a cluster. Logged once for each reason. */
   | {
       readonly _tag: "IntroductionRefused"
       readonly name: string
       readonly reason: string
       readonly detail: string
     }
-  /** Told to stop: no new request is begun, those begun may finish. */
+  /** The node was asked to stop. It starts no new requests, and lets running requests finish. */
   | { readonly _tag: "Draining" }
-  /** In good order. */
+  /** The node is shutting down cleanly. */
   | { readonly _tag: "Stopping" }
-  /** For good: nothing is applied or answered any more. */
+  /** The node has stopped after a failure. Nothing is applied or answered until a restart. */
   | {
       readonly _tag: "Halted"
       readonly error: string
       readonly reason: string
-      /** Of the entry it is about. */
+      /** The index of the entry that failed. */
       readonly index?: number
-      /** Of a bug, and of what a state machine has thrown. */
+      /** Present for a bug, and for an exception from the state machine. */
       readonly stack?: string | undefined
     }
 
@@ -236,16 +236,16 @@ const lines: Record<NodeEventTag, Line> = {
   Opened: { severity: "Info", message: "node opened" },
   KekReadableByGroup: {
     severity: "Info",
-    message: "the KEK file can be read by its group, or by whom an access list names"
+    message: "the KEK file is readable by its group, or by the users in its access list"
   },
-  CertificateRenewed: { severity: "Info", message: "another certificate is shown from now on" },
+  CertificateRenewed: { severity: "Info", message: "loaded a new certificate" },
   CertificateNotRenewed: {
     severity: "Error",
     message:
-      "the files of the certificate have changed and cannot be used; the last one is shown on"
+      "the certificate files have changed and cannot be used; the previous certificate stays in use"
   },
   LeadershipGained: { severity: "Info", message: "became leader" },
-  LeadershipLost: { severity: "Warn", message: "ceased to lead" },
+  LeadershipLost: { severity: "Warn", message: "no longer the leader" },
   Registered: { severity: "Info", message: "registered as a writer of the raft DEK" },
   CandidacyRenounced: {
     severity: "Error",
@@ -253,27 +253,27 @@ const lines: Record<NodeEventTag, Line> = {
   },
   CandidacyResumed: { severity: "Info", message: "may lead again: another raft DEK is active" },
   PhaseEntered: { severity: "Info", message: "entered an encryption phase" },
-  DekRotated: { severity: "Info", message: "another data key is the active one" },
+  DekRotated: { severity: "Info", message: "a new data key is active" },
   RewriteEnded: {
     severity: "Info",
-    message: "nothing in the state is in clear or under an old key any more"
+    message: "rewrite finished: no value in the state is plaintext or under an old key"
   },
   DekNotRotated: {
     severity: "Error",
     message:
-      "the epochs under the raft key run out, and no other key could be drawn; see to the KEK"
+      "the raft key is running out of epochs, and a new key could not be generated; check the KEK"
   },
   MembershipChanged: { severity: "Info", message: "the membership has changed" },
-  SnapshotSent: { severity: "Info", message: "a member was sent a snapshot" },
+  SnapshotSent: { severity: "Info", message: "sent a snapshot to a member" },
   SnapshotNotSent: {
     severity: "Warn",
-    message: "a snapshot did not get through to a member; it is sent again"
+    message: "could not send a snapshot to a member; retrying"
   },
-  Scrubbed: { severity: "Info", message: "log and state were written anew" },
+  Scrubbed: { severity: "Info", message: "scrubbed the log and the state" },
   SnapshotInstalled: { severity: "Info", message: "a snapshot has replaced log and state" },
   SnapshotNotInstalled: {
     severity: "Warn",
-    message: "a snapshot that was sent here is not installed; another one will come"
+    message: "could not install a received snapshot; the leader will send another"
   },
   FoundedSealed: {
     severity: "Info",
@@ -283,7 +283,7 @@ const lines: Record<NodeEventTag, Line> = {
   Removed: {
     severity: "Warn",
     message:
-      "this node was removed from the cluster; stop it. To have it back, empty its data directory, start it with --join, then `sealog member add` it"
+      "this node was removed from the cluster; stop it. To add it again, empty its data directory, start it with --join, then `sealog member add` it"
   },
   CutoverStarted: { severity: "Info", message: "cutover: barrier closed" },
   CutoverDrained: { severity: "Info", message: "cutover: drained" },
@@ -294,55 +294,63 @@ const lines: Record<NodeEventTag, Line> = {
   RequestSlow: { severity: "Warn", message: "a write request was slow; see its longest phase" },
   ThreadHeld: {
     severity: "Warn",
-    message: "the node answered nobody for a while; see whether it gets enough of the processor"
+    message:
+      "the node's thread was blocked and answered nothing; check that it gets enough CPU time"
   },
   ClientConnectionsFull: {
     severity: "Warn",
-    message: "clients are hung up on: as many are connected as may be"
+    message: "disconnecting new clients: the connection limit is reached"
   },
   LocalSocketMissing: {
     severity: "Warn",
-    message: "the socket in the data directory could not be made; use the address for clients"
+    message: "could not create the socket in the data directory; use the address for clients"
   },
-  Administered: { severity: "Info", message: "a change of the cluster was asked for" },
+  Administered: { severity: "Info", message: "a change to the cluster was requested" },
   ClientKnowsOldKey: {
     severity: "Warn",
     message:
-      "a client knows the cluster by a key that was replaced; put the new fingerprint into its file"
+      "a client still trusts a cluster key that was replaced; put the new fingerprint into its access file"
   },
-  RequestDenied: { severity: "Warn", message: "a request was refused: its caller may not do that" },
+  RequestDenied: {
+    severity: "Warn",
+    message: "a request was refused: its caller lacks the permission"
+  },
   SpaceBelowMark: { severity: "Error", message: "free space is low: writes are refused" },
-  SpaceAboveMark: { severity: "Info", message: "free space is enough again" },
+  SpaceAboveMark: { severity: "Info", message: "there is enough free space again" },
   DescriptorsLow: {
     severity: "Error",
-    message: "file descriptors run out: connections will be refused; raise the limit of open files"
+    message:
+      "file descriptors are running out: connections will be refused; raise the limit of open files"
   },
   DescriptorsEnough: { severity: "Info", message: "there are enough file descriptors again" },
   HandedOverForSpace: {
     severity: "Warn",
-    message: "free space is low: another member leads in place of this node"
+    message: "free space is low: handed the leadership to another member"
   },
   PeerAway: { severity: "Warn", message: "a member cannot be reached any more" },
   PeerReached: { severity: "Info", message: "a member can be reached again" },
-  PeerRefused: { severity: "Warn", message: "this node and a peer do not talk to each other" },
+  PeerRefused: {
+    severity: "Warn",
+    message: "a connection between this node and a peer was refused"
+  },
   MessageImplausible: {
     severity: "Error",
-    message: "a message that no correct member can have sent is dropped; see to that member"
+    message: "dropped a message that no correct member could have sent; check that member"
   },
   AdmissionWaiting: { severity: "Info", message: "waiting to become a member of a cluster" },
-  InvitedNotAdded: { severity: "Warn", message: "a node that was invited cannot be let in yet" },
+  InvitedNotAdded: { severity: "Warn", message: "an invited node cannot be added yet" },
   IntroductionRefused: {
     severity: "Warn",
-    message: "a node that introduced itself is not taken in"
+    message: "the introduction of a node was refused"
   },
-  Draining: { severity: "Info", message: "told to stop: requests that have begun may finish" },
+  Draining: { severity: "Info", message: "asked to stop: waiting for running requests to finish" },
   Stopping: { severity: "Info", message: "node is stopping" },
   Halted: { severity: "Error", message: "node halted" }
 }
 
 export const eventTags = Object.keys(lines) as ReadonlyArray<NodeEventTag>
 
-/** What the log says of an event; its fields follow as annotations. */
+/** Returns the severity and the message of an event. Its fields follow as annotations. */
 export function lineOf(event: NodeEvent): Line {
   const line = lines[event._tag]
   if (event._tag === "CutoverEnded" && event.end !== "CutOver") return { ...line, severity: "Warn" }
@@ -350,7 +358,7 @@ export function lineOf(event: NodeEvent): Line {
   return line
 }
 
-/** The fields under the names they have in the log, printable; what is not known is left out. */
+/** Returns the fields as they appear in the log: printable, and without those that are undefined. */
 export const fieldsOf = ({ _tag, ...fields }: NodeEvent): Readonly<Record<string, unknown>> => ({
   event: _tag,
   ...Object.fromEntries(

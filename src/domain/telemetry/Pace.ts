@@ -1,10 +1,10 @@
 /**
- * Of things that happen often at times: one report in a while, with the number of those between.
+ * Limits how often a frequent event is reported, and counts the occurrences that are left out.
  *
  * Proof: `test/domain/telemetry/SlowWrites.test.ts`.
  */
 
-/** One report in this time. */
+/** The least time between two reports. */
 export const reportMillisMin = 10_000
 
 /** Mutable: one per kind of report. */
@@ -13,8 +13,8 @@ export class Pace {
   private unreportedCount = 0
 
   /**
-   * To be called whenever it happens, with the time of a monotonic clock. If this one is to be reported:
-   * how many before it were not.
+   * Call this for each occurrence, with the time of a monotonic clock. Returns `undefined` if it must not be
+   * reported, and otherwise the number of occurrences left out since the last report.
    */
   toReport(atMillis: number): number | undefined {
     if (atMillis - this.reportedAt < reportMillisMin) {

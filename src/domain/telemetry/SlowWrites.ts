@@ -1,12 +1,12 @@
 /**
- * Which slow writes of the log are worth a line: one in a while, with the number of those between.
+ * Decides which slow log writes are reported, and counts the others.
  *
- * A disk that is slow is slow thousands of times; a log full of it would be slow as well.
+ * A slow disk is slow thousands of times, and logging each write would slow the node further.
  * Proof: `test/domain/telemetry/SlowWrites.test.ts`.
  */
 import { Pace } from "./Pace.ts"
 
-/** A disk that takes longer for one sync is in trouble, or shared with something greedy. */
+/** A disk that takes longer for one sync is failing or overloaded. */
 export const slowMillisMin = 500
 
 /** Mutable: one per log. */
@@ -14,8 +14,8 @@ export class SlowWrites {
   private readonly pace = new Pace()
 
   /**
-   * To be called with every write. If this one is to be reported: how many slow ones before it were
-   * not. Times are in milliseconds of a monotonic clock.
+   * Call this for every write, with milliseconds of a monotonic clock. Returns `undefined` if the write must
+   * not be reported, and otherwise the number of slow writes left out since the last report.
    */
   toReport({
     endedAt,

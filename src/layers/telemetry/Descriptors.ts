@@ -1,9 +1,9 @@
 /**
  * Open file descriptors of this process: as metrics, and as an event before they run out.
  *
- * A process without descriptors takes no connection and says nothing of it: the system hangs up before the
- * program hears of anybody. So the number is looked at every so often, and told when it nears its limit.
- * Where the system does not tell the numbers there is neither metric nor event.
+ * A process without descriptors fails silently: the system closes new connections before the program sees
+ * them. So the count is checked periodically, and logged when it nears the limit. On a system that does not
+ * expose the numbers, there is no metric and no event.
  * Proof: `test/layers/telemetry/Descriptors.test.ts`.
  */
 import { readdirSync, readFileSync } from "node:fs"
@@ -17,10 +17,10 @@ export interface Descriptors {
   readonly countMax: number
 }
 
-/** Reads them anew each time; `undefined` where there is no `/proc`. */
+/** Returns the current numbers; `undefined` on a system without `/proc`. */
 export type Reader = () => Descriptors | undefined
 
-/** The limit stays what it was when the process began. */
+/** Reads the limit only once, and assumes that it does not change. */
 export function reader(): Reader {
   const countMax = limitOf()
   return () => (countMax === undefined ? undefined : { openCount: openOf(countMax), countMax })
@@ -28,14 +28,14 @@ export function reader(): Reader {
 
 function limitOf(): number | undefined {
   try {
-    const found = /^Max open files\s+(\d+)/m.exec(readFileSync("/proc/self/limits", "utf8"))
-    return found === null ? undefined : Number(found[1])
+    const match = /^Max open files\s+(\d+)/m.exec(readFileSync("/proc/self/limits", "utf8"))
+    return match === null ? undefined : Number(match[1])
   } catch {
     return undefined
   }
 }
 
-/** The one that the look itself needs is not counted; with none left for it, all are open. */
+/** Leaves out the descriptor that the listing uses. If the listing fails, all descriptors are in use. */
 function openOf(countMax: number): number {
   try {
     return readdirSync("/proc/self/fd").length - 1
@@ -46,17 +46,17 @@ function openOf(countMax: number): number {
 
 const { gauge } = MetricFamily
 
-/** Under the names that Prometheus' own client libraries use. */
+/** The metrics, under the names that Prometheus' own client libraries use. */
 export const families = (read: Reader): ReadonlyArray<MetricFamily.Family> =>
   read() === undefined
     ? []
     : [
         gauge("process_open_fds", "Open file descriptors", () => read()?.openCount ?? 0),
-        gauge("process_max_fds", "Most file descriptors it may open", () => read()?.countMax ?? 0)
+        gauge("process_max_fds", "Limit on open file descriptors", () => read()?.countMax ?? 0)
       ]
 
-const lookMillis = 2_000
-/** Told when less than a tenth is free, and taken back once a fifth is. */
+const checkMillis = 2_000
+/** The warning starts when less than a tenth is free, and ends when a fifth is free. */
 const isLowAt = ({ countMax, openCount }: Descriptors) => 10 * (countMax - openCount) < countMax
 const isEnoughAt = ({ countMax, openCount }: Descriptors) => 5 * (countMax - openCount) >= countMax
 
@@ -66,14 +66,14 @@ export const watch = (read: Reader): Layer.Layer<never, never, Telemetry> =>
     Effect.gen(function* () {
       const { report } = yield* Telemetry
       let isLow = false
-      const look = Effect.sync(() => {
-        const found = read()
-        if (found === undefined) return
-        const changes = isLow ? isEnoughAt(found) : isLowAt(found)
-        if (!changes) return
+      const check = Effect.sync(() => {
+        const descriptors = read()
+        if (descriptors === undefined) return
+        const hasChanged = isLow ? isEnoughAt(descriptors) : isLowAt(descriptors)
+        if (!hasChanged) return
         isLow = !isLow
-        report({ _tag: isLow ? "DescriptorsLow" : "DescriptorsEnough", ...found })
+        report({ _tag: isLow ? "DescriptorsLow" : "DescriptorsEnough", ...descriptors })
       })
-      yield* Effect.forkScoped(Effect.forever(Effect.andThen(look, Effect.sleep(lookMillis))))
+      yield* Effect.forkScoped(Effect.forever(Effect.andThen(check, Effect.sleep(checkMillis))))
     })
   )

@@ -1,8 +1,7 @@
 /**
- * Collects what a node can say of itself: its release, its metrics, its last events, and the files that it
- * keeps.
+ * Collects a node's fault report: its release, its metrics, its recent events, and a list of its files.
  *
- * What must never happen: the content of a file in it. Proof: `test/e2e/Report.test.ts`.
+ * The report never includes the content of a file. Proof: `test/e2e/Report.test.ts`.
  */
 import { readdirSync, statSync } from "node:fs"
 import { release } from "node:os"
@@ -19,10 +18,10 @@ import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 
 type Files = (typeof NodeReport.Type)["files"]
 
-/** More than a node has, unless somebody keeps other things there. */
+/** A data directory has fewer files, unless it is also used for something else. */
 const filesMax = 256
 
-/** Names, sizes and modes; what goes while it is looked at is left out. */
+/** Lists names, sizes and modes. A file that disappears during the listing is left out. */
 export const filesIn = (directory: string): Files =>
   readdirSync(directory, { recursive: true, encoding: "utf8" })
     .slice(0, filesMax)
@@ -32,7 +31,7 @@ export const filesIn = (directory: string): Files =>
       return [{ path, bytes: stat.size, mode: (stat.mode & 0o777).toString(8) }]
     })
 
-/** Of the machine and the program, as its user knows them. */
+/** Describes the Node.js version and the operating system. */
 export const runtime = (): string =>
   `Node.js ${process.version}, ${process.platform} ${process.arch} ${release()}`
 

@@ -1,8 +1,8 @@
 /**
- * Numbers that live elsewhere, as Effect metrics: read when somebody takes a snapshot, never pushed.
+ * Exposes plain numbers as Effect metrics. They are read when a snapshot of the metrics is taken.
  *
- * So the parts of a node pay for an addition and for nothing else, a metric is there from the start
- * with its zero, and an embedder's own exporter finds ours beside its own.
+ * So the parts of a node pay only for an addition, every metric exists from the start with the value 0, and
+ * an embedder's exporter finds these metrics beside its own.
  * Proof: `test/layers/telemetry/Metrics.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -56,7 +56,7 @@ export const histogram = (name: string, help: string, read: () => HistogramState
   series: unlabelled(read)
 })
 
-/** One series for each field of a record, under its name. */
+/** Returns one series for each field of a record, labelled with the field's name. */
 export const seriesOf = (
   label: string,
   record: Readonly<Record<string, number>>,
@@ -67,7 +67,7 @@ export const seriesOf = (
     read: () => record[name]!
   }))
 
-/** One series for each of these states: 1 for the one it is in, 0 for the others. */
+/** Returns one series for each state: 1 for the current state, 0 for the others. */
 export const stateSet = <State extends string>(
   label: string,
   states: ReadonlyArray<State>,
@@ -81,8 +81,8 @@ export const stateSet = <State extends string>(
 const ignore = () => {}
 
 /**
- * Puts the families into the registry of the current context, each series with `labels` beside its
- * own, and takes them out when the scope closes.
+ * Adds the families to the registry of the current context, and removes them when the scope closes. Each
+ * series gets `labels` in addition to its own.
  */
 export const register = (
   families: ReadonlyArray<Family>,

@@ -1,10 +1,10 @@
 /**
- * `GET /metrics` (Prometheus text), `/healthz` and `/readyz` on an HTTP socket of their own; beyond this
- * machine by HTTPS (SPEC §21).
+ * Serves `GET /metrics` (Prometheus text), `/healthz` and `/readyz` on an HTTP socket of their own. An
+ * address that other machines can reach uses HTTPS (SPEC §21).
  *
- * Opened before requests are served, so it is closed after them: a node that drains can still be watched,
- * and says 503. What must never happen: metrics told to a stranger, or to a web page; a scrape that holds up
- * a stop; a probe without an answer because others hold connections.
+ * This server opens before the request server and closes after it, so a draining node still answers, with
+ * 503. Metrics never go to an unauthorized caller or to a web page. A scrape must not delay a shutdown, and
+ * connections that other callers hold must not keep a probe from being answered.
  * Proof: `test/layers/telemetry/MetricsServer.test.ts`, `test/e2e/Metrics.test.ts`,
  * `test/e2e/Certificate.test.ts`.
  */
@@ -36,17 +36,17 @@ import * as SecureServer from "./SecureServer.ts"
 export const connectionsMax = 64
 
 export interface MetricsServer {
-  /** What is bound, with the port that was free. */
+  /** The bound address, with the actual port if port 0 was requested. */
   readonly address: Endpoint.Endpoint
 }
 
-/** Whoever has to show a key. */
+/** Decides which callers may read the metrics, by the key that they present. */
 export interface Guard extends SecureServer.Options {
-  /** Callers on this machine have to as well. */
+  /** Whether callers on this machine must present a key too. */
   readonly isNeededLocally: boolean
   /**
-   * Why it may not read the metrics, by the key that it has shown; `undefined` if it may. `hostName`: by
-   * which it has asked for the node.
+   * Returns why the caller with this key may not read the metrics; `undefined` if it may. `hostName` is the
+   * name that the caller used for the node.
    */
   readonly refusalOf: (pin: Pin | undefined, hostName: string) => AccessDenied | undefined
 }
@@ -68,33 +68,35 @@ export const serve = Effect.fnUntraced(function* (
   HttpConnections.limit(server, { countMax: connectionsMax, answersAtOnce: true })
   const http = NodeHttpServer.layer(() => server, { host, port })
   const routes = isOpen
-    ? routesOf(health, unlessForeign(scraped))
-    : routesOf(withoutDetails(health), guarded(guard))
+    ? routesOf(health, unlessForeign(metricsResponse))
+    : routesOf(withoutDetails(health), guardedMetrics(guard))
   const serving = HttpRouter.serve(routes, { disableLogger: true, disableListenLog: true })
-  const built = yield* Layer.build(Layer.provideMerge(serving, http)).pipe(
+  const services = yield* Layer.build(Layer.provideMerge(serving, http)).pipe(
     Effect.mapError(({ cause }) => listenFailure(listen, cause))
   )
   yield* Effect.addFinalizer(() => Effect.sync(() => closeNow(server)))
-  const { address } = Context.get(built, HttpServer.HttpServer)
+  const { address } = Context.get(services, HttpServer.HttpServer)
   invariant("port" in address, "a TCP server listens on a port")
   return { address: { host, port: address.port } } satisfies MetricsServer
 })
 
-const scraped = Effect.map(PrometheusMetrics.format(), (body) =>
+const metricsResponse = Effect.map(PrometheusMetrics.format(), (body) =>
   HttpServerResponse.text(body, { contentType: "text/plain; version=0.0.4; charset=utf-8" })
 )
 
-/** A web page could read what is answered to a name of its own. */
+/** Refuses other host names: a web page could point its own name at this address and read the answer. */
 const unlessForeign = <E, R>(answer: Effect.Effect<HttpServerResponse.HttpServerResponse, E, R>) =>
   Effect.flatMap(HttpServerRequest.HttpServerRequest, ({ headers }) =>
     HttpHost.isForeignName(headers.host)
       ? Effect.succeed(
-          HttpServerResponse.text("ask by address, or by localhost\n", { status: 421 })
+          HttpServerResponse.text("use an IP address or localhost as the host name\n", {
+            status: 421
+          })
         )
       : answer
   )
 
-const guarded = ({ refusalOf }: Guard) =>
+const guardedMetrics = ({ refusalOf }: Guard) =>
   Effect.flatMap(HttpServerRequest.HttpServerRequest, (request) => {
     const { socket } = NodeHttpServerRequest.toIncomingMessage(request)
     const secure = socket as TLSSocket & { readonly servername?: string | false }
@@ -102,11 +104,11 @@ const guarded = ({ refusalOf }: Guard) =>
     const pin = certificate && NodeKey.pinOfCertificate(certificate)
     const refusal = refusalOf(pin, secure.servername || "")
     return refusal === undefined
-      ? scraped
+      ? metricsResponse
       : Effect.succeed(HttpServerResponse.text(`${refusal.message}\n`, { status: 403 }))
   })
 
-/** For those of whom nobody knows who they are. */
+/** Hides the reasons from unauthenticated callers. */
 const withoutDetails = (health: Health): Health => ({
   health: () => briefOf(health.health()),
   readiness: () => briefOf(health.readiness())
@@ -129,22 +131,22 @@ const routesOf = (
     HttpRouter.add(
       "GET",
       "/healthz",
-      answered(() => health.health())
+      probeResponse(() => health.health())
     ),
     HttpRouter.add(
       "GET",
       "/readyz",
-      answered(() => health.readiness())
+      probeResponse(() => health.readiness())
     )
   )
 
-const answered = (judge: () => Verdict) =>
+const probeResponse = (judge: () => Verdict) =>
   Effect.map(HttpServerRequest.HttpServerRequest, ({ headers }) => {
     const { isGood, text } = HttpHost.isForeignName(headers.host) ? briefOf(judge()) : judge()
     return HttpServerResponse.text(`${text}\n`, { status: isGood ? 200 : 503 })
   })
 
-/** Also with a client that never ends its request. */
+/** Closes the server even if a client never finishes its request. */
 function closeNow(server: Server): void {
   server.close()
   server.closeAllConnections()

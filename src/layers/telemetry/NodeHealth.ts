@@ -1,16 +1,15 @@
 /**
- * What `/healthz` and `/readyz` say of a node that is being served, from before it has a cluster until it
- * has stopped.
+ * The answers of `/healthz` and `/readyz`, from before the node has a cluster until it has stopped.
  *
- * Health asks whether the process is worth keeping, readiness whether requests may be sent to it. A node
- * is ready once clients are served, and then for as long as its status knows nothing against it.
+ * Health says whether to keep the process, and readiness whether to send it requests. A node becomes ready
+ * when it starts to serve clients, and stays ready while its status reports no problem.
  * Proof: `test/layers/telemetry/NodeHealth.test.ts`, `test/e2e/Readiness.test.ts`.
  */
 import type { Unready } from "../../domain/engine/Readiness.ts"
 import * as PrintableText from "../../domain/PrintableText.ts"
 import type { NodeStatus } from "../../services/node/NodeStatus.ts"
 
-/** A line, and whether it is good news. */
+/** The result of a probe, with one line of text. */
 export interface Verdict {
   readonly isGood: boolean
   readonly text: string
@@ -26,12 +25,12 @@ export class NodeHealth {
   private isServing = false
   private isStopping = false
 
-  /** The node belongs to no cluster yet. */
+  /** The node does not belong to a cluster yet. */
   waiting(detail: string): void {
     this.waitsFor = detail
   }
 
-  /** Every guard of its start has passed. */
+  /** Every start-up guard has passed. */
   opened(node: NodeStatus["Service"]): void {
     this.node = node
   }
@@ -41,7 +40,7 @@ export class NodeHealth {
     this.isServing = true
   }
 
-  /** It was told to stop. */
+  /** The node was asked to stop. */
   stopping(): void {
     this.isStopping = true
   }

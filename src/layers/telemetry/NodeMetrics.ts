@@ -1,8 +1,8 @@
 /**
- * The metrics of one node: what each means is its help line, and docs/REFERENCE.md says what to watch.
+ * The metrics of one node. The help lines define them, and docs/REFERENCE.md says what to watch.
  *
- * Every series carries the labels `node` and `group`, so that nodes in one process stay apart. What
- * must never happen: a key, a value or key bytes in a label; a read that changes anything.
+ * Every series carries the labels `node` and `group`, so that nodes in one process stay apart. A label never
+ * holds a key, a value or key material. Reading a metric changes nothing.
  * Proof: `test/layers/telemetry/Metrics.test.ts`, `test/e2e/Metrics.test.ts`.
  */
 import * as Clock from "effect/Clock"
@@ -32,26 +32,25 @@ type Families = ReadonlyArray<MetricFamily.Family>
 
 const roles = ["Follower", "PreCandidate", "Candidate", "Leader"] as const
 
-/** 1 or 0. */
 const flag = (isSet: boolean) => (isSet ? 1 : 0)
 
-/** From a request to an entry and back. */
+/** The metrics of user requests and their batches. */
 const proposals = ({ counters, depths }: Telemetry["Service"]): Families => [
   {
     name: "sealog_proposals_total",
-    help: "User requests by what finally became of them",
+    help: "User requests by final outcome",
     type: "counter",
     series: seriesOf("outcome", counters.proposals)
   },
   {
     name: "sealog_proposal_refusals_total",
-    help: "Refused user requests by reason; the server tries some of them again for its client",
+    help: "Refused user requests by reason; the server retries some of them for its client",
     type: "counter",
     series: seriesOf("reason", counters.refusals)
   },
   counter(
     "sealog_proposal_timeouts_total",
-    "Callers that gave up waiting; what became of their requests is counted as well",
+    "Callers that timed out; their requests are also counted by outcome",
     () => counters.proposalTimeouts
   ),
   counter(
@@ -80,7 +79,7 @@ const log = ({ counters }: Telemetry["Service"]): Families => [
   counter("sealog_entries_applied_total", "Entries applied", () => counters.entriesApplied),
   gauge(
     "sealog_snapshot_saved_timestamp_seconds",
-    "When a snapshot file was last saved whole from this node, 0 if none was since its start",
+    "When this node last saved a complete snapshot file; 0 if it has saved none since its start",
     () => counters.snapshotSavedAtMillis / 1_000
   ),
   histogram("sealog_log_sync_seconds", "Time of one durable write of the log", () =>
@@ -117,7 +116,7 @@ const raft = Effect.gen(function* () {
     ),
     {
       name: "sealog_received_messages_total",
-      help: "Messages of peers by what became of them",
+      help: "Messages from peers by outcome",
       type: "counter",
       series: seriesOf("fate", counters.receivedMessages)
     },
@@ -140,14 +139,14 @@ const raft = Effect.gen(function* () {
   ] satisfies Families
 })
 
-/** What is durable of a state is read off that state: it may lag behind what was applied. */
+/** Reads the applied index from the durable state, which may lag behind the applied state. */
 const makeFlushedIndex = Effect.gen(function* () {
   const { groupId } = yield* Opening
   const { durable } = yield* StateStore
   return () =>
     Result.match(ReplicatedState.appliedOf(durable, groupId), {
       onSuccess: (applied) => applied?.index ?? 0,
-      // The next start refuses it; a scrape must not.
+      // The next start refuses a damaged record, but a scrape must not fail.
       onFailure: () => 0
     })
 })
@@ -171,7 +170,7 @@ const encryption = Effect.gen(function* () {
     },
     {
       name: "sealog_open_failures_total",
-      help: "Envelopes that did not open, by reason",
+      help: "Envelopes that failed to open, by reason",
       type: "counter",
       series: (["raft", "storage"] as const).flatMap((envelope) =>
         seriesOf("reason", counters.openFailures[envelope], { envelope })
@@ -187,7 +186,7 @@ const encryption = Effect.gen(function* () {
     ),
     gauge(
       "sealog_nonce_write_count",
-      "Entries of the log that this opening has sealed",
+      "Log entries sealed since the node started",
       () => counters.seals.raft
     ),
     gauge(
@@ -208,43 +207,45 @@ const cutover = Effect.gen(function* () {
       type: "counter",
       series: seriesOf("end", counters.cutovers)
     },
-    gauge("sealog_barrier_closed", "1 while user requests are held off by a cutover", () =>
+    gauge("sealog_barrier_closed", "1 while a cutover blocks user requests", () =>
       flag(barrier.state().isClosed)
     ),
     gauge(
       "sealog_barrier_closed_for_seconds",
-      "How long the barrier has been closed by now; 0 while it is open",
+      "How long the barrier has been closed so far; 0 while it is open",
       () => (barrier.closedForMillis() ?? 0) / 1_000
     ),
     counter(
       "sealog_barrier_closed_seconds_total",
-      "How long cutovers that have ended kept the barrier closed",
+      "Total time for which finished cutovers kept the barrier closed",
       () => counters.barrierClosedSeconds
     ),
     {
       name: "sealog_cutover_step_seconds_total",
-      help: "How long each step of the cutovers that have ended on this node took",
+      help: "Total time of each step of the finished cutovers on this node",
       type: "counter",
       series: seriesOf("step", counters.cutoverStepSeconds)
     },
     gauge(
       "sealog_barrier_in_flight",
-      "User requests taken in and not yet applied or failed",
+      "User requests accepted and not yet applied or failed",
       () => barrier.state().inflightCount
     )
   ] satisfies Families
 })
 
 const clients = ({ counters, depths }: Telemetry["Service"]): Families => [
-  gauge("sealog_client_connections", "Connections of clients", () =>
+  gauge("sealog_client_connections", "Open client connections", () =>
     depths.clientConnectionCount()
   ),
-  gauge("sealog_client_answer_bytes", "Bytes taken for answers that clients have not taken", () =>
-    depths.answerBytes()
+  gauge(
+    "sealog_client_answer_bytes",
+    "Bytes reserved for answers that clients have not read yet",
+    () => depths.answerBytes()
   ),
   {
     name: "sealog_client_hangups_total",
-    help: "Clients that this node has hung up on, by reason",
+    help: "Clients that this node has disconnected, by reason",
     type: "counter",
     series: seriesOf("reason", counters.clientHangUps)
   }
@@ -255,7 +256,7 @@ const identity = Effect.gen(function* () {
   return [
     gauge(
       "sealog_boot_count",
-      "Openings of the data directory, this one included",
+      "Times the data directory was opened, including this time",
       () => bootCount
     ),
     {
@@ -286,16 +287,17 @@ const space = Effect.gen(function* () {
 
 const dayMillis = 24 * 60 * 60_000
 
-/** Of the node's operator, if he has given one. */
+/** The expiry of the certificate that the operator has supplied, if any. */
 const certificate = Effect.gen(function* () {
-  const given = Option.getOrUndefined(yield* Effect.serviceOption(ServerCertificate))
+  const serverCertificate = Option.getOrUndefined(yield* Effect.serviceOption(ServerCertificate))
   const clock = yield* Clock.Clock
-  if (given === undefined) return []
-  const millisLeft = () => given.current().endsAtMillis - clock.currentTimeMillisUnsafe()
+  if (serverCertificate === undefined) return []
+  const millisLeft = () =>
+    serverCertificate.current().endsAtMillis - clock.currentTimeMillisUnsafe()
   return [
     gauge(
       "sealog_certificate_days_left",
-      "Days until the certificate ends that clients without a fingerprint are shown",
+      "Days until the certificate for clients without a fingerprint expires",
       () => millisLeft() / dayMillis
     )
   ] satisfies Families
@@ -317,7 +319,7 @@ export const families = Effect.gen(function* () {
   return groups.flat()
 })
 
-/** Registers them while the node is open. */
+/** Registers the metrics while the node is open. */
 export const layer = Layer.effectDiscard(
   Effect.gen(function* () {
     const { groupId, nodeName } = yield* Opening

@@ -1,7 +1,7 @@
 /**
- * The metrics of the way to each peer; a series lives as long as the peer is one.
+ * The metrics of the connection to each peer. A series is removed when its node is no longer a peer.
  *
- * Every series carries the labels `node`, `group` and `peer`, a name. Proof:
+ * Every series carries the labels `node`, `group` and `peer` (the peer's name). Proof:
  * `test/layers/peer/TransportSocket.test.ts`.
  */
 import type * as Effect from "effect/Effect"
@@ -29,12 +29,12 @@ export const families = (
   ),
   counter(
     "sealog_peer_dropped_messages_total",
-    "Messages that the peer's queue had no room for, or that waited when the connection broke",
+    "Messages dropped because the peer's queue was full or the connection broke",
     () => connection()?.messagesDropped ?? 0
   )
 ]
 
-/** Until the scope closes. */
+/** Registers the metrics of one peer until the scope closes. */
 export const register = (
   { nodeName }: Peer,
   connection: () => Connection | undefined,

@@ -1,7 +1,7 @@
 /**
  * The metrics of the process, under the names that Prometheus' own client libraries use.
  *
- * For `sealog serve`, which is the whole process; an embedder has its own. Proof:
+ * Only `sealog serve` uses them, because it owns the process. An embedder exports its own. Proof:
  * `test/e2e/Metrics.test.ts`.
  */
 import { performance } from "node:perf_hooks"

@@ -1,8 +1,8 @@
 /**
- * An HTTPS server that shows what the node has to show at that moment (`ServerKeys`), and asks everybody
- * for a key.
+ * An HTTPS server that presents the node's current certificate (`ServerKeys`), and requests a certificate
+ * from every caller.
  *
- * What must never happen: a probe that fails because the node has no certificate yet. Proof:
+ * Probes must work even before the node has a certificate. Proof:
  * `test/e2e/Certificate.test.ts`.
  */
 import { randomBytes } from "node:crypto"
@@ -19,22 +19,22 @@ export interface Options {
 const handshakeMillisMax = 10_000
 
 export const make = ({ keys }: Options): Server => {
-  /** Of nobody: a cluster has no key before it has data keys. */
-  const none = NodeTls.shownOf(NodeKey.ofSeed(randomBytes(NodeKey.seedBytes)))
-  let shown = none
+  /** A throwaway key, used until the cluster has data keys and with them a key of its own. */
+  const throwaway = NodeTls.shownOf(NodeKey.ofSeed(randomBytes(NodeKey.seedBytes)))
+  let current = throwaway
   const server = createServer({
-    ...NodeTls.contextOptionsOf(shown),
+    ...NodeTls.contextOptionsOf(current),
     SNICallback: keys.asked,
     requestCert: true,
     rejectUnauthorized: false,
     handshakeTimeout: handshakeMillisMax,
     ...HttpConnections.timeouts
   })
-  // In front of the listener that begins the handshake.
+  // This must run before the listener that starts the handshake.
   return server.prependListener("connection", () => {
-    const next = keys.shown ?? none
-    if (next === shown) return
+    const next = keys.shown ?? throwaway
+    if (next === current) return
     server.setSecureContext(NodeTls.contextOptionsOf(next))
-    shown = next
+    current = next
   })
 }

@@ -1,8 +1,8 @@
 /**
  * The counters of one node, and its events as structured lines of Effect's log.
  *
- * Which loggers write them, in which form and from which level on is the choice of whoever builds the
- * node. Each line carries the node, the group, the tag of the event and its fields.
+ * The program that builds the node chooses the loggers, the format and the minimum level. Each line carries
+ * the node, the group, the tag of the event and its fields.
  * Proof: `test/layers/telemetry/NodeEvents.test.ts`.
  */
 import * as Clock from "effect/Clock"
@@ -18,13 +18,13 @@ export interface Options {
   readonly groupId: GroupId
 }
 
-/** One line, without the name of a node: for what happens before there is one. */
+/** Logs an event without a node's name, for events that occur before the node exists. */
 export const log = (event: NodeEvent): Effect.Effect<void> => {
   const { message, severity } = lineOf(event)
   return Effect.annotateLogs(Effect.logWithLevel(severity)(message), fieldsOf(event))
 }
 
-/** A report of a fault has them; the log has all. */
+/** How many recent events are kept for a fault report. */
 const recentMax = 256
 
 const make = Effect.fnUntraced(function* ({ groupId, nodeName }: Options) {
@@ -47,7 +47,7 @@ const make = Effect.fnUntraced(function* ({ groupId, nodeName }: Options) {
       const at = new Date(clock.currentTimeMillisUnsafe()).toISOString()
       recent.push(JSON.stringify({ at, ...fieldsOf(event) }))
       if (recent.length > recentMax) recent.shift()
-      // A logger that throws is no reason to stop a node, and there is nobody left to tell.
+      // A logger that throws must not stop the node, and its error cannot be logged anywhere.
       Effect.runSyncExitWith(context)(Effect.annotateLogs(log(event), labels))
     }
   })

@@ -1,8 +1,8 @@
 /**
- * Sends what a node answers, as spans, to a collector that speaks OTLP: one for each request, with its name
- * and how long it took.
+ * Exports spans to an OTLP collector: one for each request, with its name and duration, and one more for a
+ * slow write.
  *
- * What cannot be sent is dropped: a collector that is away holds nothing up. Proof:
+ * Spans that cannot be sent are dropped, so an unreachable collector delays nothing. Proof:
  * `test/e2e/Traces.test.ts`.
  */
 import * as FetchHttpClient from "effect/http/FetchHttpClient"
@@ -12,7 +12,7 @@ import * as OtlpTracer from "effect/observability/OtlpTracer"
 import type { NodeName } from "../../domain/Ids.ts"
 import { version } from "../../domain/Version.ts"
 
-/** `endpoint`: as OpenTelemetry means it, without `/v1/traces`. */
+/** `endpoint` is the base URL, as OpenTelemetry defines it: without `/v1/traces`. */
 export const layer = (endpoint: string, nodeName: NodeName): Layer.Layer<never> =>
   OtlpTracer.layer({
     url: `${endpoint.replace(/\/+$/, "")}/v1/traces`,

@@ -1,6 +1,6 @@
 /**
- * What somebody needs who looks into a fault of this node, beside its log (SPEC §12): nothing in it opens
- * anything, and no key or value of the store is in it.
+ * The facts needed to investigate a fault of this node, apart from its log (SPEC §12). The report contains
+ * no secret, and no key or value of the store.
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"

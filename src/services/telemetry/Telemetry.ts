@@ -1,23 +1,23 @@
 /**
- * What a node tells about itself while it works: counters, depths of its queues, events for its log.
+ * What a node reports about itself: counters, the depths of its queues, and events for its log.
  *
- * For the parts of one node only, each with its own; nothing decides by it. Everything is synchronous
- * and never fails, because the engine's loop calls it. Proof: `test/layers/telemetry/Metrics.test.ts`.
+ * Each node has its own instance, and no decision depends on it. Everything is synchronous and never fails,
+ * because the engine's loop calls it. Proof: `test/layers/telemetry/Metrics.test.ts`.
  */
 import * as Context from "effect/Context"
 import type { Counters } from "../../domain/telemetry/Counters.ts"
 import type { NodeEvent } from "../../domain/telemetry/NodeEvent.ts"
 
-/** How much waits at this moment; each is put here by the part that owns the queue. */
+/** The current depth of each queue. The part that owns a queue installs its function here. */
 export interface Depths {
   /** Inputs waiting for the engine's loop. */
   inboxCount: () => number
   /** User requests that are in no batch yet. */
   pendingCount: () => number
   pendingBytes: () => number
-  /** Connections of clients. */
+  /** Open client connections. */
   clientConnectionCount: () => number
-  /** Bytes taken for the answers to clients. */
+  /** Bytes reserved for answers to clients. */
   answerBytes: () => number
 }
 
@@ -26,9 +26,9 @@ export class Telemetry extends Context.Service<
   {
     readonly counters: Counters
     readonly depths: Depths
-    /** Writes one line to the log; for what happens seldom. */
+    /** Writes one line to the log. Use it only for rare or paced events. */
     readonly report: (event: NodeEvent) => void
-    /** The last lines, as JSON, oldest first; a few hundred. */
+    /** Returns the last few hundred events as JSON, oldest first. */
     readonly recentEvents: () => ReadonlyArray<string>
   }
 >()("sealog/Telemetry") {}
