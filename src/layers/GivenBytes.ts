@@ -1,9 +1,9 @@
 /**
- * What a program without types gives in the place of bytes: text is taken as UTF-8, and anything else is
- * refused before it is proposed.
+ * Checks the arguments that an untyped program passes as bytes. A string is encoded as UTF-8, and anything
+ * else is refused before it is proposed.
  *
- * The types ask for `Uint8Array`, so a refusal is a defect. What must never happen: a write that is
- * acknowledged and has stored something else than it was given. Proof: `test/layers/GivenBytes.test.ts`.
+ * The types require `Uint8Array`, so a refusal is a defect. An acknowledged write must have stored exactly
+ * what the caller passed. Proof: `test/layers/GivenBytes.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import type { Span } from "../domain/kv/Span.ts"
@@ -12,23 +12,23 @@ import type { KvStore } from "../services/requests/KvStore.ts"
 import type { Replica } from "../services/requests/Replica.ts"
 import type { Watch } from "../services/requests/Watch.ts"
 
-/** Also one of another realm, as a test runner has them. */
-const isBytes = (given: unknown): given is Uint8Array =>
-  given instanceof Uint8Array || Object.prototype.toString.call(given) === "[object Uint8Array]"
+/** Also accepts a `Uint8Array` from another realm, as test runners create them. */
+const isBytes = (input: unknown): input is Uint8Array =>
+  input instanceof Uint8Array || Object.prototype.toString.call(input) === "[object Uint8Array]"
 
-const nameOf = (given: unknown): string =>
-  given === null || typeof given !== "object" ? typeof given : given.constructor.name
+const nameOf = (input: unknown): string =>
+  input === null || typeof input !== "object" ? typeof input : input.constructor.name
 
-/** Throws a `TypeError` that says what was given. */
-export function of(given: unknown, what: "key" | "request" | "value"): Uint8Array {
-  if (isBytes(given)) return given
-  if (typeof given === "string") return new TextEncoder().encode(given)
+/** Returns the input as bytes, or throws a `TypeError` that names its type. */
+export function of(input: unknown, what: "key" | "request" | "value"): Uint8Array {
+  if (isBytes(input)) return input
+  if (typeof input === "string") return new TextEncoder().encode(input)
   throw new TypeError(
-    `a ${what} is a Uint8Array or a string, and this is ${nameOf(given)}; nothing was changed`
+    `a ${what} must be a Uint8Array or a string, not ${nameOf(input)}; nothing was changed`
   )
 }
 
-/** Dies of what is thrown while the call is made. */
+/** Turns an exception in building the call into a defect. */
 const calling = <A, E, R>(call: () => Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Effect.suspend(call)
 

@@ -1,13 +1,13 @@
 /**
- * Time that passes, for deadlines and durations: no operator and no time server sets this clock.
+ * Elapsed time, for deadlines and durations. Neither an operator nor a time server can set this clock.
  *
- * What must never happen: a bound that a clock set back makes longer, or a time that is over because a
- * clock was set forward. Proof: `test/layers/requests/SessionExpiry.test.ts`.
+ * Setting the wall clock back or forward must never extend or shorten a deadline.
+ * Proof: `test/layers/requests/SessionExpiry.test.ts`.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 
-/** Milliseconds since a moment of its own. */
+/** Milliseconds since an arbitrary moment. */
 export const nowMillisUnsafe = (clock: Clock.Clock): number =>
   Number(clock.monotonicTimeNanosUnsafe()) / 1e6
 

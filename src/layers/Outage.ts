@@ -1,7 +1,7 @@
 /**
- * What waits without a limit waits through an outage too: it asks again until it is answered, and says so.
+ * Lets a call without a time limit survive an outage: it retries until it is answered, and logs that it does.
  *
- * What must never happen: a wait for a node of this program that has stopped for good. Proof:
+ * It never waits for a stopped node inside this program, which will not come back. Proof:
  * `test/layers/Outage.test.ts`, `test/e2e/Outage.test.ts`.
  */
 import * as Context from "effect/Context"
@@ -15,7 +15,7 @@ interface Failure {
   readonly message: string
 }
 
-/** Told why there was no answer, and that it is asked for again. */
+/** Receives a message that says why there was no answer, and that the call is retried. */
 export const OutageReport: Context.Reference<(message: string) => Effect.Effect<void>> =
   Context.Reference("sealog/OutageReport", {
     defaultValue: () => (message: string) => Effect.logWarning(message)
@@ -24,28 +24,28 @@ export const OutageReport: Context.Reference<(message: string) => Effect.Effect<
 const pauseMillis = 100
 const betweenReportsMillis = 60_000
 
-/** One that was stopped elsewhere comes back, or another one answers; that of this program does not. */
+/** A stopped remote node comes back, or another node answers. A node inside this program stays stopped. */
 const isOutage = (failure: Failure): boolean =>
   FailureMeaning.passes(failure) && (failure._tag !== "NodeStopped" || "nodeName" in failure)
 
-/** Asks until there is an answer, or a failure that does not pass. Before `hasBegun` each failure counts. */
+/** Retries until there is an answer or a permanent failure. Until `hasBegun`, every failure is final. */
 export const outlasting = Effect.fnUntraced(function* <A, E extends Failure, R>(
-  asked: Effect.Effect<A, E, R>,
+  call: Effect.Effect<A, E, R>,
   hasBegun: () => boolean = () => true
 ): Effect.fn.Return<A, E, R> {
   const report = yield* OutageReport
   const nowMillis = yield* MonotonicClock.now
   let reportedAt = Number.NEGATIVE_INFINITY
-  const isToPass = (failure: E) => hasBegun() && isOutage(failure)
-  const told = (failure: E) =>
+  const isTransient = (failure: E) => hasBegun() && isOutage(failure)
+  const reportFailure = (failure: E) =>
     Effect.suspend(() => {
       const at = nowMillis()
-      if (!isToPass(failure) || at < reportedAt + betweenReportsMillis) return Effect.void
+      if (!isTransient(failure) || at < reportedAt + betweenReportsMillis) return Effect.void
       reportedAt = at
-      return report(`${failure.message}; asks again until there is an answer`)
+      return report(`${failure.message}; retrying until there is an answer`)
     })
-  return yield* asked.pipe(
-    Effect.tapError(told),
-    Effect.retry({ schedule: Schedule.spaced(pauseMillis), while: isToPass })
+  return yield* call.pipe(
+    Effect.tapError(reportFailure),
+    Effect.retry({ schedule: Schedule.spaced(pauseMillis), while: isTransient })
   )
 })

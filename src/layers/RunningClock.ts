@@ -4,8 +4,8 @@
  * A process that was paused (SIGSTOP, a suspended machine, a blocked thread) has not read its answers yet.
  * So a pause of any length counts as half a second. A test clock has no pauses and is used as it is.
  *
- * What must never happen: a holder measures a lease with this clock. The lease runs on during the pause, so
- * holders use `MonotonicClock`. Proof: `test/layers/RunningClock.test.ts`.
+ * A holder must never measure a lease with this clock. The lease keeps running during a pause, so holders
+ * use `MonotonicClock`. Proof: `test/layers/RunningClock.test.ts`.
  */
 import * as Cause from "effect/Cause"
 import * as Clock from "effect/Clock"
@@ -16,7 +16,7 @@ import * as Option from "effect/Option"
 import * as MonotonicClock from "./MonotonicClock.ts"
 
 const sampleMillis = 250
-/** The part of a longer gap between two samples that counts. */
+/** A longer gap between two samples counts as this long. */
 const gapMillisMax = 2 * sampleMillis
 
 /** A pause stops the whole process, so all its nodes and clients share this state and one timer. */

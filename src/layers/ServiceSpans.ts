@@ -1,10 +1,9 @@
 /**
- * Spans on the calls of public services, for those who trace their program: `KvStore.put`,
- * `Cutover.dryRun`.
+ * Adds spans such as `KvStore.put` and `Cutover.dryRun` to the public services, for programs with a tracer.
  *
- * A span is of one call; nothing inside a node has any, so there is none for each entry. While nobody
- * traces a call costs what it did before. What must never happen: a key, a value, a request or an answer in
- * a span, which goes to whoever collects them; there are sizes and counts. Proof:
+ * A span covers one call; there is no span for each entry. Without a tracer, a call costs almost nothing
+ * extra. Spans go to an outside collector, so they hold only sizes and counts: never a key, a value, a
+ * request or an answer. Proof:
  * `test/layers/ServiceSpans.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -19,22 +18,22 @@ import type { Replica } from "../services/requests/Replica.ts"
 import { Watch } from "../services/requests/Watch.ts"
 import * as GivenBytes from "./GivenBytes.ts"
 
-/** What a span says of its call: sizes, counts and fixed words. */
+/** The attributes of a span: sizes, counts and fixed words. */
 export type Attributes = Readonly<Record<string, number | string>>
 
-/** The methods of a service that get a span, and what it says of what they are given. */
+/** The methods of a service that get a span, each with a function from its arguments to attributes. */
 export type SpansOf<Service> = {
   readonly [Method in keyof Service]?: Service[Method] extends Effect.Effect<unknown, unknown>
     ? () => Attributes
-    : Service[Method] extends (...given: infer Given) => Effect.Effect<unknown, unknown>
-      ? (...given: Given) => Attributes
+    : Service[Method] extends (...args: infer Args) => Effect.Effect<unknown, unknown>
+      ? (...args: Args) => Attributes
       : never
 }
 
 type AnyCall = Effect.Effect<unknown, unknown>
-type Describe = (...given: ReadonlyArray<unknown>) => Attributes
+type Describe = (...args: ReadonlyArray<unknown>) => Attributes
 
-/** The service with spans on these methods, named `name.method`; the others are as they were. */
+/** Returns the service with spans named `name.method` on these methods. Other methods are unchanged. */
 export function withSpans<Service extends object>(
   name: string,
   service: Service,
@@ -42,15 +41,15 @@ export function withSpans<Service extends object>(
 ): Service {
   const wrapped = Object.entries<Describe>(spans as Record<string, Describe>).map(
     ([method, describe]) => {
-      const own = service[method as keyof Service] as
+      const original = service[method as keyof Service] as
         | AnyCall
-        | ((...given: Array<unknown>) => AnyCall)
+        | ((...args: Array<unknown>) => AnyCall)
       const spanName = `${name}.${method}`
       return [
         method,
-        Effect.isEffect(own)
-          ? traced(own, spanName, describe, [])
-          : (...given: Array<unknown>) => traced(own(...given), spanName, describe, given)
+        Effect.isEffect(original)
+          ? traced(original, spanName, describe, [])
+          : (...args: Array<unknown>) => traced(original(...args), spanName, describe, args)
       ]
     }
   )
@@ -95,13 +94,13 @@ export const encryptionAdmin = (service: EncryptionAdmin["Service"]): Encryption
 export const cutover = (service: Cutover["Service"]): Cutover["Service"] =>
   withSpans("Cutover", service, { enableRaftEnvelope: none, dryRun: none })
 
-/** Stands in front of the administration of encryption, which it requires. */
+/** Wraps `EncryptionAdmin` and `Cutover`, which it requires, with spans. */
 export const administration = Layer.mergeAll(
   Layer.effect(EncryptionAdmin, Effect.map(EncryptionAdmin, encryptionAdmin)),
   Layer.effect(Cutover, Effect.map(Cutover, cutover))
 )
 
-/** The same, of the key-value store. Text is taken for bytes before it is measured. */
+/** Wraps the key-value store with spans. Strings are converted to bytes before they are measured. */
 export const store = Layer.merge(
   Layer.effect(
     KvStore,
@@ -110,7 +109,7 @@ export const store = Layer.merge(
   Layer.effect(Watch, Effect.map(Watch, GivenBytes.watch))
 )
 
-/** The tracer of Effect's own keeps spans in memory and shows them to nobody. */
+/** Effect's default tracer only keeps spans in memory, so it does not count as tracing. */
 const isTraced = (fiber: Fiber.Fiber<unknown, unknown>): boolean =>
   fiber.getRef(Tracer.Tracer) !== Tracer.nativeTracer && fiber.getRef(References.TracerEnabled)
 
@@ -118,17 +117,17 @@ const traced = (
   call: AnyCall,
   name: string,
   describe: Describe,
-  given: ReadonlyArray<unknown>
+  args: ReadonlyArray<unknown>
 ): AnyCall =>
-  Effect.withFiber((fiber) => (isTraced(fiber) ? recorded(call, name, describe(...given)) : call))
+  Effect.withFiber((fiber) => (isTraced(fiber) ? recorded(call, name, describe(...args)) : call))
 
-/** A tracer is given how a span has ended, an answer included: so the answer goes past it. */
+/** A tracer receives the exit of a span, including the answer. So the answer bypasses the span. */
 const recorded = (call: AnyCall, name: string, attributes: Attributes): AnyCall =>
   Effect.suspend(() => {
     let answer: unknown
-    const keep = (answered: unknown) =>
+    const keep = (result: unknown) =>
       Effect.sync(() => {
-        answer = answered
+        answer = result
       })
     return call.pipe(
       Effect.flatMap(keep),

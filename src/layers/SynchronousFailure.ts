@@ -1,8 +1,8 @@
 /**
  * Turns the typed failures that synchronous code throws into failures of an Effect.
  *
- * The core, the applier and the stores are plain functions and throw what stops the node; anything
- * else they throw is a bug and stays a defect.
+ * The core, the applier and the stores are plain functions, which throw the failures that halt the node.
+ * Anything else that they throw is a bug and stays a defect.
  */
 import * as Effect from "effect/Effect"
 import { isApplyFailure } from "../domain/apply/Errors.ts"
@@ -19,7 +19,7 @@ const isThrown = (error: unknown): error is Thrown =>
   error instanceof StateWriteFailure ||
   isApplyFailure(error)
 
-/** Runs `body` once; what it throws typed is a failure, the rest a defect. */
+/** Runs `body` once. A typed exception becomes a failure, and any other exception a defect. */
 export const attempt = <A>(body: () => A): Effect.Effect<A, Thrown> =>
   Effect.suspend(() => {
     try {

@@ -1,21 +1,21 @@
 /**
- * Long computations of many requests on the one thread: in turns, between which everybody else has it.
+ * Shares the thread among the long computations of many requests, and lets other work run between turns.
  *
- * A leader whose thread is busy for an election time-out is deposed. What must never happen: requests that
- * together hold the thread, each for a time that would be short enough alone.
+ * A leader whose thread is busy for an election time-out is deposed. So requests must not block the thread
+ * together, even if each alone is short enough.
  * Proof: `test/layers/ThreadTurns.test.ts`, `test/e2e/LargeReads.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Semaphore from "effect/Semaphore"
 import * as MonotonicClock from "./MonotonicClock.ts"
 
-/** After so much of it the event loop goes round once. One piece of work may take longer. */
+/** After this much work the event loop runs once. A single piece of work may take longer. */
 const turnMillisMax = 4
 
 export interface ThreadTurns {
   /**
-   * Runs a piece of work when it is its turn. `isOver` says that the turn is over: what is left had
-   * better wait for the next.
+   * Runs a piece of work in its turn. Once `isOver` returns true, the work should leave the rest for a later
+   * turn.
    */
   readonly run: <A, E>(work: (isOver: () => boolean) => Effect.Effect<A, E>) => Effect.Effect<A, E>
 }
@@ -23,7 +23,7 @@ export interface ThreadTurns {
 export const make: Effect.Effect<ThreadTurns> = Effect.gen(function* () {
   const nowMillis = yield* MonotonicClock.now
   const turn = yield* Semaphore.make(1)
-  /** Of the turn under way, by the pieces of work that are done. */
+  /** The time that finished pieces of work have used in the current turn. */
   let spentMillis = 0
   return {
     run: (work) =>
@@ -31,11 +31,11 @@ export const make: Effect.Effect<ThreadTurns> = Effect.gen(function* () {
         Effect.suspend(() => {
           const from = nowMillis()
           const spent = () => spentMillis + nowMillis() - from
-          return Effect.flatMap(Effect.exit(work(() => spent() >= turnMillisMax)), (done) => {
+          return Effect.flatMap(Effect.exit(work(() => spent() >= turnMillisMax)), (exit) => {
             spentMillis = spent()
-            if (spentMillis < turnMillisMax) return done
+            if (spentMillis < turnMillisMax) return exit
             spentMillis = 0
-            return Effect.andThen(Effect.yieldNow, done)
+            return Effect.andThen(Effect.yieldNow, exit)
           })
         })
       )

@@ -1,18 +1,18 @@
 /**
- * Long work in portions, between which everybody else has the thread: timers, sockets, `/metrics`.
+ * Splits long work into portions, so that timers, sockets and `/metrics` get the thread in between.
  *
- * A portion ends behind the step with which its time is up, so a turn is longer than that by one step.
- * Only time at work counts, and no order of events changes where a clock stands still, as that of a
- * simulation does while a fibre runs. Proof: `test/layers/WorkTurn.test.ts`.
+ * A portion ends after the step in which its time runs out, so a turn can overrun by one step. Only working
+ * time counts. A simulated clock stands still while a fiber runs, so there this never changes the order of
+ * events. Proof: `test/layers/WorkTurn.test.ts`.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as MonotonicClock from "./MonotonicClock.ts"
 
-/** Far below what anybody notices, because the steps that end a turn may be large. */
+/** Far below a noticeable delay, because the step that ends a turn may be large. */
 export const workMillisMax = 10
 
-/** Mutable: one per fibre that works. */
+/** Mutable: one per working fiber. */
 export class WorkTurn {
   private readonly clock: Clock.Clock
   private workedMillis = 0
@@ -26,7 +26,7 @@ export class WorkTurn {
     return MonotonicClock.nowMillisUnsafe(this.clock)
   }
 
-  /** Runs a portion, which does one step at least, and no other once `isOver` says so. */
+  /** Runs one portion. `work` does at least one step, and stops once `isOver` returns true. */
   portion<A>(work: (isOver: () => boolean) => A): A {
     const startedAt = this.nowMillis()
     const workedMillis = () => this.workedMillis + this.nowMillis() - startedAt
@@ -37,7 +37,7 @@ export class WorkTurn {
     }
   }
 
-  /** Between two portions: gives the thread back if it was held for long enough. */
+  /** Run this between portions. It yields the thread if the turn is used up. */
   readonly pause: Effect.Effect<void> = Effect.suspend(() => {
     if (this.workedMillis < workMillisMax) return Effect.void
     this.workedMillis = 0

@@ -17,7 +17,7 @@ it.effect("asks until it is answered, and says once a minute why it has to", () 
     const waiting = yield* Effect.forkChild(Outage.outlasting(asked))
     for (let second = 0; second < 150; second++) yield* TestClock.adjust("1 second")
     expect(told).toHaveLength(3)
-    expect(told[0]).toMatch(/nobody leads.*; asks again until there is an answer/)
+    expect(told[0]).toMatch(/nobody leads.*; retrying until there is an answer/)
     isOver = true
     yield* TestClock.adjust("1 second")
     expect(yield* Fiber.join(waiting)).toBe("answer")

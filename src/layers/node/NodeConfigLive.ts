@@ -1,7 +1,7 @@
 /**
- * The settings of a node: defaults, some of which an embedder or a test replaces.
+ * The settings of a node: the defaults, some of which an embedder or a test replaces.
  *
- * What must never happen: a duration that is taken for another time than it says, or that has no end.
+ * A duration is never read as a different time than it says, and is never infinite.
  * Proof: `test/layers/node/NodeConfigLive.test.ts`.
  */
 import * as Duration from "effect/Duration"
@@ -72,28 +72,28 @@ export const defaults: NodeSettings = {
 export const layer = (settings: Partial<NodeSettings> = {}): Layer.Layer<NodeConfig> =>
   Layer.succeed(NodeConfig, { ...defaults, ...settings })
 
-/** The defaults, with some of them replaced, durations among them; checked as a whole. */
+/** Like `layer`, but also accepts durations, and checks the resulting settings as a whole. */
 export const layerOf = (
   settings: NodeSettingsInput = {}
 ): Layer.Layer<NodeConfig, SettingRefused> =>
   Layer.effect(
     NodeConfig,
-    Effect.flatMap(Effect.fromResult(inMillis(settings)), (given) => {
-      const all = { ...defaults, ...given }
+    Effect.flatMap(Effect.fromResult(inMillis(settings)), (overrides) => {
+      const all = { ...defaults, ...overrides }
       const refusal = SettingRules.refusalOf(all, defaults)
       return refusal === undefined ? Effect.succeed(all) : Effect.fail(refusal)
     })
   )
 
-/** The same settings with every duration in milliseconds; what is `undefined` is left out. */
+/** Returns the settings with every duration in milliseconds, and without those that are `undefined`. */
 export function inMillis(
   settings: NodeSettingsInput
 ): Result.Result<Partial<NodeSettings>, SettingRefused> {
   if (!Predicate.isObject(settings as unknown))
     return Result.fail(SettingRules.invalid("settings", "an object"))
-  const given = Object.entries(settings).filter(([, value]) => value !== undefined)
+  const overrides = Object.entries(settings).filter(([, value]) => value !== undefined)
   const replaced = new Map<string, unknown>(
-    given
+    overrides
       .filter(([name]) => Object.hasOwn(defaults, name))
       .map(([name, value]) => [
         name,
@@ -102,17 +102,17 @@ export function inMillis(
           : roundUp(value)
       ])
   )
-  for (const [setting, value] of given) {
+  for (const [setting, value] of overrides) {
     const name = `${setting}Millis`
     if (Object.hasOwn(defaults, name)) {
-      const read = millisOf(value as DurationGiven)
-      if (typeof read === "string") {
-        return Result.fail(new SettingRefused({ setting, reason: read }))
+      const millis = millisOf(value as DurationSetting)
+      if (typeof millis === "string") {
+        return Result.fail(new SettingRefused({ setting, reason: millis }))
       }
-      if (replaced.has(name) && !isSame(replaced.get(name), read)) {
+      if (replaced.has(name) && !isSame(replaced.get(name), millis)) {
         return Result.fail(new SettingRefused({ setting, reason: "givenTwice" }))
       }
-      replaced.set(name, read)
+      replaced.set(name, millis)
     } else if (!replaced.has(setting)) {
       return Result.fail(new SettingRefused({ setting, reason: "unknown" }))
     }
@@ -128,28 +128,28 @@ interface Bounds<Bound> {
   readonly max: Bound
 }
 
-type DurationGiven = Duration.Input | Bounds<Duration.Input>
+type DurationSetting = Duration.Input | Bounds<Duration.Input>
 type Millis = number | Bounds<number>
 
-const isBounds = (given: DurationGiven): given is Bounds<Duration.Input> =>
-  typeof given === "object" && given !== null && "min" in given && "max" in given
+const isBounds = (input: DurationSetting): input is Bounds<Duration.Input> =>
+  typeof input === "object" && input !== null && "min" in input && "max" in input
 
-function millisOf(given: DurationGiven): Millis | SettingRefused["reason"] {
-  if (!isBounds(given)) return wholeMillis(given)
-  const [min, max] = [wholeMillis(given.min), wholeMillis(given.max)]
+function millisOf(input: DurationSetting): Millis | SettingRefused["reason"] {
+  if (!isBounds(input)) return wholeMillis(input)
+  const [min, max] = [wholeMillis(input.min), wholeMillis(input.max)]
   if (typeof min === "string") return min
   return typeof max === "string" ? max : { min, max }
 }
 
-function wholeMillis(given: Duration.Input): number | SettingRefused["reason"] {
-  const duration = Option.getOrUndefined(Duration.fromInput(given))
+function wholeMillis(input: Duration.Input): number | SettingRefused["reason"] {
+  const duration = Option.getOrUndefined(Duration.fromInput(input))
   if (duration === undefined) return "noDuration"
   const millis = Math.ceil(Duration.toMillis(duration))
   if (!(millis > 0)) return "notPositive"
   return Number.isFinite(millis) ? millis : "infinite"
 }
 
-const isSame = (one: unknown, other: Millis): boolean =>
+const isSame = (existing: unknown, other: Millis): boolean =>
   typeof other === "number"
-    ? one === other
-    : JSON.stringify(one, ["min", "max"]) === JSON.stringify(other)
+    ? existing === other
+    : JSON.stringify(existing, ["min", "max"]) === JSON.stringify(other)

@@ -1,7 +1,7 @@
 /**
  * The values that the settings of a node may have, alone and together.
  *
- * What must never happen: a setting that is accepted here and breaks an invariant of the node later. Proof:
+ * Settings that are accepted here must not break an invariant of the node later. Proof:
  * `test/layers/node/SettingRules.test.ts`.
  */
 import * as Predicate from "effect/Predicate"
@@ -30,7 +30,7 @@ const marksApartBytesMin =
   2 * (Limits.stateWaitingBytesMax + Limits.stateRunBytesMax) +
   SpaceBudget.costBytes(Limits.entryDataBytesMax)
 
-/** The first setting that cannot be used. `defaults` gives the shape of each. */
+/** Returns the refusal of the first unusable setting. `defaults` gives the shape of each setting. */
 export function refusalOf(
   settings: NodeSettings,
   defaults: NodeSettings

@@ -5,7 +5,7 @@ import type * as Duration from "effect/Duration"
 export interface NodeSettings {
   /** Length of one tick of the Raft clock, in milliseconds. */
   readonly tickMillis: number
-  /** Ticks without a leader before a follower campaigns; jitter up to as many again. */
+  /** Ticks without a leader before a follower campaigns, plus a random jitter of up to as many again. */
   readonly electionTicks: number
   readonly heartbeatTicks: number
   /** How long a caller waits for its proposal to be applied. */
@@ -14,15 +14,15 @@ export interface NodeSettings {
   readonly readTimeoutMillis: number
   /** A write that takes longer on the leader is reported as `RequestSlow`. */
   readonly slowRequestMillis: number
-  /** How long the cutover waits for user proposals that are already in; then nothing has happened. */
+  /** How long the cutover waits for user proposals in flight. After that it gives up without a change. */
   readonly drainTimeoutMillis: number
   /** How long the caller of the cutover waits once its marker may be in the log. */
   readonly cutoverTimeoutMillis: number
-  /** How long start-up of sealing (the registration) may take before the cutover gives up. */
+  /** How long the cutover waits for the leader's registration before it gives up. */
   readonly registrationTimeoutMillis: number
   /** How long the capability gate waits for the answer of a member: one election time-out. */
   readonly capabilityTimeoutMillis: number
-  /** How long the members may take to answer when their status is asked for. */
+  /** How long a member may take to answer a request for its status. */
   readonly surveyTimeoutMillis: number
   /** Inputs waiting for the driver; more are refused. */
   readonly inboxCountMax: number
@@ -37,63 +37,63 @@ export interface NodeSettings {
   readonly batchBytesMax: number
   /** Entry bytes a leader may have appended and not yet applied. */
   readonly uncommittedBytesMax: number
-  /** Free disk space, in bytes, that users' requests must leave; less is `SpaceLow`. */
+  /** Free disk space, in bytes, that users' requests must leave. Otherwise they fail with `SpaceLow`. */
   readonly freeBytesMin: number
-  /** Free disk space that every commit must leave; the node stops instead of passing it. */
+  /** Free disk space that every commit must leave. The node stops rather than go below it. */
   readonly freeBytesHalt: number
-  /** A client session that nobody has used for this long may be ended; how often it is looked for. */
+  /** How long a client session may be idle before it may be ended, and how often the leader checks. */
   readonly sessionIdleMillis: number
   readonly sessionScanMillis: number
-  /** Changes that nobody has watched for this long are not kept any more. */
+  /** The history of changes is deleted after no client has watched for this long. */
   readonly historyIdleMillis: number
-  /** Things sealed under a DEK after which the leader makes another one active. */
+  /** The leader rotates a DEK after this many seals. */
   readonly keySealsMax: number
-  /** Age of a DEK after which the leader makes another one active; 0: never. */
+  /** The leader rotates a DEK at this age; 0 means never. */
   readonly keyAgeMaxMillis: number
   /** Committed entries that a learner may lack when it is promoted. */
   readonly learnerLagMax: number
-  /** How long adding a voter waits for it to catch up; then it stays a learner. */
+  /** How long adding a voter waits for the node to catch up. After that the node stays a learner. */
   readonly learnerCatchUpTimeoutMillis: number
-  /** How long a connection with a peer may take to be made, handshake included. */
+  /** How long connecting to a peer may take, including the handshake. */
   readonly peerConnectTimeoutMillis: number
-  /** Pause before a peer is dialled again: from the first to the second, doubling, with jitter. */
+  /** The pause before a peer is dialled again. It doubles from `min` to `max`, with jitter. */
   readonly peerBackoffMillis: { readonly min: number; readonly max: number }
   /**
-   * How long nothing may come back from a peer before it is dialled anew; each member speaks in every fifth
-   * of it, so all of a cluster have the same.
+   * How long a peer may be silent before it is dialled again. Each member sends something five times in this
+   * period, so all nodes of a cluster need the same value.
    */
   readonly peerStallMillis: number
   /** Messages waiting for one peer; more are dropped. */
   readonly peerQueueCountMax: number
   readonly peerQueueBytesMax: number
-  /** Connections that clients may have opened to this node; further ones are hung up on. */
+  /** Client connections to this node; further connections are closed. */
   readonly clientConnectionsMax: number
-  /** How long a client may send nothing before it is hung up on; it pings every 5 s. */
+  /** How long a client may send nothing before it is disconnected. Clients ping every 5 s. */
   readonly clientSilenceMillis: number
-  /** How long an answer may wait for its client to take it before that is hung up on. */
+  /** How long a client may leave an answer unread before it is disconnected. */
   readonly clientStallMillis: number
   /**
-   * Bytes of values that clients have asked for and not taken yet, at most; who asks for more waits. At
-   * least `Limits.answerBytesMax`.
+   * Bytes of values that clients have requested and not read yet; further reads wait. At least
+   * `Limits.answerBytesMax`.
    */
   readonly answerBytesMax: { readonly connection: number; readonly node: number }
-  /** The same for transactions that may write: of each what it may answer at most. */
+  /** The same limit for transactions that may write. Each counts with its largest possible answer. */
   readonly writtenAnswerBytesMax: { readonly connection: number; readonly node: number }
   /**
-   * Bytes of writes that clients have sent and that are not answered yet, at most: those that wait for the
-   * log, those on their way into it, and those that wait for a leader. More are refused.
+   * Bytes of clients' unanswered writes, whether they are queued, being appended or waiting for a leader;
+   * more are refused.
    */
   readonly clientWriteBytesMax: number
-  /** Requests that clients have sent and that are not answered yet, at most; more are refused. */
+  /** Unanswered requests of clients; more are refused. */
   readonly clientRequestsMax: number
   /** Connections that peers may have opened to this node. */
   readonly peerConnectionsMax: number
-  /** Snapshots sent at a time, and as many taken in. */
+  /** Snapshots sent at a time. As many may be received at a time. */
   readonly snapshotTransfersMax: number
-  /** A log of more entries, or of more bytes, forgets those that the state holds durably. */
+  /** A log with more entries or more bytes is compacted, as far as the state is durable. */
   readonly compactionEntries: number
   readonly compactionBytes: number
-  /** Entries kept for members that lag, below what is durable; fewer if they are large. */
+  /** Entries that a compaction keeps for lagging members; fewer if the entries are large. */
   readonly compactionTailEntries: number
   /** Entry bytes applied in one commit of the state. */
   readonly applyBytesMax: number
@@ -109,8 +109,8 @@ export type NodeDurations = {
 }
 
 /**
- * What an embedder may say of the settings. A time is given in milliseconds or as a duration, which is
- * rounded up to whole milliseconds; it is finite and more than nothing.
+ * The settings that an embedder may pass. A time is given in milliseconds or as a duration, and is rounded
+ * up to whole milliseconds. It must be finite and positive.
  */
 export type NodeSettingsInput = Partial<NodeSettings> & Partial<NodeDurations>
 
