@@ -11,7 +11,7 @@ import * as Effect from "effect/Effect"
 import * as Queue from "effect/Queue"
 import { EncryptionApplyFailed } from "../../domain/encryption/Errors.ts"
 import * as SidecarState from "../../domain/encryption/SidecarState.ts"
-import type { LogIndex } from "../../domain/Ids.ts"
+import type { KeyId, LogIndex } from "../../domain/Ids.ts"
 import { invariant } from "../../domain/Invariant.ts"
 import type { Entry } from "../../domain/raft/Entry.ts"
 import type { InstallSnapshot, Message } from "../../domain/raft/Message.ts"
@@ -27,6 +27,7 @@ import { Transport } from "../../services/peer/Transport.ts"
 import { type LogWrite, RaftLogStore } from "../../services/storage/RaftLogStore.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
+import * as DekRotation from "../encryption/DekRotation.ts"
 import * as MonotonicClock from "../MonotonicClock.ts"
 import { attempt } from "../SynchronousFailure.ts"
 import * as WorkTurn from "../WorkTurn.ts"
@@ -35,7 +36,6 @@ import type { InHand } from "./InHand.ts"
 import type { Input } from "./Input.ts"
 import type { Moments } from "./Moments.ts"
 import type { Replay } from "./Replay.ts"
-import { makeRotate } from "./Rotation.ts"
 import { makeInstall } from "./Snapshots.ts"
 
 /** What one round works on. */
@@ -200,4 +200,23 @@ const makeApply = Effect.fnUntraced(function* (driver: Driver, turn: WorkTurn.Wo
       )
     }
   })
+})
+
+/**
+ * The leader rotates the raft DEK by itself before the epochs under that key run out (SPEC §6). It proposes
+ * the rotation at the end of a round, once per term and DEK.
+ *
+ * The command names the DEK that it replaces, so of two concurrent rotations only the first takes effect.
+ * A failure to generate a DEK is logged and does not stop the node. Proof:
+ * `test/layers/encryption/DekRotationByItself.test.ts`.
+ */
+const makeRotate = Effect.fnUntraced(function* (driver: Driver) {
+  const drawKey = yield* DekRotation.makeDrawn
+  const { report } = yield* Telemetry
+  return (keyId: KeyId) =>
+    Effect.matchEffect(drawKey({ purpose: "raft", replaces: keyId }), {
+      onSuccess: ({ body }) => attempt(() => driver.rotate(body)),
+      onFailure: ({ message: reason }) =>
+        Effect.sync(() => report({ _tag: "DekNotRotated", keyId, reason }))
+    })
 })
