@@ -26,7 +26,7 @@ import {
   SequenceOutOfRange,
   SessionUnknown
 } from "../../domain/session/Errors.ts"
-import type { ProposalFate } from "../../domain/telemetry/Counters.ts"
+import type { Counters, ProposalFate } from "../../domain/telemetry/Counters.ts"
 import { WrapFlag } from "../../services/cutover/WrapFlag.ts"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
@@ -50,15 +50,7 @@ const make = Effect.gen(function* () {
   const administer = yield* makeAdminister
   const { counters } = yield* Telemetry
   const timeoutMillis = config.proposalTimeoutMillis
-  const withTimeout = <A>(answer: Effect.Effect<A, ProposeFailure>, isSampled = true) =>
-    RunningClock.timeoutOrElse(answer, {
-      duration: timeoutMillis,
-      isSampled,
-      orElse: () => {
-        counters.proposalTimeouts += 1
-        return Effect.fail(new ProposalTimedOut({ timeoutMillis }))
-      }
-    })
+  const withTimeout = timingOut(timeoutMillis, counters)
   const proposeRequest = (
     request: Uint8Array,
     session: SessionSequence | undefined,
@@ -126,6 +118,19 @@ const make = Effect.gen(function* () {
     ...administrationBy(administerAs)
   })
 })
+
+/** Limits the wait for one proposal. `isSampled` is false for a call that bypasses the queue. */
+const timingOut =
+  (timeoutMillis: number, counters: Counters) =>
+  <A>(answer: Effect.Effect<A, ProposeFailure>, isSampled = true) =>
+    RunningClock.timeoutOrElse(answer, {
+      duration: timeoutMillis,
+      isSampled,
+      orElse: () => {
+        counters.proposalTimeouts += 1
+        return Effect.fail(new ProposalTimedOut({ timeoutMillis }))
+      }
+    })
 
 type AdministerAs = <Tag extends AppliedOutcome["_tag"]>(
   args: readonly [Uint8Array, Administering],
