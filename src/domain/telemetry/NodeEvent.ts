@@ -100,7 +100,7 @@ export type NodeEvent =
   | { readonly _tag: "SnapshotNotSent"; readonly peer: MemberId; readonly reason: string }
   /** A snapshot has become the state of this node. */
   | { readonly _tag: "SnapshotInstalled"; readonly index: LogIndex }
-  /** The indexes at which the files of the log and of the state were last scrubbed. */
+  /** The first index in the new log file, and the applied index with which the new state file began. */
   | { readonly _tag: "Scrubbed"; readonly logIndex: LogIndex; readonly stateIndex: LogIndex }
   | { readonly _tag: "SnapshotNotInstalled"; readonly peer: MemberId; readonly reason: string }
   /** This node has founded a cluster that is sealed from its first entry on. */
