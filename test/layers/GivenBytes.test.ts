@@ -51,7 +51,7 @@ const describeStore = (name: string, layer: Layer.Layer<KvStore, unknown, Scope.
         for (const given of others.map(untyped)) {
           const refusal = String(yield* Effect.exit(store.put(key, given)))
           expect(refusal).toMatch(/a value must be a Uint8Array or a string, not \w+; nothing was/)
-          expect(String(yield* Effect.exit(store.get(given)))).toMatch(/a key is a Uint8Array/)
+          expect(String(yield* Effect.exit(store.get(given)))).toMatch(/a key must be a Uint8Array/)
         }
         expect(yield* store.get(key)).toBeUndefined()
         yield* store.put(key, key)
