@@ -154,7 +154,7 @@ describe("sealog serve on a disk that fills up", () => {
         assert.isBelow(freeBytes(path), Limits.mebibyte)
         const refused = yield* Effect.flip(client.put("k", "v"))
         assert.strictEqual(refused._tag, "SpaceLow")
-        assert.match(refused.message, /bytes free on the disk of node a, .*free some disk space/)
+        assert.match(refused.message, /not enough disk space on node a: .*free some disk space/)
         // The node checks for the new key once a second.
         yield* Effect.repeat(writers.readBack(client), { times: 40 })
         assert.strictEqual((yield* client.status).role, "Leader")
@@ -297,7 +297,7 @@ describe("a cluster whose leader's disk fills up", () => {
       const { place, said } = nodes[leader]!
       fillTo(place.directory, freeBytesMin - Limits.mebibyte)
       const logText = yield* said(/event=HandedOverForSpace .*/)
-      assert.match(logText, /another member leads in place of this node/)
+      assert.match(logText, /handed the leadership to another member/)
       for (const [at, client] of clients.entries()) {
         yield* client.put(`after-${at}`, "written all the same")
         assert.notStrictEqual((yield* client.status).leader, statuses[leader]!.memberId)

@@ -36,7 +36,7 @@ it.live("a watcher, a lease and a place in a line outlast the patience of a clie
     yield* inLine(2)
 
     yield* Process.stop(node, "SIGKILL")
-    const waits = /asks again until there is an answer/
+    const waits = /retrying until there is an answer/
     yield* Effect.forEach([watching, waiting], ({ said }) => said(waits), { concurrency: 2 })
     yield* Process.serve({ ...options, listen: node.address })
 

@@ -22,7 +22,7 @@ describe("an error of a node", () => {
       disk.freeBytes = freeBytesMin
       const refused = yield* Effect.flip(put("a", "1"))
       expect(refused).toMatchObject({ _tag: "SpaceLow", nodeName })
-      expect(refused.message).toContain("on the disk of node n7")
+      expect(refused.message).toContain("disk space on node n7")
       disk.freeBytes = freeBytesHalt - 1
       const full = yield* Effect.flip(Effect.provide(Effect.void, memoryNode({ disk, nodeName })))
       expect(full).toMatchObject({ _tag: "DiskFullFailure", nodeName })
