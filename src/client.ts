@@ -1,8 +1,7 @@
 /**
- * Sealog for programs that ask a cluster from elsewhere: everything here runs without LMDB and without native
- * code.
+ * Sealog for programs that use a cluster over the network. Nothing here loads LMDB or other native code.
  *
- * `SealogClient.layer` provides the services that a node has in process; {@link connect} is the same for
+ * `SealogClient.layer` provides the same services as an embedded node. {@link connect} offers them to
  * programs without Effect. Proof: `test/package/Client.test.ts`.
  */
 
@@ -20,15 +19,15 @@ export {
   type TxnOptions,
   type WatchOptions as ClientWatchOptions
 } from "./layers/client/PromiseClient.ts"
-/** `layer` and `layerConfig`, what they take and fail with. */
+/** `layer` and `layerConfig`, with their options and errors. */
 export * as SealogClient from "./layers/client/SealogClient.ts"
-/** `layer` of `Locks`, and `elections`. */
+/** The `layer` that provides `Locks`, and `elections`. */
 export * as SealogLocks from "./layers/locks/LocksLive.ts"
-/** `KvStore` in values of a schema. */
+/** Stores values of a schema in `KvStore`. */
 export * as KvValues from "./layers/program/KvValues.ts"
 /** Effect's `KeyValueStore` on `KvStore`. */
 export * as SealogKeyValueStore from "./layers/program/SealogKeyValueStore.ts"
-/** `subscribe`: a watch that is in place when the call returns. */
+/** `subscribe` returns a watch that is already established. */
 export * as SealogWatch from "./layers/program/SealogWatch.ts"
 
 // ── What you call ────────────────────────────────────────────────────────────────────────────────
@@ -105,13 +104,13 @@ export {
 // ── Identifiers ──────────────────────────────────────────────────────────────────────────────────
 
 export { KeyId, LeaseId, LogIndex, MemberId, NodeName, Revision } from "./domain/Ids.ts"
-/** Names a session of your own, and its writes: 32 hex digits that you draw, and a counter. */
+/** Identifies your own session (32 random hex digits) and numbers its writes. */
 export { SessionId, type SessionSequence } from "./domain/log/Request.ts"
 
-// ── Why it did not work ──────────────────────────────────────────────────────────────────────────
+// ── Errors ───────────────────────────────────────────────────────────────────────────────────────
 
 export { ConnectionLost, EndpointUnreachable, RequestDied } from "./domain/api/Errors.ts"
-/** Families of them: what is open, what may be repeated. `Effect.catchIf(Failure.isOpen, …)`. */
+/** Classifies errors by whether the outcome is unknown or a retry is safe: `Failure.isOpen` and others. */
 export * as Failure from "./domain/api/Failure.ts"
 export { TextUnreadable } from "./domain/bytes/Errors.ts"
 export { CapabilityCheckFailed, SlotNeeded } from "./domain/capability/Errors.ts"
@@ -128,7 +127,10 @@ export {
   TooManyDeks
 } from "./domain/encryption/Errors.ts"
 export { SlotRefused } from "./domain/encryption/SlotErrors.ts"
-/** `NotLeader`: nothing happened. `LeaderLost`, `ProposalTimedOut` and `NodeStopped` leave that open. */
+/**
+ * After `NotLeader` nothing happened. After `LeaderLost`, `ProposalTimedOut` or `NodeStopped` the outcome
+ * is unknown.
+ */
 export {
   LeaderLost,
   LeaderNotReady,
@@ -140,7 +142,7 @@ export {
   SpaceLow,
   TooManyProposals
 } from "./domain/engine/Errors.ts"
-/** By the cluster, of what this client may not do. */
+/** The cluster does not allow this client to make the request. */
 export { AccessDenied } from "./domain/grants/Errors.ts"
 export {
   ExportInvalid,
@@ -156,7 +158,7 @@ export {
   ValueCorrupted,
   ValueTooLarge
 } from "./domain/kv/Errors.ts"
-/** Of leases, and of watching. */
+/** Errors of leases and locks. */
 export {
   LeaseFull,
   LeaseTimeOutOfRange,

@@ -1,40 +1,40 @@
 /**
- * Sealog for those who embed it: everything a program may import, and nothing else is public.
+ * Sealog for programs that embed a node. Only what the package's entries export is public.
  *
- * Bring a {@link StateMachine} and a {@link KekProvider}, compose `Sealog.layer`, and build your own
- * service on {@link Replica}; `Sealog.layerMemory` is the same node for your tests. Or take
- * `Sealog.layerKv` and use {@link KvStore}. A worked example is `examples/embedded`.
- * Proof: `test/examples/`, `test/package/Package.test.ts`.
+ * Provide a {@link StateMachine} and a {@link KekProvider} to `Sealog.layer`, and build your service on
+ * {@link Replica}. `Sealog.layerMemory` is the same node for your tests. For a key-value store, use
+ * `Sealog.layerKv` and {@link KvStore}. `examples/embedded` is a complete example. Proof: `test/examples/`,
+ * `test/package/Package.test.ts`.
  */
 
 // ── The node ─────────────────────────────────────────────────────────────────────────────────────
 
-/** A member of a cluster: the same layers, with others like it on other machines, or in memory. */
+/** The same layers for a member of a cluster, whose peers run on other machines or in memory. */
 export * as Member from "./layers/node/Member.ts"
-/** Members of one process, for tests: cut one off, read its disk, let it come back. */
+/** A cluster in one process, for tests. You can disconnect a member, read its disk and restart it. */
 export { MemoryCluster } from "./layers/node/MemoryCluster.ts"
-/** The bounds and time-outs a node has unless it is told otherwise. */
+/** The default limits and time-outs of a node. */
 export { defaults as defaultSettings } from "./layers/node/NodeConfigLive.ts"
-/** What every node provides, and why one does not start. Declarations of a project use these names. */
+/** The services and start errors of every node. A project's declaration files refer to these names. */
 export type {
   Services as NodeServices,
   StartFailure as NodeStartFailure,
   Store as NodeStore
 } from "./layers/node/Sealog.ts"
 /**
- * `layer`, `layerKv` and their memory twins; what they need, provide and fail with. `launch` runs an
- * application until its node halts.
+ * `layer`, `layerKv` and their in-memory versions, with their requirements, services and errors. `launch`
+ * runs an application until its node halts.
  */
 export * as Sealog from "./layers/node/Sealog.ts"
-/** Runs work of yours on a node; ends with it once it has halted. */
+/** Runs your work on a node, and ends it when the node halts. */
 export { untilHalted } from "./layers/node/UntilHalted.ts"
-/** The disk of a node in memory: crash it, fault it, open it again. */
+/** An in-memory disk for tests. You can crash it, inject faults and reopen it. */
 export { type JournalRecord, MemoryDisk } from "./layers/storage/MemoryDisk.ts"
 export type { NodeDurations, NodeSettings, NodeSettingsInput } from "./services/node/NodeConfig.ts"
 
 // ── What you call ────────────────────────────────────────────────────────────────────────────────
 
-/** Who this node is, its role, and how far it is. */
+/** A node's identity, role and log position. */
 export type { NodeStatus as NodeStatusAnswer } from "./domain/api/AdminApi.ts"
 /** Why a node cannot take part in encryption. */
 export type { CapabilityReason } from "./domain/capability/Reason.ts"
@@ -42,40 +42,40 @@ export type { CutoverState } from "./domain/cutover/CutoverMachine.ts"
 export type { CutoverTimings } from "./domain/cutover/CutoverTimings.ts"
 export type { Halt } from "./domain/engine/Halt.ts"
 export type { Unready } from "./domain/engine/Readiness.ts"
-/** The key-value store, of the layers with `Kv` in their name, and what is asked of it. */
+/** Types of the key-value store, which the layers with `Kv` in their name provide. */
 export type { KeyResult as KvKeyResult, TxnDone as KvTxnDone } from "./domain/kv/Result.ts"
 export type { Span as KvSpan } from "./domain/kv/Span.ts"
 export type { Compare as KvCompare, Operation as KvOperation } from "./domain/kv/Txn.ts"
 export type { Change as KvChange, ChangeSet as KvChangeSet } from "./domain/watch/Change.ts"
-/** `layer` of {@link Locks}, and `elections`. */
+/** The `layer` that provides {@link Locks}, and `elections`. */
 export * as SealogLocks from "./layers/locks/LocksLive.ts"
-/** Values under a prefix of {@link KvStore}, by their schema. */
+/** Stores values of a schema under a prefix of {@link KvStore}. */
 export * as KvValues from "./layers/program/KvValues.ts"
 /** Effect's `KeyValueStore`, and with it `Persistence` and `PersistedCache`, on {@link KvStore}. */
 export * as SealogKeyValueStore from "./layers/program/SealogKeyValueStore.ts"
-/** `subscribe`: a watch that is in place when the call returns. */
+/** `subscribe` returns a watch that is already established. */
 export * as SealogWatch from "./layers/program/SealogWatch.ts"
-/** Members, and who leads: adding, removing, handing over. */
+/** Adds and removes members, and transfers the leadership. */
 export {
   type AddRequest as MemberAddRequest,
   ClusterAdmin,
   type MemberChanged,
   type MemberStatus
 } from "./services/administration/ClusterAdmin.ts"
-/** Who leads, now and from here on. */
+/** The current leader, and each change of leader. */
 export { type Leader, Leadership } from "./services/administration/Leadership.ts"
-/** Everything that is stored, under the active key. */
+/** The answer when a rewrite of all stored data under the active key begins. */
 export type { RewriteBegun } from "./services/cleanup/Resealing.ts"
-/** Phase 1 → 2, live, at one exact index of the log. */
+/** Moves a running cluster from phase 1 to phase 2, at one exact log index. */
 export {
   Cutover,
   type CutoverDone,
   type CutoverFailure,
   type CutoverRehearsal
 } from "./services/cutover/Cutover.ts"
-/** One node, as a rehearsal of the cutover has found it. */
+/** One node's answer in a dry run of the cutover. */
 export type { Surveyed } from "./services/encryption/CapabilityGate.ts"
-/** Phase 0 → 1, the rotation of DEKs, and the status of encryption. */
+/** Moves a cluster from phase 0 to phase 1, rotates DEKs, and reports the encryption status. */
 export {
   type DekRotated,
   EncryptionAdmin,
@@ -86,12 +86,12 @@ export {
   type SlotsRemoved,
   type StorageEnvelopeEnabled
 } from "./services/encryption/EncryptionAdmin.ts"
-/** One leader among many processes, known to all. */
+/** Elects one leader among many processes. Every process can see which it is. */
 export { Elections, type Leading } from "./services/locks/Elections.ts"
-/** One at a time, over as many processes as there are. */
+/** Mutual exclusion across any number of processes. */
 export { type Held, type LockFailure, Locks } from "./services/locks/Locks.ts"
 export { NodeStatus } from "./services/node/NodeStatus.ts"
-/** What they answer, by name. */
+/** Names for the answers of these services. */
 export type {
   KeyStatus,
   KvDeleted,
@@ -111,7 +111,7 @@ export {
   type TxnOptions as KvTxnOptions,
   type WriteOptions as KvWriteOptions
 } from "./services/requests/KvStore.ts"
-/** Keys that go with whoever has put them. */
+/** A lease deletes its keys when its holder stops renewing it. */
 export { type LeaseStatus, Leases } from "./services/requests/Leases.ts"
 /** Proposes requests to your state machine, and reads it. */
 export {
@@ -119,7 +119,7 @@ export {
   type ReplicaReadFailure,
   type ReplicaWriteFailure
 } from "./services/requests/Replica.ts"
-/** What is changed in {@link KvStore}, as it is. */
+/** Streams the changes to {@link KvStore} as they happen. */
 export { Watch, type WatchFailure, type WatchOptions } from "./services/requests/Watch.ts"
 
 // ── Procedures ───────────────────────────────────────────────────────────────────────────────────
@@ -153,7 +153,7 @@ export {
 // ── What you bring ───────────────────────────────────────────────────────────────────────────────
 
 export { KeyEncryptionKey, type KeyPurpose } from "./domain/encryption/DataKey.ts"
-/** A KEK by its public half, `KeyEncryptionKey.slotKey`: all that the cluster is to know of it. */
+/** The public half of a KEK, `KeyEncryptionKey.slotKey`. The cluster stores nothing else about the KEK. */
 export type { KeySlot } from "./domain/encryption/KeySlot.ts"
 /** The replicated store as a state machine sees it: plain values, with revisions. */
 export type {
@@ -165,33 +165,33 @@ export type {
   ValueReader,
   ValueStore
 } from "./domain/machine/ValueStore.ts"
-/** What a command prints, as the tool of a key service does. */
+/** Reads the KEK from the output of a command, such as the tool of a key service. */
 export * as KekProviderCommand from "./layers/encryption/KekProviderCommand.ts"
-/** An environment variable in base64 or hexadecimal, for tests and CI. */
+/** Reads the KEK from an environment variable in base64 or hexadecimal, for tests and CI. */
 export * as KekProviderEnvironment from "./layers/encryption/KekProviderEnvironment.ts"
-/** A file of 32 bytes, or their text, that is closed to others. */
+/** Reads the KEK from a private file of 32 bytes, raw or encoded as text. */
 export * as KekProviderFile from "./layers/encryption/KekProviderFile.ts"
-/** 32 bytes in memory, for tests. */
+/** Holds the KEK in memory, for tests. */
 export * as KekProviderMemory from "./layers/encryption/KekProviderMemory.ts"
-/** No key: plaintext only. */
+/** Provides no KEK, so the node stores only plaintext. */
 export * as KekProviderNone from "./layers/encryption/KekProviderNone.ts"
-/** A key in a PKCS#11 token, which never leaves it. */
+/** Uses a key that never leaves its PKCS#11 token. */
 export * as KekProviderPkcs11 from "./layers/encryption/KekProviderPkcs11.ts"
 /** A schema whose values can be kept as bytes. */
 export type { StorableSchema } from "./layers/program/SchemaBytes.ts"
-/** Requests, results and stored values by their schemas, so that a state machine has no byte code. */
+/** Encodes requests, results and stored values by schemas, so that a state machine handles no bytes. */
 export * as SchemaMachine from "./layers/program/SchemaMachine.ts"
 export * as SchemaValues from "./layers/program/SchemaValues.ts"
-/** Where the key-encryption key comes from; write one for your KMS with these two. */
+/** The source of the key-encryption key. Implement it for your KMS, with {@link KeyEncryptionKey}. */
 export { KekProvider } from "./services/encryption/KekProvider.ts"
-/** Random bytes; swapped to make a test repeat itself exactly. */
+/** The source of random bytes. Replace it to make a test deterministic. */
 export { Csprng } from "./services/node/Csprng.ts"
-/** What requests mean: your own code, on every replica alike. */
+/** Your code that applies requests. It must behave identically on every replica. */
 export { StateMachine } from "./services/requests/StateMachine.ts"
 
 // ── Identifiers ──────────────────────────────────────────────────────────────────────────────────
 
-/** A schema each: `NodeName.make("ledger-1")`. Numbers of 64 bits are exact numbers. */
+/** Each identifier is a schema: `NodeName.make("ledger-1")`. 64-bit identifiers are safe integers. */
 export {
   ClusterId,
   GroupId,
@@ -206,15 +206,15 @@ export {
   Term,
   WriterId
 } from "./domain/Ids.ts"
-/** Names a client session and its writes: 32 hex digits that you draw, and a counter. */
+/** Identifies a client session (32 random hex digits) and numbers its writes. */
 export { SessionId, type SessionSequence } from "./domain/log/Request.ts"
 
-// ── Why it did not work: rejections, after which you can act ─────────────────────────────────────
+// ── Rejections: errors that the caller can act on ────────────────────────────────────────────────
 
-/** Families of them: what is open, what may be repeated. `Effect.catchIf(Failure.isOpen, …)`. */
+/** Classifies errors by whether the outcome is unknown or a retry is safe: `Failure.isOpen` and others. */
 export * as Failure from "./domain/api/Failure.ts"
 export { CapabilityCheckFailed, SlotNeeded } from "./domain/capability/Errors.ts"
-/** Of the encryption administration, and of keys. */
+/** Errors of encryption and of keys. */
 export {
   CutoverInFlight,
   CutoverOutcomeUnknown,
@@ -229,7 +229,10 @@ export {
   TooManyDeks
 } from "./domain/encryption/Errors.ts"
 export { SlotRefused } from "./domain/encryption/SlotErrors.ts"
-/** Of proposals and reads. `ProposalTimedOut`, `NodeStopped` and `LeaderLost` leave the outcome open. */
+/**
+ * Errors of proposals and reads. After `ProposalTimedOut`, `NodeStopped` or `LeaderLost` the outcome is
+ * unknown.
+ */
 export {
   LeaderLost,
   LeaderNotReady,
@@ -241,11 +244,11 @@ export {
   SpaceLow,
   TooManyProposals
 } from "./domain/engine/Errors.ts"
-/** Of sessions, by which a repeated write is applied once. */
+/** Errors of sessions, which ensure that a repeated write is applied once. */
 export type { SessionRefusal } from "./domain/engine/Outcome.ts"
-/** By a member, of what a program's request may not do: the reason says which. */
+/** A member does not allow the request. The reason says why. */
 export { AccessDenied } from "./domain/grants/Errors.ts"
-/** Of what is asked of the store; nothing was proposed. */
+/** Errors of requests to the store. Nothing was changed. */
 export {
   KeyEmpty,
   type KeyRefusal,
@@ -262,7 +265,7 @@ export {
   ValueCorrupted,
   ValueTooLarge
 } from "./domain/kv/Errors.ts"
-/** Of leases; nothing was changed. */
+/** Errors of leases. Nothing was changed. */
 export {
   LeaseFull,
   LeaseTimeOutOfRange,
@@ -270,7 +273,7 @@ export {
   LockLost,
   TooManyLeases
 } from "./domain/lease/Errors.ts"
-/** Of changes of the members. */
+/** Errors of membership changes. */
 export {
   LastVoter,
   LeadershipTransferFailed,
@@ -293,16 +296,19 @@ export {
   SessionUnknown,
   TooManySessions
 } from "./domain/session/Errors.ts"
-/** Of watching. */
+/** Errors of watches. */
 export { Compacted, HistoryBytesOutOfRange, UpgradeUnfinished } from "./domain/watch/Errors.ts"
 export type { ProposeRejection, ReadRejection } from "./services/engine/RaftEngine.ts"
 export type { ProposeFailure } from "./services/requests/Coordinator.ts"
 
-// ── Why it stopped or did not start ──────────────────────────────────────────────────────────────
+// ── Errors that stop a node or prevent its start ─────────────────────────────────────────────────
 
 export { ListenFailure, ListenRefused } from "./domain/api/Errors.ts"
 export { ApplyFailed, type ApplyFailure } from "./domain/apply/Errors.ts"
-/** For your own decoders: thrown by a state machine it halts the node, typed, at that entry. */
+/**
+ * Errors for your own decoders. If a state machine throws one, the node halts at that entry with that
+ * error.
+ */
 export { Malformed, RecordCorrupted } from "./domain/bytes/Errors.ts"
 export { SharedLogFenced } from "./domain/database-log/Errors.ts"
 export {
@@ -333,7 +339,7 @@ export {
   FormatVersionUnknown,
   StateWriteFailure
 } from "./domain/state/Errors.ts"
-/** Of the ways into a cluster. */
+/** Errors in the options for founding or joining a cluster. */
 export {
   BootstrapMissing,
   BootstrapSecretMissing,
@@ -348,5 +354,5 @@ export {
 export { CertificateUnusable } from "./layers/encryption/CertificateFile.ts"
 export { type HaltReason, NodeBug, NodeHalted } from "./layers/node/NodeHalted.ts"
 export { OptionInvalid } from "./layers/node/OptionInvalid.ts"
-/** Everything that halts a node; what `Replica.stopped` fails with. */
+/** Every error that halts a node. `Replica.stopped` fails with it. */
 export type { EngineFailure } from "./services/engine/EngineFailure.ts"

@@ -1,4 +1,4 @@
-/** The way of one client to the nodes that it was told of: what all its services ask by. */
+/** The connections of one client to its nodes, which all services of that client share. */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -10,7 +10,7 @@ export type Way = Effect.Success<ReturnType<typeof Endpoints.make>>
 
 export interface Options extends Pick<Endpoints.Options, "credentials"> {
   readonly endpoints: ReadonlyArray<Target.Target>
-  /** How long a request is repeated; it is tried once at least. */
+  /** How long a request is retried. It is always tried at least once. */
   readonly deadlineMillis: number
 }
 

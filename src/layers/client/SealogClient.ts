@@ -1,10 +1,8 @@
 /**
- * A cluster as a program without a node inside it uses it: the same services that a node has in process, over
- * the network.
+ * The client for programs without an embedded node. It provides the services of a node over the network.
  *
- * What must never happen: native code reached from here, a secret printed with the options, or the services
- * of another client. Proof:
- * `test/layers/client/SealogClient.test.ts`, `test/package/Client.test.ts`.
+ * This module never loads native code, and never prints a secret with the options. Two clients never share
+ * services. Proof: `test/layers/client/SealogClient.test.ts`, `test/package/Client.test.ts`.
  */
 import * as Config from "effect/Config"
 import * as Data from "effect/Data"
@@ -35,13 +33,13 @@ import * as WatchClient from "./WatchClient.ts"
 
 export interface Options {
   /**
-   * `HOST:PORT` of nodes, or the path of the file SOCKET in a node's data directory. May be left out if
-   * `access` is given, which names them.
+   * The `HOST:PORT` of nodes, or the path of the file SOCKET in a node's data directory. Optional if
+   * `access` is given, because an access file lists the nodes.
    */
   readonly endpoints?: ReadonlyArray<string> | undefined
-  /** The content of the file that `sealog access add` has written: needed beyond the machine of a node. */
+  /** The content of a file from `sealog access add`. Required on any machine other than a node's own. */
   readonly access?: Redacted.Redacted<string> | undefined
-  /** How long a request is repeated, through elections and lost connections; 30 s if not given. */
+  /** How long a request is retried through elections and lost connections. Default: 30 s. */
   readonly deadline?: Duration.Input | undefined
 }
 
@@ -53,7 +51,7 @@ const problems = {
   noEndpoint: "name a node at least: give `endpoints`, or `access`"
 } as const
 
-/** Nobody was asked. */
+/** No node was contacted. */
 export class ClientOptionsInvalid extends Data.TaggedError("ClientOptionsInvalid")<{
   readonly reason: keyof typeof problems
 }> {
@@ -71,13 +69,13 @@ export type Services =
   | ClusterAdmin
   | ClusterOperations
   | ClientWay.ClientWay
-/** Why there is no client. Nothing was changed. */
+/** Why the client could not be created. Nothing was changed. */
 export type StartFailure = ClientOptionsInvalid | EndpointUnreachable | AccessDenied | NotLeader
 
 const isTextList = (value: unknown): boolean =>
   Array.isArray(value) && value.every((item) => typeof item === "string")
 
-const decoded = Effect.fnUntraced(function* ({
+const decodeOptions = Effect.fnUntraced(function* ({
   access,
   deadline = "30 seconds",
   endpoints,
@@ -96,8 +94,8 @@ const decoded = Effect.fnUntraced(function* ({
   const file = access && AccessFile.parse(new TextEncoder().encode(Redacted.value(access)))
   if (access !== undefined && file === undefined) return yield* invalid("access")
   const targets = endpoints?.map(Target.parse) ?? file?.endpoints ?? []
-  const known = targets.filter((target) => target !== undefined)
-  if (known.length < targets.length) return yield* invalid("endpoint")
+  const validTargets = targets.filter((target) => target !== undefined)
+  if (validTargets.length < targets.length) return yield* invalid("endpoint")
   const deadlineMillis = Option.match(Duration.fromInput(deadline), {
     onNone: () => Number.NaN,
     onSome: Duration.toMillis
@@ -105,16 +103,16 @@ const decoded = Effect.fnUntraced(function* ({
   // Effect reads NaN as a duration of zero.
   if (Number.isNaN(deadline) || !Number.isFinite(deadlineMillis) || deadlineMillis < 0)
     return yield* invalid("deadline")
-  if (known.length === 0) return yield* invalid("noEndpoint")
-  return { endpoints: known, credentials: file, deadlineMillis }
+  if (validTargets.length === 0) return yield* invalid("noEndpoint")
+  return { endpoints: validTargets, credentials: file, deadlineMillis }
 })
 
-/** Each call is a span, as in a program with a node inside it. */
+/** Traces each call as a span, as an embedded node does. */
 const spans = Layer.merge(ServiceSpans.administration, ServiceSpans.store)
 
 /**
- * With the way that all of them ask by. A layer is built once in a program, by its identity, and most parts
- * of a client are constants: unless they are its own, a second client writes to the cluster of the first.
+ * Builds every part of the client afresh. Effect builds a layer once per program, and most parts are
+ * constants. If they were shared, a second client would write to the cluster of the first.
  */
 export const layerWithWay = (options: Options): Layer.Layer<Services, StartFailure> => {
   const client = spans.pipe(
@@ -127,7 +125,7 @@ export const layerWithWay = (options: Options): Layer.Layer<Services, StartFailu
         ClusterOperationsClient.layer
       )
     ),
-    Layer.provideMerge(Layer.unwrap(Effect.map(decoded(options), ClientWay.layer)))
+    Layer.provideMerge(Layer.unwrap(Effect.map(decodeOptions(options), ClientWay.layer)))
   )
   return Layer.suspend(() => Layer.fresh(client))
 }
@@ -135,7 +133,7 @@ export const layerWithWay = (options: Options): Layer.Layer<Services, StartFailu
 /** Connects to the first node that answers, within some seconds, or fails. */
 export const layer: (options: Options) => Layer.Layer<Services, StartFailure> = layerWithWay
 
-/** The same, with options from the program's configuration. */
+/** Like {@link layer}, with options from the program's configuration. */
 export const layerConfig = (
   options: Config.Wrap<Options>
 ): Layer.Layer<Services, StartFailure | Config.ConfigError> =>

@@ -1,9 +1,8 @@
 /**
- * Asks whoever sits at the terminal before something is done that cannot be undone.
+ * Asks the operator at the terminal before an action that cannot be undone.
  *
- * The question goes to stderr, since stdout is for the answer. What must never happen: anything but a yes
- * taken for one; a program that waits for an answer that nobody will type. Proof:
- * `test/e2e/EncryptionEnable.test.ts`.
+ * The question goes to stderr, because stdout is for the command's answer. Only "y" and "yes" confirm.
+ * Without a terminal the command fails instead of waiting. Proof: `test/e2e/EncryptionEnable.test.ts`.
  */
 import { createInterface } from "node:readline"
 import * as Flag from "effect/cli/Flag"
@@ -17,48 +16,48 @@ export const isGiven = Flag.Boolean("yes").pipe(
   Flag.withDefault(false)
 )
 
-/** Nobody was asked, and nothing was done. */
+/** The operator could not be asked. Nothing was done. */
 export class ConfirmationMissing extends Data.TaggedError("ConfirmationMissing") {
   override get message() {
     return "this cannot be undone, and nobody can be asked for a confirmation without a terminal or with --json, so nothing was done; give --yes if you are sure"
   }
 }
 
-/** Somebody was asked, and nothing was done. */
+/** The operator did not confirm. Nothing was done. */
 export class ConfirmationRefused extends Data.TaggedError("ConfirmationRefused") {
   override get message() {
     return "the answer was not yes, so nothing was done"
   }
 }
 
-/** Fails before anything is done if a confirmation is needed that nobody can give. */
+/** Fails if a confirmation is needed and the operator cannot be asked. */
 export const possible = Effect.fnUntraced(function* (isConfirmed: boolean) {
   const process = yield* CommandProcess
-  const isAnybodyThere = process.stdin.isTTY === true && process.stderr.isTTY === true
-  if (!isConfirmed && (!isAnybodyThere || (yield* Output.Json))) {
+  const isInteractive = process.stdin.isTTY === true && process.stderr.isTTY === true
+  if (!isConfirmed && (!isInteractive || (yield* Output.Json))) {
     return yield* new ConfirmationMissing()
   }
 })
 
-/** The line that is typed; an empty one if the terminal is closed. */
+/** Returns the line that the operator types, or an empty line if the terminal closes. */
 export const typed = (question: string): Effect.Effect<string> =>
   Effect.flatMap(CommandProcess, ({ stderr, stdin }) =>
     Effect.callback<string>((resume) => {
-      // Without its own editing Ctrl-C stays a signal.
+      // Without readline's line editing, Ctrl-C remains a signal.
       const lines = createInterface({ input: stdin, terminal: false })
-      const closed = () => {
+      const onClose = () => {
         stderr.write("\n")
         resume(Effect.succeed(""))
       }
-      lines.once("close", closed)
+      lines.once("close", onClose)
       lines.once("line", (line) => {
-        lines.off("close", closed)
+        lines.off("close", onClose)
         lines.close()
         resume(Effect.succeed(line))
       })
       stderr.write(`${question} `)
       return Effect.sync(() => {
-        lines.off("close", closed)
+        lines.off("close", onClose)
         lines.close()
       })
     })

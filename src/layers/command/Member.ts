@@ -1,7 +1,7 @@
 /**
- * `sealog member`: who the cluster is, one change at a time (SPEC §15).
+ * `sealog member` shows and changes the members of the cluster, one change at a time (SPEC §15).
  *
- * Any member may be asked: changes are handed to the leader. Proof: `test/e2e/Members.test.ts`.
+ * Any member accepts a change and forwards it to the leader. Proof: `test/e2e/Members.test.ts`.
  */
 import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
@@ -63,13 +63,15 @@ const noteOf = ({ isConnected, isLeader }: MemberStatus): string => {
 const list = Command.make(
   "list",
   Client.flags,
-  Effect.fnUntraced(function* (given) {
-    const client = yield* Client.connect(given)
+  Effect.fnUntraced(function* (flags) {
+    const client = yield* Client.connect(flags)
     const { memberId } = yield* client.status
-    // Where this client has reached it says more than what the node calls itself.
-    const asked = client.endpoint()
+    // The address that this client dialled is more useful than the address that the node reports.
+    const dialledEndpoint = client.endpoint()
     const members = (yield* client.members).map((member) =>
-      member.id === memberId && asked !== undefined ? { ...member, endpoint: asked } : member
+      member.id === memberId && dialledEndpoint !== undefined
+        ? { ...member, endpoint: dialledEndpoint }
+        : member
     )
     yield* Output.answer({ json: { members }, text: textOf(members) })
   }, Effect.scoped)
@@ -85,16 +87,16 @@ const add = Command.make(
       Flag.withDefault(false)
     )
   },
-  Effect.fnUntraced(function* ({ learner, newcomer: { address, nodeName }, ...given }) {
-    const client = yield* Client.connect(given)
+  Effect.fnUntraced(function* ({ learner, newcomer: { address, nodeName }, ...flags }) {
+    const client = yield* Client.connect(flags)
     const log = MemberProgress.look(client, (all) => MemberProgress.logOf(all, nodeName))
-    const done = yield* client
+    const outcome = yield* client
       .addMember({ nodeName, address, learner })
       .pipe(Progress.during(`${nodeName} receives the log`, log))
-    const verb = done.wasAlready ? "was already" : "is now"
+    const verb = outcome.wasAlready ? "was already" : "is now"
     yield* Output.answer({
-      json: done,
-      text: `${nodeName} ${verb} member ${done.id}, a ${done.role}`
+      json: outcome,
+      text: `${nodeName} ${verb} member ${outcome.id}, a ${outcome.role}`
     })
   }, Effect.scoped)
 ).pipe(
@@ -106,8 +108,8 @@ const add = Command.make(
 const invite = Command.make(
   "invite",
   Client.flags,
-  Effect.fnUntraced(function* (given) {
-    const client = yield* Client.connect(given)
+  Effect.fnUntraced(function* (flags) {
+    const client = yield* Client.connect(flags)
     const { join, validMillis } = yield* client.inviteMember
     yield* Output.answer({
       json: { join, validMillis },
@@ -131,11 +133,11 @@ const accept = Command.make(
       Flag.optional
     )
   },
-  Effect.fnUntraced(function* ({ id, name: nodeName, ...given }) {
-    const client = yield* Client.connect(given)
-    const done = yield* client.acceptMember(nodeName, Option.getOrUndefined(id))
-    const text = `this node accepts ${nodeName} (member ${done.id}) from now on`
-    yield* Output.answer({ json: done, text })
+  Effect.fnUntraced(function* ({ id, name: nodeName, ...flags }) {
+    const client = yield* Client.connect(flags)
+    const outcome = yield* client.acceptMember(nodeName, Option.getOrUndefined(id))
+    const text = `this node accepts ${nodeName} (member ${outcome.id}) from now on`
+    yield* Output.answer({ json: outcome, text })
   }, Effect.scoped)
 ).pipe(
   Command.withDescription(
@@ -146,12 +148,12 @@ const accept = Command.make(
 const promote = Command.make(
   "promote",
   { name, ...Client.flags },
-  Effect.fnUntraced(function* (given) {
-    const client = yield* Client.connect(given)
-    const done = yield* Progress.untilAnswered(client.promoteMember(given.name))
+  Effect.fnUntraced(function* (flags) {
+    const client = yield* Client.connect(flags)
+    const outcome = yield* Progress.untilAnswered(client.promoteMember(flags.name))
     yield* Output.answer({
-      json: done,
-      text: `${given.name} (member ${done.id}) is a voter now`
+      json: outcome,
+      text: `${flags.name} (member ${outcome.id}) is a voter now`
     })
   }, Effect.scoped)
 ).pipe(Command.withDescription("Give a learner that has caught up its vote"))
@@ -159,24 +161,26 @@ const promote = Command.make(
 const textOfRemoved = (nodeName: NodeName, { id }: { readonly id: number }): string =>
   `${nodeName} (member ${id}) is removed; stop it and delete its data directory`
 
-/** Goes on where an earlier attempt has failed: what was removed is no reason to keep the keys. */
-const removedAsCompromised = Effect.fnUntraced(function* <E extends { readonly _tag: string }>(
+/** Replaces the keys even if the member is already removed, so that a failed attempt can be repeated. */
+const removeCompromised = Effect.fnUntraced(function* <E extends { readonly _tag: string }>(
   client: RpcClientSocket.Client,
   nodeName: NodeName,
-  removed: Effect.Effect<{ readonly id: number }, E>
+  removal: Effect.Effect<{ readonly id: number }, E>
 ) {
-  const done = yield* Effect.catchIf(
-    removed,
+  const outcome = yield* Effect.catchIf(
+    removal,
     ({ _tag }) => _tag === "MemberUnknown",
     () => Effect.undefined
   )
   yield* client.rotateDek({ purpose: "raft" })
-  const renewed = yield* RenewKey.renewed(client)
+  const renewal = yield* RenewKey.renewed(client)
   const first =
-    done === undefined ? `no member is called ${nodeName} any more` : textOfRemoved(nodeName, done)
+    outcome === undefined
+      ? `no member is called ${nodeName} any more`
+      : textOfRemoved(nodeName, outcome)
   yield* Output.answer({
-    json: { ...done, ...renewed },
-    text: `${first}\nboth data keys are replaced; ${RenewKey.textOf(renewed)}`
+    json: { ...outcome, ...renewal },
+    text: `${first}\nboth data keys are replaced; ${RenewKey.textOf(renewal)}`
   })
 })
 
@@ -190,20 +194,20 @@ const remove = Command.make(
       Flag.withDefault(false)
     )
   },
-  Effect.fnUntraced(function* ({ isCompromised, name: nodeName, ...given }) {
-    const client = yield* Client.connect(given)
-    const removed = Progress.untilAnswered(client.removeMember(nodeName))
-    if (isCompromised) return yield* removedAsCompromised(client, nodeName, removed)
-    const done = yield* removed
-    yield* Output.answer({ json: done, text: textOfRemoved(nodeName, done) })
+  Effect.fnUntraced(function* ({ isCompromised, name: nodeName, ...flags }) {
+    const client = yield* Client.connect(flags)
+    const removal = Progress.untilAnswered(client.removeMember(nodeName))
+    if (isCompromised) return yield* removeCompromised(client, nodeName, removal)
+    const outcome = yield* removal
+    yield* Output.answer({ json: outcome, text: textOfRemoved(nodeName, outcome) })
   }, Effect.scoped)
 ).pipe(Command.withDescription("Take a member out, running or not; its number is never used again"))
 
 const replace = Command.make(
   "replace",
   { name: name, ...Client.flags },
-  Effect.fnUntraced(function* ({ name: nodeName, ...given }) {
-    const client = yield* Client.connect(given)
+  Effect.fnUntraced(function* ({ name: nodeName, ...flags }) {
+    const client = yield* Client.connect(flags)
     const json = yield* Progress.follow(
       ReplaceMember.make(client, nodeName),
       () => Progress.waitForAnswer

@@ -1,7 +1,8 @@
 /**
- * How far members are with what a command waits for, as their status tells it.
+ * Derives the progress that a waiting command shows from the status of the members.
  *
- * Members of earlier releases tell less: then nobody knows. Proof: `test/layers/command/Progress.test.ts`.
+ * Members of earlier releases do not report it, so the progress may be unknown. Proof:
+ * `test/layers/command/Progress.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import type { NodeStatus } from "../../domain/api/AdminApi.ts"
@@ -11,7 +12,7 @@ import type * as Progress from "./Progress.ts"
 
 type Look = Progress.Seen | undefined
 
-/** Of all members that are at it still. */
+/** Sums the progress of all members that are still working. */
 export const passOf = (statuses: ReadonlyArray<NodeStatus>, name: "audit" | "scrub"): Look => {
   const passes = statuses.flatMap(({ [name]: pass }) => (pass === undefined ? [] : [pass]))
   if (passes.length === 0) return undefined
@@ -23,20 +24,20 @@ export const passOf = (statuses: ReadonlyArray<NodeStatus>, name: "audit" | "scr
   }
 }
 
-/** How much of the log a node has. Until it has the state that the log begins with nobody knows. */
+/** Returns how much of the log a node has. That is unknown until the node has received its initial state. */
 export const logOf = (statuses: ReadonlyArray<NodeStatus>, name: NodeName): Look => {
-  const own = statuses.find(({ nodeName }) => nodeName === name)
-  if (own === undefined || own.lastIndex === 0) return undefined
+  const nodeStatus = statuses.find(({ nodeName }) => nodeName === name)
+  if (nodeStatus === undefined || nodeStatus.lastIndex === 0) return undefined
   const total = Math.max(...statuses.map(({ commitIndex }) => commitIndex))
-  return { unit: "entries", done: own.lastIndex, total }
+  return { unit: "entries", done: nodeStatus.lastIndex, total }
 }
 
-/** Asks the cluster, and looks at what it has answered. */
+/** Fetches the status of every member and passes the list to `of`. */
 export const look = (
   client: Pick<RpcClientSocket.Client, "status" | "statusSurvey">,
   of: (statuses: ReadonlyArray<NodeStatus>) => Look
 ) =>
   Effect.map(
     Effect.all([client.status, client.statusSurvey], { concurrency: "unbounded" }),
-    ([asked, others]) => of([asked, ...others])
+    ([status, others]) => of([status, ...others])
   )

@@ -1,9 +1,8 @@
 /**
- * How far a command is, in one line on a terminal, once it has worked for two seconds.
+ * Shows the progress of a command in one line on the terminal, after the command has run for two seconds.
  *
- * Nobody reads it in a pipe, and programs do not with `--json`: there it says nothing. What must never
- * happen: a piece of that line left in what the command prints. Proof:
- * `test/layers/command/Progress.test.ts`, `test/e2e/Progress.test.ts`.
+ * Nothing is shown in a pipe or with `--json`. The line is always cleared before the command prints its
+ * answer. Proof: `test/layers/command/Progress.test.ts`, `test/e2e/Progress.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -20,24 +19,24 @@ import { CommandProcess } from "./Process.ts"
 
 const quietMillis = 2_000
 const betweenMillis = 250
-/** Between two questions to a node. */
+/** The interval between two status requests to a node. */
 const lookMillis = 1_000
 const clearLine = "\r\u001b[K"
-/** Of a terminal that does not say how wide it is. */
-const usualColumns = 80
+/** The width of a terminal that does not report its width. */
+const defaultColumns = 80
 
 export type Progress = ProgressMeter.Counter
 export type Task = ProgressMeter.Task
 
-/** What somebody else has done who is waited for. */
+/** The progress of work that the command waits for. */
 export interface Seen extends Task {
   readonly done: number
 }
 
-const rounded = (count: number): string => Math.round(count).toLocaleString("en")
+const formatCount = (count: number): string => Math.round(count).toLocaleString("en")
 
 const amount = (count: number, unit: Task["unit"]): string => {
-  if (unit !== "bytes") return `${rounded(count)} ${unit}`
+  if (unit !== "bytes") return `${formatCount(count)} ${unit}`
   return count < 2 ** 30
     ? `${(count / 2 ** 20).toFixed(1)} MiB`
     : `${(count / 2 ** 30).toFixed(2)} GiB`
@@ -46,36 +45,36 @@ const amount = (count: number, unit: Task["unit"]): string => {
 const time = (seconds: number): string =>
   seconds < 60 ? `${Math.ceil(seconds)} s` : `${Math.ceil(seconds / 60)} min`
 
-/** `before`: what was done already when the time began. */
+/** `before` is the amount that was already done when the measurement began. */
 export const lineOf = (task: Task, done: number, millis: number, before = 0): string => {
   const { total = 0, totalIs, unit } = task
   const rate = (1_000 * (done - before)) / millis
   const pace = `${amount(rate, unit)}/s`
   const isKnown = total > 0 && rate > 0 && (totalIs === undefined || done <= total)
   if (!isKnown) return `${amount(done, unit)}, ${pace}`
-  const left = time(Math.max(0, total - done) / rate)
+  const timeLeft = time(Math.max(0, total - done) / rate)
   if (totalIs === undefined) {
     const percent = Math.min(100, Math.floor((100 * done) / total))
-    return `${percent} % of ${amount(total, unit)}, ${pace}, ${left} left`
+    return `${percent} % of ${amount(total, unit)}, ${pace}, ${timeLeft} left`
   }
-  const soFar = unit === "bytes" ? amount(done, unit) : rounded(done)
-  return `${soFar} of ${totalIs} ${amount(total, unit)}, ${pace}, ${totalIs} ${left} left`
+  const soFar = unit === "bytes" ? amount(done, unit) : formatCount(done)
+  return `${soFar} of ${totalIs} ${amount(total, unit)}, ${pace}, ${totalIs} ${timeLeft} left`
 }
 
-/** Does nobody read it? */
+/** True with `--json`, and if stderr is not a terminal. */
 const isSilent = Effect.gen(function* () {
   const json = yield* Effect.serviceOption(Output.Json)
   return Option.getOrElse(json, () => false) || (yield* CommandProcess).stderr.isTTY !== true
 })
 
-/** Writes the line anew again and again, until the scope closes. */
-const shown = Effect.fnUntraced(function* (line: Effect.Effect<string>, pauseMillis: number) {
+/** Redraws the line until the scope closes. */
+const keepDrawing = Effect.fnUntraced(function* (line: Effect.Effect<string>, pauseMillis: number) {
   const { stderr } = yield* CommandProcess
   let isShown = false
   const show = Effect.map(line, (text) => {
     isShown = true
-    // Of a line that is broken only the last piece could be cleared.
-    const room = (stderr.columns || usualColumns) - 1
+    // The line must not wrap, because only its last row could be cleared.
+    const room = (stderr.columns || defaultColumns) - 1
     stderr.write(`${clearLine}${PrintableText.inLine(text).slice(0, room)}`)
   })
   yield* Effect.addFinalizer(() =>
@@ -83,25 +82,25 @@ const shown = Effect.fnUntraced(function* (line: Effect.Effect<string>, pauseMil
       if (isShown) stderr.write(clearLine)
     })
   )
-  const again = Effect.forever(Effect.andThen(show, Effect.sleep(pauseMillis)))
-  yield* Effect.forkScoped(Effect.andThen(Effect.sleep(quietMillis), again))
+  const redraw = Effect.forever(Effect.andThen(show, Effect.sleep(pauseMillis)))
+  yield* Effect.forkScoped(Effect.andThen(Effect.sleep(quietMillis), redraw))
 })
 
 /**
- * Of what this command does itself, until the scope closes. `total` asks for that of the task, which nobody
- * does if nobody reads it.
+ * Shows the progress of the command's own work until the scope closes. `total` fetches the total of the
+ * task, and runs only if the line is shown.
  */
 export const make = Effect.fnUntraced(function* <E>(
-  given: Task,
-  total: Effect.Effect<number | undefined, E> = Effect.succeed(given.total)
+  initialTask: Task,
+  total: Effect.Effect<number | undefined, E> = Effect.succeed(initialTask.total)
 ): Effect.fn.Return<Progress, never, Scope.Scope> {
   if (yield* isSilent) return { add: () => {} }
-  const task = { ...given, total: yield* Effect.orElseSucceed(total, () => undefined) }
+  const task = { ...initialTask, total: yield* Effect.orElseSucceed(total, () => undefined) }
   const nowMillis = yield* MonotonicClock.now
   const from = nowMillis()
   let done = 0
   const line = Effect.sync(() => lineOf(task, done, nowMillis() - from))
-  yield* shown(line, betweenMillis)
+  yield* keepDrawing(line, betweenMillis)
   return {
     add: (count) => {
       done += count
@@ -110,8 +109,8 @@ export const make = Effect.fnUntraced(function* <E>(
 })
 
 /**
- * What a waiting command says: `what` others do, and how far they are as far as they tell it; else how long
- * it has waited. Mutable: remembers since when they have gone on.
+ * The line of a waiting command: the activity `what` and its progress, or the time waited if the progress
+ * is unknown. Mutable: it keeps the first sample to compute the rate.
  */
 export class Waiting {
   private readonly what: string
@@ -135,8 +134,8 @@ export class Waiting {
 }
 
 /**
- * Says what others do who are waited for, until the scope closes. `look` asks how far they are, which nobody
- * does if nobody reads it.
+ * Shows the activity that the command waits for, until the scope closes. `look` fetches its progress, and
+ * runs only if the line is shown.
  */
 export const wait = Effect.fnUntraced(function* <E>(
   what: string,
@@ -149,10 +148,10 @@ export const wait = Effect.fnUntraced(function* <E>(
     Effect.orElseSucceed(() => undefined),
     Effect.map((seen) => waiting.lineAt(nowMillis(), seen))
   )
-  yield* shown(line, lookMillis)
+  yield* keepDrawing(line, lookMillis)
 })
 
-/** The same while `work` goes on. */
+/** Shows the line of {@link wait} while `work` runs. */
 export const during =
   <F>(what: string, look?: Effect.Effect<Seen | undefined, F>) =>
   <A, E, R>(work: Effect.Effect<A, E, R>): Effect.Effect<A, E, Exclude<R, Scope.Scope>> =>

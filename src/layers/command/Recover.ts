@@ -1,6 +1,6 @@
 /**
- * `sealog recover`: goes on from the one member that is left of a lost majority (SPEC §16). Proof:
- * `test/e2e/Recover.test.ts`.
+ * `sealog recover` creates a new cluster from a surviving member, after the majority is lost (SPEC §16).
+ * Proof: `test/e2e/Recover.test.ts`.
  */
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
@@ -25,16 +25,16 @@ export const command = Command.make(
     ...KekSource.flags,
     keepsAccess: Snapshot.keepsAccess
   },
-  Effect.fnUntraced(function* ({ directory, into, keepsAccess, ...given }) {
+  Effect.fnUntraced(function* ({ directory, into, keepsAccess, ...flags }) {
     const { recover } = yield* Effect.promise(() => import("../operations/Recovery.ts"))
-    const made = yield* Effect.provide(
+    const result = yield* Effect.provide(
       Progress.metered(Effect.scoped(recover({ directory, into, keepsAccess }))),
-      yield* KekSource.layerOf(given)
+      yield* KekSource.layerOf(flags)
     )
-    const { clusterId, head, incomplete, kept, keyCount, survivor } = made
+    const { clusterId, head, incomplete, kept: position, keyCount, survivor } = result
     const { commitIndex, nodeName } = survivor
-    // Operators compare members by these two: they say what the new cluster has.
-    const { index: lastIndex, term: lastTerm } = kept
+    // Operators compare survivors by these two fields, so they describe what the new cluster has.
+    const { index: lastIndex, term: lastTerm } = position
     const missing =
       "what only the lost members had is missing: writes of their last moments, if this one lagged"
     const open =

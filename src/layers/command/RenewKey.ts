@@ -1,9 +1,9 @@
 /**
- * `sealog access renew-key`: clients know the cluster by another key, because somebody has the old one
- * (SPEC §21).
+ * `sealog access renew-key` replaces the key that identifies the cluster to its clients, after that key has
+ * leaked (SPEC §21).
  *
- * It is made of a new storage DEK, which nobody has who is no member. Run again after a failure, it makes
- * another one. Proof: `test/e2e/Compromised.test.ts`.
+ * The new key is derived from a new storage DEK, which only members have. Each run creates another key.
+ * Proof: `test/e2e/Compromised.test.ts`.
  */
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
@@ -11,7 +11,7 @@ import type * as RpcClientSocket from "../client/RpcClientSocket.ts"
 import * as Client from "./Client.ts"
 import * as Output from "./Output.ts"
 
-/** Returns how the cluster is known now, and whose files say otherwise. */
+/** Returns the new fingerprint, and the clients whose access files need it. */
 export const renewed = Effect.fnUntraced(function* (client: RpcClientSocket.Client) {
   const { keyId } = yield* client.rotateDek({ purpose: "storage" })
   const fingerprint = yield* client.renewClusterKey(keyId)
@@ -35,9 +35,9 @@ export const textOf = ({
 export const command = Command.make(
   "renew-key",
   Client.flags,
-  Effect.fnUntraced(function* (given) {
-    const client = yield* Client.connect(given)
-    const done = yield* renewed(client)
-    yield* Output.answer({ json: done, text: textOf(done) })
+  Effect.fnUntraced(function* (flags) {
+    const client = yield* Client.connect(flags)
+    const renewal = yield* renewed(client)
+    yield* Output.answer({ json: renewal, text: textOf(renewal) })
   }, Effect.scoped)
 ).pipe(Command.withDescription("Make another key by which clients know the cluster"))

@@ -1,6 +1,6 @@
 /**
- * `sealog snapshot save|inspect|verify|restore`: a copy of the whole cluster at one moment, and a new
- * cluster from it (SPEC §16). Proof: `test/e2e/Snapshot.test.ts`.
+ * `sealog snapshot save|inspect|verify|restore|rewrap` saves a consistent copy of the cluster, and creates
+ * a new cluster from it (SPEC §16). Proof: `test/e2e/Snapshot.test.ts`.
  */
 import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
@@ -22,7 +22,7 @@ import * as KekSource from "./KekSource.ts"
 import * as Output from "./Output.ts"
 import * as Progress from "./Progress.ts"
 
-/** What is there of it is removed, but for a pipe. */
+/** A partial file is removed. What was written to a pipe stays. */
 export class SnapshotNotWritten extends Data.TaggedError("SnapshotNotWritten")<{
   readonly to: string
   readonly cause: Error
@@ -53,8 +53,8 @@ const jsonOf = (head: Head) => ({
 const textOf = (head: Head): string =>
   `revision ${head.revision} of cluster ${head.clusterId}, as it was on ${momentOf(head)}`
 
-/** Takes the bytes as they come, and knows what the file says of itself. */
-const saved = Effect.fnUntraced(function* <E>(
+/** Writes the snapshot as it arrives. Returns its head and its size. */
+const download = Effect.fnUntraced(function* <E>(
   client: RpcClientSocket.Client,
   write: (bytes: Uint8Array) => Effect.Effect<void, E>
 ) {
@@ -82,15 +82,14 @@ const saved = Effect.fnUntraced(function* <E>(
 const notWritten = (to: string) => (cause: Error) => new SnapshotNotWritten({ to, cause })
 
 const toStdout = (client: RpcClientSocket.Client) =>
-  saved(client, (bytes) => Effect.mapError(Output.part(bytes), notWritten("stdout")))
+  download(client, (bytes) => Effect.mapError(Output.part(bytes), notWritten("stdout")))
 
-/** Durable when it returns; removed if it fails. */
+/** The file is durable on success, and removed on failure. */
 const toFile = (client: RpcClientSocket.Client, path: string) =>
   NewFile.write(path, (write) =>
-    saved(client, (bytes) => Effect.mapError(write(bytes), notWritten(path)))
+    download(client, (bytes) => Effect.mapError(write(bytes), notWritten(path)))
   ).pipe(Effect.catchTag("PlatformError", (cause) => Effect.fail(notWritten(path)(cause))))
 
-/** The answer of `snapshot save`. */
 const answerOf = (out: string, { bytes, head }: Effect.Success<ReturnType<typeof toFile>>) => {
   const clear = head.slot === undefined ? "; it is in clear, since the nodes have no KEK" : ""
   return {
@@ -99,7 +98,7 @@ const answerOf = (out: string, { bytes, head }: Effect.Success<ReturnType<typeof
   }
 }
 
-/** Saves it into a new file. */
+/** Saves a snapshot to a new file. */
 export const backup = (client: RpcClientSocket.Client, path: string) =>
   Effect.map(toFile(client, path), (copy) => {
     const { json, text } = answerOf(path, copy)
@@ -115,8 +114,8 @@ const save = Command.make(
       Flag.withDescription("File to create; must not exist. - is stdout")
     )
   },
-  Effect.fnUntraced(function* ({ out, ...given }) {
-    const client = yield* Client.connect(given)
+  Effect.fnUntraced(function* ({ out, ...flags }) {
+    const client = yield* Client.connect(flags)
     if (out !== "-") return yield* Output.answer(yield* backup(client, out))
     yield* Output.complain(answerOf(out, yield* toStdout(client)).text)
   }, Effect.scoped)
@@ -154,24 +153,24 @@ const inspect = Command.make(
   { file },
   Effect.fnUntraced(function* ({ file: path }) {
     const head = yield* Progress.metered(SnapshotReading.headOf(path))
-    const how = head.slot === undefined ? "in clear" : "sealed; its KEK opens it"
-    yield* Output.answer({ json: jsonOf(head), text: `${textOf(head)}; ${how}` })
+    const protection = head.slot === undefined ? "in clear" : "sealed; its KEK opens it"
+    yield* Output.answer({ json: jsonOf(head), text: `${textOf(head)}; ${protection}` })
   })
 ).pipe(Command.withDescription("Say what a snapshot is of, without opening it"))
 
 const verify = Command.make(
   "verify",
   { file, ...authenticationFlags, ...KekSource.flags },
-  Effect.fnUntraced(function* ({ file: path, ...given }) {
+  Effect.fnUntraced(function* ({ file: path, ...flags }) {
     const { verify } = yield* Effect.promise(() => import("../operations/SnapshotVerify.ts"))
-    const found = yield* Effect.provide(
-      Progress.metered(verify(path, given)),
-      yield* KekSource.layerOf(given)
+    const report = yield* Effect.provide(
+      Progress.metered(verify(path, flags)),
+      yield* KekSource.layerOf(flags)
     )
-    const who = found.authenticated ? "; its cluster made it" : `; ${unauthenticatedNote}`
+    const origin = report.authenticated ? "; its cluster made it" : `; ${unauthenticatedNote}`
     yield* Output.answer({
-      json: found,
-      text: `${path} is whole: ${found.keyCount} keys, ${found.sealedCount} values sealed, all open${who}`
+      json: report,
+      text: `${path} is whole: ${report.keyCount} keys, ${report.sealedCount} values sealed, all open${origin}`
     })
   })
 ).pipe(Command.withDescription("Open everything in a snapshot, and count it"))
@@ -183,7 +182,7 @@ export const keepsAccess: Flag.Flag<boolean> = Flag.Boolean("keep-access").pipe(
   Flag.withDefault(false)
 )
 
-/** Nobody is in the way of whoever uses the machine then. */
+/** Warns that every local user has access to a restored cluster, unless it keeps the old access files. */
 export const accessNote = (keepsAccess: boolean): string =>
   keepsAccess
     ? ""
@@ -199,17 +198,17 @@ const restore = Command.make(
     keepsAccess,
     ...authenticationFlags
   },
-  Effect.fnUntraced(function* ({ file: path, ...given }) {
-    const { directory, keepsAccess, nodeName } = given
+  Effect.fnUntraced(function* ({ file: path, ...flags }) {
+    const { directory, keepsAccess, nodeName } = flags
     const SnapshotRestore = yield* Effect.promise(() => import("../operations/SnapshotRestore.ts"))
     const input = yield* SnapshotReading.opened(path)
-    const made = yield* Effect.provide(
+    const result = yield* Effect.provide(
       Progress.followReading(
-        SnapshotRestore.make({ input, directory, nodeName, keepsAccess, authentication: given })
+        SnapshotRestore.make({ input, directory, nodeName, keepsAccess, authentication: flags })
       ),
-      yield* KekSource.layerOf(given)
+      yield* KekSource.layerOf(flags)
     )
-    const { clusterId, head, isAuthenticated: authenticated, keyCount } = made
+    const { clusterId, head, isAuthenticated: authenticated, keyCount } = result
     const kek = head.slot === undefined ? "" : " and the KEK"
     yield* Output.answer({
       json: { directory, keyCount, clusterId, authenticated, from: jsonOf(head) },
@@ -218,8 +217,8 @@ const restore = Command.make(
   })
 ).pipe(Command.withDescription("Make the data directory of a new cluster from a snapshot"))
 
-/** The file is written all the same: the KEK that opened the old one may prove it. */
-const provenBy = (client: RpcClientSocket.Client) => (begin: Uint8Array) =>
+/** If the cluster gives no proof, the file is still written: the old KEK may be able to prove it. */
+const requestProof = (client: RpcClientSocket.Client) => (begin: Uint8Array) =>
   Effect.catch(client.proveSnapshot(begin), (failure) => {
     const isEarlier = failure._tag === "RequestDied" && RpcConnection.isUnknownRequest(failure)
     const reason = isEarlier ? "the node runs an earlier release" : failure.message
@@ -236,25 +235,25 @@ const rewrap = Command.make(
     ...KekSource.flags,
     ...Client.flags
   },
-  Effect.fnUntraced(function* ({ file: path, out, ...given }) {
+  Effect.fnUntraced(function* ({ file: path, out, ...flags }) {
     const { rewrap } = yield* Effect.promise(() => import("../operations/SnapshotRewrap.ts"))
-    const client = yield* Client.connect(given)
+    const client = yield* Client.connect(flags)
     const { kek } = yield* client.encryptionStatus
     if (kek === undefined) return yield* new EncryptionNotBootstrapped({})
     const { slots } = kek
-    const made = yield* Effect.provide(
+    const result = yield* Effect.provide(
       Progress.metered(
-        rewrap({ path, out, slots, authentication: given, prove: provenBy(client) })
+        rewrap({ path, out, slots, authentication: flags, prove: requestProof(client) })
       ),
-      yield* KekSource.layerOf(given)
+      yield* KekSource.layerOf(flags)
     )
     const names = slots.map(({ name }) => name)
     yield* Output.answer({
       json: {
-        ...{ out, slots: names, revision: made.revision },
-        ...{ authenticated: made.wasAuthenticated, proven: made.isProven }
+        ...{ out, slots: names, revision: result.revision },
+        ...{ authenticated: result.wasAuthenticated, proven: result.isProven }
       },
-      text: `${out} is the same snapshot for the KEKs in the slots ${names.join(", ")}; the old file can go${made.wasAuthenticated ? "" : `\n${unauthenticatedNote}: ${out} is only as good as the place where it was kept`}`
+      text: `${out} is the same snapshot for the KEKs in the slots ${names.join(", ")}; the old file can go${result.wasAuthenticated ? "" : `\n${unauthenticatedNote}: ${out} is only as good as the place where it was kept`}`
     })
   }, Effect.scoped)
 ).pipe(Command.withDescription("Make a snapshot open for the KEKs that the cluster has now"))

@@ -1,8 +1,8 @@
 /**
- * What an administrator can do on the page of `sealog ui`, by the calls that commands use, and what is told
- * of it.
+ * The actions that an administrator can take on the page of `sealog ui`, and their answers.
  *
- * Each may be asked for twice: a rotation names the key that it replaces. Proof: `test/e2e/Ui.test.ts`.
+ * The actions use the same calls as the commands. Each is safe to repeat; for example, a rotation names the
+ * key that it replaces. Proof: `test/e2e/Ui.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
@@ -27,12 +27,12 @@ export type Action = typeof Action.Type
 
 export interface Told {
   readonly text: string
-  /** Of a rehearsal: what each node has said, and whether the cutover would go through. */
+  /** For a dry run: each node's answer. `isPossible` says whether the cutover would succeed. */
   readonly nodes?: ReadonlyArray<{ readonly name: string; readonly answer: string }>
   readonly isPossible?: boolean
 }
 
-const rehearsed = (client: RpcClientSocket.Client) =>
+const rehearse = (client: RpcClientSocket.Client) =>
   Effect.map(client.cutoverDryRun, ({ cutoverIndex, nodes }): Told => {
     const isPossible =
       cutoverIndex === undefined && nodes.every(({ reason }) => reason === undefined)
@@ -54,7 +54,7 @@ const rehearsed = (client: RpcClientSocket.Client) =>
 export const run = (client: RpcClientSocket.Client, encryption: UiEncryption, action: Action) => {
   switch (action._tag) {
     case "Rehearse":
-      return rehearsed(client)
+      return rehearse(client)
     case "EncryptEverything":
       return Effect.as(encryption.start, { text: "Encryption has started" } satisfies Told)
     case "SealValues":

@@ -1,10 +1,12 @@
 /**
- * `sealog ui`: a page for whoever runs a cluster, on this machine alone.
+ * Serves the operator's page of `sealog ui`, on this machine only.
  *
- * The page exchanges the token in its address, which counts once, for a secret, and sends that in a header.
- * It is not a cookie: browsers send those to every port of this machine. The files of the page are public.
- * The cluster sees an ordinary client. What must never happen: an action that another page has asked for, or
- * one of a browser that never had a token. Proof: `test/layers/http/UiServer.test.ts`, `test/e2e/Ui.test.ts`.
+ * The page exchanges the single-use token in its address for a secret, which it sends in a header. A cookie
+ * would be unsafe, because browsers send cookies to every port of the machine. The page's files are public.
+ * The cluster sees an ordinary client.
+ *
+ * An action is accepted only from this page, in a browser that has presented a token. Proof:
+ * `test/layers/http/UiServer.test.ts`, `test/e2e/Ui.test.ts`.
  */
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
@@ -26,7 +28,7 @@ import * as UiSessions from "./UiSessions.ts"
 
 const bodyBytesMax = 64 * 1024
 
-/** Nothing comes from elsewhere, and no other page shows this one. */
+/** The page loads nothing from other origins, and no other page can embed it. */
 const headers = {
   "content-security-policy":
     "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src data:; frame-ancestors 'none'; base-uri 'none'; form-action 'none'",
@@ -57,8 +59,8 @@ const routes: ReadonlyArray<HttpMethods.Route> = [
   { method: "POST", path: "/do" }
 ]
 
-const whereToGo = "Open the address that `sealog ui` has printed last.\n"
-const forgotten = "Other browsers have taken the place of this one. "
+const openHint = "Open the address that `sealog ui` has printed last.\n"
+const evictionNote = "Other browsers have taken the place of this one. "
 
 type Answer = HttpServerResponse.HttpServerResponse
 
@@ -68,7 +70,7 @@ export interface Options<E> {
   readonly listen: Endpoint.Endpoint
   readonly client: RpcClientSocket.Client
   readonly watch: Watch
-  /** Where the next browser is to go: each address counts once. */
+  /** Publishes the address for the next browser. Each address works once. */
   readonly tell: (url: string) => Effect.Effect<void, E>
 }
 
@@ -96,7 +98,7 @@ const statesOf = (
     { contentType: "application/x-ndjson", headers }
   )
 
-const acted = (
+const handleAction = (
   { client, watch }: Pick<Options<never>, "client" | "watch">,
   encryption: UiEncryption.UiEncryption
 ) =>
@@ -110,11 +112,11 @@ const acted = (
     )
   )
 
-const refused = (text: string): Answer =>
-  HttpServerResponse.text(`${text}${whereToGo}`, { status: 403, headers })
+const refuse = (text: string): Answer =>
+  HttpServerResponse.text(`${text}${openHint}`, { status: 403, headers })
 
-/** A browser says from which page a request comes. */
-const ofThisPage = <E, R>(answer: Effect.Effect<Answer, E, R>) =>
+/** Refuses a request whose `Origin` header names another page. */
+const requireSameOrigin = <E, R>(answer: Effect.Effect<Answer, E, R>) =>
   Effect.flatMap(HttpServerRequest.HttpServerRequest, (request) =>
     request.headers.origin === `http://${request.headers.host}`
       ? answer
@@ -127,42 +129,48 @@ const bearer = /^Bearer (\S+)$/
 export const serve = Effect.fnUntraced(function* <E>(options: Options<E>) {
   const sessions = new UiSessions.UiSessions()
   const encryption = yield* UiEncryption.make(options.client)
-  const knownAs = <E, R>(answerTo: (browser: UiSessions.Browser) => Effect.Effect<Answer, E, R>) =>
+  const requireSession = <E, R>(
+    answerTo: (browser: UiSessions.Browser) => Effect.Effect<Answer, E, R>
+  ) =>
     Effect.flatMap(HttpServerRequest.HttpServerRequest, ({ headers: { authorization = "" } }) => {
       const secret = bearer.exec(authorization)?.[1]
       const browser = secret === undefined ? undefined : sessions.find(secret)
       if (browser !== undefined) return answerTo(browser)
-      return Effect.succeed(refused(secret === undefined ? "" : forgotten))
+      return Effect.succeed(refuse(secret === undefined ? "" : evictionNote))
     })
-  let bound: Endpoint.Endpoint | undefined
+  let address: Endpoint.Endpoint | undefined
   const invite = Effect.suspend(() =>
-    bound === undefined
+    address === undefined
       ? Effect.void
-      : options.tell(`http://${Endpoint.format(bound)}/open/${sessions.next}`)
+      : options.tell(`http://${Endpoint.format(address)}/open/${sessions.next}`)
   )
-  const opened = Effect.gen(function* () {
+  const handleOpen = Effect.gen(function* () {
     const { token } = yield* HttpServerRequest.schemaBodyJson(Opening)
     const secret = sessions.begin(token)
-    if (secret === undefined) return refused("")
+    if (secret === undefined) return refuse("")
     yield* Effect.ignore(invite)
     return json({ secret })
-  }).pipe(Effect.orElseSucceed(() => refused("")))
+  }).pipe(Effect.orElseSucceed(() => refuse("")))
   const pages = Object.entries(files).map(([path, [name, contentType]]) => {
     const text = readFileSync(join(import.meta.dirname, "page", name), "utf8")
     const page = Effect.succeed(HttpServerResponse.text(text, { contentType, headers }))
     return HttpRouter.add("GET", path as "/", page)
   })
-  bound = yield* LoopbackServer.serve(
+  address = yield* LoopbackServer.serve(
     options.listen,
     Layer.mergeAll(
       HttpMethods.others(routes),
-      HttpRouter.add("POST", "/open", ofThisPage(opened)),
+      HttpRouter.add("POST", "/open", requireSameOrigin(handleOpen)),
       HttpRouter.add(
         "GET",
         "/state",
-        knownAs((browser) => Effect.sync(() => statesOf(options.watch, encryption, browser)))
+        requireSession((browser) => Effect.sync(() => statesOf(options.watch, encryption, browser)))
       ),
-      HttpRouter.add("POST", "/do", ofThisPage(knownAs(() => acted(options, encryption)))),
+      HttpRouter.add(
+        "POST",
+        "/do",
+        requireSameOrigin(requireSession(() => handleAction(options, encryption)))
+      ),
       ...pages
     ),
     { bodyBytesMax }

@@ -1,8 +1,8 @@
 /**
- * Which browsers may look at the page of `sealog ui`: each has had a token, which counts once.
+ * The browsers that may use the page of `sealog ui`. Each has presented a single-use token.
  *
- * There are so many at most: for the next one that goes which was away for longest, and one that looks on
- * only if all do. Proof: `test/layers/http/UiServer.test.ts`.
+ * At the limit, a new browser evicts the least recently used browser. A browser with an open stream is
+ * evicted only if all browsers have one. Proof: `test/layers/http/UiServer.test.ts`.
  */
 import { createHash, randomBytes, timingSafeEqual } from "node:crypto"
 import * as Deferred from "effect/Deferred"
@@ -17,53 +17,53 @@ const hashOf = (secret: string): Buffer => createHash("sha256").update(secret).d
 /** Mutable. */
 export interface Browser {
   readonly hash: Buffer
-  /** Streams that it reads. */
+  /** The number of streams that the browser has open. */
   streamCount: number
   readonly gone: Deferred.Deferred<void>
 }
 
-/** Mutable: who may look. */
+/** Mutable. */
 export class UiSessions {
-  /** The one that was away for longest first. */
-  private known: ReadonlyArray<Browser> = []
+  /** Ordered from the least to the most recently used. */
+  private browsers: ReadonlyArray<Browser> = []
   private token = draw()
 
-  /** For one browser. */
+  /** The token for the next browser. */
   get next(): string {
     return this.token
   }
 
-  /** A secret for whoever has the token, which counts no more. */
+  /** Exchanges the token for a secret, and replaces the token. Returns `undefined` for a wrong token. */
   begin(token: string): string | undefined {
     if (!timingSafeEqual(hashOf(token), hashOf(this.token))) return undefined
     this.token = draw()
     const secret = draw()
-    if (this.known.length === browsersMax) this.forget()
+    if (this.browsers.length === browsersMax) this.evict()
     const browser = { hash: hashOf(secret), streamCount: 0, gone: Deferred.makeUnsafe<void>() }
-    this.known = [...this.known, browser]
+    this.browsers = [...this.browsers, browser]
     return secret
   }
 
-  /** Whose secret it is; that one is here now. */
+  /** Returns the browser that has this secret, and marks it as the most recently used. */
   find(secret: string): Browser | undefined {
     const hash = hashOf(secret)
-    const found = this.known.filter((browser) => timingSafeEqual(browser.hash, hash))[0]
-    if (found !== undefined) {
-      this.known = [...this.known.filter((browser) => browser !== found), found]
+    const match = this.browsers.filter((browser) => timingSafeEqual(browser.hash, hash))[0]
+    if (match !== undefined) {
+      this.browsers = [...this.browsers.filter((browser) => browser !== match), match]
     }
-    return found
+    return match
   }
 
-  private forget(): void {
-    const [oldest] = this.known
-    const leaving = this.known.find(({ streamCount }) => streamCount === 0) ?? oldest
-    if (leaving === undefined) return
-    this.known = this.known.filter((browser) => browser !== leaving)
-    Deferred.doneUnsafe(leaving.gone, Effect.void)
+  private evict(): void {
+    const [oldest] = this.browsers
+    const evicted = this.browsers.find(({ streamCount }) => streamCount === 0) ?? oldest
+    if (evicted === undefined) return
+    this.browsers = this.browsers.filter((browser) => browser !== evicted)
+    Deferred.doneUnsafe(evicted.gone, Effect.void)
   }
 }
 
-/** What a browser looks on at, for as long as it is known. */
+/** Counts the stream as open, and ends it when the browser is evicted. */
 export const shownTo = <A, E, R>(browser: Browser, stream: Stream.Stream<A, E, R>) =>
   Stream.unwrap(
     Effect.as(

@@ -47,7 +47,7 @@ export type Removal = SuccessOf<"SlotsRemove"> & {
 
 export type Result = { readonly name: string } & Removal
 
-/** They are away, or behind. Nothing was removed. */
+/** These members are unreachable or lag behind. No slot was removed. */
 export class KekNotTakenIn extends Data.TaggedError("KekNotTakenIn")<{
   readonly nodes: ReadonlyArray<string>
 }> {
@@ -145,14 +145,15 @@ export const awaitMembers = Effect.fnUntraced(function* (
   }
 })
 
-/** As the member has them that has applied most. */
+/** Returns the slots as the most up-to-date member reports them. */
 export const newestOf = (nodes: ReadonlyArray<SurveyedNode>) =>
   nodes
     .flatMap(({ status }) => (status?.kek === undefined ? [] : [status.kek]))
     .toSorted((a, b) => b.index - a.index)[0]
 
 /**
- * Who may still need what was there before that change; the newest that these nodes know, if none is given.
+ * Returns the members that may still need a KEK from before the change at `index`. The default is the
+ * latest change that any of these nodes knows.
  */
 export const waitsFor = (
   nodes: ReadonlyArray<SurveyedNode>,
@@ -162,6 +163,6 @@ export const waitsFor = (
     .filter(({ status }) => status === undefined || !isPast(status, index))
     .map(({ nodeName }) => nodeName)
 
-/** A member that is behind knows of an earlier change, and is past that one. */
+/** Compares the index too, because a lagging member reports `isPast` for an earlier change. */
 export const isPast = ({ kek }: EncryptionStatus, index: number): boolean =>
   kek !== undefined && kek.index >= index && kek.isPast

@@ -13,7 +13,7 @@ import * as PrintableText from "../../domain/PrintableText.ts"
 import * as RpcConnection from "../wire/Connection.ts"
 import type { Client } from "./ProcedureClient.ts"
 
-/** Nobody has looked at anything. */
+/** No member was audited. */
 export class AuditUnavailable extends Data.TaggedError("AuditUnavailable")<{
   readonly endpoint: string
 }> {
@@ -25,7 +25,7 @@ export class AuditUnavailable extends Data.TaggedError("AuditUnavailable")<{
 export const isCleanMember = ({ audit }: AuditedMember): boolean =>
   audit !== undefined && MemberAudit.leftOf(audit).length === 0
 
-/** A list without members proves nothing. */
+/** An audit without members proves nothing, so it is not clean. */
 export const isClean = ({ isConfirmed, members }: ClusterAudit): boolean =>
   isConfirmed && members.length > 0 && members.every(isCleanMember)
 
@@ -57,7 +57,7 @@ const whyRemain: Record<MemberAudit.Remain["kind"], string> = {
   unknown: "is no file of the node"
 }
 
-/** One sentence for each thing that is left. */
+/** Explains one finding in one sentence. */
 const whyOf = (left: MemberAudit.Left, audit: MemberAudit.MemberAudit): string => {
   switch (left.what) {
     case "entries":
@@ -80,7 +80,7 @@ const whyOf = (left: MemberAudit.Left, audit: MemberAudit.MemberAudit): string =
   }
 }
 
-/** Each sentence once, with the members that it is about. */
+/** Returns each reason once, prefixed with the members that it applies to. */
 const memberReasonsOf = (members: ReadonlyArray<AuditedMember>): ReadonlyArray<string> => {
   const names = new Map<string, Set<string>>()
   for (const { audit, nodeName, unanswered } of members) {
@@ -95,7 +95,7 @@ const memberReasonsOf = (members: ReadonlyArray<AuditedMember>): ReadonlyArray<s
   return [...names].map(([sentence, of]) => `${[...of].join(", ")}: ${sentence}`)
 }
 
-/** What no audit looks at, or finds fault with. */
+/** What an audit accepts in plaintext, and what it cannot see. */
 export const notes = {
   clearByDesign:
     "names of keys, lengths and revisions, and names and addresses of nodes and clients",

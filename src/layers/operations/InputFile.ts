@@ -91,7 +91,7 @@ export const reporting = (input: Input, report: Report<Read>): Input => ({
   })
 })
 
-/** All of it; fails as soon as there is more than it may have. */
+/** Reads the whole input. Fails as soon as it exceeds `bytesMax`. */
 export const readAll = <E>(
   { bytes }: Input<PlatformError>,
   bound: { readonly bytesMax: number; readonly tooLarge: () => E }

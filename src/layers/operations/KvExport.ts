@@ -1,10 +1,9 @@
 /**
- * The whole key space of a node, page by page, as an export (SPEC §2).
+ * Exports all keys and values, one page at a time (SPEC §2).
  *
- * Holds one page at a time. Each is of its own moment: the revisions at the end of an export say whether
- * they are all of one. What must never happen: an export that is counted as written before the file has
- * it, or said to be of one moment when it is not. Proof: `test/layers/operations/KvTransfer.test.ts`,
- * `test/e2e/KvTransfer.test.ts`.
+ * Each page is read at its own revision. The export ends with the lowest and the highest revision, which
+ * show whether it is consistent. An export succeeds only after all of it is written. Proof:
+ * `test/layers/operations/KvTransfer.test.ts`, `test/e2e/KvTransfer.test.ts`.
  */
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
@@ -24,7 +23,7 @@ export class ExportFileExists extends Data.TaggedError("ExportFileExists")<{
   }
 }
 
-/** Where the export was to go could not be written. What is there of it has no end. */
+/** The destination could not be written. A partial export lacks its last line. */
 export class ExportWriteFailure extends Data.TaggedError("ExportWriteFailure")<{
   readonly to: string
   readonly cause: Error
@@ -37,25 +36,25 @@ export class ExportWriteFailure extends Data.TaggedError("ExportWriteFailure")<{
   }
 }
 
-/** What an export needs of a client. */
+/** The part of a client that an export uses. */
 export interface Source {
   readonly range: (options: RangeOptions) => Effect.Effect<RangePage, Error>
-  /** About how many keys there are, if somebody knows. */
+  /** The approximate number of keys, if it is known. */
   readonly keyCount?: Effect.Effect<number | undefined, Error>
 }
 
-/** Entries asked for at a time; fewer come if they are large. */
+/** The page size. A page has fewer entries if they are large. */
 const pageEntries = 1_000
 
-/** Writes every key to a new file, durable when it returns; removes the file if it fails. */
+/** Writes every key to a new file, which is durable on success and removed on failure. */
 export const toFile = Effect.fnUntraced(function* (source: Source, path: string) {
-  const failed = (cause: PlatformError) =>
+  const toFailure = (cause: PlatformError) =>
     cause.reason._tag === "AlreadyExists"
       ? new ExportFileExists({ path })
       : new ExportWriteFailure({ to: path, cause })
   return yield* NewFile.write(path, (write) =>
     exportAll(source, (text) => write(new TextEncoder().encode(text)))
-  ).pipe(Effect.mapError((error) => (error instanceof PlatformError ? failed(error) : error)))
+  ).pipe(Effect.mapError((error) => (error instanceof PlatformError ? toFailure(error) : error)))
 })
 
 /** Writes every key through `write`. `name` identifies the destination in a failure. */
@@ -75,7 +74,7 @@ const exportAll = Effect.fnUntraced(function* <E>(
   const writer = new ExportWriter()
   const progress = yield* ProgressMeter.count({ unit: "keys", totalIs: "about" }, source.keyCount)
   let page = yield* source.range({ span: Span.all, limit: pageEntries })
-  // Not before: a refused export writes nothing.
+  // The header follows the first read, so that a refused export writes nothing.
   yield* write(writer.header())
   let [firstRevision, lastRevision] = [page.revision, page.revision]
   let count = page.entries.length
@@ -84,7 +83,7 @@ const exportAll = Effect.fnUntraced(function* <E>(
   while (page.continuation !== undefined) {
     const { continuation } = page
     page = yield* source.range({ span: Span.all, limit: pageEntries, continuation })
-    // A stale page may come from another node, which lags behind the one before.
+    // A stale page may come from another node, which lags behind the previous node.
     if (page.revision < firstRevision) firstRevision = page.revision
     if (page.revision > lastRevision) lastRevision = page.revision
     count += page.entries.length

@@ -1,9 +1,9 @@
 /**
- * An export, or lines of one's own, written into a node (SPEC §2).
+ * Imports an export, or JSON lines of keys and values, into a cluster (SPEC §2).
  *
- * Holds a few batches at a time; each is one transaction of puts. Doing it again writes the same. What
- * must never happen: success for an export that is not whole, or an older value of a key written behind
- * a newer one. Proof: `test/layers/operations/KvTransfer.test.ts`, `test/e2e/KvTransfer.test.ts`.
+ * Each batch is one transaction of puts, and only a few batches are in memory. A second run writes the same
+ * values. An incomplete export never succeeds, and an older value of a key never overwrites a newer value.
+ * Proof: `test/layers/operations/KvTransfer.test.ts`, `test/e2e/KvTransfer.test.ts`.
  */
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
@@ -20,7 +20,6 @@ import * as InputFile from "./InputFile.ts"
 import * as Procedure from "./Procedure.ts"
 import * as SystemReason from "./SystemReason.ts"
 
-/** What was to be imported could not be read. */
 export class ImportReadFailure extends Data.TaggedError("ImportReadFailure")<{
   readonly from: string
   readonly cause: Error
@@ -30,7 +29,7 @@ export class ImportReadFailure extends Data.TaggedError("ImportReadFailure")<{
   }
 }
 
-/** It ended before its end; what was written stays. */
+/** The import stopped early. The keys that were written stay. */
 export class ImportStopped extends Data.TaggedError("ImportStopped")<{
   readonly count: number
   readonly cause: Error
@@ -40,25 +39,25 @@ export class ImportStopped extends Data.TaggedError("ImportStopped")<{
   }
 }
 
-/** What an import needs of a client. */
+/** The part of a store that an import uses. */
 export interface Target {
   readonly txn: (options: TxnOptions) => Effect.Effect<{ readonly revision: Revision }, Error>
 }
 
 export type Imported = {
   readonly count: number
-  /** Of the last transaction; 0 if there was none. */
+  /** The revision of the last transaction, or 0 if there was none. */
   readonly revision: Revision
 }
 
-/** How a text of keys and values is read. */
+/** A file format of keys and values. */
 export interface Format {
-  /** Keys ascend, so no two transactions share one, and their order does not matter. */
+  /** If keys ascend, no two transactions share a key, so their order does not matter. */
   readonly isAscending: boolean
-  /** One for each reading. */
+  /** Creates the reader for one pass over the input. */
   readonly reader: () => {
     readonly push: (piece: Uint8Array) => Entries
-    /** All has been fed. */
+    /** Signals the end of the input. */
     readonly end: () => Entries
   }
 }
@@ -68,7 +67,7 @@ type Entries = Result.Result<
   ExportInvalid | KeyValueLineInvalid | TextUnreadable
 >
 
-/** What `kv export` wrote. */
+/** The format of `kv export`. */
 export const exported: Format = {
   isAscending: true,
   reader: () => {
@@ -80,7 +79,7 @@ export const exported: Format = {
   }
 }
 
-/** One's own lines, in any order. Of a key that comes again the last value counts. */
+/** JSON lines in any order. If a key is repeated, its last value wins. */
 export const ownLines: Format = { isAscending: false, reader: () => new KeyValueReader() }
 
 const batchBytesMax = Limits.mebibyte
@@ -129,7 +128,7 @@ export const make = (
     })
   )
 
-/** The entries, a piece at a time; fails at the first thing that is wrong. */
+/** Parses the input piece by piece, and fails at the first fault. */
 const entriesOf = (source: Bytes, format: Format) =>
   Stream.suspend(() => {
     const reader = format.reader()
@@ -174,13 +173,13 @@ const importAll = (
     )
   })
 
-/** Cuts entries into transactions within the limits, each with a key once. */
+/** Groups entries into transactions that stay within the limits and contain each key once. */
 class Batches {
   private batch: Array<ExportedEntry> = []
   private keys = new Set<string>()
   private bytes = 0
 
-  /** Those that are full. */
+  /** Returns the batches that these entries have filled. */
   add(entries: ReadonlyArray<ExportedEntry>): ReadonlyArray<ReadonlyArray<ExportedEntry>> {
     const full: Array<ReadonlyArray<ExportedEntry>> = []
     for (const entry of entries) {
@@ -198,7 +197,7 @@ class Batches {
     return full
   }
 
-  /** The one that is left, if there is one. */
+  /** Returns the current batch unless it is empty, and starts a new batch. */
   rest(): ReadonlyArray<ReadonlyArray<ExportedEntry>> {
     const { batch } = this
     this.batch = []

@@ -1,13 +1,10 @@
 /**
- * `sealog recover`: a new cluster from the directory of one member that is left of a lost majority (SPEC
- * §16).
+ * Builds a new cluster from the directory of a surviving member, after the majority is lost (SPEC §16).
  *
- * All that it holds is kept, also what nobody can say whether it was acknowledged: an entry too many is a
- * write that its client has repeated, one too few a write that is lost. It is brought up to the end of its
- * log in a copy, so that its own directory stays as it is.
- *
- * What must never happen: a result that claims entries which could not be applied. Proof:
- * `test/e2e/Recover.test.ts`, `test/security/RecoverHalted.test.ts`.
+ * The whole log is kept, including entries that may not have been acknowledged. An extra entry is only a
+ * write that its client retried, while a missing entry is a lost write. The log is replayed in a copy, so
+ * the survivor's directory does not change. The result never claims entries that could not be applied.
+ * Proof: `test/e2e/Recover.test.ts`, `test/security/RecoverHalted.test.ts`.
  */
 import { constants, existsSync, rmSync } from "node:fs"
 import { cp } from "node:fs/promises"
@@ -35,18 +32,18 @@ import * as ProgressMeter from "./ProgressMeter.ts"
 import * as SnapshotRestore from "./SnapshotRestore.ts"
 
 export interface Options {
-  /** Of the member that is left. */
+  /** The data directory of the surviving member. */
   readonly directory: string
   readonly into: string
   readonly keepsAccess: boolean
 }
 
-/** What the log of that member said. */
+/** The state of the survivor's log. */
 export interface Survivor {
   readonly nodeName: NodeName
   readonly lastTerm: Term
   readonly lastIndex: LogIndex
-  /** Up to here entries count for certain; it may be more, since that is not written down each time. */
+  /** Entries up to here are committed. Later entries may be too: the commit index is not always persisted. */
   readonly commitIndex: LogIndex
 }
 
@@ -56,7 +53,7 @@ export class NeverAMember extends Data.TaggedError("NeverAMember") {
   }
 }
 
-/** The new cluster is made, and lacks the last entries of the survivor. */
+/** The new cluster was created, but lacks the last entries of the survivor. */
 export class RecoveryIncomplete extends Data.TaggedError("RecoveryIncomplete")<{
   readonly directory: string
   readonly nodeName: NodeName
@@ -75,7 +72,7 @@ const notCopied = [Ballast.fileName, LocalSocket.fileName, "LOCK"]
 export const recover = Effect.fnUntraced(function* ({ directory, into, keepsAccess }: Options) {
   yield* SnapshotRestore.requireUnused(into)
   const copy = `${into}.recovering-${process.pid}`
-  yield* Effect.acquireRelease(copied(directory, copy), () =>
+  yield* Effect.acquireRelease(copyDirectory(directory, copy), () =>
     Effect.sync(() => rmSync(copy, { recursive: true, force: true }))
   )
   const survivor = yield* takenForCommitted.pipe(
@@ -83,33 +80,38 @@ export const recover = Effect.fnUntraced(function* ({ directory, into, keepsAcce
     Effect.scoped
   )
   const { nodeName } = survivor
-  const restored = yield* Effect.gen(function* () {
+  const restoration = yield* Effect.gen(function* () {
     const halt = yield* replay
-    const kept = (yield* AppliedState).position
+    const position = (yield* AppliedState).position
     const bytes = yield* Effect.flatMap(SnapshotSaver, ({ saveOwn }) => saveOwn)
     const input = { name: directory, bytes, isRepeatable: false }
-    const made = yield* SnapshotRestore.restore({ input, directory: into, nodeName, keepsAccess })
-    return { ...made, halt, kept }
+    const created = yield* SnapshotRestore.restore({
+      input,
+      directory: into,
+      nodeName,
+      keepsAccess
+    })
+    return { ...created, halt, kept: position }
   }).pipe(
     Effect.provide(Node.layerCutOff({ directory: copy, nodeName })),
     Effect.scoped,
     silently,
     ProgressMeter.during(`makes a new cluster of what ${nodeName} has`)
   )
-  const { halt: cause, kept } = restored
-  if (cause === undefined) return { ...restored, survivor, incomplete: undefined }
-  const missing = { missingFrom: Position.after(kept.index), missingTo: survivor.lastIndex }
+  const { halt: cause, kept: position } = restoration
+  if (cause === undefined) return { ...restoration, survivor, incomplete: undefined }
+  const missing = { missingFrom: Position.after(position.index), missingTo: survivor.lastIndex }
   const incomplete = new RecoveryIncomplete({ directory: into, nodeName, ...missing, cause })
-  return { ...restored, survivor, incomplete }
+  return { ...restoration, survivor, incomplete }
 })
 
 /**
- * Applies the log as far as possible. Returns what stopped it at an entry that can never be applied, and
- * fails with any other halt, which another attempt may avoid.
+ * Applies as much of the log as possible. Returns the error of an entry that can never be applied. Fails on
+ * any other halt, because another attempt may avoid it.
  */
 export const replay = Effect.gen(function* () {
   const engine = yield* RaftEngine
-  // Returns after a halt too.
+  // This also returns after a halt.
   yield* engine.replayed
   if (engine.halted() === undefined) return undefined
   const halt = yield* Effect.flip(engine.stopped)
@@ -118,11 +120,11 @@ export const replay = Effect.gen(function* () {
     : yield* Effect.fail(halt)
 })
 
-/** What a node says of itself while it lives for a moment is nothing to its operator. */
+/** The log lines of the temporary node are of no use to the operator. */
 const silently = Effect.provideService(References.MinimumLogLevel, "None")
 
-/** Nobody else may have it meanwhile. */
-const copied = Effect.fnUntraced(function* (directory: string, copy: string) {
+/** Holds the directory's lock during the copy. */
+const copyDirectory = Effect.fnUntraced(function* (directory: string, copy: string) {
   if (!existsSync(`${directory}/log`)) return yield* new NoNodeInDirectory({ directory })
   const copying = Effect.promise(() =>
     cp(directory, copy, {
@@ -131,20 +133,20 @@ const copied = Effect.fnUntraced(function* (directory: string, copy: string) {
       filter: (path) => !notCopied.includes(basename(path))
     })
   )
-  // Nothing is removed while it is written.
+  // The copy cannot be cancelled, and must not be removed while it is still being written.
   yield* Effect.uninterruptible(copying).pipe(
     Effect.provide(DataDirectoryLock.layer({ directory })),
     ProgressMeter.during(`copies ${directory}`)
   )
 })
 
-/** Lets the node of these stores take all of its log for committed. */
+/** Marks the whole log in these stores as committed. */
 export const takenForCommitted = Effect.gen(function* () {
   const log = yield* RaftLogStore
   const record = (yield* LocalStore).read()
   if (record?.admitted === undefined) return yield* new NeverAMember()
   const lastIndex = log.reader.lastIndex()
-  // It was let in, and then nobody had time for it.
+  // The node was admitted, but never received an entry.
   if (lastIndex === Position.noIndex) return yield* new NeverAMember()
   const lastTerm = log.reader.term(lastIndex) ?? Position.noTerm
   const hardState = log.hardState()

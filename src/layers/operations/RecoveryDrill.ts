@@ -1,4 +1,4 @@
-/** What `sealog encryption recovery verify` opens, and with what (SPEC §18). */
+/** Checks that a KEK opens a data directory or a snapshot, for `encryption recovery verify` (SPEC §18). */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import * as ReplicatedState from "../../domain/apply/ReplicatedState.ts"
@@ -14,18 +14,18 @@ import * as StoppedNode from "../node/StoppedNode.ts"
 import * as SnapshotReading from "./SnapshotReading.ts"
 import * as SnapshotVerify from "./SnapshotVerify.ts"
 
-/** All of them, or it fails with those that do not open. */
-const opened = Effect.fnUntraced(function* (
+/** Returns the number of keys. Fails with the ids of the keys that the KEK does not open. */
+const openKeys = Effect.fnUntraced(function* (
   path: string,
   keys: ReadonlyArray<WrappedKey>,
   kek: KeyEncryptionKey
 ) {
   if (keys.length === 0) return yield* new EncryptionNotBootstrapped({})
-  const closed = keys.filter((identity) =>
+  const unopenedKeys = keys.filter((identity) =>
     Result.isFailure(SlottedDek.unwrap({ kek, identity }, identity.wrapped))
   )
-  if (closed.length > 0) {
-    const keyIds = closed.map(({ id }) => id)
+  if (unopenedKeys.length > 0) {
+    const keyIds = unopenedKeys.map(({ id }) => id)
     return yield* new KekMismatch({ keyIds, opening: { kind: "directory", path } })
   }
   return keys.length
@@ -37,10 +37,10 @@ export const ofDirectory = (directory: string, kek: KeyEncryptionKey) =>
     const state = yield* Effect.fromResult(ReplicatedState.load(reader, groupId))
     if (state === undefined) return yield* new EncryptionStateMissing({ directory })
     const { clusterId, keys } = state.sidecar
-    return { clusterId, dataKeys: yield* opened(directory, keys, kek) }
+    return { clusterId, dataKeys: yield* openKeys(directory, keys, kek) }
   }).pipe(Effect.provide(StoppedNode.stores({ directory })), Effect.scoped)
 
-/** The values in it too. Who made the file is reported, and no reason to refuse it: nothing is made of it. */
+/** Opens the values too. An unauthenticated file is reported but not refused, since nothing is restored. */
 export const ofFile = Effect.fnUntraced(function* (
   path: string,
   kek: KeyEncryptionKey,

@@ -22,7 +22,7 @@ export type Result = {
   readonly validMillis: number
 }
 
-/** It may be the new one already: given twice, the command must not take that out. */
+/** The member that answers may be the replacement, which a second run must not remove. */
 export class MemberIsThere extends Data.TaggedError("MemberIsThere")<{
   readonly nodeName: NodeName
 }> {

@@ -1,9 +1,8 @@
 /**
- * Reads a snapshot file from its beginning to its end, once, with a chunk of it in memory (SPEC §16).
+ * Reads a snapshot file in one pass, with one chunk in memory (SPEC §16).
  *
- * What must never happen: an incomplete file accepted as whole; content used of a file that the KEK does not
- * authenticate, unless the operator allows it. Proof: `test/e2e/Snapshot.test.ts`,
- * `test/security/ForgedSnapshot.test.ts`.
+ * An incomplete file is never accepted. The content of a file that is not authenticated is used only if the
+ * operator allows it. Proof: `test/e2e/Snapshot.test.ts`, `test/security/ForgedSnapshot.test.ts`.
  */
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
@@ -26,7 +25,7 @@ import { KekProvider } from "../../services/encryption/KekProvider.ts"
 import * as InputFile from "./InputFile.ts"
 import * as SystemReason from "./SystemReason.ts"
 
-/** Nothing was made of it. */
+/** Nothing was created from the file. */
 export class SnapshotFileUnreadable extends Data.TaggedError("SnapshotFileUnreadable")<{
   readonly path: string
   readonly cause: Error
@@ -42,7 +41,9 @@ export class SnapshotKeyMissing extends Data.TaggedError("SnapshotKeyMissing") {
   }
 }
 
-/** Nothing that was given shows who made the file: it can be anyone who has read a backup. */
+/**
+ * Neither the KEK nor a fingerprint proves the file's origin. Anyone who has read a backup could forge it.
+ */
 export class SnapshotNotAuthenticated extends Data.TaggedError("SnapshotNotAuthenticated")<{
   readonly path: string
   readonly reason: "notSealed" | "noProof" | "noProofForRecoveryKey" | "otherFingerprint"
@@ -50,13 +51,13 @@ export class SnapshotNotAuthenticated extends Data.TaggedError("SnapshotNotAuthe
   override get message() {
     const { path, reason } = this
     const allow = "if you trust the place where it was kept, pass --allow-unauthenticated"
-    return `cannot tell who made the snapshot ${path}: ${lacks[reason]}, or ${allow}`
+    return `cannot tell who made the snapshot ${path}: ${problems[reason]}, or ${allow}`
   }
 }
 
 const fingerprint =
   "Pass --fingerprint with the fingerprint of its cluster, which is in each access file"
-const lacks = {
+const problems = {
   notSealed: "it is not encrypted, so anyone can have written it. Take another one",
   noProof: `it has no proof by this KEK; a forged one has none, and some of earlier releases. ${fingerprint}`,
   noProofForRecoveryKey: `a recovery key cannot check that. ${fingerprint}`,
@@ -64,36 +65,36 @@ const lacks = {
     "it has no signature by a cluster with the fingerprint that was given. Take another one"
 } as const
 
-/** What has to show who made a file. */
+/** How the origin of a file is checked. */
 export interface Authentication {
-  /** Accepts a file although nothing shows who made it. */
+  /** Accepts a file whose origin cannot be verified. */
   readonly allowsUnauthenticated: boolean
-  /** Of the cluster that must have signed the file; its first digits are enough. */
+  /** The fingerprint of the cluster that must have signed the file. The first 32 digits are enough. */
   readonly fingerprint?: string | undefined
 }
 
-/** What is done with the content, in this order. */
+/** The checks and callbacks for a file, in the order in which they run. */
 export interface Reading<E, R, Refusal> {
-  /** Refuses a file by what it says of itself, before a KEK or a proof is looked for. */
+  /** Can refuse a file by its head, before the KEK is loaded or a proof is checked. */
   readonly accept?: (head: Head) => Effect.Effect<void, Refusal>
-  /** What does not pass is refused before anything is read. */
+  /** A file that fails this check is refused before any row is read. */
   readonly authentication: Authentication
   readonly begin: (head: Head, isAuthenticated: boolean) => Effect.Effect<void, E, R>
   readonly rows: (rows: ReadonlyArray<TableRow>, of: SnapshotOf) => Effect.Effect<void, E, R>
 }
 
-/** Of the first bytes alone. */
+/** Reads only the head of the file. */
 export const headOf = Effect.fnUntraced(function* (path: string) {
   const reader = new SnapshotFile.SnapshotFileReader()
   const bytes = Stream.mapError((yield* opened(path)).bytes, unreadable(path))
-  const found = yield* Stream.mapEffect(bytes, (piece) => {
+  const decoded = yield* Stream.mapEffect(bytes, (piece) => {
     reader.push(piece)
     return Effect.fromResult(reader.head())
   }).pipe(
     Stream.filter((head) => head !== undefined),
     Stream.runHead
   )
-  return Option.getOrUndefined(found) ?? (yield* new SnapshotCorrupted({ reason: "truncated" }))
+  return Option.getOrUndefined(decoded) ?? (yield* new SnapshotCorrupted({ reason: "truncated" }))
 })
 
 const unreadable = (path: string) => (cause: Error) => new SnapshotFileUnreadable({ path, cause })
@@ -103,15 +104,15 @@ export const opened = (path: string) => Effect.mapError(InputFile.open(path), un
 export const openSource = (source: InputFile.Source) =>
   Effect.mapError(InputFile.openSource(source), unreadable(String(source)))
 
-/** Returns what the snapshot stands for, once every row has been taken. */
+/** Passes every row to `rows`, then returns the log position that the snapshot covers. */
 export const read = Effect.fnUntraced(function* <E, R, Refusal = never>(
   { bytes, name }: InputFile.Input,
   { accept, authentication, begin, rows }: Reading<E, R, Refusal>
 ) {
   const file = new SnapshotFile.SnapshotFileReader()
   const decoder = new SnapshotDecoder()
-  let known: { readonly key: DataKey | undefined } | undefined
-  const beginning = Effect.gen(function* () {
+  let opening: { readonly key: DataKey | undefined } | undefined
+  const openHead = Effect.gen(function* () {
     const head = yield* Effect.fromResult(file.head())
     if (head === undefined) return
     if (accept !== undefined) yield* accept(head)
@@ -121,21 +122,21 @@ export const read = Effect.fnUntraced(function* <E, R, Refusal = never>(
     if (problem !== undefined && !authentication.allowsUnauthenticated) {
       return yield* new SnapshotNotAuthenticated({ path: name, reason: problem })
     }
-    known = { key }
+    opening = { key }
     yield* begin(head, key !== undefined && problem === undefined)
   })
-  const taken = (piece: Uint8Array) =>
+  const consume = (piece: Uint8Array) =>
     Effect.gen(function* () {
       file.push(piece)
-      if (known === undefined) yield* beginning
-      while (known !== undefined) {
-        const content = yield* Effect.fromResult(file.next(known.key))
+      if (opening === undefined) yield* openHead
+      while (opening !== undefined) {
+        const content = yield* Effect.fromResult(file.next(opening.key))
         if (content === undefined) return
-        const found = yield* Effect.fromResult(decoder.push(content))
-        if (found.length > 0 && decoder.of !== undefined) yield* rows(found, decoder.of)
+        const decoded = yield* Effect.fromResult(decoder.push(content))
+        if (decoded.length > 0 && decoder.of !== undefined) yield* rows(decoded, decoder.of)
       }
     })
-  yield* Stream.runForEach(Stream.mapError(bytes, unreadable(name)), taken)
+  yield* Stream.runForEach(Stream.mapError(bytes, unreadable(name)), consume)
   const { isComplete, of } = decoder
   if (!file.isComplete || !isComplete || of === undefined) {
     return yield* new SnapshotCorrupted({ reason: "truncated" })
@@ -159,7 +160,7 @@ const keyOf = Effect.fnUntraced(function* (
 /** A shorter prefix could be matched by a forger's key. */
 const fingerprintDigitsMin = 32
 
-/** Why nothing shows who made the file. Without a KEK and a fingerprint there is nothing to compare. */
+/** Returns why the file's origin is not proven. Without a KEK or a fingerprint there is nothing to check. */
 function problemOf(
   head: Head,
   kek: KeyEncryptionKey | undefined,
@@ -174,9 +175,9 @@ function problemOf(
   }
   if (kek === undefined) return undefined
   const slots = SlottedDek.read(head.slot.wrapped)?.slots
-  // Without slots the key of the file is wrapped under the KEK itself, which takes that KEK.
+  // Without slots, the file's key is wrapped under the KEK itself, which only a holder of the KEK can do.
   if (slots === undefined) return undefined
   if (SnapshotProof.isProven(SnapshotProof.keyOf(kek), provable, head.origin)) return undefined
-  const own = slots.find(({ publicKey }) => publicKey === kek.slotKey)
-  return own?.kind === "recovery" ? "noProofForRecoveryKey" : "noProof"
+  const ownSlot = slots.find(({ publicKey }) => publicKey === kek.slotKey)
+  return ownSlot?.kind === "recovery" ? "noProofForRecoveryKey" : "noProof"
 }

@@ -1,9 +1,9 @@
 /**
- * Makes the data directory of a new cluster from a snapshot file (SPEC §16): a node that is started on it
- * goes on alone, and others join it empty.
+ * Creates the data directory of a new cluster from a snapshot file (SPEC §16). A node that starts on it is
+ * the only member, and other nodes join it with empty directories.
  *
- * What must never happen: a directory that is there before it is whole; one that the members of the old
- * cluster take for their own. Proof: `test/e2e/Snapshot.test.ts`.
+ * The directory appears only when it is complete. It has a new cluster id, so members of the old cluster
+ * never mistake it for their own. Proof: `test/e2e/Snapshot.test.ts`.
  */
 import { existsSync, readdirSync, renameSync, rmSync } from "node:fs"
 import { dirname } from "node:path"
@@ -48,9 +48,9 @@ export interface Options {
   readonly input: InputFile.Input
   readonly directory: string
   readonly nodeName: NodeName
-  /** The machines of the old cluster are destroyed, and its clients go on as they are. */
+  /** Keeps the old access files valid. Set it only if the old machines are destroyed. */
   readonly keepsAccess: boolean
-  /** Without it the KEK has to authenticate the file. */
+  /** By default the KEK has to authenticate the file. */
   readonly authentication?: SnapshotReading.Authentication
 }
 
@@ -129,19 +129,19 @@ export const restore = Effect.fnUntraced(function* (
 ) {
   const { directory } = options
   yield* requireUnused(directory)
-  const making = `${directory}.restoring-${process.pid}`
-  const restored = yield* restoreHere(options, report).pipe(
+  const temporary = `${directory}.restoring-${process.pid}`
+  const result = yield* restoreHere(options, report).pipe(
     // A program may run a node of its own, whose keystore and stores must not be reused here.
-    Effect.provide(partsIn(making), { local: true }),
+    Effect.provide(partsIn(temporary), { local: true }),
     Effect.scoped,
-    Effect.onError(() => Effect.sync(() => rmSync(making, { recursive: true, force: true })))
+    Effect.onError(() => Effect.sync(() => rmSync(temporary, { recursive: true, force: true })))
   )
   yield* Effect.sync(() => {
     if (existsSync(directory)) rmSync(directory, { recursive: true })
-    renameSync(making, directory)
+    renameSync(temporary, directory)
     LmdbFile.syncDirectory(dirname(directory))
   })
-  return restored
+  return result
 })
 
 const partsIn = (directory: string) =>
@@ -151,7 +151,7 @@ const partsIn = (directory: string) =>
     Layer.provideMerge(Layer.mergeAll(CsprngNode.layer, NodeConfigLive.layer()))
   )
 
-/** Into the stores that are given, which are empty. */
+/** Restores into the stores of the context, which must be empty. */
 export const restoreHere = Effect.fnUntraced(function* (
   {
     authentication = { allowsUnauthenticated: false },
@@ -168,27 +168,27 @@ export const restoreHere = Effect.fnUntraced(function* (
   const member = { nodeName, incarnation, address: undefined, pin }
   const staging = yield* Effect.flatMap(StateStore, (store) => store.stage)
   const old = new SnapshotState.SnapshotState()
-  let found: Pick<Restored, "head" | "isAuthenticated"> | undefined
+  let origin: Pick<Restored, "head" | "isAuthenticated"> | undefined
   let keyCount = 0
   const life = { clusterId, member, keepsAccess, level: yield* LevelLimit }
-  const begin = yield* Effect.cached(begun(staging, old, life))
+  const begin = yield* Effect.cached(writeState(staging, old, life))
   yield* report({ _tag: "Step", step: "copy" })
   const of = yield* SnapshotReading.read(InputFile.reporting(input, report), {
     authentication,
     begin: (head, isAuthenticated) =>
       Effect.sync(() => {
-        found = { head, isAuthenticated }
+        origin = { head, isAuthenticated }
       }),
     rows: (rows) =>
       Effect.gen(function* () {
-        const stored = rows.filter((row) => {
+        const storeRows = rows.filter((row) => {
           old.add(row)
           return row.table === "kv" || row.table === "leases"
         })
-        if (stored.length === 0) return
+        if (storeRows.length === 0) return
         yield* begin
-        keyCount += stored.filter(({ table }) => table === "kv").length
-        yield* staging.write(stored)
+        keyCount += storeRows.filter(({ table }) => table === "kv").length
+        yield* staging.write(storeRows)
       })
   })
   const level = yield* begin
@@ -197,20 +197,20 @@ export const restoreHere = Effect.fnUntraced(function* (
   const reader = yield* staging.complete
   yield* Effect.fromResult(SnapshotCheck.check(reader, { groupId: Node.groupId, clusterId, of }))
   yield* report({ _tag: "Step", step: "install" })
-  yield* counted(staging, { of, level, record: { nodeName, incarnation, clusterId } })
-  invariant(found !== undefined, "a snapshot that was read had a head")
-  return { ...found, keyCount, clusterId } satisfies Restored
+  yield* install(staging, { of, level, record: { nodeName, incarnation, clusterId } })
+  invariant(origin !== undefined, "a snapshot that was read had a head")
+  return { ...origin, keyCount, clusterId } satisfies Restored
 })
 
-/** Writes what stands in front of the store. Returns the level of the new cluster. */
-const begun = Effect.fnUntraced(function* (
+/** Writes the rows that precede the key-value store. Returns the level of the new cluster. */
+const writeState = Effect.fnUntraced(function* (
   staging: Staging,
   snapshot: SnapshotState.SnapshotState,
   life: Omit<SnapshotState.NewLife, "keys">
 ) {
   const old = yield* Effect.fromResult(snapshot.load(Node.groupId))
   invariant(old !== undefined, "a snapshot has a state")
-  const keys = yield* drawn(life.clusterId, old.sidecar.keys, old.applied.index)
+  const keys = yield* generateKeys(life.clusterId, old.sidecar.keys, old.applied.index)
   const state = SnapshotState.begun(old, { ...life, keys })
   const rows: ReadonlyArray<TableRow> = SnapshotState.rowsOf(state)
   yield* staging.write(rows)
@@ -218,28 +218,28 @@ const begun = Effect.fnUntraced(function* (
 })
 
 /**
- * New active keys, if the old cluster had any: whoever has those of the old one opens nothing new. The same
- * KEKs open them.
+ * Generates new active keys if the old cluster had keys, so that the old keys open no new data. The same
+ * KEKs open the new keys.
  */
-const drawn = Effect.fnUntraced(function* (
+const generateKeys = Effect.fnUntraced(function* (
   clusterId: ClusterId,
-  known: ReadonlyArray<WrappedKey>,
+  oldKeys: ReadonlyArray<WrappedKey>,
   createdIndex: LogIndex
 ) {
-  if (known.length === 0) return undefined
+  if (oldKeys.length === 0) return undefined
   const keystore = yield* Keystore
-  const taken = new Set<KeyId>(known.map(({ id }) => id))
+  const usedIds = new Set<KeyId>(oldKeys.map(({ id }) => id))
   const draw = Effect.fnUntraced(function* (purpose: WrappedKey["purpose"]) {
-    const drawing = { purpose, clusterId, taken, beside: known[0]!.wrapped }
+    const drawing = { purpose, clusterId, taken: usedIds, beside: oldKeys[0]!.wrapped }
     const { keyId: id, wrapped } = yield* keystore.draw(drawing)
-    taken.add(id)
+    usedIds.add(id)
     return { id, purpose, clusterId, wrapped, createdIndex }
   })
   return { storage: yield* draw("storage"), raft: yield* draw("raft") }
 })
 
-/** From here on it is the directory of a member. */
-const counted = Effect.fnUntraced(function* (
+/** Installs the staged state. Afterwards the directory belongs to a member. */
+const install = Effect.fnUntraced(function* (
   staging: Staging,
   {
     level,

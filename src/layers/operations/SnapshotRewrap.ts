@@ -1,8 +1,8 @@
 /**
- * Makes a snapshot file that the KEKs of today open, out of one that an old KEK opens (SPEC §16).
+ * Copies a snapshot that an old KEK opens into a file that the current KEKs open (SPEC §16).
  *
- * It needs no KEK but the old one: the cluster says for which slots. Keys and values stay as they are. What
- * must never happen: a file that looks right and lacks something. Proof: `test/e2e/RecoveryKey.test.ts`.
+ * Only the old KEK is needed, because the cluster supplies the public halves of the current KEKs. Keys and
+ * values do not change. An incomplete copy never looks valid. Proof: `test/e2e/RecoveryKey.test.ts`.
  */
 import { randomFillSync, randomInt } from "node:crypto"
 import * as Data from "effect/Data"
@@ -28,7 +28,7 @@ import * as SnapshotVerify from "./SnapshotVerify.ts"
 
 const groupId = 0 as GroupId
 
-/** Everyone can read it, whatever KEKs there are. */
+/** The snapshot is plaintext, so no KEK protects it. */
 export class SnapshotInClear extends Data.TaggedError("SnapshotInClear")<{
   readonly path: string
 }> {
@@ -42,7 +42,7 @@ export interface Options {
   readonly out: string
   readonly slots: ReadonlyArray<KeySlot>
   readonly authentication: SnapshotReading.Authentication
-  /** The cluster proves a file that begins so. The new KEK need not be at hand here. */
+  /** Asks the cluster to prove a file with these first bytes, so the new KEK is not needed here. */
   readonly prove: (begin: Uint8Array) => Effect.Effect<SnapshotProof.Origin>
 }
 
@@ -51,15 +51,15 @@ export const rewrap = Effect.fnUntraced(function* (options: Options) {
   return yield* NewFile.write(out, (write) =>
     Effect.gen(function* () {
       const state = new SnapshotState.SnapshotState()
-      let writing: Writing | undefined
+      let writing: Writer | undefined
       let head: Head | undefined
       let wasAuthenticated = false
-      /** Once all rows in front of those of sessions and the store have come. */
+      /** Starts the new file. Runs after all rows that precede the sessions and the store have been read. */
       const begin = Effect.fnUntraced(function* (of: SnapshotOf) {
         invariant(head !== undefined, "a file has a head in front of its rows")
         const keys = yield* SnapshotVerify.keysOf(path, state)
-        const small = yield* rewrapped(state, keys, slots)
-        writing = new Writing({ of, small, ...(yield* begun(head, options)) })
+        const small = yield* rewrapKeys(state, keys, slots)
+        writing = new Writer({ of, small, ...(yield* makeHead(head, options)) })
         for (const piece of writing.begin()) yield* write(piece)
         return writing
       })
@@ -67,18 +67,18 @@ export const rewrap = Effect.fnUntraced(function* (options: Options) {
         authentication,
         accept: ({ slot }) =>
           slot === undefined ? Effect.fail(new SnapshotInClear({ path })) : Effect.void,
-        begin: (found, isAuthenticated) =>
+        begin: (oldHead, isAuthenticated) =>
           Effect.sync(() => {
-            head = found
+            head = oldHead
             wasAuthenticated = isAuthenticated
           }),
         rows: (rows, of) =>
           Effect.gen(function* () {
             for (const row of rows) state.add(row)
-            const later = rows.filter(({ table }) => SnapshotState.isLarge(table))
-            if (later.length === 0) return
-            const now = writing ?? (yield* begin(of))
-            for (const piece of now.rows(later)) yield* write(piece)
+            const largeRows = rows.filter(({ table }) => SnapshotState.isLarge(table))
+            if (largeRows.length === 0) return
+            const writer = writing ?? (yield* begin(of))
+            for (const piece of writer.rows(largeRows)) yield* write(piece)
           })
       })
       const last = writing ?? (yield* begin(of))
@@ -90,14 +90,14 @@ export const rewrap = Effect.fnUntraced(function* (options: Options) {
 
 type Slots = ReadonlyArray<KeySlot>
 
-interface Begun {
+interface NewHead {
   readonly head: Head
   readonly key: DataKey
 }
 
-/** The same snapshot under a key of its own, with the proofs of the cluster. */
-const begun = Effect.fnUntraced(function* (old: Head, { prove, slots }: Options) {
-  const key = drawn(old)
+/** Returns the head of the new file, with a new key and the cluster's proofs. */
+const makeHead = Effect.fnUntraced(function* (old: Head, { prove, slots }: Options) {
+  const key = generateKey(old)
   const slot = { keyId: key.id, wrapped: SlottedDek.seal({ slots, isExposed: false }, key) }
   const head: Head = { ...old, slot, origin: SnapshotProof.unknown }
   const begin = SnapshotFile.provable(head)
@@ -106,11 +106,11 @@ const begun = Effect.fnUntraced(function* (old: Head, { prove, slots }: Options)
   const isOpen = kek !== undefined && slots.some(({ publicKey }) => publicKey === kek.slotKey)
   const own = isOpen ? [SnapshotProof.prove(SnapshotProof.keyOf(kek), begin)] : []
   const proofs = origin.proofs.length > 0 ? origin.proofs : own
-  return { head: { ...head, origin: { ...origin, proofs } }, key } satisfies Begun
+  return { head: { ...head, origin: { ...origin, proofs } }, key } satisfies NewHead
 })
 
-/** All but the sessions and the store, with every data key for these slots. */
-const rewrapped = Effect.fnUntraced(function* (
+/** Returns all rows except the sessions and the store, with every data key wrapped for these slots. */
+const rewrapKeys = Effect.fnUntraced(function* (
   snapshot: SnapshotState.SnapshotState,
   keys: ReadonlyMap<KeyId, DataKey>,
   slots: Slots
@@ -127,21 +127,21 @@ const rewrapped = Effect.fnUntraced(function* (
   return SnapshotState.rowsOf(state)
 })
 
-/** Nobody has sealed anything with it. */
-const drawn = ({ clusterId }: Head): DataKey =>
+/** Generates the key of the new file. */
+const generateKey = ({ clusterId }: Head): DataKey =>
   new DataKey(
     { id: randomInt(1, 2 ** 32) as KeyId, purpose: "storage", clusterId },
     randomFillSync(new Uint8Array(keyBytes))
   )
 
-interface Parts extends Begun {
+interface Parts extends NewHead {
   readonly of: SnapshotOf
   readonly small: ReadonlyArray<TableRow>
 }
 
-/** Mutable: writes one file. */
-class Writing {
-  /** Can a KEK of the cluster authenticate it? */
+/** Encodes one file. Mutable. */
+class Writer {
+  /** True if a KEK of the cluster can authenticate the file. */
   readonly isProven: boolean
   private readonly encoder: SnapshotEncoder
   private readonly file: SnapshotFile.SnapshotFileWriter

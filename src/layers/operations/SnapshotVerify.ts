@@ -1,6 +1,6 @@
 /**
- * Opens everything in a snapshot file: each key of the cluster, and each value under the one that has
- * sealed it (SPEC §16). Proof: `test/e2e/Snapshot.test.ts`.
+ * Verifies a snapshot file by opening every data key and every sealed value in it (SPEC §16). Proof:
+ * `test/e2e/Snapshot.test.ts`.
  */
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
@@ -19,7 +19,7 @@ import * as SnapshotReading from "./SnapshotReading.ts"
 
 const groupId = 0 as GroupId
 
-/** Of so many values; the file as a whole is what was written. */
+/** Some values do not open, although the file itself is intact. */
 export class SnapshotValuesUnreadable extends Data.TaggedError("SnapshotValuesUnreadable")<{
   readonly unreadable: number
   readonly keyCount: number
@@ -36,12 +36,12 @@ export const verify = Effect.fnUntraced(function* (
   const state = new SnapshotState()
   const counts = { keyCount: 0, sealedCount: 0, unreadable: 0 }
   const keys = yield* Effect.cached(keysOf(path, state))
-  const look = (row: TableRow, known: ReadonlyMap<KeyId, DataKey>) => {
+  const checkRow = (row: TableRow, dataKeys: ReadonlyMap<KeyId, DataKey>) => {
     counts.keyCount += 1
     const value = Value.decode(row.value)
     const isSealed = Result.isSuccess(value) && value.success.isSealed
     if (isSealed) counts.sealedCount += 1
-    if (!isReadable(row, value, known)) counts.unreadable += 1
+    if (!isReadable(row, value, dataKeys)) counts.unreadable += 1
   }
   let authenticated = false
   yield* SnapshotReading.read(yield* SnapshotReading.opened(path), {
@@ -53,39 +53,39 @@ export const verify = Effect.fnUntraced(function* (
     rows: (rows) =>
       Effect.gen(function* () {
         for (const row of rows) state.add(row)
-        const stored = rows.filter(({ table }) => table === "kv")
-        if (stored.length === 0) return
-        const known = yield* keys
-        for (const row of stored) look(row, known)
+        const storeRows = rows.filter(({ table }) => table === "kv")
+        if (storeRows.length === 0) return
+        const dataKeys = yield* keys
+        for (const row of storeRows) checkRow(row, dataKeys)
       })
   })
-  const { unreadable, ...found } = counts
+  const { unreadable, ...totals } = counts
   const dekCount = (yield* keys).size
   if (unreadable > 0) {
-    return yield* new SnapshotValuesUnreadable({ unreadable, keyCount: found.keyCount })
+    return yield* new SnapshotValuesUnreadable({ unreadable, keyCount: totals.keyCount })
   }
-  return { ...found, dekCount, authenticated }
+  return { ...totals, dekCount, authenticated }
 })
 
 const isReadable = (
   { key }: TableRow,
   value: ReturnType<typeof Value.decode>,
-  known: ReadonlyMap<KeyId, DataKey>
+  dataKeys: ReadonlyMap<KeyId, DataKey>
 ): boolean => {
   if (Result.isFailure(value)) return false
   const { bytes, isSealed, revision } = value.success
   if (!isSealed) return true
   const place = { groupId, revision, storeKey: key }
-  return Result.isSuccess(StorageEnvelope.open({ ...place, keys: (id) => known.get(id) }, bytes))
+  return Result.isSuccess(StorageEnvelope.open({ ...place, keys: (id) => dataKeys.get(id) }, bytes))
 }
 
-/** Every data key of the cluster, unwrapped. */
+/** Unwraps every data key of the cluster. */
 export const keysOf = Effect.fnUntraced(function* (path: string, snapshot: SnapshotState) {
   const state = yield* Effect.fromResult(snapshot.load(groupId))
   invariant(state !== undefined, "a snapshot has a state")
   const wrapped = state.sidecar.keys
-  const known = new Map<KeyId, DataKey>()
-  if (wrapped.length === 0) return known
+  const dataKeys = new Map<KeyId, DataKey>()
+  if (wrapped.length === 0) return dataKeys
   const kek = yield* Effect.flatMap(KekProvider, ({ load }) => load)
   if (kek === undefined) return yield* new SnapshotReading.SnapshotKeyMissing()
   for (const identity of wrapped) {
@@ -93,7 +93,7 @@ export const keysOf = Effect.fnUntraced(function* (path: string, snapshot: Snaps
     if (Result.isFailure(key)) {
       return yield* new KekMismatch({ keyIds: [identity.id], opening: { kind: "snapshot", path } })
     }
-    known.set(identity.id, key.success)
+    dataKeys.set(identity.id, key.success)
   }
-  return known
+  return dataKeys
 })

@@ -1,17 +1,17 @@
 /**
- * Why the operating system refused something, in its own words.
+ * Extracts the operating system's reason from an error.
  *
- * Effect's `PlatformError` says which call failed; that a disk is full or a file is missing is only in
- * its cause, and the operator needs that. Proof: `test/e2e/KvTransfer.test.ts`.
+ * Effect's `PlatformError` says which call failed. The reason that an operator needs, such as a full disk
+ * or a missing file, is only in its cause. Proof: `test/e2e/KvTransfer.test.ts`.
  */
 
-/** Has whoever read from the pipe stopped? */
+/** Returns true if the reader of a pipe has closed it. */
 export const isReaderGone = (error: Error): boolean =>
   [error, error.cause].some(
     (each) => each instanceof Error && "code" in each && each.code === "EPIPE"
   )
 
-/** The message of the cause if there is one, else of the error. */
+/** Returns the message of the cause if there is one, otherwise the error's own message. */
 export const of = (error: Error): string => {
   const { cause, message } = error
   return cause instanceof Error && cause.message !== "" ? cause.message : message

@@ -1,7 +1,7 @@
 /**
- * `sealog encryption audit`: is everything encrypted, on every member (SPEC §18)?
+ * `sealog encryption audit` checks that everything is encrypted on every member (SPEC §18).
  *
- * What must never happen: exit code 0 while something is in clear, or while a member has not answered. Proof:
+ * The exit code is 0 only if every member has answered and none holds plaintext. Proof:
  * `test/e2e/Audit.test.ts`, `test/layers/command/encryption/AuditTable.test.ts`.
  */
 import * as Command from "effect/cli/Command"
@@ -17,16 +17,16 @@ import * as Output from "../Output.ts"
 import * as Progress from "../Progress.ts"
 import * as AuditTable from "./AuditTable.ts"
 
-/** Of a member, with its time as people and programs read it. */
+/** Returns a member's part of the JSON answer, with the time in ISO format. */
 const jsonOf = (member: AuditedMember) => {
-  const { audit, ...known } = member
-  if (audit === undefined) return { ...known, isClean: false }
-  const { atMillis, clusterId: _, memberId: _id, nodeName: _name, ...found } = audit
+  const { audit, ...identity } = member
+  if (audit === undefined) return { ...identity, isClean: false }
+  const { atMillis, clusterId: _, memberId: _id, nodeName: _name, ...findings } = audit
   return {
-    ...known,
+    ...identity,
     isClean: EncryptionAudit.isCleanMember(member),
     at: new Date(atMillis).toISOString(),
-    ...found,
+    ...findings,
     left: MemberAudit.leftOf(audit)
   }
 }
@@ -56,8 +56,8 @@ export const answerOf = (audit: ClusterAudit) => {
 export const command = Command.make(
   "audit",
   Client.flags,
-  Effect.fnUntraced(function* (given) {
-    const client = yield* Client.connect(given)
+  Effect.fnUntraced(function* (flags) {
+    const client = yield* Client.connect(flags)
     const audit = yield* Effect.scoped(
       Effect.andThen(showProgress(client), EncryptionAudit.run(client))
     )

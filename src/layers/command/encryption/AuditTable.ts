@@ -14,19 +14,19 @@ import * as Output from "../Output.ts"
 type Audit = MemberAudit.MemberAudit
 type Row = readonly [name: string, cell: (audit: Audit) => string | number]
 
-const inClear = ({ clearCount, unreadableCount }: SealCount) =>
+const plaintextCell = ({ clearCount, unreadableCount }: SealCount) =>
   unreadableCount === 0 ? clearCount : `${clearCount}, ${unreadableCount} damaged`
 
-const proven = (reason: FileHistory.Reason | undefined) =>
+const proofCell = (reason: FileHistory.Reason | undefined) =>
   reason === undefined ? "clean" : "not proven"
 
 const rows: ReadonlyArray<Row> = [
   ["looked at, as of index", ({ appliedIndex }) => appliedIndex],
-  ["log entries in clear", ({ entries }) => inClear(entries)],
-  ["values in clear", ({ values }) => inClear(values)],
-  ["recorded results in clear", ({ results }) => inClear(results)],
-  ["old bytes in the log's file", ({ logMayKeep }) => proven(logMayKeep)],
-  ["old bytes in the state's file", ({ stateMayKeep }) => proven(stateMayKeep)],
+  ["log entries in clear", ({ entries }) => plaintextCell(entries)],
+  ["values in clear", ({ values }) => plaintextCell(values)],
+  ["recorded results in clear", ({ results }) => plaintextCell(results)],
+  ["old bytes in the log's file", ({ logMayKeep }) => proofCell(logMayKeep)],
+  ["old bytes in the state's file", ({ stateMayKeep }) => proofCell(stateMayKeep)],
   ["other files beside them", ({ remains }) => remains.length]
 ]
 
@@ -36,7 +36,7 @@ const kinds = [
   ["results", "recorded results"]
 ] as const
 
-/** What needs a key that is to be retired: one row for each kind and key. */
+/** Returns one row for each kind of data and each key, which shows whether a key can be retired. */
 const keyRows = (audits: ReadonlyArray<Audit>): ReadonlyArray<Row> =>
   kinds.flatMap(([kind, name]) =>
     [...new Set(audits.flatMap((audit) => audit[kind].sealed.map(({ keyId }) => keyId)))]

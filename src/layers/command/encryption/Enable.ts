@@ -1,9 +1,8 @@
 /**
- * `sealog encryption enable`: the whole way from clear to "nothing is left in clear" (SPEC §12, §18).
+ * `sealog encryption enable` asks for a confirmation and a backup, runs `EncryptEverything`, and renders
+ * its events (SPEC §12, §18).
  *
- * It takes the steps of the single commands, each of which is done once however often it is asked for. So it
- * can be stopped at any point and given again. What must never happen: a cutover that nobody has confirmed,
- * or that the dry run has refused; exit code 0 while something is left. Proof:
+ * Nothing changes without a confirmation, and the exit code is 0 only if the audit is clean. Proof:
  * `test/e2e/EncryptionEnable.test.ts`.
  */
 import * as Command from "effect/cli/Command"
@@ -24,7 +23,7 @@ import * as Scrub from "./Scrub.ts"
 
 type Client = RpcClientSocket.Client
 
-/** In their order, and what each is for. */
+/** The title and the purpose of each step. */
 const steps = {
   storageEnvelope: ["storage envelope", "values written from now on are sealed"],
   dryRun: ["dry run of the cutover", "every node says whether it can take part"],
@@ -83,23 +82,23 @@ const rendererOf = (client: Client) => {
   }
 }
 
-/** What is left, and what it means. */
-const announcementOf = (done: ReadonlySet<Step>): string => {
+/** Lists the steps, after a warning if any remaining step changes the cluster. */
+const announcementOf = (completed: ReadonlySet<Step>): string => {
   const lines = names.map((name, at) => {
     const [title, purpose] = steps[name]
-    return `  ${at + 1}. ${title}: ${done.has(name) ? "done already, skipped" : purpose}`
+    return `  ${at + 1}. ${title}: ${completed.has(name) ? "done already, skipped" : purpose}`
   })
-  return [...(isWayLeft(done) ? [warning] : []), ...lines].join("\n")
+  return [...(hasChangesLeft(completed) ? [warning] : []), ...lines].join("\n")
 }
 
-/** An audit changes nothing. */
-const isWayLeft = (done: ReadonlySet<Step>) =>
-  names.some((name) => name !== "audit" && !done.has(name))
+/** The audit does not count, because it changes nothing. */
+const hasChangesLeft = (completed: ReadonlySet<Step>) =>
+  names.some((name) => name !== "audit" && !completed.has(name))
 
-/** Whoever is asked and names no file has a backup already. */
-const askedForBackup = Effect.map(
+/** An empty answer means that the operator already has a backup. */
+const askForBackup = Effect.map(
   Confirmation.typed("Back up first, into which new file? (nothing: you have a backup)"),
-  (typed) => typed.trim() || undefined
+  (answer) => answer.trim() || undefined
 )
 
 export const command = Command.make(
@@ -114,19 +113,19 @@ export const command = Command.make(
     ),
     isConfirmed: Confirmation.isGiven
   },
-  Effect.fnUntraced(function* ({ backup, isConfirmed, ...given }) {
-    const client = yield* CommandClient.connect(given)
-    const done = yield* EncryptEverything.completedSteps(client)
-    if (isWayLeft(done)) yield* Confirmation.possible(isConfirmed)
-    yield* Output.log(announcementOf(done))
-    const isAsked = isWayLeft(done) && !isConfirmed
+  Effect.fnUntraced(function* ({ backup, isConfirmed, ...flags }) {
+    const client = yield* CommandClient.connect(flags)
+    const completed = yield* EncryptEverything.completedSteps(client)
+    if (hasChangesLeft(completed)) yield* Confirmation.possible(isConfirmed)
+    yield* Output.log(announcementOf(completed))
+    const isAsked = hasChangesLeft(completed) && !isConfirmed
     if (isAsked) yield* Confirmation.ask("Encrypt the cluster?")
-    // Only before it begins: whoever gives the command again has the backup of the first time.
-    const path = done.has("storageEnvelope")
+    // The backup is made only before the first step. A repeated command keeps the backup of the first run.
+    const path = completed.has("storageEnvelope")
       ? undefined
-      : (backup ?? (isAsked ? yield* askedForBackup : undefined))
-    const saved = path === undefined ? undefined : yield* Snapshot.backup(client, path)
-    if (saved !== undefined) yield* Output.log(saved.text)
+      : (backup ?? (isAsked ? yield* askForBackup : undefined))
+    const backupAnswer = path === undefined ? undefined : yield* Snapshot.backup(client, path)
+    if (backupAnswer !== undefined) yield* Output.log(backupAnswer.text)
     const result = yield* Progress.follow(EncryptEverything.make(client), rendererOf(client))
     const audit = Audit.answerOf(result.audit)
     yield* Output.answer({
@@ -134,7 +133,7 @@ export const command = Command.make(
         ...result,
         dryRun: Phases.rehearsal(result.dryRun).json,
         audit: audit.json,
-        ...(saved === undefined ? {} : { backup: saved.json })
+        ...(backupAnswer === undefined ? {} : { backup: backupAnswer.json })
       },
       text: audit.text
     })

@@ -1,9 +1,9 @@
 /**
- * `sealog encryption …`: the phases, one way (SPEC §2, §12).
+ * `sealog encryption …` shows and advances the encryption phases (SPEC §2, §12).
  *
- * Both enables are idempotent: called again they say so, with the original index. So the command asks
- * again by itself, for a minute, where the outcome is open. There is no way back, and `disable` says
- * that. Proof: `test/e2e/Admin.test.ts`.
+ * Both enable commands are idempotent: a second call reports the original index. They therefore retry for a
+ * minute while the outcome is unknown. Encryption cannot be turned off, and `disable` only says so. Proof:
+ * `test/e2e/Admin.test.ts`.
  */
 
 import * as Argument from "effect/cli/Argument"
@@ -33,14 +33,14 @@ import * as Tables from "./Tables.ts"
 const status = Command.make(
   "status",
   Client.flags,
-  Effect.fnUntraced(function* (given) {
-    const client = yield* Client.connect(given)
-    const own = yield* client.encryptionStatus
+  Effect.fnUntraced(function* (input) {
+    const client = yield* Client.connect(input)
+    const localStatus = yield* client.encryptionStatus
     const nodes = (yield* client.encryptionSurvey).map((node) =>
-      node.id === own.memberId ? reachedAt(node, client.endpoint()) : node
+      node.id === localStatus.memberId ? reachedAt(node, client.endpoint()) : node
     )
     yield* Output.answer({
-      json: { ...own, nodes },
+      json: { ...localStatus, nodes },
       text: Tables.textOf(nodes)
     })
   }, Effect.scoped)
@@ -48,21 +48,21 @@ const status = Command.make(
   Command.withDescription("Show phase, keys, epochs, barrier and the last cutover of every node")
 )
 
-/** A node does not know at which of its addresses its clients reach it. */
+/** Uses the address that this client dialled, because a node does not know how its clients reach it. */
 const reachedAt = (node: SurveyedNode, endpoint: string | undefined): SurveyedNode =>
   endpoint === undefined ? node : { ...node, endpoint }
 
 const enableStorageEnvelope = Command.make(
   "enable-storage-envelope",
   Client.flags,
-  Effect.fnUntraced(function* (given) {
-    const client = yield* Client.connect(given)
+  Effect.fnUntraced(function* (input) {
+    const client = yield* Client.connect(input)
     const outcome = yield* Progress.untilAnswered(RpcIdempotent.ask(client.enableStorageEnvelope))
     yield* Output.answer(Phases.storageEnvelope(outcome))
   }, Effect.scoped)
 ).pipe(Command.withDescription("Phase 0 to 1: seal values in the state store"))
 
-/** Fails like the cutover would. */
+/** Runs the dry run, and fails with the error that the cutover would fail with. */
 const rehearse = Effect.fnUntraced(function* (client: RpcClientSocket.Client) {
   const { failure, json, text } = Phases.rehearsal(yield* client.cutoverDryRun)
   const refusal = failure === undefined ? {} : Failure.jsonOf(failure)
@@ -79,9 +79,9 @@ const enableRaftEnvelope = Command.make(
       Flag.withDefault(false)
     )
   },
-  Effect.fnUntraced(function* (given) {
-    const client = yield* Client.connect(given)
-    if (given.dryRun) return yield* rehearse(client)
+  Effect.fnUntraced(function* (input) {
+    const client = yield* Client.connect(input)
+    if (input.dryRun) return yield* rehearse(client)
     const outcome = yield* Progress.untilAnswered(RpcIdempotent.ask(client.enableRaftEnvelope))
     yield* Output.answer(Phases.raftEnvelope(outcome))
   }, Effect.scoped)
@@ -94,7 +94,7 @@ const replaces = Flag.optional(
   Flag.Int("replaces").pipe(
     Flag.filterMap(
       Option.liftPredicate(Schema.is(KeyId)),
-      (given) => `Expected the id of a key, not ${given}`
+      (input) => `Expected the id of a key, not ${input}`
     ),
     Flag.withDescription("rotate only if this key is the active one still: a command to repeat")
   )
@@ -103,21 +103,21 @@ const replaces = Flag.optional(
 const rotateDek = Command.make(
   "rotate-dek",
   { purpose, replaces, ...Client.flags },
-  Effect.fnUntraced(function* (given) {
-    const client = yield* Client.connect(given)
-    const { purpose } = given
-    const done = yield* client
+  Effect.fnUntraced(function* (input) {
+    const client = yield* Client.connect(input)
+    const { purpose } = input
+    const rotation = yield* client
       .rotateDek(
-        Option.match(given.replaces, {
+        Option.match(input.replaces, {
           onNone: () => ({ purpose }),
           onSome: (replaces) => ({ purpose, replaces })
         })
       )
       .pipe(Progress.untilAnswered)
-    const { index, keyId, replacedKeyId } = done
+    const { index, keyId, replacedKeyId } = rotation
     yield* Output.answer({
-      json: done,
-      text: done.wasAlreadyRotated
+      json: rotation,
+      text: rotation.wasAlreadyRotated
         ? `${purpose} key ${replacedKeyId} was already rotated; key ${keyId} is active, since index ${index}`
         : `${purpose} key ${replacedKeyId} rotated at index ${index}; key ${keyId} is active, and ${replacedKeyId} stays for reading`
     })
@@ -130,7 +130,7 @@ const retireDek = Command.make(
     keyId: Argument.Int("key").pipe(
       Argument.filterMap(
         Option.liftPredicate(Schema.is(KeyId)),
-        (given) => `Expected the id of a key, not ${given}`
+        (input) => `Expected the id of a key, not ${input}`
       )
     ),
     locksOutClients: Flag.Boolean("lock-out-clients").pipe(
@@ -139,9 +139,9 @@ const retireDek = Command.make(
     ),
     ...Client.flags
   },
-  Effect.fnUntraced(function* (given) {
-    const { keyId, locksOutClients } = given
-    const client = yield* Client.connect(given)
+  Effect.fnUntraced(function* (input) {
+    const { keyId, locksOutClients } = input
+    const client = yield* Client.connect(input)
     yield* Effect.scoped(
       Effect.andThen(Audit.showProgress(client), client.retireDek(keyId, { locksOutClients }))
     )
@@ -154,7 +154,7 @@ const retireDek = Command.make(
   }, Effect.scoped)
 ).pipe(Command.withDescription("Forget a data key, once no member has anything under it"))
 
-/** No node need be asked; an endpoint is taken as by the other commands. */
+/** Contacts no node, but accepts the same flags as the other commands. */
 const disable = Command.make("disable", Client.flags, () =>
   Effect.fail(new EncryptionDisableUnsupported({}))
 ).pipe(Command.withDescription("Refuses: there is no way back"))

@@ -1,8 +1,9 @@
 /**
- * `sealog encryption recovery verify`: does that KEK open everything, with no node running (SPEC §18)?
+ * `sealog encryption recovery verify` checks that a KEK opens everything, without a running node (SPEC
+ * §18).
  *
- * For the drill with the recovery key: on a copy of a data directory, or on a snapshot file. Nothing is
- * changed. Proof: `test/e2e/RecoveryKey.test.ts`.
+ * Use it to test a recovery key on a copy of a data directory or on a snapshot file. It changes nothing.
+ * Proof: `test/e2e/RecoveryKey.test.ts`.
  */
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
@@ -15,7 +16,7 @@ import * as Output from "../Output.ts"
 import * as Progress from "../Progress.ts"
 import * as Snapshot from "../Snapshot.ts"
 
-/** There has to be something to open, and one thing at a time. */
+/** Exactly one of `--data-dir` and `--file` is required. */
 export class NothingToOpen extends Data.TaggedError("NothingToOpen") {
   override get message() {
     return "give either --data-dir with a copy of a data directory, or --file with a snapshot"
@@ -34,20 +35,20 @@ const verify = Command.make(
     fingerprint: Snapshot.fingerprint,
     ...KekSource.flags
   },
-  Effect.fnUntraced(function* ({ directory, file, fingerprint, ...given }) {
-    const kek = yield* KekSource.load(given)
+  Effect.fnUntraced(function* ({ directory, file, fingerprint, ...flags }) {
+    const kek = yield* KekSource.load(flags)
     if ((directory === undefined) === (file === undefined)) return yield* new NothingToOpen()
     const { ofDirectory, ofFile } = yield* Effect.promise(
       () => import("../../operations/RecoveryDrill.ts")
     )
-    const opened =
+    const result =
       directory === undefined
         ? yield* Progress.metered(ofFile(file!, kek, fingerprint))
         : { ...(yield* ofDirectory(directory, kek)), authenticated: undefined }
-    const { authenticated, clusterId, dataKeys } = opened
+    const { authenticated, clusterId, dataKeys } = result
     const note = authenticated === false ? `; ${Snapshot.unauthenticatedNote}` : ""
     yield* Output.answer({
-      json: opened,
+      json: result,
       text: `that KEK opens all ${dataKeys} data keys of cluster ${clusterId}${note}`
     })
   })

@@ -1,9 +1,9 @@
 /**
- * `sealog encryption rewrite`: seals anew what the state has in clear or under an old key, and waits until
- * nothing is left (SPEC §18).
+ * `sealog encryption rewrite` seals all plaintext and all data under old keys with the active key, and
+ * waits for the end (SPEC §18).
  *
- * The cluster does it by itself: who stops the command stops nothing, and who gives it again sees how far it
- * is. Proof: `test/e2e/Rewrite.test.ts`.
+ * The cluster does the work, so stopping the command does not stop the rewrite. Running the command again
+ * shows the progress. Proof: `test/e2e/Rewrite.test.ts`.
  */
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
@@ -40,17 +40,17 @@ export const command = Command.make(
       Flag.withDefault(false)
     )
   },
-  Effect.fnUntraced(function* (given) {
-    const client = yield* Client.connect(given)
-    const begun = yield* Progress.untilAnswered(RpcIdempotent.ask(client.rewrite))
-    if (given.detach) {
+  Effect.fnUntraced(function* (flags) {
+    const client = yield* Client.connect(flags)
+    const start = yield* Progress.untilAnswered(RpcIdempotent.ask(client.rewrite))
+    if (flags.detach) {
       return yield* Output.answer({
-        json: begun,
-        text: `begun: everything comes under key ${begun.keyId}; \`encryption status\` says how far it is`
+        json: start,
+        text: `begun: everything comes under key ${start.keyId}; \`encryption status\` says how far it is`
       })
     }
     const status = yield* EncryptEverything.awaitRewrite(client, show)
-    yield* Output.answer({ json: { ...begun, ...status }, text: textOf(status) })
+    yield* Output.answer({ json: { ...start, ...status }, text: textOf(status) })
   }, Effect.scoped)
 ).pipe(
   Command.withDescription(

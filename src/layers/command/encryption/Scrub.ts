@@ -1,7 +1,5 @@
 /**
- * `sealog encryption scrub`: every member writes its files anew, one after the other (SPEC §18).
- *
- * What must never happen: two members at it at once; success told while one is left. Proof:
+ * `sealog encryption scrub` runs `RollingScrub` and renders its events (SPEC §18). Proof:
  * `test/e2e/Scrub.test.ts`.
  */
 import * as Command from "effect/cli/Command"
@@ -67,8 +65,8 @@ export const command = Command.make(
       Flag.withDefault(false)
     )
   },
-  Effect.fnUntraced(function* ({ again, ...given }) {
-    const client = yield* CommandClient.connect(given)
+  Effect.fnUntraced(function* ({ again, ...flags }) {
+    const client = yield* CommandClient.connect(flags)
     const result = yield* Progress.rendering(
       (event: RollingScrub.Event) => show(client, event),
       (report) => RollingScrub.run(client, { again }, report)

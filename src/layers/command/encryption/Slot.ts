@@ -1,11 +1,10 @@
 /**
- * `sealog encryption slot list|add|remove` and `sealog encryption rotate-kek`: which KEKs open the cluster
- * (SPEC §18).
+ * `sealog encryption slot list|add|remove` and `sealog encryption rotate-kek` manage the KEKs that open the
+ * cluster (SPEC §18).
  *
- * A KEK never leaves the machine on which the command runs: the cluster gets its public half. What must never
- * happen: an operator removes an old KEK that a member may still need; a recovery key opens the cluster and
- * nobody has its digits. Proof: `test/e2e/RotateKek.test.ts`,
- * `test/layers/command/encryption/Slot.test.ts`.
+ * A KEK never leaves the machine that runs the command: the cluster receives only its public half. The
+ * operator is warned while a member may still need an old KEK. A recovery key is always shown if its slot
+ * may exist. Proof: `test/e2e/RotateKek.test.ts`, `test/layers/command/encryption/Slot.test.ts`.
  */
 import { randomFillSync } from "node:crypto"
 import * as Cause from "effect/Cause"
@@ -72,8 +71,8 @@ const waitsText = (names: ReadonlyArray<string>): string =>
 const list = Command.make(
   "list",
   CommandClient.flags,
-  Effect.fnUntraced(function* (given) {
-    const client = yield* CommandClient.connect(given)
+  Effect.fnUntraced(function* (flags) {
+    const client = yield* CommandClient.connect(flags)
     const nodes = yield* client.encryptionSurvey
     yield* Output.answer({ json: SlotTables.jsonOf(nodes), text: SlotTables.textOf(nodes) })
   }, Effect.scoped)
@@ -88,8 +87,8 @@ const recovery = Flag.Boolean("recovery").pipe(
   Flag.withDefault(false)
 )
 
-/** Its KEK is made here, and nobody keeps it but who reads it. */
-const drawnRecovery = Effect.sync(() => {
+/** Generates a recovery key. It is shown to the operator and stored nowhere. */
+const generateRecoveryKey = Effect.sync(() => {
   const entropy = randomFillSync(Buffer.allocUnsafeSlow(RecoveryKey.entropyBytes))
   const { slotKey } = new KeyEncryptionKey(RecoveryKey.kekOf(entropy))
   const recoveryKey = RecoveryKey.textOf(entropy)
@@ -97,27 +96,27 @@ const drawnRecovery = Effect.sync(() => {
   return { recoveryKey, publicKey: slotKey }
 })
 
-/** Half of the digits are 128 bits, which is enough. */
+/** Shows half of the digits: 128 bits are enough. */
 const fingerprintText = (fingerprint: string | undefined): string =>
   fingerprint
     ? `\nwrite down the fingerprint of the cluster too: to restore with this key alone, pass --fingerprint ${fingerprint.slice(0, 32)}`
     : ""
 
-const added = Effect.fnUntraced(function* (client: Client, slot: KeySlot) {
-  const done = yield* Progress.untilAnswered(RpcIdempotent.ask(client.addSlot(slot)))
-  return { ...slot, ...done }
+const addSlot = Effect.fnUntraced(function* (client: Client, slot: KeySlot) {
+  const outcome = yield* Progress.untilAnswered(RpcIdempotent.ask(client.addSlot(slot)))
+  return { ...slot, ...outcome }
 })
 
-/** Of a slot that may be there although the request for it has failed, or was interrupted. */
-const isMaybeThere = (cause: Cause.Cause<{ readonly _tag: string }>): boolean =>
+/** Returns true if the slot may exist although the request failed or was interrupted. */
+const mayExist = (cause: Cause.Cause<{ readonly _tag: string }>): boolean =>
   Option.match(Cause.findErrorOption(cause), { onNone: () => true, onSome: FailureMeaning.isOpen })
 
 /**
- * Shows the digits before the slot is there. Programs get one answer, at the end: if the command ends before
- * it and the slot may be there, they get the key alone.
+ * Shows the digits before it adds the slot. With `--json` there is one answer, at the end. If the command
+ * ends earlier and the slot may exist, that answer contains only the slot and its key.
  */
 const addRecovery = Effect.fnUntraced(function* (client: Client, name: KeySlot["name"]) {
-  const { publicKey, recoveryKey } = yield* drawnRecovery
+  const { publicKey, recoveryKey } = yield* generateRecoveryKey
   const { fingerprint, kek, keys } = yield* client.encryptionStatus
   if (keys.length === 0) return yield* new EncryptionNotBootstrapped({})
   if (kek?.slots.some((slot) => slot.name === name) === true) {
@@ -134,12 +133,12 @@ const addRecovery = Effect.fnUntraced(function* (client: Client, name: KeySlot["
   const keyAlone = isJson
     ? Effect.ignore(Output.line(JSON.stringify({ ...slot, ...key })))
     : Effect.void
-  const done = yield* Effect.onError(added(client, slot), (cause) =>
-    isMaybeThere(cause) ? keyAlone : Effect.void
+  const outcome = yield* Effect.onError(addSlot(client, slot), (cause) =>
+    mayExist(cause) ? keyAlone : Effect.void
   )
-  const waitsFor = yield* Effect.onError(awaitMembers(client, done.index), () => keyAlone)
+  const waitsFor = yield* Effect.onError(awaitMembers(client, outcome.index), () => keyAlone)
   yield* Output.answer({
-    json: { ...done, waitsFor, ...key },
+    json: { ...outcome, waitsFor, ...key },
     text: `slot ${name} is there: its recovery key opens the cluster${waitsText(waitsFor)}`
   })
 })
@@ -147,14 +146,14 @@ const addRecovery = Effect.fnUntraced(function* (client: Client, name: KeySlot["
 const add = Command.make(
   "add",
   { name, recovery, ...KekSource.flags, ...CommandClient.flags },
-  Effect.fnUntraced(function* ({ name, recovery, ...given }) {
-    if (recovery) return yield* addRecovery(yield* CommandClient.connect(given), name)
-    const { slotKey: publicKey } = yield* KekSource.load(given)
-    const client = yield* CommandClient.connect(given)
-    const done = yield* added(client, { name, kind: "node", publicKey })
-    const waitsFor = yield* awaitMembers(client, done.index)
+  Effect.fnUntraced(function* ({ name, recovery, ...flags }) {
+    if (recovery) return yield* addRecovery(yield* CommandClient.connect(flags), name)
+    const { slotKey: publicKey } = yield* KekSource.load(flags)
+    const client = yield* CommandClient.connect(flags)
+    const outcome = yield* addSlot(client, { name, kind: "node", publicKey })
+    const waitsFor = yield* awaitMembers(client, outcome.index)
     yield* Output.answer({
-      json: { ...done, waitsFor },
+      json: { ...outcome, waitsFor },
       text: `nodes can start with the KEK in slot ${name}${waitsText(waitsFor)}`
     })
   }, Effect.scoped)
@@ -176,8 +175,8 @@ const adviceOf = ({ clients = [], exposedKeys, fingerprint, waitsFor }: ChangeKe
 const remove = Command.make(
   "remove",
   { names: Argument.variadic(name, { min: 1 }), ...CommandClient.flags },
-  Effect.fnUntraced(function* ({ names, ...given }) {
-    const client = yield* CommandClient.connect(given)
+  Effect.fnUntraced(function* ({ names, ...flags }) {
+    const client = yield* CommandClient.connect(flags)
     const json = yield* Progress.rendering(show, (report) =>
       ChangeKek.removeSlots(client, names, report)
     )
@@ -201,9 +200,9 @@ const keep = Flag.String("keep").pipe(
 export const rotateKek = Command.make(
   "rotate-kek",
   { name, keep, ...KekSource.flags, ...CommandClient.flags },
-  Effect.fnUntraced(function* ({ keep, name, ...given }) {
-    const kek = yield* KekSource.load(given)
-    const client = yield* CommandClient.connect(given)
+  Effect.fnUntraced(function* ({ keep, name, ...flags }) {
+    const kek = yield* KekSource.load(flags)
+    const client = yield* CommandClient.connect(flags)
     const json = yield* Progress.follow(ChangeKek.make(client, { name, kek, keep }), show)
     yield* Output.answer({
       json,

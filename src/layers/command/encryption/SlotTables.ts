@@ -1,4 +1,4 @@
-/** Which KEKs open a cluster, for people and for programs (SPEC §18). */
+/** Formats the slots of a cluster as text and as JSON (SPEC §18). */
 import type { SurveyedNode } from "../../../domain/api/AdminApi.ts"
 import { newestOf, waitsFor } from "../../operations/ChangeKek.ts"
 import * as Output from "../Output.ts"

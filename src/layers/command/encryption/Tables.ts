@@ -1,9 +1,7 @@
 /**
- * The status of encryption on every member, as tables for people: the nodes, the keys as each node has
- * them, and the last cutover of those that ran one (SPEC §12).
+ * Formats the encryption status of every member as tables: nodes, keys, rewrites and cutovers (SPEC §12).
  *
- * What must never happen: a node left out because it did not answer. Proof:
- * `test/layers/command/encryption/Tables.test.ts`.
+ * A node that did not answer is still listed. Proof: `test/layers/command/encryption/Tables.test.ts`.
  */
 import type { EncryptionStatus, RewriteStatus, SurveyedNode } from "../../../domain/api/AdminApi.ts"
 import * as CutoverTimings from "../../../domain/cutover/CutoverTimings.ts"
@@ -13,18 +11,18 @@ import * as SlotTables from "./SlotTables.ts"
 
 type Row = ReadonlyArray<string | number>
 
-interface Answered {
+interface NodeAnswer {
   readonly node: SurveyedNode
   readonly status: EncryptionStatus
 }
 
 export const textOf = (nodes: ReadonlyArray<SurveyedNode>): string => {
-  const answered = nodes.flatMap(
-    (node): ReadonlyArray<Answered> =>
+  const answers = nodes.flatMap(
+    (node): ReadonlyArray<NodeAnswer> =>
       node.status === undefined ? [] : [{ node, status: node.status }]
   )
   const tables = [
-    ...[nodesTable(nodes), keysTable(answered), rewritesTable(answered), cutoversTable(answered)]
+    ...[nodesTable(nodes), keysTable(answers), rewritesTable(answers), cutoversTable(answers)]
   ]
   return tables
     .filter((rows) => rows.length > 1)
@@ -56,7 +54,7 @@ const stateOf = (status: EncryptionStatus): Row => [
 
 const since = (index: number) => (index === 0 ? "plain" : `sealed > ${index}`)
 
-/** Of this opening, and what the registry has of the writer if that is another one. */
+/** Returns the epoch of this opening, and the registered epoch if that differs. */
 const epochOf = ({ localEpoch, registeredEpoch }: EncryptionStatus): string => {
   if (registeredEpoch === undefined) return localEpoch === undefined ? "-" : `${localEpoch}, new`
   if (localEpoch === registeredEpoch) return `${localEpoch}`
@@ -65,17 +63,17 @@ const epochOf = ({ localEpoch, registeredEpoch }: EncryptionStatus): string => {
 
 const dayOf = (millis: number): string => new Date(millis).toISOString().slice(0, 10)
 
-/** One row for each key, one column for each node: what differs is seen. */
-const keysTable = (answered: ReadonlyArray<Answered>): ReadonlyArray<Row> => {
-  const keys = new Map(answered.flatMap(({ status }) => status.keys.map((key) => [key.id, key])))
+/** Has one row for each key and one column for each node, so that differences stand out. */
+const keysTable = (answers: ReadonlyArray<NodeAnswer>): ReadonlyArray<Row> => {
+  const keys = new Map(answers.flatMap(({ status }) => status.keys.map((key) => [key.id, key])))
   const ascending = [...keys.values()].toSorted((a, b) => a.createdIndex - b.createdIndex)
   return [
-    ["key", "purpose", "created at", ...answered.map(({ node }) => `at ${node.nodeName}`)],
+    ["key", "purpose", "created at", ...answers.map(({ node }) => `at ${node.nodeName}`)],
     ...ascending.map(({ createdIndex, createdMillis, id, purpose }) => [
       id,
       purpose,
       createdMillis === undefined ? createdIndex : `${createdIndex}, ${dayOf(createdMillis)}`,
-      ...answered.map(({ status }) => {
+      ...answers.map(({ status }) => {
         const key = status.keys.find((other) => other.id === id)
         if (key === undefined) return "none"
         return `${key.isActive ? "active" : "reading"}, age ${key.ageEntries}`
@@ -84,9 +82,9 @@ const keysTable = (answered: ReadonlyArray<Answered>): ReadonlyArray<Row> => {
   ]
 }
 
-const rewritesTable = (answered: ReadonlyArray<Answered>): ReadonlyArray<Row> => [
+const rewritesTable = (answers: ReadonlyArray<NodeAnswer>): ReadonlyArray<Row> => [
   ["rewrite at", "key", "rows", "of about", "rows/s", "left"],
-  ...answered.flatMap(({ node, status: { rewrite } }) => {
+  ...answers.flatMap(({ node, status: { rewrite } }) => {
     if (rewrite === undefined) return []
     const { keyId, rowCount, rowsPerSecond, seenCount } = rewrite
     const rate = rowsPerSecond === undefined ? "-" : rateOf(rowsPerSecond)
@@ -94,18 +92,18 @@ const rewritesTable = (answered: ReadonlyArray<Answered>): ReadonlyArray<Row> =>
   })
 ]
 
-/** A few large values a second are not none. */
+/** Keeps one decimal for a low rate, so that it is not rounded to zero. */
 export const rateOf = (perSecond: number): string => perSecond.toFixed(perSecond < 10 ? 1 : 0)
 
-/** Until a rewrite is over. */
+/** Returns the remaining time of a rewrite, or the index at which it ended. */
 export const timeLeftOf = ({ endedIndex, secondsLeft }: RewriteStatus): string => {
   if (endedIndex !== 0) return `done at index ${endedIndex}`
   return secondsLeft === undefined ? "-" : `${Math.ceil(secondsLeft)} s`
 }
 
-const cutoversTable = (answered: ReadonlyArray<Answered>): ReadonlyArray<Row> => [
+const cutoversTable = (answers: ReadonlyArray<NodeAnswer>): ReadonlyArray<Row> => [
   ["cutover at", "term", "end", ...CutoverTimings.steps, "barrier closed"],
-  ...answered.flatMap(({ node, status: { lastCutover } }) => {
+  ...answers.flatMap(({ node, status: { lastCutover } }) => {
     if (lastCutover === undefined) return []
     const { ended, stepMillis, term } = lastCutover
     const steps = CutoverTimings.steps.map((step) => millis(stepMillis[step]))
@@ -116,7 +114,7 @@ const cutoversTable = (answered: ReadonlyArray<Answered>): ReadonlyArray<Row> =>
 
 const millis = (value: number | undefined) => (value === undefined ? "-" : `${value.toFixed(1)} ms`)
 
-/** After a change of the KEKs: whose members must not lose theirs yet. */
+/** After a change of KEKs, names the members that may still need an old KEK. */
 const keksInUse = (nodes: ReadonlyArray<SurveyedNode>): ReadonlyArray<string> => {
   const isChanged = nodes.some(({ status }) => (status?.kek?.index ?? 0) !== 0)
   const names = isChanged ? ChangeKek.waitsFor(nodes) : []

@@ -1,7 +1,7 @@
 /**
- * `sealog kv put`: a value from the command line, from a file or from a pipe, byte for byte.
+ * `sealog kv put` stores a value from the command line, a file or a pipe, byte for byte.
  *
- * What other users of a machine may not see does not belong on a command line. Proof:
+ * Pass secrets in a file or a pipe, because other users of the machine can see the command line. Proof:
  * `test/e2e/KvBytes.test.ts`.
  */
 import * as Argument from "effect/cli/Argument"
@@ -46,24 +46,24 @@ class ValueInputTooLarge extends Data.TaggedError("ValueInputTooLarge")<{
 
 const readFrom = Effect.fnUntraced(function* (path: string) {
   const from = path === "-" ? "stdin" : path
-  const failed = (cause: Error) => new ValueReadFailure({ from, cause })
-  const input = yield* Effect.mapError(InputFile.open(path), failed)
+  const toFailure = (cause: Error) => new ValueReadFailure({ from, cause })
+  const input = yield* Effect.mapError(InputFile.open(path), toFailure)
   const bytesMax = Limits.valueBytesMax
   const read = InputFile.readAll(input, {
     bytesMax,
     tooLarge: () => new ValueInputTooLarge({ from, bytesMax })
   })
   return yield* Effect.mapError(Progress.metered(read), (error) =>
-    error._tag === "ValueInputTooLarge" ? error : failed(error)
+    error._tag === "ValueInputTooLarge" ? error : toFailure(error)
   )
 })
 
-/** A dash is stdin, except behind `--`, where what begins with a dash is given as it is. */
-const valueOf = Effect.fnUntraced(function* (given: {
+/** A dash means stdin, except after `--`, where it is a literal value. */
+const valueOf = Effect.fnUntraced(function* (flags: {
   readonly value: Option.Option<string>
   readonly file: Option.Option<string>
 }) {
-  const [value, file] = [Option.getOrUndefined(given.value), Option.getOrUndefined(given.file)]
+  const [value, file] = [Option.getOrUndefined(flags.value), Option.getOrUndefined(flags.file)]
   if ((value === undefined) === (file === undefined)) return yield* new ValueNotGivenOnce()
   if (file !== undefined) return yield* readFrom(file)
   if (value === "-" && !Arguments.isLastLiteral(yield* Arguments.typed)) {
@@ -91,12 +91,12 @@ export const command = Command.make(
     isBase64: Key.isBase64,
     ...Client.flags
   },
-  Effect.fnUntraced(function* (given) {
-    const key = yield* Key.bytesOf(given.key, given.isBase64)
-    const value = yield* valueOf(given)
-    const client = yield* Client.connectToWrite(given)
+  Effect.fnUntraced(function* (flags) {
+    const key = yield* Key.bytesOf(flags.key, flags.isBase64)
+    const value = yield* valueOf(flags)
+    const client = yield* Client.connectToWrite(flags)
     const { revision } = yield* Progress.untilAnswered(
-      client.put(key, value, { lease: given.lease })
+      client.put(key, value, { lease: flags.lease })
     )
     yield* Output.answer({ json: { revision }, text: `revision ${revision}` })
   }, Effect.scoped)

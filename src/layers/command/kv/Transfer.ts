@@ -1,8 +1,8 @@
 /**
- * `sealog kv export|import`: all keys out of one cluster and into another, the only way back from
+ * `sealog kv export|import` copies all keys from one cluster to another. It is the only way back from
  * encryption (SPEC §2).
  *
- * An export is plaintext: a file of one is for its owner only. Proof: `test/e2e/KvTransfer.test.ts`.
+ * An export is plaintext, so only its owner can read the file. Proof: `test/e2e/KvTransfer.test.ts`.
  */
 import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
@@ -35,25 +35,25 @@ export const exportation = Command.make(
       Flag.optional
     )
   },
-  Effect.fnUntraced(function* (given) {
-    const client = yield* Client.connect(given)
-    const { stale } = given
-    const told = (summary: ExportSummary) =>
+  Effect.fnUntraced(function* (flags) {
+    const client = yield* Client.connect(flags)
+    const { stale } = flags
+    const describe = (summary: ExportSummary) =>
       stale ? `${textOf(summary)}; as this node has them, which may lag behind` : textOf(summary)
     const source: KvExport.Source = {
       range: (page) => client.range({ ...page, stale }),
       keyCount: Effect.map(client.status, ({ keyCount }) => keyCount)
     }
-    const out = Option.getOrUndefined(given.out)
+    const out = Option.getOrUndefined(flags.out)
     if (out === undefined || out === "-") {
       const summary = yield* Progress.metered(KvExport.toWriter(source, "stdout", Output.part))
-      // stdout is the export, and its last line says the same.
-      return yield* Output.complain(told(summary))
+      // The summary goes to stderr, because stdout carries the export.
+      return yield* Output.complain(describe(summary))
     }
     const summary = yield* Progress.metered(KvExport.toFile(source, out))
     yield* Output.answer({
       json: { out, ...summary },
-      text: `${told(summary)}, to ${out}`
+      text: `${describe(summary)}, to ${out}`
     })
   }, Effect.scoped)
 ).pipe(Command.withDescription("Write all keys and values, in plaintext, as JSON lines"))
@@ -86,20 +86,20 @@ export const importation = Command.make(
       Flag.withDefault("export" as const)
     )
   },
-  Effect.fnUntraced(function* ({ file, ...given }) {
-    const client = yield* Client.connectToWrite(given)
-    if (Option.isSome(given.from) && Option.isSome(file)) return yield* new TwoInputs()
-    const path = Option.getOrUndefined(Option.orElse(given.from, () => file))
+  Effect.fnUntraced(function* ({ file, ...flags }) {
+    const client = yield* Client.connectToWrite(flags)
+    if (Option.isSome(flags.from) && Option.isSome(file)) return yield* new TwoInputs()
+    const path = Option.getOrUndefined(Option.orElse(flags.from, () => file))
     const input = yield* Effect.mapError(
       InputFile.open(path),
       KvImport.readFailure(path ?? "stdin")
     )
-    const imported = yield* Progress.followReading(
-      KvImport.make(client, input, KvImport.formats[given.format])
+    const result = yield* Progress.followReading(
+      KvImport.make(client, input, KvImport.formats[flags.format])
     )
     yield* Output.answer({
-      json: imported,
-      text: `imported ${imported.count} keys, revision ${imported.revision}`
+      json: result,
+      text: `imported ${result.count} keys, revision ${result.revision}`
     })
   }, Effect.scoped)
 ).pipe(

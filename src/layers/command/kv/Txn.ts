@@ -1,8 +1,8 @@
 /**
- * `sealog kv txn`: compares, then one of two branches, as one request (SPEC §7).
+ * `sealog kv txn` evaluates comparisons and runs one of two branches, as one request (SPEC §7).
  *
- * Compares that do not hold are an answer, printed like the other, but exit with 1, so that a script
- * can ask `if sealog kv txn …`. Proof: `test/e2e/KvRange.test.ts`.
+ * If a comparison fails, the answer is printed as usual but the exit code is 1. A script can therefore use
+ * `if sealog kv txn …`. Proof: `test/e2e/KvRange.test.ts`.
  */
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
@@ -37,19 +37,19 @@ class DescriptionTooLarge extends Data.TaggedError("DescriptionTooLarge")<{
   }
 }
 
-/** The largest request in base64 takes less. */
+/** Enough for the largest request in base64. */
 const descriptionBytesMax = 2 * Limits.requestBytesMax
 
 const description = Effect.fnUntraced(function* (file: Option.Option<string>) {
   const path = Option.getOrUndefined(file)
-  const failed = (cause: Error) => new DescriptionReadFailure({ from: path ?? "stdin", cause })
-  const input = yield* Effect.mapError(InputFile.open(path), failed)
+  const toFailure = (cause: Error) => new DescriptionReadFailure({ from: path ?? "stdin", cause })
+  const input = yield* Effect.mapError(InputFile.open(path), toFailure)
   const read = InputFile.readAll(input, {
     bytesMax: descriptionBytesMax,
     tooLarge: () => new DescriptionTooLarge({ bytesMax: descriptionBytesMax })
   })
   const bytes = yield* Effect.mapError(Progress.metered(read), (error) =>
-    error._tag === "DescriptionTooLarge" ? error : failed(error)
+    error._tag === "DescriptionTooLarge" ? error : toFailure(error)
   )
   const text = yield* Effect.fromResult(SavedText.decode(bytes))
   return yield* Effect.fromResult(TxnDescription.parse(text))
@@ -80,11 +80,11 @@ export const command = Command.make(
       Flag.optional
     )
   },
-  Effect.fnUntraced(function* ({ file, ...given }) {
+  Effect.fnUntraced(function* ({ file, ...flags }) {
     const { compares, onFailure, onSuccess } = yield* description(file)
-    const client = yield* Client.connectToWrite(given)
-    const done = yield* Progress.untilAnswered(client.txn({ compares, onSuccess, onFailure }))
-    const { results, revision, succeeded } = done
+    const client = yield* Client.connectToWrite(flags)
+    const outcome = yield* Progress.untilAnswered(client.txn({ compares, onSuccess, onFailure }))
+    const { results, revision, succeeded } = outcome
     yield* Output.answer({
       json: {
         succeeded,

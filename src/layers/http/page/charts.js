@@ -1,9 +1,9 @@
-/** The rates of the page: one line each, over the time that is known. */
+/** Draws the rates on the page, one line chart each. */
 import { at } from "./elements.js"
 
 /** @typedef {import("../ClusterWatch.ts").Sample} Sample */
 
-/** It takes all of the width at least. */
+/** The width of a chart covers at least this time. */
 const spanMillisMin = 60_000
 
 /** @param {number} value */
@@ -16,7 +16,7 @@ export const rounded = (value) =>
  * @param {ReadonlyArray<{ x: number, value: number | undefined }>} points `x` from 0 to 1
  */
 const draw = (id, unit, points) => {
-  const most = points.reduce((found, { value = 0 }) => Math.max(found, value), 0)
+  const most = points.reduce((highest, { value = 0 }) => Math.max(highest, value), 0)
   const last = points.at(-1)?.value
   at(`${id}-now`).textContent = last === undefined ? "–" : `${rounded(last)}${unit}`
   at(`${id}-most`).textContent = most === 0 ? "" : `, at most ${rounded(most)}${unit}`

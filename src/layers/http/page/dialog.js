@@ -1,4 +1,4 @@
-/** What an administrator is asked before the page does something, and told afterwards. */
+/** The dialog that asks an administrator to confirm an action, and shows its result. */
 import { at, focusAgain, made } from "./elements.js"
 import * as session from "./session.js"
 
@@ -10,9 +10,9 @@ const dialog = /** @type {HTMLDialogElement} */ (at("dialog"))
 const start = /** @type {HTMLButtonElement} */ (at("dialog-go"))
 const result = at("dialog-result")
 
-/** The one that the dialog is about. @type {Plan | undefined} */
+/** The plan that the dialog shows. @type {Plan | undefined} */
 let current
-/** Whence it was opened. @type {{ id: string, section: Element | null }} */
+/** The button that opened the dialog. @type {{ id: string, section: Element | null }} */
 let opener = { id: "", section: null }
 
 /** @param {object} action @returns {Promise<Told & { error?: string, message?: string }>} */
@@ -32,13 +32,13 @@ const ask = async (action) => {
 const go = async (plan) => {
   start.disabled = true
   result.textContent = "Under way…"
-  const told = await ask(plan.action)
-  // Whoever has closed it meanwhile is told too, unless it is about something else by now.
+  const reply = await ask(plan.action)
+  // A dialog that was closed meanwhile opens again with the result, unless it shows another plan by now.
   if (current !== plan) return
-  if (plan.closesOnSuccess === true && told.error === undefined) return dialog.close()
+  if (plan.closesOnSuccess === true && reply.error === undefined) return dialog.close()
   if (!dialog.open) dialog.showModal()
-  result.textContent = told.message ?? told.text
-  start.hidden = told.error === undefined
+  result.textContent = reply.message ?? reply.text
+  start.hidden = reply.error === undefined
   start.disabled = false
   if (start.hidden) at("dialog-close").focus()
 }
@@ -46,21 +46,17 @@ const go = async (plan) => {
 /** @param {Plan} plan */
 const rehearse = async (plan) => {
   result.textContent = "Asking every node…"
-  const told = await ask({ _tag: "Rehearse" })
+  const reply = await ask({ _tag: "Rehearse" })
   if (current !== plan) return
-  result.textContent = told.message ?? told.text
-  const nodes = told.nodes ?? []
+  result.textContent = reply.message ?? reply.text
+  const nodes = reply.nodes ?? []
   at("dialog-nodes").replaceChildren(
     ...nodes.map(({ answer, name }) => made("li", { text: `${name}: ${answer}` }))
   )
-  start.disabled = told.isPossible !== true
+  start.disabled = reply.isPossible !== true
 }
 
-/**
- * Says what will happen, does it when that is confirmed, and says what came of it.
- *
- * @param {Plan} plan
- */
+/** Describes the action, runs it after the confirmation, and shows the result. @param {Plan} plan */
 const propose = (plan) => {
   current = plan
   at("dialog-title").textContent = plan.title
@@ -76,7 +72,7 @@ const propose = (plan) => {
 }
 
 /**
- * A button that proposes something.
+ * Returns a button that opens the dialog for a plan.
  *
  * @param {string} text
  * @param {Plan} plan

@@ -1,4 +1,4 @@
-/** How the page makes its elements. What users wrote goes in as text, never as markup. */
+/** Creates and updates the page's elements. Text from users is always inserted as text, never as markup. */
 
 /** @param {string} id */
 export const at = (id) => /** @type {HTMLElement} */ (document.getElementById(id))
@@ -20,8 +20,8 @@ const buttonOf = (id) =>
   /** @type {HTMLElement | null} */ (document.querySelector(`[data-id="${CSS.escape(id)}"]`))
 
 /**
- * Gives the focus back to the button of this id, which may have been made anew; to the heading of its section
- * if there is none any more.
+ * Returns the focus to the button with this id, which may have been recreated. If the button is gone, focuses
+ * the heading of its section.
  *
  * @param {string} id
  * @param {Element | null} section
@@ -29,12 +29,12 @@ const buttonOf = (id) =>
 export const focusAgain = (id, section) => {
   const heading = section?.querySelector("h2")
   heading?.setAttribute("tabindex", "-1")
-  const found = buttonOf(id) ?? heading
-  found?.focus()
+  const target = buttonOf(id) ?? heading
+  target?.focus()
 }
 
 /**
- * Makes the children of an element anew if `key` has changed: else a press would miss its button.
+ * Recreates the children of an element only if `key` has changed, so that a click does not miss its button.
  *
  * @param {string} id
  * @param {unknown} key
@@ -45,8 +45,8 @@ export const shown = (id, key, children) => {
   const text = JSON.stringify(key)
   if (element.dataset.shown === text) return
   const focused = /** @type {HTMLElement | null} */ (document.activeElement)
-  const had = element.contains(focused) ? focused?.dataset.id : undefined
+  const focusedId = element.contains(focused) ? focused?.dataset.id : undefined
   element.dataset.shown = text
   element.replaceChildren(...children())
-  if (had !== undefined) focusAgain(had, element.closest("section"))
+  if (focusedId !== undefined) focusAgain(focusedId, element.closest("section"))
 }

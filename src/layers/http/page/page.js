@@ -1,6 +1,6 @@
 /**
- * The page of `sealog ui`, in the browser: shows each state that `/state` tells, and asks `/do` for what an
- * administrator wants. What users wrote goes in as text, never as markup.
+ * The browser side of `sealog ui`. It shows each state from `/state`, and posts an administrator's actions
+ * to `/do`. Text from users is always inserted as text, never as markup.
  */
 import { rounded, showRates } from "./charts.js"
 import { proposal } from "./dialog.js"
@@ -13,13 +13,13 @@ import * as session from "./session.js"
 /** @typedef {import("../ClusterView.ts").NodeView} NodeView */
 
 const samplesMax = 3_600
-/** More keys than these are shown when somebody asks. */
+/** Further keys are shown only on request. */
 const keysMax = 8
-/** A state is told every second or so. */
+/** A state arrives about every second. After this time the page is marked as stale. */
 const newsMillisMax = 4_000
 const retryMillis = 1_000
 const steps = /** @type {const} */ (["gate", "registration", "drain", "append", "apply"])
-/** What an operator calls them. */
+/** The labels of the cutover's steps. */
 const stepNames = {
   gate: "gate: can everybody take part?",
   registration: "gate: the leader registers",
@@ -27,7 +27,7 @@ const stepNames = {
   append: "marker: written, and at a majority",
   apply: "apply: sealed from here on"
 }
-/** By phase: what is sealed. */
+/** What is sealed, indexed by phase. */
 const sealed = ["nothing", "values", "values, log"]
 
 /** @type {Array<Sample>} */
@@ -41,10 +41,10 @@ let run
 const gibibytes = (bytes) => `${(bytes / 2 ** 30).toFixed(1)} GiB`
 
 /** @param {string} text @param {boolean} isBad */
-const tellHealth = (text, isBad) => {
+const setHealth = (text, isBad) => {
   const health = at("health")
   health.className = isBad ? "bad" : "good"
-  // Else it is read aloud each time.
+  // A screen reader announces every assignment, so unchanged text is left alone.
   if (health.textContent !== text) health.textContent = text
   document.title = `${text} – Sealog`
 }
@@ -52,9 +52,9 @@ const tellHealth = (text, isBad) => {
 /** @param {State} state */
 const showHealth = ({ attention, clusterId, unanswered }) => {
   const isUrgent = attention.some((each) => each.isUrgent)
-  if (unanswered !== undefined) tellHealth(`No answer: ${unanswered}`, true)
-  else if (isUrgent) tellHealth("Needs you", true)
-  else tellHealth(attention.length > 0 ? "Running" : "All is well", false)
+  if (unanswered !== undefined) setHealth(`No answer: ${unanswered}`, true)
+  else if (isUrgent) setHealth("Needs you", true)
+  else setHealth(attention.length > 0 ? "Running" : "All is well", false)
   at("cluster").textContent = clusterId?.slice(0, 8) ?? ""
   at("main").classList.toggle("old", unanswered !== undefined)
   at("attention-section").hidden = attention.length === 0
@@ -88,12 +88,12 @@ const sealedTextOf = (isPartly) => (isPartly ? "sealed from now on" : "sealed �
 /** @param {State} state */
 const showPhase = ({ hasOldInClear, mayAdminister, phase }) => {
   shown("phases", [hasOldInClear, phase], () =>
-    ["Values", "Log"].map((what, index) => {
-      if (phase === undefined) return made("li", { text: what })
+    ["Values", "Log"].map((label, index) => {
+      if (phase === undefined) return made("li", { text: label })
       const isDone = index < phase
       return made("li", {
         className: isDone ? "done" : "",
-        text: `${what} ${isDone ? sealedTextOf(hasOldInClear && index === 0) : "in clear"}`
+        text: `${label} ${isDone ? sealedTextOf(hasOldInClear && index === 0) : "in clear"}`
       })
     })
   )
@@ -116,7 +116,7 @@ const showCutover = ({ cutover }) => {
   at("cutover").hidden = cutover === undefined
   if (cutover === undefined) return
   const { by, ended, stepMillis } = cutover
-  const taken = steps.flatMap((step) => {
+  const durations = steps.flatMap((step) => {
     const millis = stepMillis[step]
     return millis === undefined ? [] : [{ step, millis }]
   })
@@ -126,22 +126,27 @@ const showCutover = ({ cutover }) => {
       : ended.end === "CutOver"
         ? `${by} has switched the log over; writes waited ${rounded(ended.barrierClosedMillis)} ms`
         : `The last attempt, by ${by}, has changed nothing (${ended.end})`
-  shown("timeline", taken, () =>
-    taken.map(({ millis, step }) => {
+  shown("timeline", durations, () =>
+    durations.map(({ millis, step }) => {
       const part = made("i", { className: step })
       part.style.flexGrow = String(Math.max(millis, 0.01))
       return part
     })
   )
-  shown("timeline-legend", taken, () =>
-    taken.map(({ millis, step }) => {
+  shown("timeline-legend", durations, () =>
+    durations.map(({ millis, step }) => {
       const text = document.createTextNode(`${stepNames[step]} ${rounded(millis)} ms`)
       return made("li", { children: [made("i", { className: step }), text] })
     })
   )
 }
 
-/** What changes all the time. @param {NodeView} node @returns {Array<[string, string]>} */
+/**
+ * Returns the figures that change with every state.
+ *
+ * @param {NodeView} node
+ * @returns {Array<[string, string]>}
+ */
 const rowsOf = ({ freeBytes, isReachable, keyCount, lag = 0, phase = 0, term }) => {
   if (!isReachable) return []
   /** @type {Array<[string, string | undefined]>} */
@@ -158,7 +163,7 @@ const rowsOf = ({ freeBytes, isReachable, keyCount, lag = 0, phase = 0, term }) 
 /** @param {NodeView} node @param {boolean} mayAdminister */
 const memberOf = ({ isReachable, name, role, votes }, mayAdminister) => {
   const isLeader = isReachable && role === "Leader"
-  const told = isReachable ? (isLeader ? "leads" : votes ? "follows" : "learns") : "no answer"
+  const roleText = isReachable ? (isLeader ? "leads" : votes ? "follows" : "learns") : "no answer"
   const plan = {
     title: `Hand over to ${name}`,
     text: `${name} leads from then on. Writes wait for a moment, and none is lost.`,
@@ -169,7 +174,7 @@ const memberOf = ({ isReachable, name, role, votes }, mayAdminister) => {
   return made("article", {
     className: isReachable ? (isLeader ? "leads" : "") : "away",
     children: [
-      made("h3", { children: [made("b", { text: name }), made("span", { text: told })] }),
+      made("h3", { children: [made("b", { text: name }), made("span", { text: roleText })] }),
       made("dl"),
       ...(canLead ? [proposal("Let it lead…", plan)] : [])
     ]
@@ -178,8 +183,15 @@ const memberOf = ({ isReachable, name, role, votes }, mayAdminister) => {
 
 /** @param {State} state */
 const showMembers = ({ mayAdminister, nodes }) => {
-  const who = nodes.map(({ isReachable, name, role, votes }) => [name, votes, isReachable, role])
-  shown("members", [mayAdminister, who], () => nodes.map((node) => memberOf(node, mayAdminister)))
+  const memberKey = nodes.map(({ isReachable, name, role, votes }) => [
+    name,
+    votes,
+    isReachable,
+    role
+  ])
+  shown("members", [mayAdminister, memberKey], () =>
+    nodes.map((node) => memberOf(node, mayAdminister))
+  )
   for (const [index, list] of at("members").querySelectorAll("dl").entries()) {
     const node = nodes[index]
     if (node === undefined) continue
@@ -191,16 +203,16 @@ const showMembers = ({ mayAdminister, nodes }) => {
   }
 }
 
-/** The active ones first, then the youngest. @param {State} state */
+/** Returns the active keys first, then the others from newest to oldest. @param {State} state */
 const keysOf = ({ nodes }) => {
-  const known = nodes.find(({ keys }) => keys.length > 0)?.keys ?? []
-  const has = nodes.map(({ keys }) => new Set(keys.map(({ id }) => id)))
-  return known
+  const allKeys = nodes.find(({ keys }) => keys.length > 0)?.keys ?? []
+  const keyIdsByNode = nodes.map(({ keys }) => new Set(keys.map(({ id }) => id)))
+  return allKeys
     .toSorted((a, b) => Number(b.isActive) - Number(a.isActive) || a.ageEntries - b.ageEntries)
     .map((key) => ({
       ...key,
       age: Number(key.ageEntries.toPrecision(2)).toLocaleString("en"),
-      members: `${has.filter((ids) => ids.has(key.id)).length} of ${nodes.length}`
+      members: `${keyIdsByNode.filter((ids) => ids.has(key.id)).length} of ${nodes.length}`
     }))
 }
 
@@ -211,8 +223,8 @@ const showKeys = (state) => {
   const { mayAdminister } = state
   const all = keysOf(state)
   const keys = areAllKeysShown ? all : all.slice(0, keysMax)
-  const what = keys.map(({ id, isActive, purpose }) => [id, isActive, purpose])
-  shown("keys", [mayAdminister, what], () => {
+  const label = keys.map(({ id, isActive, purpose }) => [id, isActive, purpose])
+  shown("keys", [mayAdminister, label], () => {
     const headings = keyHeadings.map((text) => made("th", { text }))
     const lines = keys.map(({ id, isActive, purpose }) => {
       const seals = purpose === "raft" ? "the log" : "values"
@@ -277,12 +289,14 @@ const receive = (message) => {
   }
 }
 
-/** Shows each line of `/state` until it ends. Returns why nothing more will come, if so. */
+/**
+ * Shows each line of `/state` until the stream ends. Returns the reason if the server refuses this browser.
+ */
 const follow = async () => {
   const answer = await session.get("/state")
   if (answer.status === 403) return (await answer.text()).trim()
   const reader = answer.body?.pipeThrough(new TextDecoderStream()).getReader()
-  // The first line tells everything again.
+  // A new stream repeats all samples and the latest run.
   samples.splice(0)
   receive({ run: undefined })
   let text = ""
@@ -298,7 +312,7 @@ const follow = async () => {
 const followAlways = async () => {
   const refusal = await follow().catch(() => undefined)
   at("main").classList.add("old")
-  tellHealth(refusal ?? "`sealog ui` does not answer", true)
+  setHealth(refusal ?? "`sealog ui` does not answer", true)
   if (refusal === undefined) setTimeout(followAlways, retryMillis)
 }
 followAlways()

@@ -1,8 +1,8 @@
 /**
- * Makes this browser known to `sealog ui`, by a secret that it gets for the address that was printed.
+ * Authenticates this browser to `sealog ui`, with a secret that it receives for the printed address.
  *
- * The secret is in the storage of this origin, which other ports of this machine cannot read, and is sent in
- * a header: a cookie would go to all of them. It opens nothing once `sealog ui` has ended.
+ * The secret is kept in this origin's storage, which other ports of the machine cannot read. It is sent in
+ * a header, because a cookie would go to every port. The secret expires when `sealog ui` ends.
  */
 
 const name = "sealog"
@@ -16,7 +16,7 @@ const ask = (path, init = {}) => {
 /** @param {string} path @param {object} body */
 export const post = (path, body) => ask(path, { method: "POST", body: JSON.stringify(body) })
 
-/** Where the address was used before, this browser may be known already. */
+/** Exchanges the token for a secret. If the token is spent, this browser may already have the secret. */
 const begin = async () => {
   const [, token] = /^\/open\/(.+)$/.exec(location.pathname) ?? []
   if (token === undefined) return
