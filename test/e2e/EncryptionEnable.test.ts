@@ -62,12 +62,12 @@ describe("sealog encryption enable", () => {
 
       for (const flags of [[], ["--json"]]) {
         const refused = yield* Process.sealog(...command, ...flags)
-        Process.assertRefused(refused, /nothing was done; give --yes .*\(ConfirmationMissing\)/)
+        Process.assertRefused(refused, /nothing was done; pass --yes .*\(ConfirmationMissing\)/)
       }
       assert.strictEqual((yield* client.encryptionStatus).phase, 0)
 
       const backup = join(yield* Process.temporaryDirectory, "backup")
-      for (const moment of [/\[3\/6\]/, /\[4\/6\]/, /anew, which takes up to/]) {
+      for (const moment of [/\[3\/6\]/, /\[4\/6\]/, /scrubbing its files, which needs up to/]) {
         // The file is made once: before the first step.
         const running = yield* Process.start([...command, "--yes", "--backup", backup])
         yield* running.said(moment)
@@ -114,7 +114,7 @@ describe("sealog encryption enable", () => {
       yield* cluster.end(away, "SIGKILL")
       const out = join(yield* Process.temporaryDirectory, "backup")
       const early = yield* onTerminal(`yes\n${out}`, command)
-      assert.match(early.stdout, /Back up first, into which new file\?.*saved revision .* to /s)
+      assert.match(early.stdout, /New file for a backup.*saved revision .* to /s)
       assert.match(early.stdout, new RegExp(`${away}.*\\(CapabilityCheckFailed\\)`))
       const verified = ["snapshot", "verify", out, "--kek-file", cluster.kekFile]
       yield* Process.succeed(...verified, "--allow-unauthenticated")

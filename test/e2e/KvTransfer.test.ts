@@ -121,7 +121,7 @@ describe("sealog kv export and import", () => {
 
       // A pipe is written as it is read: what came before the damage stays, and is said.
       const piped = yield* sealogReading(`${cutOff.join("\n")}\n`, "kv", "import", ...at)
-      assertRefused(piped, /at least \d+ keys are written and stay .*cut off/)
+      assertRefused(piped, /stopped after writing at least \d+ keys .*cut off/)
     })
   )
 

@@ -75,7 +75,7 @@ it.live("whoever waits for other nodes is told what they do, and for how long", 
 
     cluster.signal(held, "SIGSTOP")
     const audit = yield* onTerminal("encryption", "audit", ...at)
-    yield* audit.shown(/the members look at all that they have, \d+ s so far/)
+    yield* audit.shown(/the members are auditing their data, \d+ s so far/)
     cluster.signal(held, "SIGCONT")
     assert.match(yield* audit.left, /^ +n1 +n2 +n3\r\n/)
 
@@ -89,7 +89,7 @@ it.live("whoever waits for other nodes is told what they do, and for how long", 
 
     for (const other of others) cluster.signal(other, "SIGSTOP")
     const putting = yield* onTerminal("kv", "put", "a", "b", ...at)
-    yield* putting.shown(/waits for an answer, \d+ s so far/)
+    yield* putting.shown(/waiting for an answer, \d+ s so far/)
     for (const other of others) cluster.signal(other, "SIGCONT")
     assert.strictEqual(yield* putting.left, "revision 1\r\n")
   }).pipe(Effect.scoped)

@@ -66,7 +66,7 @@ it.live("a recovery key opens a copy, a snapshot and a restored cluster, alone",
     const onPaper = ["--kek-file", paper]
     Process.assertRefused(
       yield* Process.sealog("snapshot", "verify", again, ...onPaper),
-      /a recovery key cannot check that. Pass --fingerprint .*--allow-unauthenticated/
+      /a recovery key cannot verify it. Pass --fingerprint .*--allow-unauthenticated/
     )
     const fingerprint = ["--fingerprint", renewed.slice(0, 32)]
     yield* sealog("snapshot", "verify", again, ...onPaper, ...fingerprint)

@@ -101,7 +101,7 @@ describe("sealog encryption scrub", () => {
           ...["encryption", "scrub", "--again"],
           ...["--endpoint", node.address]
         ])
-        yield* command.said(/writes its files anew/)
+        yield* command.said(/scrubbing its files/)
         for (let at = 0; at < count; at++) yield* writer.put("last", `${count}/${at}`)
         yield* Process.stop(node, "SIGKILL")
         // It would ask again for a minute, at an address that is gone.

@@ -57,7 +57,7 @@ describe("a snapshot of an encrypted cluster", () => {
       expect(json(yield* sealog("snapshot", "inspect", out, "--json"))).toMatchObject({
         revision: saved.revision
       })
-      assertRefused(yield* sealog("snapshot", "verify", out), /give the KEK/)
+      assertRefused(yield* sealog("snapshot", "verify", out), /pass the KEK/)
       const other = (yield* fresh).kekFile
       assertRefused(yield* sealog("snapshot", "verify", out, "--kek-file", other), /KekMismatch/)
       expect(json(yield* sealog("snapshot", "verify", out, "--json", ...kek))).toMatchObject({

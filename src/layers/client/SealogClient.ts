@@ -44,11 +44,10 @@ export interface Options {
 }
 
 const problems = {
-  access:
-    "`access` is not the content of a file that `sealog access add` has written, as a Redacted string",
+  access: "`access` must be a Redacted string with the content of a file from `sealog access add`",
   deadline: "`deadline` must be a finite duration that is not negative, such as 30 seconds",
   endpoint: "`endpoints` must be an array; an endpoint is HOST:PORT, or the path of a socket",
-  noEndpoint: "name a node at least: give `endpoints`, or `access`"
+  noEndpoint: "no node was named; pass `endpoints` or `access`"
 } as const
 
 /** No node was contacted. */

@@ -19,7 +19,7 @@ export const isGiven = Flag.Boolean("yes").pipe(
 /** The operator could not be asked. Nothing was done. */
 export class ConfirmationMissing extends Data.TaggedError("ConfirmationMissing") {
   override get message() {
-    return "this cannot be undone, and nobody can be asked for a confirmation without a terminal or with --json, so nothing was done; give --yes if you are sure"
+    return "this cannot be undone and needs a confirmation, which cannot be asked for without a terminal or with --json, so nothing was done; pass --yes if you are sure"
   }
 }
 

@@ -75,7 +75,7 @@ const list = Command.make(
     )
     yield* Output.answer({ json: { members }, text: textOf(members) })
   }, Effect.scoped)
-).pipe(Command.withDescription("Show the members, as the node sees them that is asked"))
+).pipe(Command.withDescription("List the members, as the node that answers sees them"))
 
 const add = Command.make(
   "add",
@@ -83,7 +83,7 @@ const add = Command.make(
     newcomer,
     ...Client.flags,
     learner: Flag.Boolean("learner").pipe(
-      Flag.withDescription("It stays a learner: receives the log and has no vote"),
+      Flag.withDescription("Add the node as a learner, which receives the log but does not vote"),
       Flag.withDefault(false)
     )
   },
@@ -101,7 +101,7 @@ const add = Command.make(
   }, Effect.scoped)
 ).pipe(
   Command.withDescription(
-    "Let in a node that was started with serve --join; it votes once it has caught up"
+    "Add a node that was started with serve --join; it votes once it has caught up"
   )
 )
 
@@ -118,7 +118,7 @@ const invite = Command.make(
   }, Effect.scoped)
 ).pipe(
   Command.withDescription(
-    "Let one node in from another machine: start it with what this prints, within an hour"
+    "Invite one node from another machine; start it with the printed flag within an hour"
   )
 )
 
@@ -156,7 +156,7 @@ const promote = Command.make(
       text: `${flags.name} (member ${outcome.id}) is a voter now`
     })
   }, Effect.scoped)
-).pipe(Command.withDescription("Give a learner that has caught up its vote"))
+).pipe(Command.withDescription("Make a learner a voter, once it has caught up"))
 
 const textOfRemoved = (nodeName: NodeName, { id }: { readonly id: number }): string =>
   `${nodeName} (member ${id}) is removed; stop it and delete its data directory`
@@ -190,7 +190,9 @@ const remove = Command.make(
     name,
     ...Client.flags,
     isCompromised: Flag.Boolean("compromised").pipe(
-      Flag.withDescription("Somebody else has its directory and the KEK: replace the keys it knew"),
+      Flag.withDescription(
+        "The member's directory and the KEK have leaked: also replace the keys that it knew"
+      ),
       Flag.withDefault(false)
     )
   },
@@ -201,7 +203,7 @@ const remove = Command.make(
     const outcome = yield* removal
     yield* Output.answer({ json: outcome, text: textOfRemoved(nodeName, outcome) })
   }, Effect.scoped)
-).pipe(Command.withDescription("Take a member out, running or not; its number is never used again"))
+).pipe(Command.withDescription("Remove a member, running or not; its number is never reused"))
 
 const replace = Command.make(
   "replace",
@@ -217,11 +219,7 @@ const replace = Command.make(
       text: `start ${nodeName} on the new machine, in an empty directory, with\n${ShellCommand.of("--join", json.join)}`
     })
   }, Effect.scoped)
-).pipe(
-  Command.withDescription(
-    "Put another machine in the place of a member that died; can be given again"
-  )
-)
+).pipe(Command.withDescription("Replace a dead member with another machine; safe to run again"))
 
 export const command = Command.make("member").pipe(
   Command.withDescription("Show and change the members of the cluster"),

@@ -157,7 +157,7 @@ export const during =
   <A, E, R>(work: Effect.Effect<A, E, R>): Effect.Effect<A, E, Exclude<R, Scope.Scope>> =>
     Effect.scoped(Effect.andThen(wait(what, look), work))
 
-const waitingForAnswer = "waits for an answer"
+const waitingForAnswer = "waiting for an answer"
 
 /** For a request that is answered at once, except during an election or a cutover, or if a node hangs. */
 export const untilAnswered = during(waitingForAnswer)

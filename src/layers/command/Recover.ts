@@ -16,7 +16,9 @@ export const command = Command.make(
   "recover",
   {
     directory: Flags.dataDirectory.pipe(
-      Flag.withDescription("Of the member that is left, which is stopped; it stays as it is")
+      Flag.withDescription(
+        "Data directory of the surviving member, which must be stopped; it is not changed"
+      )
     ),
     into: Flag.String("into").pipe(
       Flag.withMetavar("DIRECTORY"),
@@ -36,10 +38,10 @@ export const command = Command.make(
     // Operators compare survivors by these two fields, so they describe what the new cluster has.
     const { index: lastIndex, term: lastTerm } = position
     const missing =
-      "what only the lost members had is missing: writes of their last moments, if this one lagged"
+      "if this member lagged, the last writes that only the lost members had are missing"
     const open =
       lastIndex > commitIndex
-        ? `; entries ${commitIndex + 1} to ${lastIndex} are kept too, though nobody can tell any more whether they were acknowledged`
+        ? `; entries ${commitIndex + 1} to ${lastIndex} are kept too, although it is unknown whether they were acknowledged`
         : ""
     yield* Output.answer({
       json: {
@@ -47,10 +49,12 @@ export const command = Command.make(
         ...{ nodeName, lastTerm, lastIndex, commitIndex },
         ...(incomplete && { ...jsonOf(incomplete), missingTo: incomplete.missingTo })
       },
-      text: `${into} has ${keyCount} keys, complete up to entry ${lastIndex} of ${nodeName}${open}\n${missing}\nit is a cluster of its own now: start ${nodeName} on it, then let others join, empty; never start the old members again${Snapshot.accessNote(keepsAccess)}`
+      text: `${into} has ${keyCount} keys, complete up to entry ${lastIndex} of ${nodeName}${open}\n${missing}\nit is a new cluster: start ${nodeName} on it, then let other nodes join with empty directories; never start the old members again${Snapshot.accessNote(keepsAccess)}`
     })
     if (incomplete !== undefined) return yield* new AnswerTellsFailure({ cause: incomplete })
   })
 ).pipe(
-  Command.withDescription("After a lost majority: make a new cluster from a member that is left")
+  Command.withDescription(
+    "Create a new cluster from a surviving member, after the majority is lost"
+  )
 )

@@ -40,4 +40,4 @@ export const command = Command.make(
     const renewal = yield* renewed(client)
     yield* Output.answer({ json: renewal, text: textOf(renewal) })
   }, Effect.scoped)
-).pipe(Command.withDescription("Make another key by which clients know the cluster"))
+).pipe(Command.withDescription("Replace the key that identifies the cluster to its clients"))

@@ -29,7 +29,7 @@ export class SnapshotNotWritten extends Data.TaggedError("SnapshotNotWritten")<{
 }> {
   override get message() {
     if (SystemReason.isReaderGone(this.cause)) {
-      return "the snapshot is not whole: the program that reads it has stopped before the end"
+      return "the snapshot is incomplete: the program that was reading it stopped before the end"
     }
     const condition = this.to === "stdout" ? "" : ", which must not exist"
     return `the snapshot could not be written to ${this.to}${condition}: ${SystemReason.of(this.cause)}`
@@ -37,7 +37,7 @@ export class SnapshotNotWritten extends Data.TaggedError("SnapshotNotWritten")<{
 }
 
 const file = Argument.String("FILE").pipe(
-  Argument.withDescription("What `snapshot save` has written; - is stdin")
+  Argument.withDescription("File from `snapshot save`; - is stdin")
 )
 
 const momentOf = ({ savedAtMillis }: Head): string => new Date(savedAtMillis).toISOString()
@@ -91,7 +91,7 @@ const toFile = (client: RpcClientSocket.Client, path: string) =>
   ).pipe(Effect.catchTag("PlatformError", (cause) => Effect.fail(notWritten(path)(cause))))
 
 const answerOf = (out: string, { bytes, head }: Effect.Success<ReturnType<typeof toFile>>) => {
-  const clear = head.slot === undefined ? "; it is in clear, since the nodes have no KEK" : ""
+  const clear = head.slot === undefined ? "; it is plaintext, because the nodes have no KEK" : ""
   return {
     json: { out, bytes, ...jsonOf(head) },
     text: `saved ${textOf(head)}, ${bytes} bytes${clear}`
@@ -119,9 +119,7 @@ const save = Command.make(
     if (out !== "-") return yield* Output.answer(yield* backup(client, out))
     yield* Output.complain(answerOf(out, yield* toStdout(client)).text)
   }, Effect.scoped)
-).pipe(
-  Command.withDescription("Save the whole cluster as it is now, from any member, while it runs")
-)
+).pipe(Command.withDescription("Save a snapshot of the running cluster, from any member"))
 
 export const fingerprint: Flag.Flag<string | undefined> = Client.given(
   Flag.String("fingerprint").pipe(
@@ -131,7 +129,7 @@ export const fingerprint: Flag.Flag<string | undefined> = Client.given(
     ),
     Flag.withMetavar("DIGITS"),
     Flag.withDescription(
-      "Of the cluster that must have signed the snapshot, as in its access files; the first 32 digits are enough"
+      "Fingerprint of the cluster that must have signed the snapshot, as in its access files; the first 32 digits are enough"
     )
   )
 )
@@ -139,7 +137,7 @@ export const fingerprint: Flag.Flag<string | undefined> = Client.given(
 const authenticationFlags = {
   allowsUnauthenticated: Flag.Boolean("allow-unauthenticated").pipe(
     Flag.withDescription(
-      "Accept a snapshot although nothing shows who made it: one of an earlier release, or one that is not encrypted"
+      "Accept a snapshot whose origin cannot be verified, because it is unencrypted or from an earlier release"
     ),
     Flag.withDefault(false)
   ),
@@ -156,7 +154,11 @@ const inspect = Command.make(
     const protection = head.slot === undefined ? "in clear" : "sealed; its KEK opens it"
     yield* Output.answer({ json: jsonOf(head), text: `${textOf(head)}; ${protection}` })
   })
-).pipe(Command.withDescription("Say what a snapshot is of, without opening it"))
+).pipe(
+  Command.withDescription(
+    "Show the cluster, revision and time of a snapshot, without decrypting it"
+  )
+)
 
 const verify = Command.make(
   "verify",
@@ -173,11 +175,11 @@ const verify = Command.make(
       text: `${path} is whole: ${report.keyCount} keys, ${report.sealedCount} values sealed, all open${origin}`
     })
   })
-).pipe(Command.withDescription("Open everything in a snapshot, and count it"))
+).pipe(Command.withDescription("Decrypt everything in a snapshot, and count its keys"))
 
 export const keepsAccess: Flag.Flag<boolean> = Flag.Boolean("keep-access").pipe(
   Flag.withDescription(
-    "The machines of the old cluster are destroyed: clients go on with the access files they have"
+    "Keep the old access files valid; use it only if the machines of the old cluster are destroyed"
   ),
   Flag.withDefault(false)
 )
@@ -215,7 +217,7 @@ const restore = Command.make(
       text: `${directory} has ${keyCount} keys, ${textOf(head)}${authenticated ? "" : `; ${unauthenticatedNote}`}\nit is a cluster of its own now: start ${nodeName} on it with serve${kek}, then let the other nodes join, empty${accessNote(keepsAccess)}`
     })
   })
-).pipe(Command.withDescription("Make the data directory of a new cluster from a snapshot"))
+).pipe(Command.withDescription("Create the data directory of a new cluster from a snapshot"))
 
 /** If the cluster gives no proof, the file is still written: the old KEK may be able to prove it. */
 const requestProof = (client: RpcClientSocket.Client) => (begin: Uint8Array) =>
@@ -253,12 +255,12 @@ const rewrap = Command.make(
         ...{ out, slots: names, revision: result.revision },
         ...{ authenticated: result.wasAuthenticated, proven: result.isProven }
       },
-      text: `${out} is the same snapshot for the KEKs in the slots ${names.join(", ")}; the old file can go${result.wasAuthenticated ? "" : `\n${unauthenticatedNote}: ${out} is only as good as the place where it was kept`}`
+      text: `${out} is the same snapshot for the KEKs in the slots ${names.join(", ")}; you can delete the old file${result.wasAuthenticated ? "" : `\n${unauthenticatedNote}: ${out} is only as trustworthy as the place where the old file was kept`}`
     })
   }, Effect.scoped)
-).pipe(Command.withDescription("Make a snapshot open for the KEKs that the cluster has now"))
+).pipe(Command.withDescription("Copy a snapshot into a file that the cluster's current KEKs open"))
 
 export const command = Command.make("snapshot").pipe(
-  Command.withDescription("Save the cluster, and make a new one of what was saved"),
+  Command.withDescription("Save snapshots, and create a new cluster from a snapshot"),
   Command.withSubcommands([save, inspect, verify, restore, rewrap])
 )

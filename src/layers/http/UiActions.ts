@@ -73,7 +73,7 @@ export const run = (client: RpcClientSocket.Client, encryption: UiEncryption, ac
       return Effect.map(
         client.rotateDek({ purpose: action.purpose, replaces: action.replaces }),
         ({ keyId, replacedKeyId }): Told => ({
-          text: `Key ${keyId} is active in the place of ${replacedKeyId}`
+          text: `Key ${keyId} is active and replaces ${replacedKeyId}`
         })
       )
     case "HandOver":

@@ -60,7 +60,7 @@ const routes: ReadonlyArray<HttpMethods.Route> = [
 ]
 
 const openHint = "Open the address that `sealog ui` has printed last.\n"
-const evictionNote = "Other browsers have taken the place of this one. "
+const evictionNote = "This browser was signed out, because too many browsers opened the page. "
 
 type Answer = HttpServerResponse.HttpServerResponse
 
@@ -120,7 +120,9 @@ const requireSameOrigin = <E, R>(answer: Effect.Effect<Answer, E, R>) =>
   Effect.flatMap(HttpServerRequest.HttpServerRequest, (request) =>
     request.headers.origin === `http://${request.headers.host}`
       ? answer
-      : Effect.succeed(json({ error: "OtherPage", message: "it was another page that asked" }, 403))
+      : Effect.succeed(
+          json({ error: "OtherPage", message: "the request came from another page" }, 403)
+        )
   )
 
 const bearer = /^Bearer (\S+)$/

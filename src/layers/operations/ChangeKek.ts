@@ -52,7 +52,7 @@ export class KekNotTakenIn extends Data.TaggedError("KekNotTakenIn")<{
   readonly nodes: ReadonlyArray<string>
 }> {
   override get message() {
-    return `the new KEK is in its slot, but ${this.nodes.join(", ")} may not have taken that in, so the old one stays; start these nodes, or remove them, and give the command again`
+    return `the new KEK is in its slot, but ${this.nodes.join(", ")} may not have applied that change, so the old KEK stays; start or remove these nodes, then run the command again`
   }
 }
 

@@ -30,9 +30,9 @@ export class ExportWriteFailure extends Data.TaggedError("ExportWriteFailure")<{
 }> {
   override get message() {
     if (SystemReason.isReaderGone(this.cause)) {
-      return "the export is not whole: the program that reads it has stopped before the end"
+      return "the export is incomplete: the program that was reading it stopped before the end"
     }
-    return `the export could not be written to ${this.to} (${SystemReason.of(this.cause)}); make room or choose another place, then export again`
+    return `the export could not be written to ${this.to} (${SystemReason.of(this.cause)}); free some space or choose another destination, then export again`
   }
 }
 

@@ -35,7 +35,7 @@ export class ImportStopped extends Data.TaggedError("ImportStopped")<{
   readonly cause: Error
 }> {
   override get message() {
-    return `the import stopped, at least ${this.count} keys are written and stay (${this.cause.message}); importing again is safe, it writes the same values once more`
+    return `the import stopped after writing at least ${this.count} keys (${this.cause.message}); importing again is safe, because it writes the same values`
   }
 }
 

@@ -49,7 +49,7 @@ export interface Survivor {
 
 export class NeverAMember extends Data.TaggedError("NeverAMember") {
   override get message() {
-    return "that node has received nothing of a cluster, and has nothing to recover; take another one"
+    return "that node never received data from a cluster, so it has nothing to recover; use the directory of another member"
   }
 }
 
@@ -63,7 +63,7 @@ export class RecoveryIncomplete extends Data.TaggedError("RecoveryIncomplete")<{
 }> {
   override get message() {
     const { cause, directory, missingFrom, missingTo, nodeName } = this
-    return `${directory} lacks entries ${missingFrom} to ${missingTo} of ${nodeName}: ${cause.message}; recover the other members that are left, and use this directory only if none has more`
+    return `${directory} lacks entries ${missingFrom} to ${missingTo} of ${nodeName}: ${cause.message}; try to recover from the other surviving members, and use this directory only if none has more`
   }
 }
 
@@ -96,7 +96,7 @@ export const recover = Effect.fnUntraced(function* ({ directory, into, keepsAcce
     Effect.provide(Node.layerCutOff({ directory: copy, nodeName })),
     Effect.scoped,
     silently,
-    ProgressMeter.during(`makes a new cluster of what ${nodeName} has`)
+    ProgressMeter.during(`creating a new cluster from the data of ${nodeName}`)
   )
   const { halt: cause, kept: position } = restoration
   if (cause === undefined) return { ...restoration, survivor, incomplete: undefined }
@@ -136,7 +136,7 @@ const copyDirectory = Effect.fnUntraced(function* (directory: string, copy: stri
   // The copy cannot be cancelled, and must not be removed while it is still being written.
   yield* Effect.uninterruptible(copying).pipe(
     Effect.provide(DataDirectoryLock.layer({ directory })),
-    ProgressMeter.during(`copies ${directory}`)
+    ProgressMeter.during(`copying ${directory}`)
   )
 })
 

@@ -27,7 +27,7 @@ export class MemberIsThere extends Data.TaggedError("MemberIsThere")<{
   readonly nodeName: NodeName
 }> {
   override get message() {
-    return `${this.nodeName} is connected, so nothing was done; to take out a member that works, stop it first`
+    return `${this.nodeName} is connected, so nothing was done; to replace a running member, stop it first`
   }
 }
 

@@ -37,7 +37,7 @@ export class SnapshotFileUnreadable extends Data.TaggedError("SnapshotFileUnread
 
 export class SnapshotKeyMissing extends Data.TaggedError("SnapshotKeyMissing") {
   override get message() {
-    return "the snapshot is sealed; give the KEK of its cluster with --kek-file"
+    return "the snapshot is sealed; pass the KEK of its cluster with --kek-file"
   }
 }
 
@@ -51,18 +51,18 @@ export class SnapshotNotAuthenticated extends Data.TaggedError("SnapshotNotAuthe
   override get message() {
     const { path, reason } = this
     const allow = "if you trust the place where it was kept, pass --allow-unauthenticated"
-    return `cannot tell who made the snapshot ${path}: ${problems[reason]}, or ${allow}`
+    return `cannot verify the origin of the snapshot ${path}: ${problems[reason]}, or ${allow}`
   }
 }
 
 const fingerprint =
   "Pass --fingerprint with the fingerprint of its cluster, which is in each access file"
 const problems = {
-  notSealed: "it is not encrypted, so anyone can have written it. Take another one",
-  noProof: `it has no proof by this KEK; a forged one has none, and some of earlier releases. ${fingerprint}`,
-  noProofForRecoveryKey: `a recovery key cannot check that. ${fingerprint}`,
+  notSealed: "it is not encrypted, so anyone could have written it. Use another snapshot",
+  noProof: `it has no proof by this KEK, so it is forged or was saved by an earlier release. ${fingerprint}`,
+  noProofForRecoveryKey: `a recovery key cannot verify it. ${fingerprint}`,
   otherFingerprint:
-    "it has no signature by a cluster with the fingerprint that was given. Take another one"
+    "it has no signature by a cluster with the fingerprint that you passed. Use another snapshot"
 } as const
 
 /** How the origin of a file is checked. */

@@ -113,7 +113,7 @@ describe("the page", () => {
         await page.getByText("there are too many").waitFor()
         await page.context().setOffline(true)
         await press("Rotate")
-        await page.getByText("Whether it was done you see once it does.").waitFor()
+        await page.getByText("The action may or may not have been done").waitFor()
       })
     }).pipe(Effect.scoped)
   )

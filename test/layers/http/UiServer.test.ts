@@ -158,7 +158,7 @@ describe("the page of sealog ui", () => {
       const last = yield* open
       assert.deepStrictEqual(yield* statuses([second!, first!, last]), [403, 400, 400])
       const told = yield* Effect.promise(async () => (await second!.look()).text())
-      assert.match(told, /^Other browsers have taken the place of this one/)
+      assert.match(told, /^This browser was signed out, because too many browsers/)
       assert.deepStrictEqual(new Set(yield* statuses(others)), new Set([400]))
     }).pipe(Effect.scoped)
   )

@@ -34,7 +34,7 @@ const jsonOf = (member: AuditedMember) => {
 /** Shows how far the members are in reading all their data, until the scope closes. */
 export const showProgress = (client: RpcClientSocket.Client) =>
   Progress.wait(
-    "the members look at all that they have",
+    "the members are auditing their data",
     MemberProgress.look(client, (all) => MemberProgress.passOf(all, "audit"))
   )
 
@@ -64,4 +64,8 @@ export const command = Command.make(
     yield* Output.answer(answerOf(audit))
     if (!EncryptionAudit.isClean(audit)) return yield* new AnswerIsNo()
   }, Effect.scoped)
-).pipe(Command.withDescription("Count what is in clear in the files of every member, and say why"))
+).pipe(
+  Command.withDescription(
+    "Count the plaintext in the files of every member, and explain each finding"
+  )
+)

@@ -26,17 +26,17 @@ type Client = RpcClientSocket.Client
 /** The title and the purpose of each step. */
 const steps = {
   storageEnvelope: ["storage envelope", "values written from now on are sealed"],
-  dryRun: ["dry run of the cutover", "every node says whether it can take part"],
+  dryRun: ["dry run of the cutover", "checks that every node can take part"],
   cutover: ["cutover", "the entries of the log are sealed too; writes wait for a moment"],
-  rewrite: ["rewrite", "values from before are sealed"],
-  scrub: ["scrub", "every member writes its files anew, one after the other"],
-  audit: ["audit", "every member looks for what is left in clear"]
+  rewrite: ["rewrite", "existing values are sealed"],
+  scrub: ["scrub", "the members replace their files, one at a time"],
+  audit: ["audit", "every member checks for remaining plaintext"]
 } as const
 type Step = EncryptEverything.StepName
 const names = EncryptEverything.steps
 
-const warning = `This encrypts the cluster while it serves. There is no way back: earlier releases cannot read its data
-afterwards, and nobody can without the KEK. Back up first, with \`sealog snapshot save\`.`
+const warning = `This encrypts the cluster while it serves. There is no way back: afterwards the data cannot be read
+without the KEK, or by earlier releases. Back up first, with \`sealog snapshot save\`.`
 
 const textOf = (event: Exclude<EncryptEverything.StepDone, { readonly step: "audit" }>): string => {
   switch (event.step) {
@@ -47,7 +47,7 @@ const textOf = (event: Exclude<EncryptEverything.StepDone, { readonly step: "aud
     case "cutover":
       return Phases.raftEnvelope(event.outcome).text
     case "rewrite":
-      return `nothing in the state is in clear since index ${event.outcome.endedIndex}`
+      return `the state has held no plaintext since index ${event.outcome.endedIndex}`
     case "scrub":
       return Scrub.textOf(event.outcome)
   }
@@ -59,7 +59,7 @@ const rendererOf = (client: Client) => {
   const showStep = Effect.fnUntraced(function* (step: Step) {
     const note =
       step === "scrub" && hasAudited
-        ? ", once more: files were written anew while values were in clear"
+        ? ", again: some members were scrubbed while plaintext values remained"
         : ""
     yield* Output.log(`[${names.indexOf(step) + 1}/${names.length}] ${steps[step][0]}${note}`)
     if (step === "storageEnvelope" || step === "cutover") yield* Progress.waitForAnswer
@@ -97,7 +97,7 @@ const hasChangesLeft = (completed: ReadonlySet<Step>) =>
 
 /** An empty answer means that the operator already has a backup. */
 const askForBackup = Effect.map(
-  Confirmation.typed("Back up first, into which new file? (nothing: you have a backup)"),
+  Confirmation.typed("New file for a backup (leave empty if you have a backup):"),
   (answer) => answer.trim() || undefined
 )
 
@@ -108,7 +108,7 @@ export const command = Command.make(
     backup: CommandClient.given(
       Flag.String("backup").pipe(
         Flag.withMetavar("FILE"),
-        Flag.withDescription("Save the cluster into this new file first, as `snapshot save` does")
+        Flag.withDescription("Save a snapshot to this new file first, as `snapshot save` does")
       )
     ),
     isConfirmed: Confirmation.isGiven
@@ -140,7 +140,5 @@ export const command = Command.make(
     if (!result.isClean) return yield* new AnswerIsNo()
   }, Effect.scoped)
 ).pipe(
-  Command.withDescription(
-    "Encrypt a running cluster, until nothing is left in clear; can be given again"
-  )
+  Command.withDescription("Encrypt a running cluster until no plaintext is left; safe to run again")
 )

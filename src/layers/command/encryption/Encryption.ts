@@ -75,7 +75,7 @@ const enableRaftEnvelope = Command.make(
   {
     ...Client.flags,
     dryRun: Flag.Boolean("dry-run").pipe(
-      Flag.withDescription("Ask every node whether it can take part, and propose nothing"),
+      Flag.withDescription("Only check that every node can take part; change nothing"),
       Flag.withDefault(false)
     )
   },
@@ -96,7 +96,9 @@ const replaces = Flag.optional(
       Option.liftPredicate(Schema.is(KeyId)),
       (input) => `Expected the id of a key, not ${input}`
     ),
-    Flag.withDescription("rotate only if this key is the active one still: a command to repeat")
+    Flag.withDescription(
+      "Rotate only if this key is still active, which makes the command safe to repeat"
+    )
   )
 )
 
@@ -122,7 +124,7 @@ const rotateDek = Command.make(
         : `${purpose} key ${replacedKeyId} rotated at index ${index}; key ${keyId} is active, and ${replacedKeyId} stays for reading`
     })
   }, Effect.scoped)
-).pipe(Command.withDescription("Make a new data key the active one; the old one stays for reading"))
+).pipe(Command.withDescription("Activate a new data key; the old key stays for reading"))
 
 const retireDek = Command.make(
   "retire-dek",
@@ -134,7 +136,7 @@ const retireDek = Command.make(
       )
     ),
     locksOutClients: Flag.Boolean("lock-out-clients").pipe(
-      Flag.withDescription("Retire it although some access files may still need it"),
+      Flag.withDescription("Retire the key even if some access files may still need it"),
       Flag.withDefault(false)
     ),
     ...Client.flags
@@ -152,12 +154,12 @@ const retireDek = Command.make(
         : `key ${keyId} is retired: nothing needs it, and no node can open with it`
     })
   }, Effect.scoped)
-).pipe(Command.withDescription("Forget a data key, once no member has anything under it"))
+).pipe(Command.withDescription("Delete a data key, once no member has data sealed with it"))
 
 /** Contacts no node, but accepts the same flags as the other commands. */
 const disable = Command.make("disable", Client.flags, () =>
   Effect.fail(new EncryptionDisableUnsupported({}))
-).pipe(Command.withDescription("Refuses: there is no way back"))
+).pipe(Command.withDescription("Always fails: encryption cannot be turned off"))
 
 export const command = Command.make("encryption").pipe(
   Command.withDescription("Show and advance the encryption phases"),

@@ -19,7 +19,7 @@ import * as Snapshot from "../Snapshot.ts"
 /** Exactly one of `--data-dir` and `--file` is required. */
 export class NothingToOpen extends Data.TaggedError("NothingToOpen") {
   override get message() {
-    return "give either --data-dir with a copy of a data directory, or --file with a snapshot"
+    return "pass either --data-dir with a copy of a data directory, or --file with a snapshot"
   }
 }
 
@@ -52,9 +52,13 @@ const verify = Command.make(
       text: `that KEK opens all ${dataKeys} data keys of cluster ${clusterId}${note}`
     })
   })
-).pipe(Command.withDescription("Open every data key in a copy or a snapshot, with that KEK alone"))
+).pipe(
+  Command.withDescription(
+    "Check that a KEK opens every data key in a copied directory or a snapshot"
+  )
+)
 
 export const command = Command.make("recovery").pipe(
-  Command.withDescription("Try a recovery key before it is needed"),
+  Command.withDescription("Test a recovery key before you need it"),
   Command.withSubcommands([verify])
 )

@@ -36,7 +36,7 @@ export const command = Command.make(
   {
     ...Client.flags,
     detach: Flag.Boolean("detach").pipe(
-      Flag.withDescription("Begin it, and do not wait until it is over"),
+      Flag.withDescription("Start the rewrite and return without waiting for it"),
       Flag.withDefault(false)
     )
   },
@@ -46,7 +46,7 @@ export const command = Command.make(
     if (flags.detach) {
       return yield* Output.answer({
         json: start,
-        text: `begun: everything comes under key ${start.keyId}; \`encryption status\` says how far it is`
+        text: `begun: everything will be sealed with key ${start.keyId}; \`encryption status\` shows the progress`
       })
     }
     const status = yield* EncryptEverything.awaitRewrite(client, show)
@@ -54,6 +54,6 @@ export const command = Command.make(
   }, Effect.scoped)
 ).pipe(
   Command.withDescription(
-    "Seal anew whatever is stored in clear or under an old key, while the cluster serves"
+    "Seal all plaintext and all data under old keys with the active key, while the cluster serves"
   )
 )

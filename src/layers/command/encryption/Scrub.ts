@@ -23,18 +23,18 @@ export const show = Effect.fnUntraced(function* (
     case "ScrubPlanned":
       return yield* Output.log(
         event.savedAtMillis === undefined
-          ? "no member has saved a snapshot since it was started: `sealog snapshot save` is wise before this"
-          : `the last snapshot is of ${new Date(event.savedAtMillis).toISOString()}`
+          ? "no member has saved a snapshot since it was started; consider running `sealog snapshot save` before a scrub"
+          : `the last snapshot was saved at ${new Date(event.savedAtMillis).toISOString()}`
       )
     case "MemberScrubStarted": {
       const { isNeeded, neededBytes, nodeName } = event
       if (isNeeded) {
         yield* Output.log(
-          `${nodeName}: writes its files anew, which takes up to ${mebibytes(neededBytes)} meanwhile`
+          `${nodeName}: scrubbing its files, which needs up to ${mebibytes(neededBytes)} of free space`
         )
       }
       return yield* Progress.wait(
-        `${nodeName} writes its files anew`,
+        `${nodeName} is scrubbing its files`,
         MemberProgress.look(client, (all) => MemberProgress.passOf(all, "scrub"))
       )
     }
@@ -42,7 +42,7 @@ export const show = Effect.fnUntraced(function* (
       const { millis, nodeName, wasClean } = event.member
       return yield* Output.log(
         wasClean
-          ? `${nodeName}: has written them anew since the cutover already`
+          ? `${nodeName}: already scrubbed since the cutover`
           : `${nodeName}: done in ${millis} ms`
       )
     }
@@ -52,8 +52,8 @@ export const show = Effect.fnUntraced(function* (
 export const textOf = ({ cutoverIndex, members }: RollingScrub.Result): string => {
   const newCount = members.filter(({ wasClean }) => !wasClean).length
   return newCount === 0
-    ? `no file of the ${members.length} members can hold plaintext; encryption scrub --again writes them anew all the same`
-    : `${newCount} of ${members.length} members have new files, without entries up to ${cutoverIndex} or anything else that is gone`
+    ? `no file of the ${members.length} members can hold plaintext; encryption scrub --again scrubs them anyway`
+    : `${newCount} of ${members.length} members have new files, without entries up to ${cutoverIndex} or other deleted data`
 }
 
 export const command = Command.make(
@@ -61,7 +61,7 @@ export const command = Command.make(
   {
     ...CommandClient.flags,
     again: Flag.Boolean("again").pipe(
-      Flag.withDescription("Also members whose files were written anew since the cutover"),
+      Flag.withDescription("Also scrub members that were already scrubbed since the cutover"),
       Flag.withDefault(false)
     )
   },
@@ -75,6 +75,6 @@ export const command = Command.make(
   }, Effect.scoped)
 ).pipe(
   Command.withDescription(
-    "Write the files of every member anew, without what they held in clear before the cutover"
+    "Replace the files of every member, to remove plaintext from before the cutover"
   )
 )

@@ -36,10 +36,7 @@ const slotNameOf = Argument.filterMap(
   Option.liftPredicate(Schema.is(SlotName)),
   () => "Expected 1 to 24 characters of A-Z a-z 0-9 _ . -"
 )
-const name = Argument.String("NAME").pipe(
-  slotNameOf,
-  Argument.withDescription("What you call the slot")
-)
+const name = Argument.String("NAME").pipe(slotNameOf, Argument.withDescription("Name of the slot"))
 
 /** Renders one event of a change of slots on stderr. */
 const show = (event: ChangeKek.Event) => {
@@ -83,7 +80,7 @@ const list = Command.make(
 )
 
 const recovery = Flag.Boolean("recovery").pipe(
-  Flag.withDescription("Make a recovery key, and show it this once"),
+  Flag.withDescription("Generate a recovery key and show it once"),
   Flag.withDefault(false)
 )
 
@@ -127,7 +124,7 @@ const addRecovery = Effect.fnUntraced(function* (client: Client, name: KeySlot["
   const isJson = yield* Output.Json
   if (!isJson) {
     yield* Output.line(
-      `the recovery key for slot ${name}, which nobody can show again:\n\n  ${recoveryKey}\n\nwrite it down, and try it with \`encryption recovery verify\`${fingerprintText(fingerprint)}`
+      `the recovery key for slot ${name}, which cannot be shown again:\n\n  ${recoveryKey}\n\nwrite it down, and try it with \`encryption recovery verify\`${fingerprintText(fingerprint)}`
     )
   }
   const keyAlone = isJson
@@ -157,7 +154,7 @@ const add = Command.make(
       text: `nodes can start with the KEK in slot ${name}${waitsText(waitsFor)}`
     })
   }, Effect.scoped)
-).pipe(Command.withDescription("Let another KEK open the cluster, beside those that do"))
+).pipe(Command.withDescription("Add a KEK that opens the cluster; the existing KEKs stay"))
 
 /** Returns the lines that say what remains to do after slots were removed. */
 const adviceOf = ({ clients = [], exposedKeys, fingerprint, waitsFor }: ChangeKek.Removal) => {
@@ -184,16 +181,18 @@ const remove = Command.make(
       json.removed.length === 0 ? "there was no such slot" : `removed: ${json.removed.join(", ")}`
     yield* Output.answer({ json, text: `${what}; both data keys are new${adviceOf(json)}` })
   }, Effect.scoped)
-).pipe(Command.withDescription("Let a KEK open nothing new any more, without having it"))
+).pipe(
+  Command.withDescription("Remove a KEK, so that it opens no new data; you do not need the KEK")
+)
 
 export const command = Command.make("slot").pipe(
-  Command.withDescription("Say which KEKs open the cluster"),
+  Command.withDescription("Manage the KEKs that open the cluster"),
   Command.withSubcommands([list, add, remove])
 )
 
 const keep = Flag.String("keep").pipe(
   Flag.withMetavar("NAME"),
-  Flag.withDescription("A slot that stays beside the new one; recovery keys stay anyhow"),
+  Flag.withDescription("A slot to keep beside the new slot; recovery keys are always kept"),
   Flag.atLeast(0)
 )
 
@@ -209,4 +208,4 @@ export const rotateKek = Command.make(
       text: `the KEK in slot ${name} has taken the place of those before it, and both data keys are new${adviceOf(json)}`
     })
   }, Effect.scoped)
-).pipe(Command.withDescription("Replace the KEK that nodes start with; can be given again"))
+).pipe(Command.withDescription("Replace the KEK that nodes start with; safe to run again"))

@@ -13,7 +13,7 @@ export const jsonOf = (nodes: ReadonlyArray<SurveyedNode>) => {
 
 export const textOf = (nodes: ReadonlyArray<SurveyedNode>): string => {
   const { slots, waitsFor } = jsonOf(nodes)
-  if (slots.length === 0) return "the cluster has no data keys yet, and so nothing that a KEK opens"
+  if (slots.length === 0) return "the cluster has no data keys yet, so it has no slots"
   const table = Output.columns([
     ["slot", "for", "last read by"],
     ...slots.map(({ kind, name, nodes }) => [

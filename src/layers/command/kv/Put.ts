@@ -22,7 +22,7 @@ import * as Key from "./Key.ts"
 
 class ValueNotGivenOnce extends Data.TaggedError("ValueNotGivenOnce") {
   override get message() {
-    return "give the value once: as VALUE, with --file FILE, or as - for stdin"
+    return "pass the value in exactly one way: as VALUE, with --file FILE, or as - for stdin"
   }
 }
 
@@ -83,7 +83,7 @@ export const command = Command.make(
     file: Flag.String("file").pipe(
       Flag.withMetavar("FILE"),
       Flag.withDescription(
-        "The value is what the file has, byte for byte, its last line end too; - for stdin"
+        "Read the value from a file, byte for byte, including any final newline; - for stdin"
       ),
       Flag.optional
     ),
@@ -100,4 +100,4 @@ export const command = Command.make(
     )
     yield* Output.answer({ json: { revision }, text: `revision ${revision}` })
   }, Effect.scoped)
-).pipe(Command.withDescription("Store a value; `--` before values that begin with a dash"))
+).pipe(Command.withDescription("Store a value; put `--` before a value that begins with a dash"))

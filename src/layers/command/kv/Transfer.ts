@@ -22,7 +22,7 @@ import * as Progress from "../Progress.ts"
 const textOf = ({ count, firstRevision, lastRevision }: ExportSummary) =>
   firstRevision === lastRevision
     ? `exported ${count} keys, as they were at revision ${lastRevision}`
-    : `exported ${count} keys while revisions ${firstRevision + 1} to ${lastRevision} were written: what those wrote may be in it or not; stop the writers and export again for one moment`
+    : `exported ${count} keys while revisions ${firstRevision + 1} to ${lastRevision} were written: the export may contain only some of those writes; for a consistent export, stop the writers and export again`
 
 export const exportation = Command.make(
   "export",
@@ -39,7 +39,7 @@ export const exportation = Command.make(
     const client = yield* Client.connect(flags)
     const { stale } = flags
     const describe = (summary: ExportSummary) =>
-      stale ? `${textOf(summary)}; as this node has them, which may lag behind` : textOf(summary)
+      stale ? `${textOf(summary)}; read from one node, which may lag behind` : textOf(summary)
     const source: KvExport.Source = {
       range: (page) => client.range({ ...page, stale }),
       keyCount: Effect.map(client.status, ({ keyCount }) => keyCount)
@@ -60,7 +60,7 @@ export const exportation = Command.make(
 
 class TwoInputs extends Data.TaggedError("TwoInputs") {
   override get message() {
-    return "--in was given, and another file beside it; import one after the other"
+    return "both --in and a FILE argument were given; import one file at a time"
   }
 }
 
@@ -75,13 +75,13 @@ export const importation = Command.make(
     from: Flag.String("in").pipe(
       Flag.withMetavar("FILE"),
       Flag.withDescription(
-        "What to import; a file is checked as a whole before anything is written. Default: stdin"
+        "File to import; it is checked in full before anything is written. Default: stdin"
       ),
       Flag.optional
     ),
     format: Flag.Literals("format", ["export", "jsonl"]).pipe(
       Flag.withDescription(
-        `export: what kv export wrote; jsonl: lines of your own, {"key":"…","value":"…"}, with keyBase64 and valueBase64 for bytes`
+        `export: the format of kv export; jsonl: one line for each key, {"key":"…","value":"…"}, with keyBase64 and valueBase64 for bytes`
       ),
       Flag.withDefault("export" as const)
     )
@@ -103,7 +103,5 @@ export const importation = Command.make(
     })
   }, Effect.scoped)
 ).pipe(
-  Command.withDescription(
-    "Write the keys of an export, or of your own data; keys that it does not name stay as they are"
-  )
+  Command.withDescription("Import an export or your own JSON lines; other keys are not changed")
 )

@@ -33,7 +33,7 @@ class DescriptionTooLarge extends Data.TaggedError("DescriptionTooLarge")<{
   readonly bytesMax: number
 }> {
   override get message() {
-    return `the description of the transaction has more than ${this.bytesMax} bytes; split it into several`
+    return `the description of the transaction has more than ${this.bytesMax} bytes; split it into several transactions`
   }
 }
 
@@ -100,6 +100,6 @@ export const command = Command.make(
   }, Effect.scoped)
 ).pipe(
   Command.withDescription(
-    `Compare, then do one of two lists of operations, as one request; exit code 1 if the compares do not hold. Its description: ${shape}. Operators: equal, notEqual, less, greater. keyBase64 and valueBase64 take base64. Each list may be left out`
+    `Compare, then run one of two lists of operations, as one request; exit code 1 if the compares do not hold. Input format: ${shape}. Operators: equal, notEqual, less, greater. keyBase64 and valueBase64 take base64. Each list may be left out`
   )
 )

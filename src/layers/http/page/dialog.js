@@ -23,7 +23,8 @@ const ask = async (action) => {
     const isJson = answer.headers.get("content-type")?.includes("json") === true
     return isJson ? JSON.parse(text) : { text, error: "Refused" }
   } catch {
-    const text = "`sealog ui` does not answer. Whether it was done you see once it does."
+    const text =
+      "`sealog ui` does not answer. The action may or may not have been done; check when it answers again."
     return { text, error: "NoAnswer" }
   }
 }
@@ -31,7 +32,7 @@ const ask = async (action) => {
 /** @param {Plan} plan */
 const go = async (plan) => {
   start.disabled = true
-  result.textContent = "Under way…"
+  result.textContent = "Working…"
   const reply = await ask(plan.action)
   // A dialog that was closed meanwhile opens again with the result, unless it shows another plan by now.
   if (current !== plan) return

@@ -21,9 +21,9 @@ const retryMillis = 1_000
 const steps = /** @type {const} */ (["gate", "registration", "drain", "append", "apply"])
 /** The labels of the cutover's steps. */
 const stepNames = {
-  gate: "gate: can everybody take part?",
+  gate: "gate: can every node take part?",
   registration: "gate: the leader registers",
-  drain: "drain: writes under way end",
+  drain: "drain: pending writes finish",
   append: "marker: written, and at a majority",
   apply: "apply: sealed from here on"
 }
@@ -53,7 +53,7 @@ const setHealth = (text, isBad) => {
 const showHealth = ({ attention, clusterId, unanswered }) => {
   const isUrgent = attention.some((each) => each.isUrgent)
   if (unanswered !== undefined) setHealth(`No answer: ${unanswered}`, true)
-  else if (isUrgent) setHealth("Needs you", true)
+  else if (isUrgent) setHealth("Action needed", true)
   else setHealth(attention.length > 0 ? "Running" : "All is well", false)
   at("cluster").textContent = clusterId?.slice(0, 8) ?? ""
   at("main").classList.toggle("old", unanswered !== undefined)
@@ -70,13 +70,13 @@ const showHealth = ({ attention, clusterId, unanswered }) => {
 
 const sealValues = {
   title: "Seal values",
-  text: "Every value that is written from now on is sealed in the state of each member. Nothing waits for it. There is no way back.",
+  text: "Every value that is written from now on is sealed in the state of each member. Writes do not pause. There is no way back.",
   go: "Seal values",
   action: { _tag: "SealValues" }
 }
 const sealLog = {
   title: "Seal the log",
-  text: "The log goes from clear text to cipher text at one exact index. Writes wait for some milliseconds meanwhile, and none is lost. There is no way back.",
+  text: "The log switches from plaintext to ciphertext at one exact index. Writes pause for a few milliseconds, and none is lost. There is no way back.",
   go: "Seal the log",
   action: { _tag: "SealLog" },
   rehearse: true
@@ -93,7 +93,7 @@ const showPhase = ({ hasOldInClear, mayAdminister, phase }) => {
       const isDone = index < phase
       return made("li", {
         className: isDone ? "done" : "",
-        text: `${label} ${isDone ? sealedTextOf(hasOldInClear && index === 0) : "in clear"}`
+        text: `${label} ${isDone ? sealedTextOf(hasOldInClear && index === 0) : "in plaintext"}`
       })
     })
   )
@@ -122,10 +122,10 @@ const showCutover = ({ cutover }) => {
   })
   at("cutover-text").textContent =
     ended === undefined
-      ? `${by} switches the log over…`
+      ? `${by} is switching the log over…`
       : ended.end === "CutOver"
         ? `${by} has switched the log over; writes waited ${rounded(ended.barrierClosedMillis)} ms`
-        : `The last attempt, by ${by}, has changed nothing (${ended.end})`
+        : `The last attempt, by ${by}, changed nothing (${ended.end})`
   shown("timeline", durations, () =>
     durations.map(({ millis, step }) => {
       const part = made("i", { className: step })
@@ -166,7 +166,7 @@ const memberOf = ({ isReachable, name, role, votes }, mayAdminister) => {
   const roleText = isReachable ? (isLeader ? "leads" : votes ? "follows" : "learns") : "no answer"
   const plan = {
     title: `Hand over to ${name}`,
-    text: `${name} leads from then on. Writes wait for a moment, and none is lost.`,
+    text: `${name} becomes the leader. Writes wait for a moment, and none is lost.`,
     go: "Hand over",
     action: { _tag: "HandOver", to: name }
   }
@@ -230,7 +230,7 @@ const showKeys = (state) => {
       const seals = purpose === "raft" ? "the log" : "values"
       const plan = {
         title: `Rotate the key for ${seals}`,
-        text: "A new key seals from then on; the old one stays, to read what it has sealed.",
+        text: "New data is sealed with a new key. The old key stays, so that existing data can be read.",
         go: "Rotate",
         action: { _tag: "Rotate", purpose, replaces: id }
       }
