@@ -5,6 +5,7 @@
  * The directory appears only when it is complete. It has a new cluster id, so members of the old cluster
  * never mistake it for their own. Proof: `test/e2e/Snapshot.test.ts`.
  */
+import { randomBytes } from "node:crypto"
 import { existsSync, readdirSync, renameSync, rmSync } from "node:fs"
 import { dirname } from "node:path"
 import * as Data from "effect/Data"
@@ -129,19 +130,21 @@ export const restore = Effect.fnUntraced(function* (
 ) {
   const { directory } = options
   yield* requireUnused(directory)
-  const temporary = `${directory}.restoring-${process.pid}`
-  const result = yield* restoreHere(options, report).pipe(
-    // A program may run a node of its own, whose keystore and stores must not be reused here.
-    Effect.provide(partsIn(temporary), { local: true }),
-    Effect.scoped,
-    Effect.onError(() => Effect.sync(() => rmSync(temporary, { recursive: true, force: true })))
-  )
-  yield* Effect.sync(() => {
+  // A program may run several restores at once.
+  const temporary = `${directory}.restoring-${process.pid}-${randomBytes(4).toString("hex")}`
+  const moveIntoPlace = Effect.sync(() => {
     if (existsSync(directory)) rmSync(directory, { recursive: true })
     renameSync(temporary, directory)
     LmdbFile.syncDirectory(dirname(directory))
   })
-  return result
+  return yield* restoreHere(options, report).pipe(
+    // A program may run a node of its own, whose keystore and stores must not be reused here.
+    Effect.provide(partsIn(temporary), { local: true }),
+    Effect.scoped,
+    // A node or another restore may have filled the directory meanwhile.
+    Effect.tap(() => Effect.andThen(requireUnused(directory), moveIntoPlace)),
+    Effect.onError(() => Effect.sync(() => rmSync(temporary, { recursive: true, force: true })))
+  )
 })
 
 const partsIn = (directory: string) =>

@@ -66,6 +66,20 @@ describe("restoreSnapshot", () => {
     }).pipe(Effect.provide(kek))
   )
 
+  it.live("does not overwrite a directory that was filled while it ran", () =>
+    Effect.gen(function* () {
+      const { options, parent } = yield* setUp
+      const other = Effect.asVoid(Effect.orDie(runProcedure(restoreSnapshot(options))))
+      const failure = yield* Effect.flip(
+        runProcedure(restoreSnapshot(options), (event) =>
+          nameOf(event) === "check" ? other : Effect.void
+        )
+      )
+      expect(failure._tag).toBe("DirectoryInUse")
+      expect(readdirSync(parent)).toEqual(["data"])
+    }).pipe(Effect.provide(kek))
+  )
+
   it.live("fails with a typed error without the KEK, or with too few digits of a fingerprint", () =>
     Effect.gen(function* () {
       const { options, parent } = yield* setUp
