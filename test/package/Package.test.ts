@@ -148,7 +148,8 @@ describe("the package", () => {
     for (const files of Object.values<Record<string, string>>(entries)) {
       for (const file of Object.values(files)) expect(packed).toContain(file.slice(2))
       const map = JSON.parse(readFileSync(join(installed, `${files.default}.map`), "utf8"))
-      expect(map.sourcesContent[0]).toMatch(/^\/\*\*\n \* Sealog for /)
+      const sourcePath = files.default!.replace(/^\.\/dist\/(.*)\.js$/, "src/$1.ts")
+      expect(map.sourcesContent[0]).toBe(readFileSync(join(source, sourcePath), "utf8"))
     }
   })
 
