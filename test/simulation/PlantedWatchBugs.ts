@@ -13,7 +13,7 @@ import { type Method, patched, swapped } from "./PlantedServices.ts"
 import { inState } from "./PlantedStores.ts"
 
 type PlaceOf = (revision: Revision) => number
-type Know = (leases: ReadonlyArray<KnownLease>) => void
+type Know = LeaseTimes["know"]
 
 export const all: Readonly<Record<string, Planted.Planted>> = {
   /** A change does not wake the watchers that wait for it. */
@@ -41,10 +41,14 @@ export const all: Readonly<Record<string, Planted.Planted>> = {
     LeaseTimes,
     "know",
     (original) =>
-      function (this: LeaseTimes, leases: ReadonlyArray<KnownLease>) {
+      function (this: LeaseTimes, leases: ReadonlyArray<KnownLease>, readFromMillis: number) {
         const isNew = ({ leaseId }: KnownLease) => this.remainingMillis(leaseId) === undefined
         const expired = leases.filter(isNew).map((lease) => ({ ...lease, ttlMillis: 0 }))
-        original.call(this, [...leases.filter((lease) => !isNew(lease)), ...expired])
+        original.call(
+          this,
+          [...leases.filter((lease) => !isNew(lease)), ...expired],
+          readFromMillis
+        )
       } as Know & Method
   ),
   leasesNeverEnd: patched<Method>(LeaseTimes, "over", () => (): ReadonlyArray<LeaseId> => []),
