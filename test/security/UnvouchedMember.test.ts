@@ -101,6 +101,7 @@ it.live("a stranger who knows the id of a loopback cluster cannot lead it", () =
     }
     yield* ProcessCluster.put(all, "k", "after")
     const access = yield* sealog("access", "list", ...operator)
+    assert.strictEqual(access.code, 0, access.stderr)
     assert.notMatch(access.stdout, /stranger/)
   }).pipe(Effect.scoped)
 )
