@@ -48,7 +48,7 @@ it.live("a copy whose reader has stopped is called incomplete", () =>
         child.stdout.once("data", () => child.stdout.destroy())
         child.once("close", (code) => resume(Effect.succeed({ code, stderr })))
       })
-      expect(ended.stderr).toMatch(/is not whole: the program that reads it has stopped/)
+      expect(ended.stderr).toMatch(/is incomplete: the program that was reading it stopped/)
       expect(ended.code).toBe(1)
     }
   })

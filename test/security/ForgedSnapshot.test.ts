@@ -76,7 +76,7 @@ it.live("a backup that was not made with the KEK is refused, unless a flag allow
         const hasNoKek = name === "clear" && use[0] === "rewrap"
         const message = hasNoKek
           ? /is not encrypted, so it has no KEK to replace.*SnapshotInClear/
-          : /who made .*--allow-unauthenticated .*SnapshotNotAuthenticated/
+          : /verify the origin .*--allow-unauthenticated .*SnapshotNotAuthenticated/
         assertRefused(yield* sealog("snapshot", ...use), message)
       }
       assert.isFalse(existsSync(at(`from-${name}`)) || existsSync(at(`again-${name}`)))
