@@ -2,8 +2,8 @@
  * The requests of the KV state machine, and their encoding (SPEC §7).
  *
  * The same limits are checked twice. {@link refusalOf} checks a request before it is sent or proposed.
- * {@link decode} checks it again when it is applied, where a violation halts the node. So any code that
- * accepts a request from outside must call {@link refusalOf}. Proof: `Command.test.ts`.
+ * {@link decode} checks the request again when it is applied. A violation at that point halts the node, so
+ * any code that accepts a request from outside must call {@link refusalOf}. Proof: `Command.test.ts`.
  *
  * Shapes: `tag(1)`, then by tag
  * - 1 put `keyLength(2) ‖ key ‖ value` · 2 delete `key` · 3 get `key`
@@ -59,7 +59,7 @@ export interface Range {
   readonly continuation: Uint8Array | undefined
 }
 
-/** One request. If it changes anything, it takes exactly one revision. */
+/** One request. A request that changes the store increments the revision by exactly one. */
 export type Command = Put | Delete | Get | Range | Txn.Txn
 
 const tags = { Put: 1, Delete: 2, Get: 3, Range: 4, Txn: 5, LeasedPut: 6 } as const
@@ -135,7 +135,7 @@ export function isReadOnly(command: Command): boolean {
   }
 }
 
-/** Returns a lease that the command names. Releases before `Level.watchable` cannot read such a command. */
+/** Returns the command's first lease, if any. Releases before `Level.watchable` cannot read leases. */
 export function leaseOf(command: Command): LeaseId | undefined {
   if (command._tag === "Put") return command.lease
   if (command._tag !== "Txn") return undefined
@@ -200,7 +200,7 @@ function bytesOf(command: Command): number {
   }
 }
 
-/** Reads all remaining bytes, of which there must be `min..max`. */
+/** Reads all remaining bytes. Their number must be between `min` and `max`. */
 function readRest(reader: ByteReader, min: number, max: number): Buffer {
   if (reader.remaining < min) reader.refuse("truncated")
   if (reader.remaining > max) reader.refuse("outOfRange")

@@ -38,7 +38,7 @@ export class RequestTooLarge extends Schema.TaggedError<RequestTooLarge>()("Requ
   }
 }
 
-/** The limit applies separately to compares, then-operations and else-operations. */
+/** A transaction has too many compares, then-operations or else-operations. The limit applies per list. */
 export class TooManyOperations extends Schema.TaggedError<TooManyOperations>()(
   "TooManyOperations",
   { count: Schema.Int, countMax: Schema.Int }
@@ -76,8 +76,8 @@ export class RangeLimitOutOfRange extends Schema.TaggedError<RangeLimitOutOfRang
 }
 
 /**
- * The values that a transaction gets and compares exceed `Limits.answerBytesMax`. Nothing was changed.
- * A range never fails this way: it returns a shorter page instead.
+ * A transaction would read more than `Limits.answerBytesMax` bytes in its gets and compares. Nothing was
+ * changed. A range never fails this way, because it returns a shorter page instead.
  */
 export class TxnReadTooLarge extends Schema.TaggedError<TxnReadTooLarge>()("TxnReadTooLarge", {
   bytesMax: Schema.Int
@@ -87,7 +87,7 @@ export class TxnReadTooLarge extends Schema.TaggedError<TxnReadTooLarge>()("TxnR
   }
 }
 
-/** The errors with which a request is rejected before it is sent or proposed. */
+/** The errors that reject a request before it is sent or proposed. */
 export type KeyRefusal = KeyEmpty | KeyTooLarge
 export type PutRefusal = KeyRefusal | ValueTooLarge
 export type RangeRefusal = KeyRefusal | RangeLimitOutOfRange

@@ -65,8 +65,8 @@ export class ExportWriter {
 }
 
 /**
- * Mutable: reads one export in pieces of any size, and must not be used after a failure. It accepts a file
- * that was saved again with another encoding or other line ends, and skips blank lines.
+ * Mutable: reads one export in pieces of any size. Do not use the reader after a failure. It skips blank
+ * lines, and accepts a file that an editor has saved with a different encoding or different line ends.
  */
 export class ExportReader {
   private readonly lines = new SavedTextReader({ lineBytesMax })
@@ -182,7 +182,7 @@ const End = Schema.Struct({
 
 const exactly = { onExcessProperty: "error" } as const
 const decodeLine = Schema.decodeUnknownOption(Schema.fromJsonString(Schema.Unknown))
-/** Allows extra fields, so that the header of a later version is refused for its version number. */
+/** Allows extra fields, so that a newer header fails with `versionUnknown` instead of `notAnExport`. */
 const decodeHeader = Schema.decodeUnknownOption(Header)
 /** Whether this parsed line is the header of an export. */
 export const isHeader: (line: unknown) => boolean = Schema.is(Header)

@@ -1,10 +1,12 @@
 /**
  * Reads user-supplied keys and values as JSON lines: one object per line, in any order (SPEC §2).
  *
- * Shape: `{"key":text,"value":text}`; `keyBase64` and `valueBase64` hold arbitrary bytes. A line may have
- * both forms if they agree, and may have revisions, which are ignored. So the output of `kv range --json` is
- * valid input. Any other field is rejected, since ignoring it could lose a value. An error names the line but
- * not its content. Memory use is bounded by one line. Proof: `KeyValueLines.test.ts`.
+ * Shape: `{"key":text,"value":text}`. The fields `keyBase64` and `valueBase64` hold arbitrary bytes. A line
+ * can have both the text and the base64 form if they agree. Revision fields are ignored, so the output of
+ * `kv range --json` is valid input. Any other field is rejected, because ignoring it could lose a value.
+ *
+ * An error names the line but not its content. Memory use is bounded by one line. Proof:
+ * `KeyValueLines.test.ts`.
  */
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
@@ -52,7 +54,7 @@ export class KeyValueReader {
     return this.readLines()
   }
 
-  /** Call this after the last piece. Returns the entry of a last line that has no line end. */
+  /** Call this after the last piece. If the last line has no line end, this returns its entry. */
   end(): Entries {
     this.lines.end()
     return this.readLines()

@@ -16,7 +16,9 @@ import { encode } from "./Result.ts"
 import * as Span from "./Span.ts"
 import type { Compare, Operation, Operator, Txn } from "./Txn.ts"
 
-/** Applies one request. Throws `Malformed` if this release cannot read it; the node must then stop. */
+/**
+ * Applies one request. Throws `Malformed` if this release cannot read the request, which must halt the node.
+ */
 export function apply(request: Uint8Array, store: ValueStore): Uint8Array {
   const command = Outcome.getOrThrow(Command.decode(request))
   switch (command._tag) {
@@ -184,7 +186,7 @@ function holds(compare: Compare, reads: TxnReads): boolean {
   }
 }
 
-/** `sign` is the sign of the stored operand minus the compare's operand. */
+/** `sign` is negative if the stored operand is less than the compare's operand, and positive if greater. */
 function isOrdered(sign: number, operator: Operator): boolean {
   switch (operator) {
     case "equal":

@@ -20,7 +20,7 @@ import type { KeyedValue, StoredValue } from "../machine/ValueStore.ts"
 /** The result of an operation on one key, alone or in a transaction. */
 export type KeyResult =
   | { readonly _tag: "Written"; readonly revision: Revision }
-  /** The revision is that of the store, unchanged if nothing was deleted. */
+  /** `revision` is the store's revision after the delete. It does not advance if nothing was deleted. */
   | { readonly _tag: "Deleted"; readonly revision: Revision; readonly deleted: boolean }
   | { readonly _tag: "Found"; readonly found: StoredValue }
   | { readonly _tag: "NotFound" }
@@ -30,12 +30,14 @@ export interface Entries {
   readonly _tag: "Entries"
   /** The store's revision at the time of the read. Pages with the same revision are mutually consistent. */
   readonly revision: Revision
-  /** False if more entries follow. The page is then not empty, and its last key is the continuation. */
+  /**
+   * False if more entries follow. An incomplete page is never empty, and its last key is the continuation.
+   */
   readonly isComplete: boolean
   readonly entries: ReadonlyArray<KeyedValue>
 }
 
-/** Whether all compares held, and the results of the executed branch, in order. */
+/** The result of a transaction: whether all compares held, and the result of each executed operation. */
 export interface TxnDone {
   readonly _tag: "TxnDone"
   readonly succeeded: boolean

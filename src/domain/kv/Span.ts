@@ -26,7 +26,7 @@ export const only = (key: Uint8Array): Span => ({ _tag: "Between", from: key, un
 /** All keys. */
 export const all: Span = { _tag: "Prefix", prefix: new Uint8Array(0) }
 
-/** Returns the half-open interval that remains of the span after the last key of the previous page. */
+/** Returns the half-open interval that is left to read after `continuation`, the previous page's last key. */
 export function boundsOf(
   span: Span,
   continuation: Uint8Array | undefined
@@ -41,7 +41,7 @@ export function boundsOf(
 /** Returns the smallest key that is greater than this key. */
 export const behind = (key: Uint8Array): Uint8Array => Buffer.concat([key, Buffer.of(0)])
 
-/** Returns the smallest key after all keys with this prefix: increments the last byte that is below 0xff. */
+/** Returns the smallest key that sorts after all keys with this prefix, or `undefined` if there is none. */
 function endOfPrefix(prefix: Uint8Array): Uint8Array | undefined {
   let length = prefix.length
   while (length > 0 && prefix[length - 1] === 0xff) length -= 1
@@ -58,7 +58,7 @@ const none = new Uint8Array(0)
 export const bytesOf = (span: Span): number =>
   span._tag === "Prefix" ? 3 + span.prefix.length : 5 + span.from.length + (span.until?.length ?? 0)
 
-/** Returns the non-empty bounds, to which the key size limit applies. */
+/** Returns the span's non-empty bounds, so that the caller can check them against the key size limit. */
 export const boundsGiven = (span: Span): ReadonlyArray<Uint8Array> =>
   (span._tag === "Prefix" ? [span.prefix] : [span.from, span.until ?? none]).filter(
     ({ length }) => length > 0

@@ -45,10 +45,12 @@ export type Operation =
   | { readonly _tag: "Delete"; readonly key: Uint8Array }
   | { readonly _tag: "Get"; readonly key: Uint8Array }
 
-/** Compares, then one of two branches, as one request with one revision. */
+/** A list of compares and two branches. The compares select a branch, which runs at a single revision. */
 export interface Txn {
   readonly _tag: "Txn"
-  /** All must hold; an empty list holds. This list and each branch have at most 128 items. */
+  /**
+   * The conditions for running `onSuccess`. An empty list counts as true. Each list has at most 128 items.
+   */
   readonly compares: ReadonlyArray<Compare>
   readonly onSuccess: ReadonlyArray<Operation>
   readonly onFailure: ReadonlyArray<Operation>
@@ -101,7 +103,7 @@ export function write(writer: ByteWriter, { compares, onFailure, onSuccess }: Tx
   for (const operation of onFailure) writeOperation(writer, operation)
 }
 
-/** Reads what {@link write} writes; keys and values are views. */
+/** Reads a transaction that {@link write} wrote. Keys and values are views of the reader's bytes. */
 export function read(reader: ByteReader): Txn {
   const compares: Array<Compare> = []
   const compareCount = readCount(reader, compareBytesMin)
@@ -133,7 +135,7 @@ function partRefusalOf(part: Compare | Operation): PartRefusal | undefined {
   return part._tag === "Revision" ? revisionRefusalOf(part.revision) : undefined
 }
 
-/** Checked at run time, because an embedding program can pass any number despite the type. */
+/** Checks the revision at run time, because a program that embeds Sealog can pass any number. */
 function revisionRefusalOf(revision: number): Errors.RevisionOutOfRange | undefined {
   const { revisionMax } = Limits
   const isRevision = Number.isInteger(revision) && revision >= 0 && revision <= revisionMax

@@ -99,7 +99,7 @@ type Outcome<Found> =
 /** Returns the JSON form of an operation's result, keyed by the operation. `describe` formats a value. */
 export const resultOf = <Found, Described extends object>(
   result: Outcome<Found>,
-  describe: (found: Found) => Described
+  describe: (value: Found) => Described
 ) => {
   switch (result._tag) {
     case "Written":

@@ -43,7 +43,7 @@ export const encode = (value: Value): Buffer =>
 
 /**
  * Allocates a stored value and writes its header, so that the caller can seal in place without a second
- * allocation. The `bytesCount` bytes from {@link headerBytesOf} on are uninitialised; the caller fills them.
+ * allocation. The caller must fill the `bytesCount` bytes after the header, which are uninitialised.
  */
 export function allocate(header: Omit<Value, "bytes">, bytesCount: number): Buffer {
   const size = headerBytesOf(header)

@@ -36,7 +36,7 @@ export const refusalOf = ({
 
 export class TooManyLeases extends Schema.TaggedError<TooManyLeases>()("TooManyLeases", {
   leasesMax: Schema.Int,
-  /** True if the per-client limit was reached, and not the cluster's limit. */
+  /** True if the per-client limit was reached. If absent or false, the cluster-wide limit was reached. */
   isOwn: Schema.optionalKey(Schema.Boolean)
 }) {
   override get message() {

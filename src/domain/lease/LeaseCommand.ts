@@ -1,5 +1,5 @@
 /**
- * The commands that grant leases, end them with all their keys, and record how much time they have left
+ * The commands that grant a lease, end leases and delete their keys, and record the remaining time of leases
  * (SPEC §23).
  *
  * Proof: `Payload.test.ts`.
@@ -7,7 +7,7 @@
  * Shapes of the payload:
  * - grant: `0x0b ‖ 0x01 ‖ leaseId(16) ‖ ttlMillis(8)`
  * - end: `0x0b ‖ 0x02 ‖ count(4)`, then `leaseId(16)` each
- * - record times, from level 11 on: `0x0b ‖ 0x03 ‖ count(4)`, then `leaseId(16) ‖ remainingMillis(8)` each
+ * - record times (level 11 or higher): `0x0b ‖ 0x03 ‖ count(4)`, then `leaseId(16) ‖ remainingMillis(8)` each
  */
 import * as Result from "effect/Result"
 import { ByteReader } from "../bytes/ByteReader.ts"
@@ -19,12 +19,12 @@ import * as Limits from "../Limits.ts"
 
 export interface GrantLease {
   readonly _tag: "GrantLease"
-  /** The requester generates the id, so the lease is granted once however often it is proposed. */
+  /** The requester generates the id, so that a repeated proposal does not grant a second lease. */
   readonly leaseId: LeaseId
   readonly ttlMillis: number
 }
 
-/** Leases that have already ended are ignored. */
+/** Ends these leases and deletes their keys. Leases that have already ended are ignored. */
 export interface EndLeases {
   readonly _tag: "EndLeases"
   readonly leaseIds: ReadonlyArray<LeaseId>
@@ -36,7 +36,7 @@ export interface LeaseTime {
   readonly remainingMillis: number
 }
 
-/** Records how much time a new leader gives these leases. Leases that have already ended are ignored. */
+/** Records the remaining time of these leases for the next leader. Leases that have ended are ignored. */
 export interface RecordLeaseTimes {
   readonly _tag: "RecordLeaseTimes"
   readonly leases: ReadonlyArray<LeaseTime>

@@ -5,8 +5,8 @@
  *
  * Shapes, before the checksum:
  * - key `0x00`: `version 0x01 ‖ count(4)`
- * - key `0x01 ‖ leaseId(16)`: `version 0x01 ‖ ttlMillis(8) ‖ keyCount(4)`. From level 11 on, a lease with a
- *   recorded time is `version 0x02 ‖ ttlMillis(8) ‖ keyCount(4) ‖ remainingMillis(8)`
+ * - key `0x01 ‖ leaseId(16)`: `version 0x01 ‖ ttlMillis(8) ‖ keyCount(4)`. At level 11 or higher, a lease
+ *   with a recorded time is `version 0x02 ‖ ttlMillis(8) ‖ keyCount(4) ‖ remainingMillis(8)`
  * - key `0x02 ‖ leaseId(16) ‖ key`: `0x01`, without a checksum
  */
 import type * as Result from "effect/Result"
@@ -21,7 +21,7 @@ export interface Lease {
   /** How long the lease lives after each renewal. */
   readonly ttlMillis: number
   readonly keyCount: number
-  /** The time that a new leader gives the lease. If absent, the lease gets its full TTL. */
+  /** The remaining time that a new leader starts from. If absent, a new leader starts from the full TTL. */
   readonly remainingMillis?: number | undefined
 }
 
@@ -33,7 +33,7 @@ const prefixes = { count: 0x00, lease: 0x01, key: 0x02 } as const
 const idBytes = 16
 
 export const countKey: Uint8Array = Buffer.from([prefixes.count])
-/** The lower bounds, in the table, of the lease rows and of the attachment rows. */
+/** The lowest table key of the lease rows. `keysFrom` is the lowest table key of the attachment rows. */
 export const leasesFrom: Uint8Array = Buffer.from([prefixes.lease])
 export const keysFrom: Uint8Array = Buffer.from([prefixes.key])
 
@@ -43,7 +43,7 @@ export const leaseKey = (leaseId: LeaseId): Buffer =>
     .hex128(leaseId)
     .done()
 
-/** Without `key`, returns the lower bound of all attachments of the lease. */
+/** Returns the key of the row that attaches `key` to the lease. Omit `key` to get the lease's row prefix. */
 export const attachmentKey = (leaseId: LeaseId, key: Uint8Array = new Uint8Array(0)): Buffer =>
   ByteWriter.allocate(1 + idBytes + key.length)
     .u8(prefixes.key)

@@ -1,8 +1,9 @@
 /**
  * Leases: the replicated state that ties the lifetime of keys to the client that put them (SPEC §23).
  *
- * This module reads no clock; the leader measures lifetimes ({@link LeaseTimes}). When a lease ends, exactly
- * its current keys are deleted. A key that has since moved to another lease, or to none, stays.
+ * This module reads no clock. The leader measures lifetimes ({@link LeaseTimes}). When a lease ends, only the
+ * keys that are still attached to it are deleted. A key that was later put with another lease, or without a
+ * lease, stays.
  * Proof: `LeaseTable.test.ts`, against a map.
  */
 import * as Result from "effect/Result"
@@ -85,7 +86,10 @@ export function recordTimes(
   }
 }
 
-/** Removes the lease and returns its keys for the caller to delete, or `undefined` if it does not exist. */
+/**
+ * Removes the lease and returns its keys, which the caller must delete. Returns `undefined` if the lease does
+ * not exist.
+ */
 export function end(
   transaction: StateTransaction,
   groupId: GroupId,

@@ -1,9 +1,10 @@
 /**
  * The remaining time of each lease, as the leader measures it (SPEC §23).
  *
- * Only time during which this node was running counts, because holders cannot renew while it is paused. A new
- * leader gives each lease its full TTL again, or the time that the previous leader recorded. A lease never
- * ends before the time that was promised to its holder. Proof: `LeaseTimes.test.ts`.
+ * The lease clock stops while this node's process is paused, because holders cannot renew during a pause. A
+ * new leader starts each lease from the time that the previous leader recorded, or from its full TTL if no
+ * time was recorded. A lease never ends before the time that was promised to its holder. Proof:
+ * `LeaseTimes.test.ts`.
  */
 import * as Owner from "../grants/Owner.ts"
 import type { LeaseId } from "../Ids.ts"
@@ -17,20 +18,20 @@ interface Timer {
   readonly silentFromMillis: number
   /** When the remaining time is next due to be recorded. */
   readonly recordAtMillis: number
-  /** Whether the next leader may give the lease less than its full TTL. */
+  /** True if a remaining time might be in the log, so that the next leader could start below the full TTL. */
   readonly isRecorded: boolean
 }
 
 /**
- * The remaining time is recorded after this much silence. A healthy holder renews within half its TTL, so
- * nothing is written for its lease. A new leader records sooner: it does not know which holders are healthy,
- * and the leader may soon change again.
+ * How long a lease can go without a renewal before its remaining time is recorded. A healthy holder renews
+ * within half its TTL, so nothing is written for its lease. Until the leader has seen a renewal, it records
+ * sooner, because it does not know whether the holder is healthy and leadership might soon change again.
  */
 const silenceMillis = {
-  known: (ttlMillis: number) => Math.min(ttlMillis / 2, gapMillisMax),
-  unknown: (ttlMillis: number) => Math.min(ttlMillis / 4, 2_000)
+  afterRenewal: (ttlMillis: number) => Math.min(ttlMillis / 2, gapMillisMax),
+  beforeRenewal: (ttlMillis: number) => Math.min(ttlMillis / 4, 2_000)
 }
-/** The longest gap between two records of one lease. The gap doubles with each record, up to this limit. */
+/** The longest interval between two recordings of a lease's time. The interval doubles up to this limit. */
 const gapMillisMax = 300_000
 const restsPerLease = 16
 
@@ -38,14 +39,18 @@ const restsPerLease = 16
 export class LeaseTimes {
   private readonly stepMillisMax: number
   private readonly timers = new Map<LeaseId, Timer>()
-  /** The number of leases of each owner, keyed by the owner's prefix of the lease ids. */
+  /**
+   * The number of leases of each owner. The map key is the part of the lease id that identifies the owner.
+   */
   private readonly counts = new Map<string, number>()
   private awakeMillis = 0
-  /** The remainder of a planned rest. Unlike a pause, a rest counts as elapsed time. */
+  /**
+   * The time left in the current rest, which is a planned sleep. Unlike a pause, a rest counts as lease time.
+   */
   private restMillis = 0
   private lastLookMillis: number | undefined = undefined
 
-  /** `stepMillisMax` is the longest normal gap between two calls of `look`. Any excess is a pause. */
+  /** `stepMillisMax` is the longest normal gap between calls of `look`. Time beyond it counts as a pause. */
   constructor({ stepMillisMax }: { readonly stepMillisMax: number }) {
     this.stepMillisMax = stepMillisMax
   }
@@ -66,8 +71,9 @@ export class LeaseTimes {
   }
 
   /**
-   * Returns how long the next `look` can wait if no entry is applied; infinite if there are no leases. A
-   * pause during a rest goes unnoticed, so a rest takes only a small part of any lease's remaining time.
+   * Begins a rest, and returns how long the caller can sleep if no entry is applied. Returns infinity if
+   * there are no leases. A process pause cannot be detected during a rest, so a rest is limited to a small
+   * fraction of each lease's remaining time.
    */
   beginRest(): number {
     const now = this.awakeMillis
@@ -87,9 +93,9 @@ export class LeaseTimes {
   }
 
   /**
-   * Reconciles with all existing leases, which the caller began to read at `readFromMillis`. A lease not seen
-   * before starts with its recorded time or its full TTL. If a TTL was shortened because the lease's client
-   * was removed, the shorter TTL applies.
+   * Updates the timers from the list of all existing leases. The caller began to read the list at
+   * `readFromMillis`. A new lease starts from its recorded time or its full TTL. If a TTL was shortened
+   * because the lease's client was removed, the shorter TTL applies.
    */
   know(leases: ReadonlyArray<KnownLease>, readFromMillis: number): void {
     const ids = new Set(leases.map(({ leaseId }) => leaseId))
@@ -108,7 +114,7 @@ export class LeaseTimes {
             untilMillis: now + (remainingMillis ?? ttlMillis),
             silentFromMillis: now
           },
-          recordAtMillis: now + silenceMillis.unknown(ttlMillis),
+          recordAtMillis: now + silenceMillis.beforeRenewal(ttlMillis),
           isRecorded: remainingMillis !== undefined
         })
       } else if (timer.ttlMillis > ttlMillis) {
@@ -128,8 +134,9 @@ export class LeaseTimes {
   }
 
   /**
-   * Renews the lease for its full TTL from `fromMillis`, a time that {@link look} returned. Returns false and
-   * changes nothing if the next leader may give it less. The renewal must then not be confirmed yet.
+   * Renews the lease for its full TTL, starting at `fromMillis`, which must come from {@link look}. If the
+   * next leader could start the lease below its full TTL, this returns false and changes nothing. In that
+   * case the caller must not confirm the renewal yet.
    */
   keep(
     { leaseId, remainingMillis, ttlMillis }: Omit<KnownLease, "keyCount">,
@@ -142,7 +149,7 @@ export class LeaseTimes {
     if (timer === undefined) this.count(leaseId, 1)
     this.timers.set(leaseId, {
       ...{ ttlMillis, untilMillis, silentFromMillis: fromMillis },
-      recordAtMillis: fromMillis + silenceMillis.known(ttlMillis),
+      recordAtMillis: fromMillis + silenceMillis.afterRenewal(ttlMillis),
       isRecorded: false
     })
     return true
@@ -163,7 +170,9 @@ export class LeaseTimes {
     return times
   }
 
-  /** Notes that the log now gives these leases their full TTL under the next leader. */
+  /**
+   * Notes that the recorded times of these leases were reset, so the next leader starts from the full TTL.
+   */
   recordedFull(leaseIds: ReadonlyArray<LeaseId>): void {
     for (const leaseId of leaseIds) {
       const timer = this.timers.get(leaseId)
@@ -206,7 +215,7 @@ export class LeaseTimes {
     return timer !== undefined && timer.untilMillis <= this.awakeMillis
   }
 
-  /** Returns `undefined` for a lease that is not tracked yet, and so has not used any of its time. */
+  /** Returns `undefined` if the lease is not tracked yet. An untracked lease has not used any of its time. */
   remainingMillis(leaseId: LeaseId): number | undefined {
     const timer = this.timers.get(leaseId)
     return timer && Math.max(0, timer.untilMillis - this.awakeMillis)

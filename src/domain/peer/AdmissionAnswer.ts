@@ -16,8 +16,8 @@ import type { ClusterId, MemberId } from "../Ids.ts"
 import * as PinTable from "./PinTable.ts"
 
 /**
- * The problem and the remedy for each reason. "It" is the node that introduced itself. Only the position of
- * a reason is sent, so the order must not change.
+ * The problem and the remedy for each reason. In these messages, "it" is the node that introduced itself. A
+ * reason is sent as its index, so the order must not change.
  */
 export const refusals = {
   protocolUnknown: "it uses a different protocol version; run compatible releases on all nodes",
@@ -32,7 +32,10 @@ export const refusals = {
     "its invitation has been used, is older than an hour, or was issued before the inviting node last started; create a new one: sealog member invite"
 } as const
 
-/** Logged before a joining node gives up: a restarted member may not have applied its admission yet. */
+/**
+ * A joining node logs this while it retries an unknown invitation. It retries because a member that has just
+ * restarted might not have applied the node's admission yet.
+ */
 export const invitationNotKnownYet = "does not know the invitation yet"
 
 export type AdmissionRefusedReason = keyof typeof refusals

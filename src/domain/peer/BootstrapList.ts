@@ -1,5 +1,6 @@
 /**
- * The nodes that found a cluster together, as the operator names them: `n1=H:P,n2=H:P,n3=H:P` (SPEC §3).
+ * The list of nodes that create a cluster together, as passed to `--bootstrap`: `n1=H:P,n2=H:P,n3=H:P`
+ * (SPEC §3).
  *
  * The first node is the founder. Every node must get the same list, since two lists would found two clusters.
  * Nodes compare their lists by digest. Proof: `BootstrapList.test.ts`.
@@ -54,7 +55,7 @@ export function refusalOf(list: BootstrapList, own: NodeName): BootstrapListRefu
   return names.has(own) ? undefined : refuse("ownNameMissing", own)
 }
 
-/** Returns 32 hex digits by which two nodes check that they have the same list. */
+/** Returns a digest of the list as 32 hex digits. Nodes compare digests to check that their lists match. */
 export function digestOf(list: BootstrapList): string {
   const text = list.map(({ address, nodeName }) => `${nodeName}=${Endpoint.format(address)}`)
   return createHash("sha256")

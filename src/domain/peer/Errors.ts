@@ -2,7 +2,7 @@
 import * as Schema from "effect/Schema"
 import * as Replacement from "../Replacement.ts"
 
-/** A refusal is sent as the position of its reason in this object, so the order must not change. */
+/** A refusal reason is sent as its index in this object, so the order must not change. */
 const sentences = {
   protocolUnknown: "it uses a different protocol version; run compatible releases on all nodes",
   otherCluster: "it belongs to another cluster; check the address, or the data directory",
@@ -40,7 +40,7 @@ export class PeerRefused extends Schema.TaggedError<PeerRefused>()("PeerRefused"
   }
 }
 
-/** This node already stores the maximum number of openings of non-members. */
+/** This node cannot store another non-member's opening, because it has reached the limit. */
 export class PeerOpeningsFull extends Schema.TaggedError<PeerOpeningsFull>()("PeerOpeningsFull", {
   strangersMax: Schema.Int
 }) {
@@ -128,7 +128,7 @@ export class PeerAddressUnknown extends Schema.TaggedError<PeerAddressUnknown>()
   }
 }
 
-/** This member was started with a different address from the one that its peers know. */
+/** This member was started with an address that differs from its recorded address. */
 export class PeerAddressDiffers extends Schema.TaggedError<PeerAddressDiffers>()(
   "PeerAddressDiffers",
   {
@@ -144,7 +144,7 @@ export class PeerAddressDiffers extends Schema.TaggedError<PeerAddressDiffers>()
   }
 }
 
-/** A member that cannot authenticate its peers by key may listen only on loopback addresses. */
+/** A member must listen on a loopback address unless it can authenticate its peers by their keys. */
 export class PeerListenRefused extends Schema.TaggedError<PeerListenRefused>()(
   "PeerListenRefused",
   { listen: Schema.String, reason: Schema.Literals(["noKeys", "keysLost"]) }

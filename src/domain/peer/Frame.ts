@@ -16,10 +16,10 @@ import * as Limits from "../Limits.ts"
  * - `hello`: Raft messages. Answered with `welcome` or `refusal`; `messages` frames follow.
  * - `transfer`: a snapshot. Answered like `hello`. One `messages` frame with a single message follows, then
  *   `chunk`s, then `end`. The receiver sends `alive` periodically, and `outcome` at the end.
- * - `requests`: requests for the node itself. Answered like `hello`; after the welcome, framing ends.
+ * - `requests`: RPC requests. Answered like `hello`. After the welcome, the RPC protocol takes over.
  * - `introduction`: a node wants to become a member. Answered with `admission`.
- * - `proven`: an introduction with a proof. Answered with `proven`.
- * - `challenge`: the leader asks what the node can do. Answered with `capability`.
+ * - `proven`: a signed introduction. Answered with `proven`.
+ * - `challenge`: the leader asks for the node's capabilities. Answered with `capability`.
  */
 export const types = {
   hello: 1,
@@ -65,7 +65,7 @@ export class FrameReader {
   private bytesMax: number
   private readonly queue = new ByteQueue()
 
-  /** `bytesMax` limits type and body together. The limit is lower until the peer is identified. */
+  /** `bytesMax` limits the combined size of type and body. Pass a low limit for an unidentified peer. */
   constructor({ bytesMax = Limits.frameBytesMax }: { readonly bytesMax?: number } = {}) {
     this.bytesMax = bytesMax
   }

@@ -2,8 +2,9 @@
  * The handshake between two nodes: how each identifies itself, and when one refuses the other (SPEC §3, §9).
  *
  * The dialling node sends a hello and receives a welcome or a refusal. Each side checks the other's greeting.
- * A node of another cluster, a wiped directory under an old name and a rolled-back disk are always refused,
- * because their votes and acknowledgements would count.
+ * Three kinds of node are always refused: a node of another cluster, a wiped node that reuses its old name,
+ * and a node with a rolled-back disk. If they were accepted, Raft would count their votes and
+ * acknowledgements.
  * Proof: `Handshake.test.ts`.
  *
  * Shapes:
@@ -23,16 +24,16 @@ import { PeerRefused, type PeerRefusedReason } from "./Errors.ts"
 import type { Signature } from "./Signature.ts"
 import * as Voucher from "./Voucher.ts"
 
-/** A node as it presents itself. */
+/** The identity that a node sends in its greeting. */
 export interface Node {
   readonly memberId: MemberId
   readonly nodeName: NodeName
   readonly incarnation: Incarnation
   readonly bootCount: number
   readonly openingId: OpeningId
-  /** `HOST:PORT` at which it serves clients; empty if it serves none. */
+  /** The node's client endpoint as `HOST:PORT`. Empty if the node serves no clients. */
   readonly endpoint: string
-  /** `HOST:PORT` at which peers reach it. Used by peers that do not know it as a member yet. */
+  /** The node's peer address as `HOST:PORT`. A peer uses it if the node is not in its configuration yet. */
   readonly address: string
 }
 
@@ -47,13 +48,13 @@ export interface Greeting {
   readonly vouchers?: ReadonlyArray<Signature> | undefined
 }
 
-/** The newest opening of an incarnation that this node has seen. */
+/** The newest opening that this node has seen for one incarnation of a peer. */
 export interface SeenOpening {
   readonly bootCount: number
   readonly openingId: OpeningId
 }
 
-/** A member as the configuration knows it. */
+/** A member's entry in this node's configuration. */
 export interface KnownMember {
   readonly nodeName: NodeName
   readonly incarnation: Incarnation | undefined
@@ -67,9 +68,12 @@ export interface Local {
   readonly memberId: MemberId
   /** Looks up a member in the configuration. Its incarnation may not be known yet. */
   readonly memberOf: (id: MemberId) => KnownMember | undefined
-  /** Whether the id was still unassigned in this node's configuration, so that it names a newer member. */
+  /** Whether the id belongs to a member that is newer than this node's configuration. */
   readonly isNewer: (id: MemberId) => boolean
-  /** Returns why a node that claims to be a newer member is refused. `shown` is the pin it has proven. */
+  /**
+   * Checks a node that claims to be a newer member, and returns the reason to refuse it, if any. `shown` is
+   * the pin of the key that the node authenticated with.
+   */
   readonly newcomerRefusal: (
     greeting: Greeting,
     shown: Pin | undefined
@@ -88,13 +92,13 @@ const endpointBytesMax = 255
 export const bytesMax =
   magic.length + 1 + 26 + 8 + 1 + nameBytesMax + 42 + 2 * endpointBytesMax + Voucher.allBytesMax
 
-/** Whether the other end has proven the member's key. Always true for a member without a pin. */
+/** Whether the other end authenticated with the member's key. Always true for a member without a pin. */
 export const isKeyOf = (member: { readonly pin?: Pin | undefined } | undefined, shown?: Pin) =>
   member?.pin === undefined || member.pin === shown
 
 /**
- * Returns why the sender of the greeting is refused, or `undefined` if it is accepted. `shown` is the pin of
- * the key that the sender has proven on this connection.
+ * Returns why the sender of the greeting is refused, or `undefined` if the sender is accepted. `shown` is the
+ * pin of the key that the sender authenticated with.
  */
 export function refusalOf(greeting: Greeting, local: Local, shown?: Pin): PeerRefused | undefined {
   const { clusterId, groupId, node, to } = greeting
@@ -117,7 +121,7 @@ export function refusalOf(greeting: Greeting, local: Local, shown?: Pin): PeerRe
   return isRolledBack(node, local.seenOf(node.incarnation)) ? refuse("diskRolledBack") : undefined
 }
 
-/** Whether the opening is older than the newest one seen, or is a different opening with the same count. */
+/** Whether the opening has a lower boot count than `newest`, or the same count but a different id. */
 export function isRolledBack(
   { bootCount, openingId }: SeenOpening,
   newest: SeenOpening | undefined

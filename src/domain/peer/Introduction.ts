@@ -1,8 +1,8 @@
 /**
- * The message with which a node that has no cluster yet asks to be admitted (SPEC §3, §15).
+ * The message that a new node sends to ask for admission to a cluster (SPEC §3, §15).
  *
  * The sender is still unknown, so a receiver accepts at most {@link bytesMax} bytes and trusts none of them.
- * The name and the address count only once an operator confirms them in a bootstrap list or with
+ * The name and the address are trusted only after an operator confirms them, in a bootstrap list or with
  * `member add`. Proof: `Introduction.test.ts`.
  *
  * Shape: `"SEALOGI" ‖ version(1) 0x01 ‖ nameLength(1) ‖ nodeName ‖ incarnation(16) ‖ addressLength(1) ‖
@@ -20,11 +20,11 @@ export interface Introduction {
   readonly incarnation: Incarnation
   /** The address at which peers will reach the node. */
   readonly address: Endpoint.Endpoint
-  /** The digest of its bootstrap list, 32 hex digits; `undefined` for a joining node. */
+  /** The digest of the node's bootstrap list, as 32 hex digits. `undefined` for a joining node. */
   readonly listDigest: string | undefined
   readonly hasKek: boolean
   readonly softwareVersion: string
-  /** The pin of the key that the node has proven on its connection. Not encoded. */
+  /** The pin of the key that the node authenticated with. It comes from the connection and is not encoded. */
   readonly pin?: Pin | undefined
 }
 
@@ -35,7 +35,7 @@ const versionBytesMax = 64
 const noDigest = "0".repeat(32)
 const kekFlag = 1
 
-/** A receiver accepts nothing longer from an unidentified sender. */
+/** The size limit of an introduction. A receiver accepts nothing longer from an unidentified sender. */
 export const bytesMax =
   magic.length +
   1 +

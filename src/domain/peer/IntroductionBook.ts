@@ -1,8 +1,8 @@
 /**
  * The nodes that recently introduced themselves to this member, and the rule for answering them (SPEC §15).
  *
- * Any node can introduce itself, so the book is bounded and its entries expire. Only a member's own data
- * directory is ever answered `Admitted`. Proof: `IntroductionBook.test.ts`.
+ * Any node can introduce itself, so the book is bounded and its entries expire. A node is answered `Admitted`
+ * only if both its name and its incarnation match a member. Proof: `IntroductionBook.test.ts`.
  */
 import type { Endpoint } from "../Endpoint.ts"
 import type { ClusterId, Incarnation, MemberId, NodeName, Pin } from "../Ids.ts"
@@ -29,8 +29,8 @@ export interface Cluster {
 }
 
 /**
- * Returns the answer to an introduction. Only the leader, or a member that knows no leader, may refuse: a
- * follower's state may be stale, and a refused node does not ask again.
+ * Returns the answer to an introduction. A follower that knows the leader never refuses a node, because the
+ * follower's state might be stale and a refused node does not ask again.
  */
 export function answerTo(introduction: Introduction, cluster: Cluster): AdmissionAnswer {
   const { clusterId, leader, self } = cluster
@@ -39,7 +39,7 @@ export function answerTo(introduction: Introduction, cluster: Cluster): Admissio
   if (member?.incarnation === introduction.incarnation) {
     const admitted = { _tag: "Admitted", clusterId, memberId: member.id } as const
     if (introduction.pin === undefined) return admitted
-    // Members have no pins between the founding entries and the entry that raises the level.
+    // Members briefly have no pins: after the founding entries, and before the entry that raises the level.
     if (member.pin === undefined) return { _tag: "Waiting", leader: undefined }
     const pins = PinTable.of(members)
     if (member.pin === introduction.pin) return { ...admitted, pins }

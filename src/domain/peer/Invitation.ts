@@ -1,6 +1,6 @@
 /**
- * An invitation to join a cluster: a member's address, the pin of its key, and a secret that this member can
- * verify (SPEC §15). It is one line, to be pasted: `HOST:PORT/PIN/SECRET`.
+ * An invitation to join a cluster (SPEC §15). It holds the inviting member's address, the pin of that
+ * member's key, and a secret. It is written as one line for copying and pasting: `HOST:PORT/PIN/SECRET`.
  *
  * Proof: `JoinSecret.test.ts`.
  */

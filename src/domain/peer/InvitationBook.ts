@@ -1,9 +1,9 @@
 /**
  * The invitations that this member has issued, and the nodes that have claimed them (SPEC §15).
  *
- * Only their public keys are kept, and only in the memory of the issuing member. So a log, disk, snapshot or
- * old copy of a directory cannot be used to join. An invitation admits one data directory, once: never two
- * nodes, and never the same node twice. Proof: `InvitationBook.test.ts`.
+ * The issuing member keeps only the public key of each invitation, and only in memory. So a log, disk,
+ * snapshot or old copy of a directory cannot be used to join. An invitation admits a single data directory,
+ * and admits it only once. Proof: `InvitationBook.test.ts`.
  */
 import type { Incarnation } from "../Ids.ts"
 import type { Introduction } from "./Introduction.ts"
@@ -13,7 +13,7 @@ interface Entry<Host> {
   readonly host: Host
   /** The data directory that first presented the invitation. */
   claimedBy: Incarnation | undefined
-  /** The invited node is a member, or has been one. */
+  /** True once the invited node has become a member, even if it was removed later. */
   isUsed: boolean
   /** Why the last attempt to add the invited node failed. */
   why: string | undefined
@@ -49,8 +49,8 @@ export class InvitationBook<Host> {
   }
 
   /**
-   * Returns whether the signer is invited. The first claim binds the invitation to that data directory,
-   * which may keep asking until it learns that it is a member.
+   * Returns whether the signer is invited. The first claim binds the invitation to the signer's data
+   * directory. That node can repeat the claim until it learns that it is a member.
    */
   claims(
     publicKey: Uint8Array,

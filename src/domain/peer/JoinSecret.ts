@@ -1,9 +1,10 @@
 /**
- * The secret of a founding or an invitation. It authenticates nodes that do not know each other's keys yet
- * (SPEC §15).
+ * The secret for founding a cluster or joining by invitation. It authenticates nodes that do not know each
+ * other's keys yet (SPEC §15).
  *
  * The secret is the seed of a signing key, so a verifier needs only the public key. Only secrets created by
- * {@link make} are accepted: an attacker who has seen one proof could guess a password that a person chose.
+ * {@link make} are accepted. Passwords are not allowed, because an attacker could guess a password from a
+ * single captured signature.
  * Proof: `JoinSecret.test.ts`.
  *
  * As text: base64url of `seed(32) ‖ check(4)`, 48 characters. The check is the start of the SHA-256 of
@@ -47,6 +48,6 @@ export function parse(text: string): JoinKey | undefined {
 /** An upper bound on the size of a secret's file. */
 export const fileBytesMax = 1024
 
-/** Tolerates UTF-16, a byte-order mark, quotes and line ends. The checksum still validates the secret. */
+/** Parses a secret's file, ignoring UTF-16 encoding, a byte-order mark, quotes and line ends. */
 export const parseFile = (content: Buffer): JoinKey | undefined =>
   parse(content.toString("latin1").replace(/[^A-Za-z0-9_-]/g, ""))

@@ -1,10 +1,10 @@
 /**
  * The key that identifies a member to its peers, and the certificate that presents it in TLS (SPEC §9).
  *
- * TLS requires a certificate, but this one asserts nothing: it has no expiry and no authority, and its names
- * derive from the key. Only the **pin** counts: the SHA-256 of the public key, stored in the member's
- * replicated row. A pin is only ever computed from an Ed25519 key in its canonical encoding. Proof:
- * `NodeKey.test.ts`.
+ * TLS requires a certificate, but a node's certificate asserts nothing. It has no expiry and no authority,
+ * and its names are derived from the key. Peers check only the **pin**, which is the SHA-256 of the public
+ * key and is stored in the member's replicated row. A pin is always computed from an Ed25519 key in its
+ * canonical encoding. Proof: `NodeKey.test.ts`.
  */
 import {
   createHash,
@@ -17,7 +17,7 @@ import {
 import { Pin } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
 
-/** Printing it reveals no key material. */
+/** A node's private key. Printing it reveals no key material. */
 export type PrivateKey = KeyObject
 
 export const seedBytes = 32
@@ -82,17 +82,19 @@ export const pinOfBytes = (bytes: Uint8Array): Pin =>
 export const pinOfCertificate = (certificate: X509Certificate): Pin | undefined =>
   pinOfPublic(certificate.publicKey)
 
-/** Returns the host name by which a client asks for this key. A DNS label has at most 63 characters. */
+/** Returns the SNI host name of a key. The pin is split because a DNS label has at most 63 characters. */
 export const hostNameOf = (pin: Pin): string => `${pin.slice(0, 32)}.${pin.slice(32)}.sealog`
 
-/** Whether the text is the host name of any key, in this cluster or another. */
+/** Whether the text has the form that {@link hostNameOf} returns. The key can belong to any cluster. */
 export const isHostName = (text: string): boolean =>
   /^[0-9a-f]{32}\.[0-9a-f]{32}\.sealog$/.test(text)
 
 /**
- * Returns the key's certificate as DER; it is always the same. It is a self-signed version 3 certificate for
- * {@link hostNameOf}, valid from 1970 until 9999, with a serial number taken from the key's digest. Subject
- * and issuer are the pin: OpenSSL looks up trusted certificates by name, so the names must differ.
+ * Returns the key's certificate as DER. The same key always yields the same certificate.
+ *
+ * The certificate is a self-signed X.509 version 3 certificate for {@link hostNameOf}, valid from 1970 until
+ * 9999. Its serial number comes from the key's digest. Its subject and issuer are the pin, because OpenSSL
+ * looks up trusted certificates by name and so needs a unique name for each key.
  */
 export function certificateOf(privateKey: KeyObject): Buffer {
   const key = createPublicKey(privateKey).export({ format: "der", type: "spki" })

@@ -2,8 +2,8 @@
  * Encodes the Raft messages of one frame between two members (SPEC §9).
  *
  * Sender and receiver come from the connection and are not encoded, so a peer cannot impersonate another.
- * A message has only one reading, an entry always gets the index that it has at the sender, and every length
- * is checked before memory is allocated. Proof: `PeerMessages.test.ts`.
+ * Decoding is unambiguous, and each entry gets the same index that it has at the sender. Every length is
+ * checked before memory is allocated. Proof: `PeerMessages.test.ts`.
  *
  * Shape: `count(2)`, then `length(4) ‖ tag(1) ‖ fields` each. Every message but `ReadIndex` begins with
  * `term(8)`. A position is `term(8) ‖ index(8)`, a flag 1 byte, 0 or 1, an entry `term(8) ‖ kind(1) ‖
@@ -33,7 +33,7 @@ import * as MembershipRecord from "../raft/MembershipRecord.ts"
 import type { Append, Message, VoteResponse } from "../raft/Message.ts"
 import type { Position } from "../raft/Position.ts"
 
-/** The two ends of a connection, as the receiver knows them. */
+/** The member ids of the sender and the receiver, taken from the connection. */
 export interface Ends {
   readonly from: MemberId
   readonly to: MemberId

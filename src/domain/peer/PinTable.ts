@@ -1,5 +1,5 @@
 /**
- * The pins of members: `count(2)`, then `memberId(8) ‖ pin(32)` each, ascending.
+ * Encodes the pins of members: `count(2)`, then `memberId(8) ‖ pin(32)` for each member, in id order.
  *
  * Proof: `test/domain/level/Level.test.ts`.
  */

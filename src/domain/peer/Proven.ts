@@ -1,9 +1,9 @@
 /**
- * An introduction, or its answer, with a signature that authenticates it before the node is a member
- * (SPEC §15).
+ * A signed introduction, or a signed answer to an introduction. The signature authenticates the message while
+ * the node is not yet a member (SPEC §15).
  *
- * A proof is bound to one connection, one direction and the sender's key, and is never accepted on another
- * connection. This defeats a man in the middle, which has a separate connection to each node.
+ * A signature is valid only for one connection, one direction and the sender's key. This defeats a man in the
+ * middle, which has a separate connection to each node.
  * Proof: `JoinSecret.test.ts`.
  *
  * Shape: `signature(96) ‖ said`. The signature covers `"sealog/join" ‖ direction(1: 1 introduction, 2 answer)
@@ -22,7 +22,7 @@ export interface Proven {
   readonly said: Buffer
 }
 
-/** The context to which a proof is bound. */
+/** The context in which a signature is valid. */
 export interface Place {
   readonly direction: "introduction" | "answer"
   /** The keying material that the connection exports. */

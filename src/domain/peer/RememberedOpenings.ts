@@ -1,10 +1,12 @@
 /**
  * Bounds the set of peer openings that a node remembers (SPEC §3).
  *
- * A node may accept a peer that claims to be a newer member, but must store its opening first. Any node can
- * make that claim, with a new incarnation each time. So only a few *strangers* are remembered: nodes that are
- * not members as far as this node knows. A member's opening is never forgotten. A stranger that has connected
- * since this node started is never evicted, because a rollback of its disk would then go unnoticed.
+ * A *stranger* is a node that is not a member as far as this node knows. This node can accept a stranger that
+ * claims to be a newer member, but must store the stranger's opening first. Any node can make that claim,
+ * with a new incarnation each time, so only a few strangers are remembered.
+ *
+ * A member's opening is never forgotten. A stranger that has connected since this node started is never
+ * evicted, because eviction would hide a rollback of the stranger's disk.
  * Proof: `RememberedOpenings.test.ts`.
  */
 import * as Result from "effect/Result"
@@ -18,11 +20,11 @@ export type Openings = ReadonlyMap<Incarnation, SeenOpening>
 /** The members that this node knows. */
 export interface KnownMembers {
   readonly incarnations: ReadonlySet<Incarnation>
-  /** Ids below this one are never assigned again. */
+  /** The next member id to assign. Lower ids are never assigned again. */
   readonly nextMemberId: MemberId
 }
 
-/** A node whose opening is to be remembered, as its greeting describes it. */
+/** The identity and opening that a peer sent in its greeting. */
 export interface Heard {
   readonly incarnation: Incarnation
   readonly memberId: MemberId
@@ -32,7 +34,7 @@ export interface Heard {
 /** Mutable: one per opening of this node. */
 export class RememberedOpenings {
   private members: KnownMembers | undefined = undefined
-  /** The ids that strangers have claimed during this opening. The limit on strangers bounds this map too. */
+  /** The member ids that strangers have claimed since this node started. Bounded by the stranger limit. */
   private readonly claims = new Map<Incarnation, MemberId>()
 
   /** Sets the current members. A removed member can be forgotten, because its id is never used again. */
@@ -79,12 +81,15 @@ export class RememberedOpenings {
     return remaining
   }
 
-  /** Makes room for one more stranger, if needed by evicting one that has not connected in this opening. */
+  /**
+   * Makes room for one more stranger. At the limit, evicts a stranger that has not connected since this node
+   * started. Returns false if no stranger can be evicted.
+   */
   private makeRoom(remaining: Map<Incarnation, SeenOpening>): boolean {
     const strangers = [...remaining.keys()].filter((incarnation) => !this.isMember(incarnation))
     if (strangers.length < Limits.strangersMax) return true
     const leftover = strangers.find((incarnation) => !this.claims.has(incarnation))
-    // While the members are unknown, the leftover could be a member.
+    // If the members are not known yet, do not evict the leftover, because it could be a member.
     if (leftover === undefined || this.members === undefined) return false
     return remaining.delete(leftover)
   }

@@ -1,8 +1,8 @@
 /**
  * The bounded queue of messages for one peer. It keeps their order and splits them into frames (SPEC §9).
  *
- * A slow or dead peer must not make memory grow. Messages that do not fit are dropped, and Raft sends again
- * what is still needed. Proof: `SendQueue.test.ts`.
+ * A slow or dead peer must not make memory grow. Messages that do not fit are dropped, and Raft resends them
+ * if necessary. Proof: `SendQueue.test.ts`.
  */
 import type { Message } from "../raft/Message.ts"
 import * as PeerMessages from "./PeerMessages.ts"

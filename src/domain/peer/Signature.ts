@@ -1,7 +1,7 @@
 /**
  * A signature together with the public key that made it (SPEC §9).
  *
- * On its own it proves nothing: the verifier must know the signed message and decide whether to trust the
+ * A signature alone proves nothing. The verifier must know the signed message and decide whether to trust the
  * key. Every kind of signed message begins with its own label, so a signature made for one purpose is never
  * valid for another. Proof: `Voucher.test.ts`, `JoinSecret.test.ts`.
  *

@@ -1,10 +1,11 @@
 /**
- * A voucher is one member's signed statement that a node, with a given key, is a given member of the cluster
+ * A voucher is a statement, signed by one member, that a key belongs to another member of the cluster
  * (SPEC §9).
  *
- * A node that was away for long does not know the members that joined meanwhile, and any node can claim to be
- * one. So a newer member presents its vouchers, and is considered only if one of the signers is known. A
- * voucher is never valid for another key, member, directory or cluster. Proof: `Voucher.test.ts`.
+ * A node that was offline for a long time does not know the members that joined in the meantime. Any node
+ * could claim to be such a member. So a newer member presents its vouchers, and the receiver considers it
+ * only if the receiver knows one of the signers. A voucher is never valid for another key, member, directory
+ * or cluster. Proof: `Voucher.test.ts`.
  *
  * The signature covers `"sealog/voucher" ‖ clusterId(16) ‖ memberId(8) ‖ incarnation(16) ‖ pin(32)`. A list
  * of vouchers is `count(1)`, then that many signatures.
@@ -40,7 +41,7 @@ export const of = (subject: Subject, signer: PrivateKey): Signature.Signature =>
 export const isFor = (voucher: Signature.Signature, subject: Subject): boolean =>
   Signature.isOf(voucher, signedBytesOf(subject))
 
-/** Only the newest vouchers are kept. A peer that knows none of their signers has to catch up first. */
+/** The number of newest vouchers to keep. A peer that knows none of their signers must catch up first. */
 export const countMax = 16
 export const allBytesMax = 1 + countMax * Signature.bytes
 

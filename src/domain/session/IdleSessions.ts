@@ -1,9 +1,9 @@
 /**
  * Finds the sessions that have been idle long enough to expire (SPEC §7).
  *
- * The leader measures idle time on its own clock, from when it first saw a session at its current last index.
- * A new leader starts counting again, so a session may expire late but never early. A session that is used in
- * the meantime survives, because the expiry entry names the index at which it was seen idle.
+ * The leader measures idle time on its own clock. It starts counting when it first sees a session's current
+ * `lastIndex`. A new leader starts counting again, so a session can expire late but never early. The expiry
+ * entry includes that `lastIndex`, so a session that is used before the entry is applied survives.
  * Proof: `IdleSessions.test.ts`.
  */
 import type { LogIndex } from "../Ids.ts"
@@ -24,7 +24,7 @@ export class IdleSessions {
     this.idleMillis = idleMillis
   }
 
-  /** Takes all sessions that exist at `nowMillis`, and returns those that may expire. */
+  /** Takes all sessions that exist at `nowMillis`, and returns those that have been idle long enough. */
   look(sessions: ReadonlyArray<IdleSession>, nowMillis: number): ReadonlyArray<IdleSession> {
     const previousSightings = this.sightings
     this.sightings = new Map()

@@ -1,10 +1,11 @@
 /**
- * The sealed form of a recorded result (SPEC §5, §7). A result may contain values, so it must be sealed when
- * they are.
+ * The sealed form of a recorded result (SPEC §5, §7). A result can contain values, so results must be sealed
+ * whenever values are sealed.
  *
- * The storage envelope does not fit, because a result has no revision of its own. A result is bound instead
- * to its place in the log and to its write. It is sealed under a subkey, never under the storage DEK itself.
- * The subkey is derived from the storage DEK (HKDF-SHA-256), so there is no extra key to store or rotate.
+ * The storage envelope cannot be used, because it is bound to a revision and a result has none. A result is
+ * bound to its place in the log and to its write instead. It is sealed under a subkey, never under the
+ * storage DEK itself. The subkey is derived from the storage DEK (HKDF-SHA-256), so there is no extra key to
+ * store or rotate.
  *
  * Shape: {@link Envelope} with flag 0; AAD = `"Q" ‖ version ‖ flag ‖ keyId(4) ‖ clusterId(16) ‖ groupId(2)
  * ‖ index(8) ‖ position(4) ‖ sessionId(16) ‖ sequence(8)`. Proof: `ResultEnvelope.test.ts`.

@@ -1,6 +1,7 @@
 /**
  * The records of the table `sessions` (SPEC §7, §8): the session count, each session, and the results of its
- * latest writes. A result has its own record, or is *gathered* with the session's other small results.
+ * latest writes. A session's small results can be *gathered* in one record. Any other result has its own
+ * record.
  *
  * Each record is checksummed together with its key. Proof: `SessionRecord.test.ts`.
  *
@@ -26,7 +27,10 @@ import type { Row } from "../state/StateTransaction.ts"
 export interface Session {
   /** The index of the last entry that opened or used the session. It is used to detect idle sessions. */
   readonly lastIndex: LogIndex
-  /** For sequences up to and including this one, it is no longer known whether the write was applied. */
+  /**
+   * The highest sequence whose result was dropped. Writes up to the floor might or might not have been
+   * applied.
+   */
   readonly floor: number
   /** The number of recorded results, all of which are above the floor. `resultBytes` is their size. */
   readonly resultCount: number
@@ -70,7 +74,7 @@ export const isResult = (key: Uint8Array): boolean => key[0]! >= prefixes.result
 /** The lower bound of all result keys in the table. */
 export const resultsFrom: Uint8Array = Buffer.from([prefixes.result])
 
-/** Returns the write that a result's key names. Gathered results get sequence 0, which no write has. */
+/** Returns the session and sequence in a result's key. Gathered results use the reserved sequence 0. */
 export function writeOf(key: Uint8Array): SessionSequence {
   const sessionId = asBuffer(key).toString("hex", 1, 17) as SessionId
   return { sessionId, sequence: sequenceOf(key) }
@@ -137,7 +141,9 @@ export const decodeResult = (groupId: GroupId, { key, value }: Row): Decoded<Sto
     return reader.end({ isSealed, index, position, bytes: reader.rest() })
   })
 
-/** A gathered result. It is held as a string, because a small buffer would pin its larger parent buffer. */
+/**
+ * A gathered result. It is held as a string, because a small buffer would keep its parent buffer in memory.
+ */
 export interface GatheredResult {
   readonly sequence: number
   readonly latin1: string

@@ -1,6 +1,6 @@
 /**
- * Client sessions: the replicated state with which a repeated write is answered instead of applied again
- * (SPEC §7; Raft thesis §6.3). {@link SessionWrites} handles the writes themselves.
+ * The replicated state of client sessions. Sessions let a node answer a repeated write without applying it
+ * again (SPEC §7; Raft thesis §6.3). {@link SessionWrites} handles the writes themselves.
  *
  * A session that was used after the leader saw it idle is never expired. Every replica makes the same
  * decisions. Proof: `SessionTable.test.ts`.
@@ -44,7 +44,7 @@ export function open(
 }
 
 /**
- * Ends these sessions and deletes their results, except for sessions that have been used since they were seen
+ * Ends these sessions and deletes their results. Skips any session that was used after the leader found it
  * idle. Returns the number of ended sessions. Throws `RecordCorrupted`.
  */
 export function expire(
@@ -68,9 +68,9 @@ export function expire(
 }
 
 /**
- * Rewrites results that are in plaintext or under an old storage DEK; their content does not change. A
- * session may then slightly exceed its byte limit until its next write. Returns the number of rewritten
- * records. Throws `RecordCorrupted`.
+ * Seals results under the active storage DEK if they are in plaintext or under an older DEK. Their content
+ * does not change. Sealing adds bytes, so a session can slightly exceed its byte limit until its next write.
+ * Returns the number of rewritten records. Throws `RecordCorrupted`.
  */
 export function reseal(
   transaction: StateTransaction,

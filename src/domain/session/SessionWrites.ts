@@ -1,14 +1,14 @@
 /**
- * Applies each write of a client session once (SPEC §7). Its result is recorded in the commit that applies
- * it, and is returned again if any leader proposes the same sequence a second time.
+ * Applies each write of a client session once (SPEC §7). The write and its result are stored in the same
+ * commit. If any leader proposes the same sequence again, the stored result is returned.
  *
- * A session is read from the state at its first write and then cached. A write gets a row of its own only if
- * its result is large. Only a session's latest results are kept. An older write is refused, because it is no
- * longer known whether it was applied.
+ * A session is read from the state at its first write and then cached. Only a large result gets a row of its
+ * own. Only a session's latest results are kept. A write that is older than those results is refused, because
+ * the session no longer records whether it was applied.
  *
- * A sequence is never applied twice, and a result is dropped only once the floor covers its sequence. All
- * replicas must make the same decisions and write the same records. So nothing may depend on the cache, or on
- * the number of entries in a commit. Proof: `SessionTable.test.ts`, against a map.
+ * A sequence is never applied twice. Dropping a result always raises the session's floor to that result's
+ * sequence. All replicas must make the same decisions and write the same records, so they must not depend on
+ * the cache or on the number of entries in a commit. Proof: `SessionTable.test.ts`, against a map.
  */
 import * as Result from "effect/Result"
 import { asBuffer } from "../bytes/ByteReader.ts"
@@ -35,7 +35,7 @@ export interface Write extends SessionSequence {
 /** A result that the session still holds. */
 interface CachedResult {
   readonly sequence: number
-  /** The result's share of `Session.resultBytes`. */
+  /** The bytes that this result adds to `Session.resultBytes`. */
   readonly size: number
   /** The bytes of a gathered result; `undefined` if the result has its own record. */
   readonly latin1: string | undefined
@@ -52,7 +52,7 @@ interface CachedSession {
   hasGathered: boolean
 }
 
-/** A larger result gets its own record, so that later writes do not rewrite it. */
+/** The size limit of a gathered result. A larger result gets its own record, which is not rewritten later. */
 const gatheredLengthMax = 64
 /** The number of cached sessions. Other sessions are read from the state again. */
 const cachedSessionsMax = 512
@@ -86,7 +86,7 @@ export class SessionWrites {
     return { _tag: "Repeated", result: resultOf(stored, context, write) }
   }
 
-  /** Records the result of a write for which {@link find} returned `New`, in the same transaction. */
+  /** Records the result of a write. {@link find} must have returned `New` for it in the same transaction. */
   record(
     transaction: StateTransaction,
     context: StoredResults.Context & { readonly gathers: boolean },
@@ -174,7 +174,7 @@ export class SessionWrites {
   }
 }
 
-/** Encodes the record late, because a busy session replaces it with every entry of a commit. */
+/** Defers encoding with `putLate`, because a busy session replaces the record in every entry of a commit. */
 function putGathered(
   transaction: StateTransaction,
   context: StoredResults.Context,
@@ -234,7 +234,10 @@ function forgetOldest(transaction: StateTransaction, cached: CachedSession): voi
   cached.session = { ...cached.session, floor, resultBytes, resultCount }
 }
 
-/** Returns the position of the sequence, or where it belongs. Searches backwards: most writes are new. */
+/**
+ * Returns the index of the sequence, or the index at which to insert it. Searches from the end, because most
+ * writes are new.
+ */
 function positionOf(results: ReadonlyArray<CachedResult>, sequence: number): number {
   let at = results.length
   while (at > 0 && results[at - 1]!.sequence >= sequence) at -= 1

@@ -1,6 +1,6 @@
 /**
- * Encodes recorded results for the state, and reads them back (SPEC §5, §7). Results of entries after the one
- * that enabled the storage envelope are sealed.
+ * Encodes recorded results for the state, and reads them back (SPEC §5, §7). A result is sealed if its entry
+ * was applied after the storage envelope was enabled.
  *
  * Proof: `SessionTable.test.ts`.
  */
@@ -17,7 +17,7 @@ import type { Row, StateReader } from "../state/StateTransaction.ts"
 import * as ResultEnvelope from "./ResultEnvelope.ts"
 import * as SessionRecord from "./SessionRecord.ts"
 
-/** What is needed to seal and open results, as of the entry being applied. */
+/** The keys and state for sealing and opening results while an entry is applied. */
 export interface Context {
   readonly groupId: GroupId
   readonly keys: Envelope.KeyLookup

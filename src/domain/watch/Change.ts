@@ -12,7 +12,7 @@ export type Change =
     }
   | { readonly _tag: "Delete"; readonly key: Uint8Array }
 
-/** All changes that one request made to the watched keys: a put, a transaction, or the end of a lease. */
+/** All changes that one request made to the watched keys. The end of a lease also counts as a request. */
 export interface ChangeSet {
   readonly revision: Revision
   /** Sorted by key. Each key occurs once. */

@@ -16,7 +16,7 @@ import type { NotedRow } from "./NotedChanges.ts"
 export interface FedChanges {
   readonly revision: Revision
   readonly rows: ReadonlyArray<NotedRow>
-  /** The decoded changes. The first watcher that needs all rows caches them here for the others. */
+  /** The decoded changes. The first watcher that needs all rows caches them here for other watchers. */
   opened?: ChangeSet
 }
 
@@ -25,7 +25,7 @@ export const bytesMax = 8 * Limits.mebibyte
 
 /** Mutable: one per applier, which fills it. */
 export class ChangeFeed {
-  /** The feed holds every change from this revision on. */
+  /** The feed holds every change at this revision or later. */
   since: Revision
   private changes: Array<FedChanges> = []
   private bytes = 0
@@ -34,7 +34,9 @@ export class ChangeFeed {
   /** The changes of the commit in progress. */
   private stagedChanges: Array<FedChanges> = []
   private readonly interests = new Interests()
-  /** Watchers to wake. They are called only after the search, because they may register again at once. */
+  /**
+   * The watchers to wake. Their callbacks run after the index search, because a callback can register again.
+   */
   private readonly pendingWakes: Array<(place: number) => void> = []
 
   constructor(since: Revision) {
@@ -53,8 +55,8 @@ export class ChangeFeed {
 
   /**
    * Publishes the staged changes once the commit is readable, and wakes the watchers of the changed keys.
-   * After each quarter of the history's size, it also wakes all other watchers. Otherwise their positions
-   * would eventually fall out of the history.
+   * Each time a quarter of `historyBytesMax` has been written, all other watchers are woken too. This
+   * advances idle watchers before the history drops the revision that they last read.
    */
   tell(historyBytesMax: number): void {
     if (this.stagedChanges.length === 0) return
@@ -77,7 +79,7 @@ export class ChangeFeed {
     this.wakePending()
   }
 
-  /** Empties the feed after the state changed by other means. Waiting watchers then read the state. */
+  /** Empties the feed after a state change that bypassed the feed. Waiting watchers then read the state. */
   restart(since: Revision): void {
     this.since = since
     this.changes = []
@@ -85,7 +87,7 @@ export class ChangeFeed {
     this.wakeAll()
   }
 
-  /** Wakes all watchers, so that they check for changes and for whether this node still serves them. */
+  /** Wakes all watchers. Each watcher checks for changes, and checks that this node can still serve it. */
   wakeAll(): void {
     this.interests.wakeAll(undefined)
     this.wakePending()
@@ -97,9 +99,9 @@ export class ChangeFeed {
   }
 
   /**
-   * Calls `wake` once, when a key in the span changes; see {@link Interests}. `place` is the number of
-   * watchers that the same commit woke earlier. Returns a function that cancels the wait, which also works
-   * while the other watchers of that commit are being woken.
+   * Calls `wake` once, when a key in the span changes (see {@link Interests}). `place` is the number of
+   * watchers that the same commit woke earlier. Returns a function that cancels the wait. Cancelling works
+   * even while a commit is waking other watchers.
    */
   wait(span: Span.Span, wake: (revision: Revision | undefined, place: number) => void): () => void {
     let isWaiting = true

@@ -3,7 +3,7 @@ import * as Schema from "effect/Schema"
 import { Revision } from "../Ids.ts"
 
 /**
- * The history no longer reaches back to `from`, on any member. `oldest` is the first revision that can still
+ * No member's history reaches back to revision `from` any more. `oldest` is the first revision that can still
  * be watched.
  */
 export class Compacted extends Schema.TaggedError<Compacted>()("Compacted", {
@@ -25,7 +25,7 @@ export class HistoryBytesOutOfRange extends Schema.TaggedError<HistoryBytesOutOf
   }
 }
 
-/** The request needs a newer level, because members of earlier releases could not read it. */
+/** The request needs a higher cluster level, because members that run an earlier release cannot read it. */
 export class UpgradeUnfinished extends Schema.TaggedError<UpgradeUnfinished>()(
   "UpgradeUnfinished",
   {}

@@ -2,7 +2,7 @@
  * The past changes that watchers can still request. Every replica keeps the same changes, up to a byte limit
  * (SPEC §22).
  *
- * Every change from revision `since` on is present. A revision is always dropped as a whole.
+ * The history holds every change at revision `since` or later. A revision is always dropped as a whole.
  * Proof: `History.test.ts`, against a list.
  */
 import type { LogIndex, Revision } from "../Ids.ts"
@@ -50,13 +50,16 @@ export function grown(
 
 /** The limits of one read, which may happen synchronously while an entry is applied. */
 const page = { limit: 256, bytesMax: 256 * Limits.kibibyte }
-/** Trimming goes this far below the limit, so that not every entry has to trim. */
+/** Trimming frees this many extra bytes, so that the following entries do not have to trim again. */
 const slackBytesMax = 256 * Limits.kibibyte
 
-/** One entry trims about this many rows at most. Later entries trim the rest. */
+/** The approximate limit on the rows that one entry trims. Later entries trim the rest. */
 const rowsMax = 2_048
 
-/** Drops the oldest revisions that exceed the limit or precede `since`. An enabled history keeps `newest`. */
+/**
+ * Drops revisions before `since`, then the oldest revisions until the history fits its size limit. While the
+ * history is enabled, revision `newest` is never dropped.
+ */
 export function trimmed(
   transaction: StateTransaction,
   history: History,
@@ -83,7 +86,7 @@ export function trimmed(
   return { ...history, bytes, oldest, since: oldest > since ? oldest : since }
 }
 
-/** Lazily yields the rows from a revision on, reading one page at a time. */
+/** Lazily yields the rows starting at `revision`, reading one page at a time. */
 export function* rowsFrom(reader: StateReader, revision: Revision): Generator<Row> {
   let from: Uint8Array = HistoryRecord.from(revision)
   for (;;) {

@@ -24,7 +24,7 @@ import type { Row } from "../state/StateTransaction.ts"
 export interface History {
   /** No row has an earlier revision. */
   readonly oldest: Revision
-  /** Every change from this revision on is present. Older rows predate a gap, and will be trimmed. */
+  /** Every change at this revision or later is present. Older rows are incomplete and will be trimmed. */
   readonly since: Revision
   /** The total cost of the rows; see {@link costOf}. */
   readonly bytes: number

@@ -9,7 +9,9 @@ import * as Span from "../kv/Span.ts"
 import { keyText } from "../state/Changes.ts"
 import * as IntervalTree from "./IntervalTree.ts"
 
-/** Called with the revision of the change. Without a revision, the watcher reads from its last position. */
+/**
+ * Called with the revision of the change. If that is `undefined`, the watcher reads from its last position.
+ */
 export type Wake = (revision: Revision | undefined) => void
 
 interface Range extends IntervalTree.Interval {

@@ -108,7 +108,7 @@ function nodeOf<A extends Interval>(
   return { left, interval, right, height, untilMax }
 }
 
-/** The heights of `left` and `right` differ by 2 at most; those in the result differ by 1 at most. */
+/** Builds a balanced node. The heights of `left` and `right` must differ by at most 2. */
 function rebalance<A extends Interval>(
   left: IntervalTree<A>,
   interval: A,

@@ -1,5 +1,5 @@
 /**
- * Admission in which a new directory founds a cluster with itself as the only voter (SPEC §3).
+ * Admits a new data directory by founding a cluster in which it is the only voter (SPEC §3).
  *
  * Proof: `test/layers/admission/Opening.test.ts`.
  */
@@ -15,7 +15,7 @@ import { NodeIdentity } from "../../services/storage/NodeIdentity.ts"
 export interface Options {
   /** The address at which future peers will reach the node. */
   readonly address?: Endpoint.Endpoint | undefined
-  /** Whether the node's row has a pin from the start. Every level above the first requires that. */
+  /** Whether the node's row has a pin from the start. Every cluster level above the first requires pins. */
   readonly isPinned?: boolean
 }
 

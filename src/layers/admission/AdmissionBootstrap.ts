@@ -1,11 +1,11 @@
 /**
- * Admission in which new directories found a cluster together (SPEC §3, §15). The first node in the list is
- * the founder. It waits until every other node has introduced itself, and then generates the cluster id. The
- * other nodes keep introducing themselves to the founder until they are admitted.
+ * Admits several new data directories by founding a cluster from them (SPEC §3, §15). The first node in the
+ * list is the founder. It waits until every other node has introduced itself, and then generates the cluster
+ * id. The other nodes keep introducing themselves to the founder until they are admitted.
  *
- * One list never produces two clusters. A directory founds a cluster only once, which the opening records
- * durably. Founding needs every other node, and an admitted node never introduces itself again. So a founder
- * whose directory was wiped either gets an answer from its old cluster or keeps waiting.
+ * One list never produces two clusters. A directory founds a cluster only once, and records that durably.
+ * Founding needs an introduction from every other node, and an admitted node never introduces itself again.
+ * So a founder whose directory was wiped either gets an answer from its old cluster or keeps waiting.
  * Proof: `test/layers/admission/Admission.test.ts`, `test/domain/members/Founding.test.ts`.
  */
 import * as Deferred from "effect/Deferred"
@@ -56,7 +56,10 @@ export interface Options {
   readonly key?: JoinKey | undefined
 }
 
-/** A publicly known key for founding on one machine. It makes nodes present their keys but proves nothing. */
+/**
+ * The key for founding on one machine without a secret. It is public, so it authenticates nothing. It only
+ * lets the nodes use signed introductions, in which they exchange their own keys.
+ */
 const openKey = JoinSecret.make(Buffer.alloc(NodeKey.seedBytes)).key
 
 /** The options, together with what this node supports. */
@@ -68,7 +71,7 @@ interface ResolvedOptions extends Options {
 
 const abilityOf = Effect.gen(function* () {
   const slots = Option.getOrUndefined(yield* Effect.serviceOption(Keystore))?.slots
-  // For bytes that name no KEK, `slots.of` returns the slot of the KEK that this node started with.
+  // The dummy byte names no KEK, so `slots.of` falls back to the KEK that this node started with.
   const [ownSlot] = slots?.of(new Uint8Array(1)).slots ?? []
   return { level: yield* LevelLimit, kekId: ownSlot && FounderAbility.kekIdOf(ownSlot.publicKey) }
 })
@@ -130,7 +133,10 @@ const follow = Effect.fnUntraced(function* (options: ResolvedOptions, node: Writ
   return { clusterId, memberId, founding: undefined, pins }
 })
 
-/** Without a secret, falls back to plaintext, which is all that a founder of an earlier release answers. */
+/**
+ * Sends one introduction. Without a secret, falls back to plaintext, because a founder that runs an earlier
+ * release answers only plaintext.
+ */
 const introduce = Effect.fnUntraced(function* (
   address: Endpoint.Endpoint,
   introduction: Introduction,
@@ -206,7 +212,9 @@ const makeReportRefusal = Effect.gen(function* () {
   }
 })
 
-/** A founder that has a secret answers only nodes that prove the same secret. */
+/**
+ * Builds the founder's handlers. A founder with a secret answers only nodes that sign with the same secret.
+ */
 const doorOf = ({ key }: Options, answer: NonNullable<PeerIntroduced.Door["answer"]>) => {
   const foundingKey = key ?? openKey
   const answerProven: PeerIntroduced.Door["answerProven"] = (introduction, by) =>
@@ -233,9 +241,9 @@ const makeAccept = Effect.fnUntraced(function* (
 })
 
 /**
- * The founder also introduces itself to the other nodes. Nodes that are waiting for the founder do not
- * listen. So a node that answers is either a founder with a different list, or a member of an existing
- * cluster, which this node may have founded before it was wiped.
+ * Introduces the founder to the other nodes, to detect a conflict. Nodes that are waiting for the founder do
+ * not listen. So a node that answers is either a founder with a different list, or a member of an existing
+ * cluster. This node might have founded that cluster before its directory was wiped.
  */
 const probeOthers = Effect.fnUntraced(function* (options: ResolvedOptions, node: WriterIdentity) {
   const reportRefusal = yield* makeReportRefusal
@@ -249,7 +257,7 @@ const probeOthers = Effect.fnUntraced(function* (options: ResolvedOptions, node:
       const { clusterId, memberId, pins } = answer
       return { clusterId, memberId, founding: undefined, pins }
     }
-    // Either list may be the wrong one. Keep waiting, so that only the node with the wrong list restarts.
+    // Either list could be wrong. Keep waiting, so that only the misconfigured node needs a restart.
     if (answer.reason !== "otherBootstrapList") {
       return yield* Wait.refused(address, answer.reason)
     }

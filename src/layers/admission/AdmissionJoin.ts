@@ -1,7 +1,7 @@
 /**
- * Admission in which a new directory joins an existing cluster (SPEC §3, §15). The node keeps introducing
- * itself to one member, and to the leader once it knows the leader, until it has been added. Meanwhile it
- * answers challenges at its own peer address, to show whether it can use the cluster's keys.
+ * Admits a new data directory to an existing cluster (SPEC §3, §15). The node keeps introducing itself to one
+ * member until it has been added. Once it knows the leader, it introduces itself to the leader too. Meanwhile
+ * it answers challenges at its own peer address, to show whether it can use the cluster's keys.
  *
  * The node never gives up merely because the cluster is not ready yet.
  * Proof: `test/layers/admission/Admission.test.ts`.
@@ -35,7 +35,9 @@ export interface Options {
   readonly secret?: IntroductionDial.Secret | undefined
 }
 
-/** How long `invitationUnknown` is retried after the start. This is longer than an election takes. */
+/**
+ * How long after its start the node retries on `invitationUnknown`. This is longer than an election takes.
+ */
 const graceMillis = 4_000
 
 const make = Effect.fnUntraced(function* (options: Options) {

@@ -1,6 +1,6 @@
 /**
- * Makes an admission observable. `begin` runs before a new directory asks for admission, and `waitsFor`
- * receives each reason for waiting. A node that waits for days then does not look dead.
+ * Reports the progress of an admission, so that a node that waits for days does not look dead. `begin` runs
+ * before a new directory asks for admission, and `waitsFor` receives each reason for waiting.
  *
  * Proof: `test/e2e/Readiness.test.ts`.
  */

@@ -2,8 +2,8 @@
  * Answers challenges at the peer address of a node that is waiting for admission. A challenge carries the
  * cluster's wrapped keys, and the answer says whether the node can use them (SPEC §14, §15).
  *
- * Only a new directory, which has no data to protect, listens here. The port closes before the transport
- * opens it. A key that arrives in a challenge is never kept. Proof:
+ * Only a node with a new directory uses this listener, so there is no data to protect. The listener closes
+ * before the transport binds the same port. A key that arrives in a challenge is never kept. Proof:
  * `test/layers/admission/Admission.test.ts`, `test/e2e/JoinEncrypted.test.ts`.
  */
 import * as Effect from "effect/Effect"

@@ -1,9 +1,10 @@
 /**
- * The first entries of a new cluster (SPEC §3, §15): one per voter, then the levels, then the encryption
- * commands if the cluster begins sealed. The founder writes all of them in one commit.
+ * The first entries of a new cluster (SPEC §3, §15). There is one entry per voter, followed by the entries
+ * that raise the level. If the cluster begins sealed, the encryption commands come last. The founder writes
+ * all these entries in one commit.
  *
- * A node without these entries has no configuration and does not campaign, so every leader has them. In a
- * cluster that begins sealed, the marker is therefore never missing and no write precedes it. Proof:
+ * Every leader has these entries, because a node without them has no configuration and does not campaign. So
+ * a cluster that begins sealed always has the cutover marker, and no write precedes the marker. Proof:
  * `test/layers/admission/Opening.test.ts`, `test/e2e/SealedFounding.test.ts`.
  */
 import * as Effect from "effect/Effect"

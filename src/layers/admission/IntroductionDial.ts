@@ -1,7 +1,8 @@
 /**
  * Makes one attempt to introduce this node to another node (SPEC §15).
  *
- * A client port that was dialled by mistake is reported as an error, so the node does not wait for it.
+ * If the address turns out to be a client port, the attempt fails for good, so the node does not keep
+ * waiting.
  * Proof: `test/layers/admission/Admission.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -24,7 +25,10 @@ import * as RpcClientSocket from "../client/RpcClientSocket.ts"
 import * as PeerDial from "../peer/Dial.ts"
 import * as PeerTls from "../peer/Tls.ts"
 
-/** Fails if no answer arrives. Uses TLS with a proof if there is a secret, and local plaintext otherwise. */
+/**
+ * Sends the introduction and returns the answer. With a secret, the introduction is signed and sent over TLS.
+ * Without a secret, it is sent in plaintext, which only a local node accepts.
+ */
 export const introduce = Effect.fnUntraced(function* (
   address: Endpoint.Endpoint,
   introduction: Introduction.Introduction,
@@ -47,14 +51,16 @@ export const introduce = Effect.fnUntraced(function* (
   )
 })
 
-/** The secret that this node proves, and the way it authenticates the other node. */
+/** The key that signs this node's introduction, and the pin that authenticates the other node. */
 export interface Secret {
   readonly key: JoinKey
-  /** The pin of the member that issued the invitation. Without it, the other node must prove the secret. */
+  /** The pin of the inviting member. If it is absent, the other node must sign its answer with `key`. */
   readonly pin?: Pin | undefined
 }
 
-/** If a pin is expected, the introduction is sent only after the other node has proven that key. */
+/**
+ * If `secret` has a pin, the introduction is sent only after the other node has authenticated with that key.
+ */
 const introduceWithProof = Effect.fnUntraced(function* (
   address: Endpoint.Endpoint,
   introduction: Introduction.Introduction,

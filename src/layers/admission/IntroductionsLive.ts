@@ -36,10 +36,11 @@ const make = Effect.gen(function* () {
       if (!isLetIn && answer._tag !== "Admitted") {
         return { _tag: "Refused", reason: "invitationUnknown" }
       }
-      // Keep it under a taken name too, so that `member add` can report that this is a different node.
+      // Keep the introduction even if its name is taken, so that `member add` can report the conflict.
       const shouldKeep = answer._tag === "Waiting" || isNameTaken(answer)
       if (shouldKeep) book.keep(introduction, clock.currentTimeMillisUnsafe())
-      // A leftover introduction could be mistaken for this node's successor after a removal and a wipe.
+      // Drop the introduction now. If the node were later removed and wiped, the old introduction could be
+      // mistaken for a new one.
       if (answer._tag === "Admitted") book.forget(introduction.nodeName)
       return answer
     },
@@ -64,7 +65,10 @@ const make = Effect.gen(function* () {
 
 export const layer: Layer.Layer<Introductions, never, Opening> = Layer.effect(Introductions, make)
 
-/** Attaches the node's state and engine. They are built after the peer port, which needs this service. */
+/**
+ * Attaches the applied state and the Raft engine. They cannot be dependencies of `layer`, because they are
+ * built after the peer port, which already needs this service.
+ */
 export const attached: Layer.Layer<never, never, AppliedState | Introductions | RaftEngine> =
   Layer.effectDiscard(
     Effect.gen(function* () {

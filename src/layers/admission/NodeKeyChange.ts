@@ -2,8 +2,9 @@
  * Seals this node's key once the cluster seals its values. On the leader, also finds the members that have a
  * new key, so that their rows can be updated with the new pin (SPEC §9).
  *
- * Sealing generates a new key, because a copy of the disk may contain the old one. Peers must recognise the
- * node throughout the change. The key must not stay in plaintext, or stay readable with a removed KEK.
+ * Sealing generates a new key, because an earlier copy of the disk could contain the old key. Peers must
+ * recognise the node throughout the change. The key must not stay in plaintext, and a removed KEK must not be
+ * able to open it.
  * Proof: `test/security/StolenDirectory.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -21,12 +22,14 @@ import { NodeIdentity } from "../../services/storage/NodeIdentity.ts"
 
 /** The pause before the next attempt after sealing has failed. */
 const retryMillis = 60_000
-/** For this long after a change of the keys or the leader, members are polled every second. */
+/** How long the leader polls members every second after the KEKs, the level or the leader have changed. */
 const eagerMillis = 30_000
 const eagerPollMillis = 1_000
-/** Polling continues at this interval, because a member that was down may have sealed its key since. */
+/**
+ * The polling interval after that. Polling never stops, because a member that was down seals its key later.
+ */
 const pollMillis = 60_000
-/** During a pause, a change of the keys or the leader is noticed within this time. */
+/** How often a sleeping loop checks whether the KEKs, the level or the leader have changed. */
 const checkMillis = 1_000
 
 export interface NodeKeyChange {
@@ -71,7 +74,7 @@ export const make = Effect.gen(function* () {
 interface Change {
   /** Returns a value that changes when the KEKs, the level or the leadership change. */
   readonly current: () => string
-  /** Sleeps for as many milliseconds as `work` returns, or until there is a change. */
+  /** Runs `work`, then sleeps for the milliseconds that it returns. Wakes early if `current` changes. */
   readonly sleepAfter: <E, R>(work: Effect.Effect<number, E, R>) => Effect.Effect<void, E, R>
 }
 
@@ -119,7 +122,9 @@ const makeSeal = Effect.gen(function* () {
   })
 })
 
-/** Builds the effect with which the leader polls each member's pin. It returns the pause in milliseconds. */
+/**
+ * Builds the effect that polls each member's pin on the leader. The effect returns the milliseconds to sleep.
+ */
 const makeAsk = Effect.fnUntraced(function* (
   newest: Map<MemberId, Pin>,
   { current }: Pick<Change, "current">

@@ -1,6 +1,7 @@
 /**
- * Opens a data directory (SPEC §3, §6). The first opening creates its identity and has it admitted to a
- * cluster. Every opening increments the boot count, hands out epochs, and stores the openings of peers.
+ * Opens a data directory (SPEC §3, §6). The first opening creates the directory's identity and gets the node
+ * admitted to a cluster. Every opening increments the boot count, hands out epochs, and stores the openings
+ * of peers.
  *
  * This layer owns the local record and writes it one change at a time. An epoch, a boot count or a peer's
  * opening is never used before it is durable, and the identity is never replaced.
@@ -89,7 +90,7 @@ const createRecord = (nodeName: NodeName, csprng: Csprng["Service"]): LocalRecor
   peers: new Map()
 })
 
-/** Runs once in the life of a directory. The admission is durable when it returns. */
+/** Gets the node admitted, and stores the admission durably. Runs once in the life of a directory. */
 const admit = Effect.fnUntraced(function* (record: LocalRecord) {
   const admission = yield* Admission
   const local = yield* LocalStore
@@ -130,7 +131,9 @@ const foundingKeystore = Effect.gen(function* () {
 
 type Admitted = LocalRecord & { readonly admitted: AdmittedAs }
 
-/** Writes the record that `next` returns, if any, durably. `then` runs before any other change starts. */
+/**
+ * Durably writes the record that `next` returns, if any. Then calls `then`, before any other change starts.
+ */
 type Change = <A, E = never>(
   next: (record: Admitted) => Result.Result<Admitted | undefined, E>,
   then: (record: Admitted) => A

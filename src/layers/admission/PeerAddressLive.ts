@@ -1,9 +1,11 @@
 /**
  * Determines the address at which peers reach this node, and the address on which it listens (SPEC §15).
  *
- * The address comes from the node's member row or from the log entry that adds it. While the node has
- * neither, it comes from the command line. A node may start with a new address if it is the only member or
- * has a pin; `PeerAddressUpdate` then records the change. A node never listens where its peers will not dial.
+ * The address comes from the node's member row, or from the log entry that adds the node. If neither exists
+ * yet, the address comes from the command line. A node can start with a new address if it is the only member
+ * or has a pin, and `PeerAddressUpdate` records the change. Any other change of address is refused, because
+ * peers would keep dialling the old address.
+ *
  * Without pins, members are identified by address alone, so the node listens only on loopback addresses.
  * Proof: `test/layers/admission/PeerAddress.test.ts`, `test/e2e/Cluster.test.ts`.
  */
@@ -50,7 +52,7 @@ const make = Effect.fnUntraced(function* (options: Options) {
   return { address, listen }
 })
 
-const resolveAddress = Effect.fnUntraced(function* ({ given, listed }: Options) {
+const resolveAddress = Effect.fnUntraced(function* ({ given: ownAddress, listed }: Options) {
   const { memberId } = yield* Opening
   const state = yield* AppliedState
   const { reader } = yield* RaftLogStore
@@ -60,22 +62,22 @@ const resolveAddress = Effect.fnUntraced(function* ({ given, listed }: Options) 
   const keys = Option.getOrUndefined(yield* Effect.serviceOption(PeerKeys))
   const isKnownByKey = own?.pin !== undefined || (keys?.told().size ?? 0) > 0
   if (own === undefined) {
-    const address = given ?? listed
+    const address = ownAddress ?? listed
     if (memberId < state.members.nextMemberId) return { isRemoved: true } as const
     if (address === undefined) return yield* new PeerAddressUnknown()
     return { address, isKnownByKey, isEmpty: true, isRemoved: false } as const
   }
   const recordedText = own.address && Endpoint.format(own.address)
-  const givenText = given && Endpoint.format(given)
+  const givenText = ownAddress && Endpoint.format(ownAddress)
   if (givenText === undefined || givenText === recordedText)
     return { address: own.address, isKnownByKey, isEmpty: false, isRemoved: false } as const
   // A member with a pin is identified by its key, so it may change its address.
   if (membersById.size === 1 || own.pin !== undefined)
-    return { address: given, isKnownByKey, isEmpty: false, isRemoved: false } as const
+    return { address: ownAddress, isKnownByKey, isEmpty: false, isRemoved: false } as const
   return yield* new PeerAddressDiffers({ given: givenText, known: recordedText ?? "" })
 })
 
-/** Adds the members that unapplied log entries describe. The newest description wins. */
+/** Adds the members from log entries that are not applied yet. A later entry overrides an earlier entry. */
 function describeFromLog(
   membersById: Map<MemberId, Member>,
   reader: RaftLogStore["Service"]["reader"],

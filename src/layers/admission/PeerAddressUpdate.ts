@@ -1,8 +1,10 @@
 /**
- * Proposes updates to member rows (SPEC §15). It records the address of a sole member, so that other nodes
- * can join; the address of a member that has moved; and the pin of a member that has a new key.
+ * Proposes updates to member rows (SPEC §15). It records the new address of a member that has moved, and the
+ * pin of a member that has a new key. It also records the address of a sole member, so that other nodes can
+ * join.
  *
- * A row is never pointed at a copy of a member while the original still answers at the old address.
+ * A member's address is not changed while the member still answers at the old address, because the node at
+ * the new address could be a copy.
  * Proof: `test/e2e/ServePeers.test.ts`, `test/e2e/MovedMember.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -50,7 +52,7 @@ const make = Effect.gen(function* () {
     const steps = [{ action: "update", member: row.id }] as const
     return engine.changeMembership(Members.changeOf({ transition: "auto", steps }, [row]))
   })
-  /** An update is never urgent, so it must not use the last free disk space, which would halt the node. */
+  /** Updates wait while disk space is low. They are never urgent, and a full disk would halt the node. */
   const mayPropose = () => engine.status().role === "Leader" && space.refusal() === undefined
   /** Failures are transient, so they are ignored and the update is retried on the next tick. */
   const updateLoop = Effect.forever(

@@ -1,6 +1,6 @@
 /**
- * The waiting that founding and joining share: retry after a pause, and report the reason for waiting
- * whenever it changes (SPEC §15).
+ * The retry loop for founding and joining a cluster. It pauses between attempts, and reports the reason for
+ * waiting whenever that reason changes (SPEC §15).
  *
  * Proof: `test/layers/admission/Admission.test.ts`.
  */
@@ -12,7 +12,9 @@ import { AdmissionRefused } from "../../domain/peer/Errors.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 
-/** The longest pause, as a fraction of the longest redial pause. It is shorter because a user is waiting. */
+/**
+ * The longest pause, as a fraction of the longest redial pause. It is kept short because a user is waiting.
+ */
 const pauseFraction = 0.5
 
 /** Returns a function that reports what the node is waiting for, skipping immediate repetitions. */

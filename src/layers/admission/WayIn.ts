@@ -44,14 +44,14 @@ export class PeerListenMissing extends Data.TaggedError("PeerListenMissing") {
   }
 }
 
-/** A node that joins its own address would wait forever. */
+/** `--join` names the node's own address. If that were allowed, the node would wait forever. */
 export class JoinOfItself extends Data.TaggedError("JoinOfItself") {
   override get message() {
     return "--join names this node's own --peer-listen; name the peer address of a member"
   }
 }
 
-/** The other founders dial the address in the list, so the node must be reachable there. */
+/** The node's address differs from its entry in `--bootstrap`, which is the address that other nodes dial. */
 export class PeerListenNotListed extends Data.TaggedError("PeerListenNotListed")<{
   readonly given: string
   readonly listed: string
@@ -61,7 +61,7 @@ export class PeerListenNotListed extends Data.TaggedError("PeerListenNotListed")
   }
 }
 
-/** A wildcard address cannot be dialled. */
+/** `--peer-listen` is a wildcard address, which peers cannot dial, and `--peer-advertise` is missing. */
 export class PeerAdvertiseMissing extends Data.TaggedError("PeerAdvertiseMissing")<{
   readonly listen: string
 }> {
@@ -70,7 +70,7 @@ export class PeerAdvertiseMissing extends Data.TaggedError("PeerAdvertiseMissing
   }
 }
 
-/** Without a secret, any process that answered first at a remote address would be trusted. */
+/** Founding across machines needs a secret. Without it, any process at a listed address would be trusted. */
 export class BootstrapSecretMissing extends Data.TaggedError("BootstrapSecretMissing")<{
   readonly address: string
 }> {
@@ -79,14 +79,16 @@ export class BootstrapSecretMissing extends Data.TaggedError("BootstrapSecretMis
   }
 }
 
-/** Without the list, the node would found a cluster of its own. */
+/** A secret was passed without `--bootstrap`. If that were allowed, the node would found its own cluster. */
 export class BootstrapMissing extends Data.TaggedError("BootstrapMissing") {
   override get message() {
     return "--bootstrap-secret was given without --bootstrap; pass the same --bootstrap list as on the other founding nodes"
   }
 }
 
-/** A node on another machine that dialled a loopback address would reach its own machine. */
+/**
+ * Loopback and remote addresses are mixed. A remote node that dialled a loopback address would reach itself.
+ */
 export class PeerAddressLocal extends Data.TaggedError("PeerAddressLocal")<{
   readonly local: string
   readonly distant: string
@@ -96,7 +98,7 @@ export class PeerAddressLocal extends Data.TaggedError("PeerAddressLocal")<{
   }
 }
 
-/** Joining across machines needs an invitation, for the same reason that founding needs a secret. */
+/** Joining across machines needs an invitation. Without it, any process at the address would be trusted. */
 export class InvitationMissing extends Data.TaggedError("InvitationMissing")<{
   readonly address: string
 }> {
@@ -141,14 +143,17 @@ export const peersOf = Effect.fnUntraced(function* (settings: PeerSettings) {
   const listen = peerListen && Endpoint.toBind(peerListen)
   const isEverywhere = listen !== undefined && Endpoint.isEveryInterface(listen)
   const advertisedAddress = peerAdvertise && Endpoint.toBind(peerAdvertise)
-  const given = advertisedAddress ?? (isEverywhere ? undefined : listen)
-  const addresses = { listen, given }
+  const ownAddress = advertisedAddress ?? (isEverywhere ? undefined : listen)
+  const addresses = { listen, given: ownAddress }
   if (bootstrap !== undefined) return yield* planFounding(settings, bootstrap, addresses)
-  if (isEverywhere && given === undefined) {
+  if (isEverywhere && ownAddress === undefined) {
     return yield* new PeerAdvertiseMissing({ listen: Endpoint.format(listen) })
   }
   if (join !== undefined) return yield* planJoin(settings, join, addresses)
-  return { admission: AdmissionAlone.layer({ address: given, isPinned: true }), address: addresses }
+  return {
+    admission: AdmissionAlone.layer({ address: ownAddress, isPinned: true }),
+    address: addresses
+  }
 })
 
 /** Defers a failure until admission. A directory that already has a cluster never gets that far. */
@@ -172,24 +177,24 @@ const findRemote = (addresses: ReadonlyArray<Endpoint.Endpoint>) => {
 const planFounding = Effect.fnUntraced(function* (
   { bootstrapSecret, directory, hasKek, nodeName: own }: PeerSettings,
   list: BootstrapList.BootstrapList,
-  { given, listen }: Addresses
+  { given: ownAddress, listen }: Addresses
 ) {
   const refusal = BootstrapList.refusalOf(list, own)
   const listed = list.find(({ nodeName }) => nodeName === own)?.address
   if (refusal !== undefined || listed === undefined) {
     if (!hasLog(directory)) return yield* refusal!
     const failure = new AdmissionRefused({ by: "--bootstrap", reason: refusal!.message })
-    return { admission: deferRefusal(failure), address: { given, listen } }
+    return { admission: deferRefusal(failure), address: { given: ownAddress, listen } }
   }
-  if (given !== undefined && Endpoint.format(given) !== Endpoint.format(listed)) {
-    const [givenText, listedText] = [given, listed].map(Endpoint.format) as [string, string]
+  if (ownAddress !== undefined && Endpoint.format(ownAddress) !== Endpoint.format(listed)) {
+    const [givenText, listedText] = [ownAddress, listed].map(Endpoint.format) as [string, string]
     return yield* new PeerListenNotListed({ given: givenText, listed: listedText })
   }
   const distant = yield* findRemote(list.map(({ address }) => address))
   if (distant !== undefined && bootstrapSecret === undefined) {
     return yield* new BootstrapSecretMissing({ address: Endpoint.format(distant) })
   }
-  const address = { given, listen, listed }
+  const address = { given: ownAddress, listen, listed }
   const options = { list, own, listen, hasKek }
   if (bootstrapSecret === undefined) {
     return { admission: AdmissionBootstrap.layer(options), address }
@@ -206,29 +211,29 @@ const planFounding = Effect.fnUntraced(function* (
 const planJoin = Effect.fnUntraced(function* (
   { directory, hasKek }: PeerSettings,
   { secret, target }: Join,
-  { given, listen }: Addresses
+  { given: ownAddress, listen }: Addresses
 ) {
-  if (given === undefined) return yield* new PeerListenMissing()
+  if (ownAddress === undefined) return yield* new PeerListenMissing()
   const memberAddress = Endpoint.toBind(target)
-  if (Endpoint.format(memberAddress) === Endpoint.format(given)) {
+  if (Endpoint.format(memberAddress) === Endpoint.format(ownAddress)) {
     const refusal = new JoinOfItself()
     if (!hasLog(directory)) return yield* refusal
-    // Nodes started from one template get the same --join, including the node that issued the invitation.
+    // Nodes started from one template share the same --join, so the inviting node sees its own address here.
     const failure = new AdmissionRefused({ by: "--join", reason: refusal.message })
-    return { admission: deferRefusal(failure), address: { given, listen } }
+    return { admission: deferRefusal(failure), address: { given: ownAddress, listen } }
   }
-  const distant = yield* findRemote([memberAddress, given])
+  const distant = yield* findRemote([memberAddress, ownAddress])
   if (distant !== undefined && secret === undefined) {
     return yield* new InvitationMissing({ address: Endpoint.format(distant) })
   }
   const admission = AdmissionJoin.layer({
     target: memberAddress,
-    address: given,
+    address: ownAddress,
     listen,
     hasKek,
     secret
   })
-  return { admission, address: { given, listen } }
+  return { admission, address: { given: ownAddress, listen } }
 })
 
 const decodeSecret = (content: Buffer) => {

@@ -69,7 +69,7 @@ export const make = Effect.fnUntraced(function* (table: PeerTable, identity: Pee
     }
     const { node } = greeting.success
     if (!table.isReadyFor(node.memberId, socket)) return
-    // The members are still being asked about this node. It gets the decision when it dials again.
+    // This node is still asking the members about the peer. The peer gets the decision when it redials.
     if (identity.trust.isAsking(greeting.success, socket.pin)) return
     yield* identity.look(greeting.success, socket.pin)
     yield* checkAddress(table, socket, node)
@@ -124,7 +124,9 @@ const makeAnswerIntroduction = Effect.gen(function* () {
   }
 })
 
-/** Founders and invited nodes present a proof. Other nodes must be local, and an operator adds them. */
+/**
+ * Founders and invited nodes sign their introductions. Any other node must be local and needs `member add`.
+ */
 const makeDoor: Effect.Effect<Introduced.Door, never, Introductions> = Effect.gen(function* () {
   const { answer } = yield* Introductions
   const nodeIdentity = Option.getOrUndefined(yield* Effect.serviceOption(NodeIdentity))
@@ -147,7 +149,9 @@ const makeDoor: Effect.Effect<Introduced.Door, never, Introductions> = Effect.ge
   }
 })
 
-/** If members have pins, only members may find out whether this node holds the cluster's keys. */
+/**
+ * In a cluster with pins, only members are answered, because an answer reveals which keys this node holds.
+ */
 const makeAnswerChallenge = Effect.fnUntraced(function* (table: PeerTable) {
   const { peerConnectTimeoutMillis } = yield* NodeConfig
   const capability = yield* Effect.serviceOption(Capability)
@@ -161,13 +165,13 @@ const makeAnswerChallenge = Effect.fnUntraced(function* (table: PeerTable) {
   })
 })
 
-/** Only members that have proven their keys may send requests. */
+/** Serves requests, but only from members that have authenticated with their keys. */
 const makeServeRequests = Effect.fnUntraced(function* (table: PeerTable, identity: PeerIdentity) {
   const requests = yield* Effect.serviceOption(PeerRequests)
   return Effect.fnUntraced(function* (socket: PeerSocket, node: Handshake.Node) {
     const { memberId: from } = node
     const greeting = yield* identity.greetingTo(from)
-    // A newcomer, which has no row here yet, may send Raft messages but not requests.
+    // A newcomer has no member row on this node yet. It can send Raft messages, but not requests.
     const isPinned = table.rowOf(from)?.pin !== undefined
     if (Option.isNone(requests) || !isPinned) return
     const unregister = table.requests(from, socket)
@@ -177,7 +181,7 @@ const makeServeRequests = Effect.fnUntraced(function* (table: PeerTable, identit
   })
 })
 
-/** Fails if the member greets from a different address than its row records. */
+/** Fails if the address in the member's greeting differs from the address in its row. */
 const checkAddress = (
   table: PeerTable,
   socket: PeerSocket,

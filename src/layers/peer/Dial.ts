@@ -1,7 +1,7 @@
 /**
  * Opens outbound peer connections, and performs the handshake if the other node is a member.
  *
- * A connection that another node answered is never treated as the member's.
+ * A connection is used for a member only after the node that answered has been identified as that member.
  * Proof: `test/layers/peer/TransportSocket.test.ts`.
  */
 import { connect } from "node:net"
@@ -26,15 +26,15 @@ export interface Manners {
   /** Returns the keys to present to the peer, or `undefined` for a plaintext connection. */
   readonly keysFor: (peer: Peer) => Tls.Keys | undefined
   /**
-   * Returns this node's other keys, if it has any, after the peer refused these. The peer may be behind or
-   * ahead of this node in the log, and so know it by its other key.
+   * Returns this node's other key, if any, after the peer has refused the key in `refused`. During a key
+   * change, the peer can expect either key, depending on how much of the log it has applied.
    */
   readonly otherKeysFor: (peer: Peer, refused: Tls.Keys) => Tls.Keys | undefined
   /** Returns this node's vouchers, for peers that do not know it yet. */
   readonly vouchers: () => ReadonlyArray<Signature>
   /**
-   * Checks the peer's welcome, and stores its opening durably before it succeeds. `shown` is the pin of the
-   * key that the peer has proven.
+   * Checks the peer's welcome. Succeeds only after the peer's opening is stored durably. `shown` is the pin
+   * of the key that the peer authenticated with.
    */
   readonly welcomed: (greeting: Handshake.Greeting, shown?: Pin) => Effect.Effect<void, PeerRefused>
 }
@@ -99,8 +99,8 @@ export const inTime =
  * Connects to the peer and verifies its identity. The connection is for messages (`hello`), a snapshot
  * (`transfer`) or `requests`.
  *
- * If this node has two keys and the first is refused, it tries the second, and then the first again. The peer
- * may have learned about the first key in the meantime.
+ * If this node has two keys and the peer refuses the first, this node tries the second key. If that is
+ * refused too, it tries the first key once more, because the peer might have learned it in the meantime.
  */
 export const greeted = (
   type: "hello" | "requests" | "transfer",

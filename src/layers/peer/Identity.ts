@@ -1,7 +1,8 @@
 /**
  * Presents this node to its peers, and checks the identity that they claim (SPEC §3, §9).
  *
- * A peer is never accepted before its opening is durable, or alongside another opening of the same directory.
+ * A peer is accepted only after its opening is durable. Two openings of the same directory are never accepted
+ * together.
  * Proof: `test/layers/peer/Identity.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -22,9 +23,13 @@ import * as PeerTrust from "./Trust.ts"
 
 export interface PeerIdentity extends Manners {
   readonly memberId: MemberId
-  /** Checks the greeting of a node that has dialled, and stores its opening durably before it succeeds. */
+  /**
+   * Checks the greeting on an inbound connection. Succeeds only after the peer's opening is stored durably.
+   */
   readonly judge: (greeting: Handshake.Greeting, shown?: Pin) => Effect.Effect<void, PeerRefused>
-  /** Checks a greeting like `judge`, but stores nothing. Used while the peer may still be refused. */
+  /**
+   * Checks a greeting like `judge`, but stores nothing. Use it when a later check can still refuse the peer.
+   */
   readonly look: (greeting: Handshake.Greeting, shown?: Pin) => Effect.Effect<void, PeerRefused>
   /** Encodes the welcome for a member whose greeting was accepted. */
   readonly welcomeOf: (
@@ -93,7 +98,8 @@ export const make = Effect.fnUntraced(function* ({ clientEndpoint, table }: Opti
     welcomed: (greeting, shown) =>
       Effect.andThen(judge(greeting, shown), trust.keep(greeting, shown)),
     keysFor: ({ id, pin }) => {
-      // A peer that dials with TLS has applied the entry that gave it a pin. This node may still be behind.
+      // Use TLS if the peer dialled with TLS. The peer has a pin, even if this node has not applied that
+      // entry yet.
       if (keys === undefined || (pin === undefined && !table().isSecret(id))) return undefined
       return Tls.diallingFor(keys.current(), pin)
     },
@@ -123,9 +129,9 @@ export const make = Effect.fnUntraced(function* ({ clientEndpoint, table }: Opti
 })
 
 /**
- * Detects refusals that may be transient. During a key change, members briefly refuse each other because one
- * applies the change first. Reporting that could make an operator remove a healthy node, so `otherKey` is
- * reported only if it persists.
+ * Detects refusals that might be transient. During a key change, members briefly refuse each other because
+ * they apply the change at different times. Reporting those refusals could make an operator remove a healthy
+ * node, so `otherKey` is reported only if it persists.
  */
 const makeIsTransient = Effect.gen(function* () {
   const { peerBackoffMillis } = yield* NodeConfig

@@ -46,7 +46,7 @@ export function answerTo(
   return answer && { type: "admission", body: AdmissionAnswer.encode(answer) }
 }
 
-/** Returns `undefined` if the body is unreadable, since the sender is then not a Sealog node. */
+/** Returns `undefined` if the body is unreadable, which means that the sender is not a Sealog node. */
 function plainAnswer(
   body: Buffer,
   answer: NonNullable<Door["answer"]>

@@ -1,6 +1,6 @@
 /**
- * The peer port. It serves a bounded number of connections, each in its own fibre. Strangers cannot use up
- * the connections and lock members out.
+ * The peer port. It serves a bounded number of connections, each in its own fibre. Unidentified nodes cannot
+ * lock members out by using up the connections.
  *
  * A connection that begins with a TLS handshake is served over TLS. Plaintext is served only on a loopback
  * address. The `accept` callback decides whether to trust the peer. A connection never outlives its fibre,
@@ -59,11 +59,13 @@ export const listen = Effect.fnUntraced(function* (
   )
   const address = server.address()
   invariant(typeof address === "object" && address !== null, "a TCP server has a port")
-  // Keep the requested host and port. The address that peers dial may be mapped to this one.
+  // Return the requested address, which might be mapped to the bound address. Only port 0 is replaced.
   return { host: endpoint.host, port: endpoint.port === 0 ? address.port : endpoint.port }
 })
 
-/** Limits the connections. At the limit, a new one evicts the oldest stranger. Mutable: one per port. */
+/**
+ * Limits the connections of one port. At the limit, the oldest unidentified connection is evicted. Mutable.
+ */
 class ConnectionSlots {
   /** The fibres of all connections, including evicted ones that have not ended yet. */
   readonly fibres = new Set<Fiber.Fiber<unknown>>()

@@ -1,4 +1,7 @@
-/** The memory twin of `MemberChallengeSocket`. It asks and answers on a {@link MemoryNetwork}. */
+/**
+ * The in-memory version of `MemberChallengeSocket`. It sends and answers challenges on a
+ * {@link MemoryNetwork}.
+ */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { Opening } from "../../services/admission/Opening.ts"

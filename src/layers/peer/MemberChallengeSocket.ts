@@ -1,5 +1,5 @@
 /**
- * Asks another node what it can do, on a separate connection to its peer address (SPEC §14).
+ * Asks another node for its capabilities, on a separate connection to its peer address (SPEC §14).
  *
  * An answer that does not repeat the challenge's request id is ignored, so the answer to a different
  * challenge is never returned. Proof: `test/contracts/MemberChallenge.ts`, and for misbehaving peers
@@ -52,7 +52,7 @@ export const layer: Layer.Layer<MemberChallenge> = Layer.effect(
   Effect.map(Tls.ownKeys, (keys) => ({
     ask: ({ address, pin }, challenge) => {
       if (address === undefined) return Effect.fail("noAddress")
-      // A peer that does not know this node's key stays silent. It may know this node's other key.
+      // A peer does not answer if it does not recognise this node's key. Retry with this node's other key.
       return Effect.catchIf(
         sendChallenge({ address, pin }, challenge, keys),
         (detail) => detail === "silent" && keys?.other() !== undefined,

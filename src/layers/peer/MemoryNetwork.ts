@@ -1,5 +1,5 @@
 /**
- * The in-process network over which the memory transports send.
+ * The in-process network that connects the memory transports.
  *
  * The network outlives the transports, so a node can be reopened. A test decides whether each message is
  * lost, delayed or duplicated, and whether each snapshot piece is delayed or breaks the connection. The
@@ -20,7 +20,7 @@ import type { InstallSnapshot, Message } from "../../domain/raft/Message.ts"
 import type { Capability } from "../../services/encryption/Capability.ts"
 import type { Receiver } from "../../services/peer/Transport.ts"
 
-/** The identity with which a node greets others, and the pin of its key. */
+/** A node's greeting identity and the pin of its key. */
 export interface Caller {
   readonly clusterId: ClusterId
   readonly groupId: GroupId
@@ -28,10 +28,10 @@ export interface Caller {
   readonly pin: Pin | undefined
 }
 
-/** The evidence for a caller that the receiver does not know as a peer. */
+/** The evidence of membership for a caller that is not in the receiver's configuration. */
 export interface Proof {
   readonly signers: ReadonlySet<Pin>
-  /** Do members that the receiver knows confirm the caller? */
+  /** Whether these members confirm that the caller is a member. */
   readonly isMember: (members: ReadonlyArray<MemberId>) => boolean
 }
 
@@ -43,7 +43,7 @@ export interface Station {
   readonly hears: (caller: Caller, proof: Proof, seenOf: Handshake.Local["seenOf"]) => boolean
   /** Returns the node's answer to an inquiry about a newcomer. */
   readonly standingOf: (id: MemberId, shown: Pin) => Standing.Standing
-  /** Whether the node knows the sender's key, and so signs a voucher for it. */
+  /** Whether this node signs a voucher for the sender. It does so only if it knows the sender's key. */
   readonly vouchesFor: (from: MemberId, shown: Pin | undefined) => boolean
   /** Receives a snapshot. Ends when the installation has succeeded or failed. */
   readonly takeIn: (
@@ -59,7 +59,9 @@ export interface Exchange {
 }
 
 export class MemoryNetwork {
-  /** Returns one delay in milliseconds for each copy of the message to deliver. An empty list loses it. */
+  /**
+   * Returns a delay in milliseconds for each copy of the message to deliver. An empty list drops the message.
+   */
   fate: (message: Message) => ReadonlyArray<number> = () => [0]
   /** Carries a challenge to a node and its answer back. By default there is no delay. */
   exchange = <A>(_: Exchange, answer: Effect.Effect<A>): Effect.Effect<A> => answer
@@ -67,14 +69,18 @@ export class MemoryNetwork {
   piece = (_: InstallSnapshot): Effect.Effect<void, "broken"> => Effect.void
   /** Whether the first member can ask the second about a newcomer. By default it can. */
   reaches = (_from: MemberId, _to: MemberId): boolean => true
-  /** Does the operator of a node accept a newcomer that no member confirms? */
+  /** Whether the operator accepts a newcomer when no member answers the inquiry about it. */
   accepts = (_newcomer: MemberId): boolean => true
   private readonly stations = new Map<MemberId, Station>()
   /** The newest opening of each node that has ever joined. */
   private readonly callers = new Map<MemberId, Caller>()
-  /** For each member, the newest opening it has seen of each directory. Stands in for its local record. */
+  /**
+   * For each member, the newest opening seen for each peer directory. Simulates the member's local record.
+   */
   private readonly openings = new Map<MemberId, Map<Incarnation, Handshake.SeenOpening>>()
-  /** For each member, the pins of the signers of its vouchers. Stands in for its `PEER-KEYS` file. */
+  /**
+   * For each member, the pins of the members that vouched for it. Simulates the member's `PEER-KEYS` file.
+   */
   private readonly signers = new Map<MemberId, Set<Pin>>()
   /** Keyed by name, because a node answers challenges before it has a member id. */
   private readonly capabilities = new Map<NodeName, Capability["Service"]>()
@@ -117,7 +123,7 @@ export class MemoryNetwork {
     return isAccepted ? station : undefined
   }
 
-  /** The newest opening of this directory that the member remembers. */
+  /** Returns the newest opening that the member has stored for this incarnation. */
   seenOf(member: MemberId, incarnation: Incarnation): Handshake.SeenOpening | undefined {
     return this.openings.get(member)?.get(incarnation)
   }
@@ -127,7 +133,7 @@ export class MemoryNetwork {
     this.openings.set(member, openings.set(incarnation, { bootCount, openingId }))
   }
 
-  /** Asks the members that the receiver knows about the sender. Without an answer, `accepts` decides. */
+  /** Asks the receiver's members whether the sender is a member. If none answers, `accepts` decides. */
   isConfirmed(
     { from, to }: Pick<Message, "from" | "to">,
     shown: Pin,
@@ -140,7 +146,7 @@ export class MemoryNetwork {
     return standing === undefined ? this.accepts(from) : standing === "member"
   }
 
-  /** Returns the signers of the member's vouchers. A caller with a different key cannot use them. */
+  /** Returns the signers of the member's vouchers, or an empty set if `shown` is not the member's pin. */
   signersOf(from: MemberId, shown: Pin | undefined): ReadonlySet<Pin> {
     const isOwnKey = shown !== undefined && shown === this.callerOf(from)?.pin
     return (isOwnKey ? this.signers.get(from) : undefined) ?? new Set()

@@ -1,5 +1,5 @@
 /**
- * Asks the members that this node knows about each newcomer. At most one inquiry runs per newcomer.
+ * Asks the known members whether a newcomer is still a member. At most one inquiry runs per newcomer.
  *
  * Proof: `test/layers/peer/Newcomers.test.ts`.
  */
@@ -15,7 +15,9 @@ import { type Ask, type Decision, type Newcomer, Newcomers } from "../../service
 import { PeerKeys } from "../../services/storage/PeerKeys.ts"
 import * as MonotonicClock from "../MonotonicClock.ts"
 
-/** Beyond this limit the oldest case is dropped. It is decided again if that node reconnects. */
+/**
+ * The limit on tracked newcomers. Beyond it, the oldest is dropped, and is checked again if it reconnects.
+ */
 const casesMax = 64
 
 /** How long a newcomer counts as waiting after its last greeting. It redials at least every two seconds. */
@@ -39,7 +41,7 @@ const make = Effect.gen(function* () {
   const nowMillis = yield* MonotonicClock.now
   const cases = new Map<string, Case>()
   let ask: Ask | undefined
-  /** Twice the time that it takes to connect, and for the member to catch up before it answers. */
+  /** The time-out for an answer: twice the time allowed for connecting plus the member's catching up. */
   const answerMillisMax = 2 * (peerConnectTimeoutMillis + capabilityTimeoutMillis)
 
   const inquire = (entry: Case, members: ReadonlyArray<MemberId>, askMember: Ask) =>
@@ -110,7 +112,7 @@ const make = Effect.gen(function* () {
   })
 })
 
-/** The key consists of the fields that a voucher covers, so it omits the name. */
+/** Returns the map key of a newcomer. It omits the name, because vouchers do not sign the name. */
 const keyOf = ({ id, incarnation, pin }: Newcomer): string => `${id} ${incarnation} ${pin}`
 
 export const layer: Layer.Layer<Newcomers, never, NodeConfig | PeerKeys> = Layer.effect(

@@ -29,9 +29,9 @@ const noMessages = PeerMessages.encode([])
 export interface Parts extends Dial.Manners {
   readonly settings: NodeSettings
   readonly unreachable: () => void
-  /** Returns the bytes received from the peer, or `undefined` if this opening of it sends no keep-alives. */
+  /** Returns the bytes received from the peer, or `undefined` if the peer's opening sends no keep-alives. */
   readonly heard: (openingId: OpeningId) => number | undefined
-  /** Called when the peer falls silent. Its inbound connection is then as dead as the outbound one. */
+  /** Called when the peer falls silent, so that the inbound connection from that peer can be closed too. */
   readonly fellSilent: () => void
   /** Called for every refusal. The callee filters out repetitions. */
   readonly refused: (refusal: PeerRefused) => void
@@ -49,7 +49,7 @@ export class PeerSender {
   /** Where the peer serves clients, according to its last greeting. */
   endpoint: string | undefined = undefined
   private refusal: PeerRefused | undefined = undefined
-  /** The peer has left its address: nothing has answered there for longer than a restart takes. */
+  /** True if nothing has answered at the peer's address for longer than a restart takes. */
   hasLeft = false
   private awaySinceMillis: number | undefined = undefined
   /** The last known reachability; `undefined` before the first connection. */
@@ -158,8 +158,8 @@ export class PeerSender {
   }
 
   /**
-   * Sends a keep-alive at once, and then in every beat. A keep-alive is a `messages` frame without messages,
-   * which releases without keep-alives ignore.
+   * Sends a keep-alive at once, and then at a fixed interval. A keep-alive is an empty `messages` frame, so
+   * earlier releases ignore it.
    */
   private beat(socket: PeerSocket): Effect.Effect<never> {
     const sendKeepAlive = Effect.sync(() => {
@@ -169,7 +169,9 @@ export class PeerSender {
     return Effect.forever(Effect.andThen(sendKeepAlive, pause))
   }
 
-  /** Returns when the peer falls silent. If it sends no keep-alives, returns when it stops reading. */
+  /**
+   * Returns when the peer falls silent. A peer without keep-alives counts as silent once it stops reading.
+   */
   private awaitSilence(openingId: OpeningId): Effect.Effect<void> {
     const progress = () =>
       this.parts.heard(openingId) ?? (this.isBlocked ? this.drainedCount : undefined)

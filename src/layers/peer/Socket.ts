@@ -31,7 +31,7 @@ export class PeerSocket {
   onTrusted: () => void = () => {}
   bytesReceived = 0
   bytesSent = 0
-  /** The pin of the key that the other end has proven; `undefined` on a plaintext connection. */
+  /** The pin of the key that the other end authenticated with. `undefined` on a plaintext connection. */
   readonly pin: Pin | undefined
   private readonly socket: Socket
   private readonly reader = new Frame.FrameReader({
@@ -100,7 +100,10 @@ export class PeerSocket {
     this.socket.resume()
   }
 
-  /** True until {@link onDrained} is called. A closed socket stays full. */
+  /**
+   * Whether the write buffer is full. It stays full until {@link onDrained} is called, or forever once
+   * closed.
+   */
   get isFull(): boolean {
     const { destroyed, writableNeedDrain } = this.socket
     return destroyed || writableNeedDrain

@@ -2,10 +2,10 @@
  * The current peers of one transport, their connections in both directions, and the receiver of their
  * messages.
  *
- * Besides the configured peers, the table holds *newcomers*: members that were added after this node's
- * configuration. This node exchanges messages with a newcomer while the newcomer keeps its connection. That
- * is how a node catches up if it was away for long or has no configuration yet. A removed member is never
- * accepted again, and a newcomer is dropped when its connection closes.
+ * Besides the configured peers, the table holds *newcomers*. A newcomer is a member that is newer than this
+ * node's configuration. This node exchanges messages with a newcomer while the newcomer keeps its connection
+ * open. This lets a node catch up after a long time offline, or before it has any configuration. A removed
+ * member is never accepted again, and a newcomer is dropped when its connection closes.
  * Proof: `test/contracts/Transport.ts`, `test/layers/peer/TransportSocket.test.ts`.
  */
 import * as Endpoint from "../../domain/Endpoint.ts"
@@ -27,18 +27,18 @@ interface Entry extends RunningSender {
   readonly newcomer: Handshake.Greeting | undefined
 }
 
-/** An accepted peer that has no row on this node. */
+/** An accepted peer that is not in this node's configuration yet. */
 export interface Newcomer {
   readonly greeting: Handshake.Greeting
   readonly pin: Pin | undefined
 }
 
-/** Further newcomers are refused. The limit leaves room for a leader and the candidates of an election. */
+/** The limit on connected newcomers. It leaves room for a leader and the candidates of an election. */
 const newcomersMax = 8
 
-/** Refusals of unconfirmed newcomers are tracked by id only while fewer peers than this are tracked. */
+/** The limit on peers whose reported refusals are tracked by id. It applies only to unconfirmed newcomers. */
 const reportedPeersMax = 64
-/** How long request connections stay open after a key change. A stolen old key works for as long. */
+/** How long request connections stay open after a key change. A stolen old key stays usable for this long. */
 const answersMillisMax = 2_000
 
 /** Formats an address so that `localhost` and its numeric form compare equal. */
@@ -59,11 +59,16 @@ export class PeerTable {
   private readonly receivedBefore = new Map<MemberId, number>()
   /** The openings of peers that send keep-alives. */
   private readonly keepAliveOpenings = new Map<MemberId, OpeningId>()
-  /** Refusals already reported, by peer. Strangers choose their ids, so they share the key `undefined`. */
+  /**
+   * The refusals already reported, by peer. Unknown nodes can claim any id, so they share the key
+   * `undefined`.
+   */
   private readonly reportedRefusals = new Map<MemberId | undefined, Set<PeerRefused["reason"]>>()
   /** The connections on which each peer sends requests to this node. */
   private readonly requestSockets = new Map<MemberId, Set<PeerSocket>>()
-  /** The new addresses of pinned members that greeted from a different address than their rows record. */
+  /**
+   * The addresses that members with pins have announced, where these differ from the addresses in their rows.
+   */
   private readonly newAddresses = new Map<MemberId, Endpoint.Endpoint>()
   private nextMemberId: number | undefined = undefined
   /** Whether members have pins, as far as this node knows. */
@@ -74,9 +79,10 @@ export class PeerTable {
   }
 
   /**
-   * Whether a greeting from this member can be checked yet. It cannot before this node knows its members, or
-   * if the member uses plaintext because it has not applied the entry that gave it a pin. In both cases the
-   * connection closes without an answer: the member dials again, and a stranger learns nothing.
+   * Whether this node can check a greeting from this member yet. Returns false if this node does not know the
+   * membership yet. Also returns false if the member has a pin but still uses plaintext, because it has not
+   * applied that entry. In both cases the connection closes without an answer, so a member redials and a
+   * stranger learns nothing.
    */
   isReadyFor(id: MemberId, { pin }: PeerSocket): boolean {
     const isLagging = pin === undefined && this.peerOf(id)?.pin !== undefined
@@ -84,8 +90,8 @@ export class PeerTable {
   }
 
   /**
-   * Whether a member greets from a different address than its row records. It may be a copy of a running
-   * node, so it is refused until the leader has changed its row.
+   * Whether the address in a member's greeting differs from the address in its row. The sender could be a
+   * copy of a running node, so it is refused until the leader has updated the row.
    */
   isElsewhere({ address, incarnation, memberId }: Handshake.Node, { pin }: PeerSocket): boolean {
     const peer = this.peerOf(memberId)
@@ -115,7 +121,7 @@ export class PeerTable {
     return this.isAfterKnown(id) && this.newcomers().length < newcomersMax
   }
 
-  /** Whether the id was still unassigned in this node's configuration. */
+  /** Whether the id is higher than every id that this node knows to be assigned. */
   isAfterKnown(id: MemberId): boolean {
     return this.nextMemberId !== undefined && id >= this.nextMemberId
   }
@@ -134,7 +140,7 @@ export class PeerTable {
     return configuredEntries.flatMap(({ sender }) => sender.peer.pin ?? [])
   }
 
-  /** Returns the members whose keys this node knows, and which it can therefore ask. */
+  /** Returns the peers that have a pin. Only these peers can be asked about a newcomer. */
   pinnedMembers(): ReadonlyArray<MemberId> {
     return [...this.entries].flatMap(([id, { sender }]) => (sender.peer.pin ? [id] : []))
   }
@@ -158,7 +164,7 @@ export class PeerTable {
       else if (peer.pin !== previous.pin) this.changeKey(peer, entry.sender.endpoint)
       else if (entry.newcomer !== undefined) {
         this.entries.set(id, { ...entry, newcomer: undefined })
-        // The peer then greets again, and receives a voucher from this node.
+        // Close the connection, so that the peer greets again and receives a voucher from this node.
         if (isPinned) this.hangUp(id)
       }
     }
@@ -168,7 +174,10 @@ export class PeerTable {
     }
   }
 
-  /** Dials the peer again. Keeps its client endpoint, which a new access file would otherwise omit. */
+  /**
+   * Redials a peer whose key has changed. Keeps the peer's client endpoint, so that an access file created in
+   * the meantime still lists the peer.
+   */
   private changeKey(peer: Peer, endpoint: string | undefined): void {
     this.remove(peer.id, true)
     const running = this.start(peer)
@@ -192,12 +201,12 @@ export class PeerTable {
     this.entries.set(memberId, { ...this.start(peer), newcomer: greeting })
   }
 
-  /** Records a keep-alive. An opening that has sent one will send one in every beat. */
+  /** Notes that this opening of the peer sends keep-alives, so that they can be expected regularly. */
   beats({ memberId, openingId }: Handshake.Node): void {
     if (this.entries.has(memberId)) this.keepAliveOpenings.set(memberId, openingId)
   }
 
-  /** Returns the bytes received from the peer, or `undefined` if this opening of it sends no keep-alives. */
+  /** Returns the bytes received from the peer, or `undefined` if the peer's opening sends no keep-alives. */
   heard(peer: MemberId, openingId: OpeningId): number | undefined {
     const isBeating = this.keepAliveOpenings.get(peer) === openingId
     return isBeating ? this.receivedOf(peer, this.inbound.get(peer)) : undefined
@@ -225,7 +234,7 @@ export class PeerTable {
 
   /** Is this the first refusal of the peer for this reason? */
   isNews({ memberId, reason }: PeerRefused): boolean {
-    // A member has signed for an unconfirmed newcomer's id, so that id is tracked separately.
+    // An unconfirmed newcomer's id is backed by a voucher, so its refusals can be tracked by id.
     const isVouched = reason === "notConfirmed" && this.reportedRefusals.size < reportedPeersMax
     const isKnown = this.entries.has(memberId as MemberId)
     const peer = isKnown || isVouched ? (memberId as MemberId) : undefined
@@ -248,8 +257,8 @@ export class PeerTable {
   }
 
   /**
-   * Drops a peer that was removed or has changed, and closes its connections. If only its key has changed,
-   * its pending requests get time to finish, because the outcome of an interrupted write is unknown.
+   * Drops a peer that was removed or has changed, and closes its connections. If only the peer's key has
+   * changed, pending requests get time to finish, because interrupting a write leaves its outcome unknown.
    */
   remove(peer: MemberId, hasNewKey = false): void {
     this.entries.get(peer)?.stop()

@@ -49,7 +49,7 @@ function ownKeysOf(identity: NodeIdentity["Service"]): OwnKeys {
     get secureContext() {
       return current().secureContext
     },
-    // A member uses SNI to ask for the key by which it knows this node.
+    // During a key change this node has two keys. The dialling member names the expected key with SNI.
     SNICallback: (hostName, answer) => {
       const isOther =
         identity.other !== undefined && hostName === NodeKey.hostNameOf(identity.other.pin)
@@ -60,7 +60,7 @@ function ownKeysOf(identity: NodeIdentity["Service"]): OwnKeys {
   }
 }
 
-/** Asks the dialled node for the key with the `expected` pin, since that node may have two keys. */
+/** Adds an SNI name that requests the key with the `expected` pin, because the peer might have two keys. */
 export const diallingFor = (keys: NodeTls.Keys, expected: Pin | undefined): NodeTls.Keys =>
   expected === undefined ? keys : { ...keys, servername: NodeKey.hostNameOf(expected) }
 

@@ -49,7 +49,7 @@ export class TransferSlots {
   }
 }
 
-/** Sends a snapshot over a connection greeted as a `transfer`. Returns once the peer has installed it. */
+/** Sends a snapshot over a `transfer` connection. Returns once the peer has installed the snapshot. */
 export const send = Effect.fnUntraced(function* <E>(
   socket: PeerSocket,
   message: InstallSnapshot,
@@ -92,7 +92,7 @@ const sendPiece = (socket: PeerSocket, piece: Uint8Array): Effect.Effect<void> =
   })
 }
 
-/** Waits for the socket to drain. It may have drained already: socket events fire between any two effects. */
+/** Waits for the socket to drain. Checks `isFull` too, because the drain event might already have fired. */
 const awaitDrain = (socket: PeerSocket): Effect.Effect<void> =>
   Effect.callback((resume) => {
     socket.onDrained = () => resume(Effect.void)

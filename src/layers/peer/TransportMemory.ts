@@ -1,4 +1,4 @@
-/** The memory twin of the socket transport, on a {@link MemoryNetwork}. */
+/** The in-memory version of the socket transport. It sends over a {@link MemoryNetwork}. */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -169,7 +169,7 @@ class KnownPeers {
   }
 }
 
-/** Streams a snapshot to the receiver. A failure on one side is a broken connection to the other side. */
+/** Streams a snapshot to the receiver. If one side fails, the other side sees a broken connection. */
 const carrySnapshot = Effect.fnUntraced(function* <E>(
   message: InstallSnapshot,
   bytes: Stream.Stream<Uint8Array, E>,
@@ -181,7 +181,7 @@ const carrySnapshot = Effect.fnUntraced(function* <E>(
   const source = Stream.catchCause(bytes, (cause) =>
     Stream.fromEffect(Effect.andThen(Deferred.failCause(sourceFailure, cause), Effect.fail(broken)))
   )
-  // Race each pull separately: a race against the whole stream (`Stream.interruptWhen`) may never end.
+  // Race each pull separately, because a race against the whole stream (`Stream.interruptWhen`) can hang.
   const incoming = Stream.transformPull(source, (pull) =>
     Effect.succeed(Effect.raceFirst(pull, Deferred.await(disconnect)))
   )

@@ -5,7 +5,7 @@ import { invariant } from "../../domain/Invariant.ts"
 import { Transport } from "../../services/peer/Transport.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 
-/** For a group with a single voter. */
+/** The transport for a group with a single voter. */
 export const layer: Layer.Layer<Transport> = Layer.succeed(Transport, {
   send: (messages) => invariant(messages.length === 0, "a lone voter sends no messages"),
   attach: () => {},
@@ -23,7 +23,7 @@ const disconnected: Transport["Service"] = {
   connections: () => []
 }
 
-/** For a node that was removed from its cluster. Reports `Removed` at every start. */
+/** The transport for a node that was removed from its cluster. Reports `Removed` at every start. */
 export const removed: Layer.Layer<Transport, never, Telemetry> = Layer.effect(
   Transport,
   Effect.map(Telemetry, ({ report }) => {
@@ -32,5 +32,5 @@ export const removed: Layer.Layer<Transport, never, Telemetry> = Layer.effect(
   })
 )
 
-/** For a member whose peers are lost. It sends and receives nothing. */
+/** The transport for a member that has lost its peers. It sends and receives nothing. */
 export const cutOff: Layer.Layer<Transport> = Layer.succeed(Transport, disconnected)

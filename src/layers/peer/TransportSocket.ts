@@ -1,9 +1,9 @@
 /**
  * The transport over TCP: every member listens, and dials each of the others (SPEC §9, §16).
  *
- * Each direction has its own connection, so neither waits for the other, and so does each snapshot. A node is
- * accepted only as the member it really is, and only once its opening is durable. A slow peer, a dead peer or
- * a snapshot never delays the other peers.
+ * Each direction has its own connection, so neither waits for the other. Each snapshot also has its own
+ * connection. A peer is accepted only after its identity is verified and its opening is durable. A slow peer,
+ * a dead peer or a snapshot never delays the other peers.
  * Proof: `test/layers/peer/TransportSocket.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -37,7 +37,7 @@ export interface Options {
   readonly listen: Endpoint.Endpoint
   /** The address announced to peers, if it differs from `listen`. */
   readonly reachedAt?: Endpoint.Endpoint | undefined
-  /** `HOST:PORT` at which this node serves clients, if it does. Greetings wait until it is known. */
+  /** This node's client endpoint as `HOST:PORT`, if it has one. Greetings wait for this effect. */
   readonly clientEndpoint: Effect.Effect<string | undefined>
 }
 
@@ -79,7 +79,7 @@ const make = Effect.fnUntraced(function* (options: Options) {
   return { address, transport }
 })
 
-/** Returns a function that starts a fibre which keeps dialling one peer until it is stopped. */
+/** Returns a function that starts a sender for one peer. The sender's fibre redials until it is stopped. */
 const makeStartSender = Effect.fnUntraced(function* (
   identity: PeerIdentity.PeerIdentity,
   table: () => PeerTable

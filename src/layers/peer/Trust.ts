@@ -1,9 +1,9 @@
 /**
  * Decides whether to trust peers that have no row in this node's log yet (SPEC §9).
  *
- * A newcomer needs a pin that this node has stored, or a voucher from a member that this node currently
- * knows. A voucher does not help if a member reports that the newcomer was removed. This node signs only for
- * members that have a row in its own log. Proof: `test/layers/peer/Trust.test.ts`,
+ * A newcomer needs a pin that this node has stored, or a voucher from a currently known member. A voucher
+ * does not help if a member reports that the newcomer was removed. This node signs vouchers only for members
+ * that have a row in its own log. Proof: `test/layers/peer/Trust.test.ts`,
  * `test/security/RemovedMember.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -24,20 +24,23 @@ type Vouchers = ReadonlyArray<Signature.Signature>
 
 export interface PeerTrust {
   /**
-   * Returns the peer, with the pin received at this node's admission if its row has none yet. Returns nothing
-   * if this node received pins but none for this peer: the peer was removed before the admission.
+   * Fills in a missing pin from the pins that this node received when it was admitted. If those pins omit the
+   * peer, returns an empty list, because the peer was removed before this node was admitted.
    */
   readonly pinned: (peer: Peer) => ReadonlyArray<Peer>
   readonly newcomerRefusal: Handshake.Local["newcomerRefusal"]
-  /** Whether the sender is a newcomer about which the members are still being asked. */
+  /** Whether the sender is a newcomer and the inquiry about its membership is still running. */
   readonly isAsking: (greeting: Handshake.Greeting, shown: Pin | undefined) => boolean
-  /** Called when the rows change. Disconnects each newcomer whose signers are no longer members. */
+  /** Called when the membership changes. Disconnects each newcomer that has no trusted voucher left. */
   readonly judgeAgain: (nextMemberId: MemberId) => void
-  /** Returns the vouchers for this node, which it presents to members that may not know it. */
+  /** Returns this node's vouchers. It presents them to members that might not know it yet. */
   readonly held: () => Vouchers
-  /** Returns this node's voucher for the member, if the member has a row with the proven pin. */
+  /** Signs a voucher for the member, if the member's row has the pin in `shown`. */
   readonly given: (node: Handshake.Node, shown: Pin | undefined) => Vouchers
-  /** Stores the peer's voucher for this node. A failed write is ignored: the voucher is not needed now. */
+  /**
+   * Stores the voucher that the peer signed for this node. A failed write is ignored, because the voucher is
+   * not needed for this connection.
+   */
   readonly keep: (greeting: Handshake.Greeting, shown: Pin | undefined) => Effect.Effect<void>
 }
 
@@ -73,8 +76,8 @@ export const make = Effect.fnUntraced(function* (
     )
   }
   /**
-   * Collects the trusted pins: those of members with rows, then those of the newcomers they vouch for, and so
-   * on. Also returns the newcomers that no trusted signer vouches for any more.
+   * Collects the trusted pins. It starts with the configured members, and repeatedly adds each newcomer that
+   * has a voucher from a trusted pin. Also returns the newcomers that are left without such a voucher.
    */
   const resolveTrust = () => {
     const isNewer = ([id]: readonly [Peer["id"], Pin]) => table().isAfterKnown(id)

@@ -1,8 +1,8 @@
 /**
  * Provides one outgoing connection as a `Socket` for the RPC protocol. It connects once and never reconnects.
  *
- * No call waits on a connection that has ended, and a connection whose peer does not read never keeps the
- * process alive. Proof: `test/layers/socket/Writer.test.ts`, `test/layers/rpc/RpcSocket.test.ts`.
+ * No call keeps waiting after the connection has ended. A peer that stops reading cannot keep this process
+ * from exiting. Proof: `test/layers/socket/Writer.test.ts`, `test/layers/rpc/RpcSocket.test.ts`.
  */
 import { createConnection, type NetConnectOpts, type Socket as NetSocket } from "node:net"
 import * as NodeSocket from "@effect/platform-node/NodeSocket"
@@ -82,7 +82,7 @@ export const opening = <A extends NetSocket>(open: () => A, event: string) =>
     return Effect.sync(() => socket.destroy())
   })
 
-/** Destroys the socket when it falls silent. It counts bytes, so a large, slow response is not silence. */
+/** Destroys the socket when no bytes arrive for too long. A large, slow response keeps the socket open. */
 const destroyWhenSilent = (socket: NetSocket, silenceMillisMax: number): Effect.Effect<void> =>
   Effect.andThen(
     Silence.of(() => socket.bytesRead, silenceMillisMax),

@@ -1,14 +1,14 @@
 /**
  * Limits the connections of an HTTP server, so that one client cannot lock others out by holding them open.
  *
- * At its limit, Node.js would refuse the newest connection. Here the newest connection replaces the
- * longest-idle one, so a health probe is answered however many connections another client holds. Proof:
- * `HttpConnections.test.ts`.
+ * By default, Node.js refuses new connections at its limit. This module closes the longest-idle connection
+ * instead, so a health probe is answered even if another client holds many connections.
+ * Proof: `HttpConnections.test.ts`.
  */
 import type { IncomingMessage, Server, ServerOptions, ServerResponse } from "node:http"
 import type { Socket } from "node:net"
 
-/** This is more than a proxy needs to send a body of 8 MiB. */
+/** The time limit for a whole request. It is long enough for a proxy to send a body of 8 MiB. */
 const bodyMillisMax = 60_000
 const headMillisMax = 10_000
 
@@ -25,9 +25,9 @@ export const timeouts = timeoutsOf(headMillisMax, bodyMillisMax)
 export interface Limits {
   readonly countMax: number
   /**
-   * Set this if the server answers every request at once. A pending request then means that the client is not
-   * reading its response, so its connection may be evicted too. Otherwise the newest connection is closed
-   * when all others have pending requests.
+   * Set this if the server answers every request at once. On such a server, a pending request means that the
+   * client is not reading its response, so busy connections can be evicted too. If this is false and all
+   * connections are busy, the new connection is closed.
    */
   readonly answersAtOnce: boolean
 }

@@ -1,8 +1,9 @@
 /**
  * Checks the `Host` header of a request, to prevent DNS rebinding.
  *
- * The owner of a web page can point its domain at this machine, and the page can then read the responses for
- * that domain. A request that names an IP address cannot come from such a page. Proof: `HttpHost.test.ts`.
+ * An attacker can point a web page's domain at this machine, which lets the page read this server's
+ * responses. Such a request always names the attacker's domain, so a request that names an IP address is
+ * safe. Proof: `HttpHost.test.ts`.
  */
 import { isIP } from "node:net"
 import * as Endpoint from "../../domain/Endpoint.ts"

@@ -1,7 +1,8 @@
 /**
  * A Unix socket in a directory. File permissions decide which users may connect.
  *
- * A socket path has at most 107 bytes, so a longer path is reached through a descriptor of its directory.
+ * A socket path is limited to 107 bytes, so a longer path is shortened with a file descriptor of its
+ * directory.
  * Only the user that owns the node can ever use the socket. Proof: `test/layers/socket/LocalSocket.test.ts`.
  */
 import { chmodSync, closeSync, mkdirSync, openSync, renameSync, rmSync } from "node:fs"
@@ -12,7 +13,7 @@ import { ListenFailure } from "../../domain/api/Errors.ts"
 import * as Dial from "./Dial.ts"
 
 export const fileName = "SOCKET"
-/** This is below the limit of 107, because the socket is first created at a longer, temporary path. */
+/** The longest path that is used directly. It leaves room below 107 bytes for the longer, temporary path. */
 const pathBytesMax = 100
 const ownerOnly = 0o600
 
@@ -32,9 +33,9 @@ const attempt = <A>(work: () => A): Effect.Effect<A, Error> =>
   Effect.try({ try: work, catch: (cause) => cause as Error })
 
 /**
- * Listens at `path`. The process must hold the lock on the directory, because this removes any socket that a
- * killed process left behind. The socket is created in a private directory, and moved into place once only
- * its owner can use it.
+ * Listens at `path`. The process must hold the lock on the directory, because this function removes any
+ * socket that a killed process left behind. The socket is created in a private directory, restricted to its
+ * owner, and then moved into place.
  */
 export const listening = Effect.fnUntraced(function* <A, R>(
   path: string,

@@ -1,8 +1,8 @@
 /**
  * TLS 1.3 with pinned keys, as members and clients use it (SPEC §9, §21).
  *
- * Both ends present a certificate, and neither consults a certificate authority. The pin of the proven key
- * decides what a connection may do. Sessions are not resumed, because a resumed session presents no
+ * Both ends present a certificate, and neither consults a certificate authority. The pin of the peer's key
+ * decides what the peer is allowed to do. Sessions are not resumed, because a resumed session presents no
  * certificate. ALPN keeps the protocols of different ports apart. An unencrypted connection is never treated
  * as encrypted. Proof: `test/layers/peer/Tls.test.ts`, `test/layers/wire/ClientTls.test.ts`.
  */
@@ -67,7 +67,9 @@ export interface Accepting {
   /** Runs when a peer begins a handshake. If it returns `undefined`, the connection is refused. */
   readonly keys: Effect.Effect<Keys | undefined>
   readonly protocols: ReadonlyArray<string>
-  /** True if only this machine can reach the listener. Plaintext connections are then accepted too. */
+  /**
+   * True if only this machine can reach the listener. A local listener also accepts plaintext connections.
+   */
   readonly isLocal: boolean
 }
 

@@ -1,7 +1,7 @@
 /**
- * Carries requests between members over their peer ports, authenticated by the keys of both (SPEC §9). The
- * peer transport owns the connections. This service joins it to the RPC server and to forwarding, so that
- * they need not know about peers.
+ * Carries requests between members over their peer ports. Both members authenticate with their keys
+ * (SPEC §9). The peer transport owns the connections. This service hands them to the RPC server and to
+ * request forwarding, so that neither depends on the transport.
  *
  * A connection never outlives the server that handles it. Proof: `test/layers/front/PeerRequests.test.ts`.
  */

@@ -20,7 +20,7 @@ interface NamedKey {
   readonly shown: NodeTls.Shown
 }
 
-/** Reads both sources on every call, because they may change between two handshakes. */
+/** Selects certificates. Reads both sources on every call, because they can change between handshakes. */
 export class ServerKeys {
   private readonly sources: Sources
   private readonly contexts = new WeakMap<NodeTls.Shown, tls.SecureContext>()
@@ -30,7 +30,9 @@ export class ServerKeys {
     this.sources = sources
   }
 
-  /** The default certificate, or `undefined` if there is none. It is the same object until it changes. */
+  /**
+   * The default certificate, or `undefined` if there is none. An unchanged certificate is the same object.
+   */
   get shown(): NodeTls.Shown | undefined {
     const key = this.sources.cluster?.current()
     return this.sources.certificate?.current() ?? (key && this.namedKeyOf(key).shown)

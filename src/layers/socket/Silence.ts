@@ -1,18 +1,18 @@
 /**
  * Detects that a peer has sent nothing for too long.
  *
- * Time is counted in beats, and sockets are read between beats. A process that was suspended or busy
- * therefore reads what has arrived before it decides, and never mistakes its own pause for the peer's
- * silence. Proof: `test/layers/socket/Silence.test.ts`.
+ * The time-out is divided into short sleeps called beats, and sockets are read between beats. So a process
+ * that was suspended or busy reads any waiting data before it times out. It never mistakes its own pause for
+ * the peer's silence. Proof: `test/layers/socket/Silence.test.ts`.
  */
 import * as Effect from "effect/Effect"
 
-/** The beats per time-out. A peer that sends once per beat is not declared silent if one message is late. */
+/** The number of beats per time-out. A peer that sends once per beat can be late once without timing out. */
 export const beats = 5
 
 /**
- * Returns once the counter `readCount` has not changed for between four and five fifths of `millisMax`. The
- * counter returns `undefined` while nothing is expected.
+ * Returns once `readCount` has stayed the same for 80% to 100% of `millisMax`. While no data is expected,
+ * `readCount` must return `undefined`, and that time does not count as silence.
  */
 export const of = Effect.fnUntraced(function* (
   readCount: () => number | undefined,

@@ -1,8 +1,9 @@
 /**
  * Writes frames to one TCP connection of the RPC protocol, in order and with backpressure.
  *
- * The writer of `NodeSocket` is not used, because it waits uninterruptibly for `drain` on a closed
- * connection. Here no wait outlasts the connection, and frames are never dropped or interleaved. Proof:
+ * This class replaces the writer of `NodeSocket`, which waits uninterruptibly for `drain` even on a closed
+ * connection. In this class, every wait ends when the connection closes. Frames are never dropped or
+ * interleaved. Proof:
  * `test/layers/socket/Writer.test.ts`.
  */
 import type { Socket as NetSocket } from "node:net"

@@ -2,8 +2,9 @@
  * Whether a cluster founded by this node begins sealed (SPEC §2). Such a cluster never stores a plaintext
  * write.
  *
- * `sealog serve` sets it when it has a KEK. A program that embeds a node opts in with `beginSealed`, because
- * programs written for earlier releases rely on phase 0. Without a KEK it has no effect.
+ * `sealog serve` enables this setting when it has a KEK. A program that embeds a node must opt in with
+ * `beginSealed`, because programs written for earlier releases expect a new cluster to be in phase 0
+ * (plaintext). Without a KEK, the setting has no effect.
  * Proof: `test/e2e/SealedFounding.test.ts`.
  */
 import * as Context from "effect/Context"

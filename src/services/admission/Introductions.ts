@@ -1,8 +1,8 @@
 /**
  * Answers nodes that introduce themselves to this member, and remembers the recent ones (SPEC §3, §15).
  *
- * `Admitted` is never sent to a non-member, or to another data directory under a member's name. Memory use
- * is bounded however many strangers call. Proof: `test/layers/admission/Introductions.test.ts`.
+ * `Admitted` is never sent to a non-member, or to another data directory that uses a member's name. Memory
+ * use is bounded, even if many unknown nodes connect. Proof: `test/layers/admission/Introductions.test.ts`.
  */
 import * as Context from "effect/Context"
 import type { MemberId, NodeName } from "../../domain/Ids.ts"
@@ -20,7 +20,10 @@ export interface ClusterView {
 export class Introductions extends Context.Service<
   Introductions,
   {
-    /** `isLetIn` is false for a remote node without an invitation. It is refused unless it is a member. */
+    /**
+     * Answers an introduction. `isLetIn` is false for a remote node without a valid invitation. Such a node
+     * is refused unless it is already a member.
+     */
     readonly answer: (introduction: Introduction, isLetIn?: boolean) => AdmissionAnswer
     /** Returns the newest introduction under this name, if it is recent. */
     readonly newest: (nodeName: NodeName) => Introduction | undefined

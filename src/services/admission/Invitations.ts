@@ -1,5 +1,5 @@
 /**
- * Issues and checks invitations, with which a node joins without `member add` (SPEC §15).
+ * Issues and checks invitations, which let a node join without `member add` (SPEC §15).
  *
  * An invitation admits at most one node, and is void once this member restarts.
  */
@@ -30,9 +30,14 @@ export class Invitations extends Context.Service<
   {
     /** Issues an invitation for one node. */
     readonly invite: Effect.Effect<Invited, InvitationRefused>
-    /** Whether this public key belongs to an invitation. The first claim binds it to that node. */
+    /**
+     * Whether this public key belongs to an invitation that the introduced node can use. An invitation is
+     * bound to the first node that claims it.
+     */
     readonly claims: (by: Buffer, introduction: Introduction) => boolean
-    /** Queues the node to be added; called on each of its retries. Returns why the last attempt failed. */
+    /**
+     * Queues the node to be added. Called each time the node retries. Returns why the last attempt failed.
+     */
     readonly letIn: (by: Buffer, introduction: Introduction) => string | undefined
     /** Waits for the next queued node whose invitation is still unused. */
     readonly next: Effect.Effect<Guest>

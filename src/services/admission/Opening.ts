@@ -38,7 +38,10 @@ export class Opening extends Context.Service<
     ) => Effect.Effect<LocalEpoch, LocalEpochExhausted | LogWriteFailure>
     /** Returns the epoch that `epochFor` has already returned for this key in this opening, if any. */
     readonly currentEpoch: (keyId: KeyId) => LocalEpoch | undefined
-    /** Returns the key's newest epoch in any opening, or 0. `takenBy` is set if this opening took it. */
+    /**
+     * Returns the key's newest epoch, or 0 if there is none. `takenBy` is set if this opening created the
+     * epoch.
+     */
     readonly newestEpoch: (keyId: KeyId) => {
       readonly epoch: number
       readonly takenBy: OpeningId | undefined

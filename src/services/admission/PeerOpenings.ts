@@ -1,8 +1,9 @@
 /**
  * Durably stores the newest opening that this node has seen of each peer incarnation (SPEC §3).
  *
- * This detects a rolled-back disk: it presents a lower boot count, or the same count with a different opening
- * id. Only a bounded number of non-members is stored. A peer is never accepted before its opening is durable.
+ * The stored openings reveal a rolled-back disk, whose node presents a lower boot count, or the same count
+ * with a different opening id. Only a bounded number of non-members is stored. A peer is never accepted
+ * before its opening is durable.
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"

@@ -1,5 +1,5 @@
 /**
- * Asks another node what it can do (SPEC §14). The node is a member, or is waiting to become one.
+ * Asks another node for its capabilities (SPEC §14). The node is a member, or is waiting for admission.
  *
  * The answer to a different challenge is never returned. The caller sets the time-out.
  * Proof: `test/contracts/MemberChallenge.ts`.

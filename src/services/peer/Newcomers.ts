@@ -1,7 +1,8 @@
 /**
- * Decides about members that joined while this node was away, by asking the members it knows (SPEC §9).
+ * Decides whether to accept a member that joined while this node was offline. It asks the known members
+ * (SPEC §9).
  *
- * This node never follows a removed member just because other members once signed for its key.
+ * A removed member is never accepted as leader merely because it still holds old vouchers.
  * Proof: `test/layers/peer/Newcomers.test.ts`, `test/security/RemovedMember.test.ts`.
  */
 import * as Context from "effect/Context"
@@ -10,10 +11,10 @@ import type { Incarnation, MemberId, NodeName, Pin } from "../../domain/Ids.ts"
 import type { NewcomerUnknown } from "../../domain/members/Errors.ts"
 import type { Standing } from "../../domain/members/Standing.ts"
 
-/** A node that claims to be a member and has a voucher from a known member, but has no row on this node. */
+/** A node that is not in this node's configuration, but has a voucher from a known member. */
 export interface Newcomer {
   readonly id: MemberId
-  /** The name that the node claims. Vouchers do not cover it. */
+  /** The name that the node claims. The name is unverified, because vouchers do not sign it. */
   readonly nodeName: NodeName
   readonly incarnation: Incarnation
   readonly pin: Pin
@@ -32,11 +33,13 @@ export class Newcomers extends Context.Service<
     readonly decide: (newcomer: Newcomer, members: ReadonlyArray<MemberId>) => Decision
     /** Returns the nodes that connected recently and are waiting for a member's answer or an operator. */
     readonly unanswered: () => ReadonlyArray<Newcomer>
-    /** Forgets newcomers below this id. This node's own rows now decide about them. */
+    /**
+     * Forgets newcomers with ids below `nextMemberId`, because the configuration now shows their membership.
+     */
     readonly forgetBelow: (nextMemberId: MemberId) => void
     /** Durably trusts the key of an unanswered newcomer. `id` is required if several have this name. */
     readonly accept: (nodeName: NodeName, id?: MemberId) => Effect.Effect<Newcomer, NewcomerUnknown>
-    /** Called once, by the component that connects to members. No inquiry starts before that. */
+    /** Sets the function that asks members. Called once. No inquiry starts before this call. */
     readonly askedBy: (ask: Ask) => void
   }
 >()("sealog/Newcomers") {}

@@ -18,14 +18,16 @@ import type { InstallSnapshot, Message } from "../../domain/raft/Message.ts"
 export interface Peer {
   readonly id: MemberId
   readonly nodeName: NodeName
-  /** `undefined` until it is known. From then on, any other incarnation is refused. */
+  /** `undefined` if not known yet. Once the incarnation is known, any other incarnation is refused. */
   readonly incarnation: Incarnation | undefined
   readonly address: Endpoint
-  /** The pin of the key that the peer must prove; `undefined` in a cluster without pins. */
+  /** The pin of the key that the peer must authenticate with. `undefined` in a cluster without pins. */
   readonly pin?: Pin | undefined
 }
 
-/** Receives what arrives from peers. Its callbacks are synchronous and may be called from any fibre. */
+/**
+ * Handles incoming messages and snapshots. Its callbacks are synchronous and can be called from any fibre.
+ */
 export interface Receiver {
   readonly message: (message: Message) => void
   /** Reports that the latest messages to this member were probably lost. */
@@ -41,7 +43,7 @@ export interface Receiver {
   ) => Effect.Effect<void, unknown>
 }
 
-/** What the configuration says apart from the list of peers. */
+/** The parts of the configuration other than the list of peers. */
 export interface Known {
   /** The lowest id that was still unassigned in this node's configuration. */
   readonly nextMemberId: MemberId
@@ -77,10 +79,11 @@ export class Transport extends Context.Service<
      * a member of this cluster whose id is `nextMemberId` or higher. This node exchanges messages with a
      * newcomer for as long as the newcomer keeps its connection open.
      */
-    readonly setPeers: (peers: ReadonlyArray<Peer>, known: Known) => void
+    readonly setPeers: (peers: ReadonlyArray<Peer>, configuration: Known) => void
     /**
      * Sends `InstallSnapshot` and the snapshot to the peer that the message names. Pulls pieces no faster
-     * than they can be sent. Succeeds once the peer has installed the snapshot. Interruption aborts it.
+     * than they can be sent. Succeeds once the peer has installed the snapshot. Interruption aborts the
+     * transfer.
      */
     readonly sendSnapshot: <E>(
       message: InstallSnapshot,
