@@ -14,7 +14,7 @@ export class KeyTooLarge extends Schema.TaggedError<KeyTooLarge>()("KeyTooLarge"
   bytesMax: Schema.Int
 }) {
   override get message() {
-    return `the key has ${this.bytes} bytes, at most ${this.bytesMax} are allowed; choose a shorter key`
+    return `the key has ${this.bytes} bytes, but at most ${this.bytesMax} are allowed; choose a shorter key`
   }
 }
 
@@ -24,7 +24,7 @@ export class ValueTooLarge extends Schema.TaggedError<ValueTooLarge>()("ValueToo
   bytesMax: Schema.Int
 }) {
   override get message() {
-    return `the value has ${this.bytes} bytes, at most ${this.bytesMax} are allowed; split it over several keys`
+    return `the value has ${this.bytes} bytes, but at most ${this.bytesMax} are allowed; split it over several keys`
   }
 }
 
@@ -34,7 +34,7 @@ export class RequestTooLarge extends Schema.TaggedError<RequestTooLarge>()("Requ
   bytesMax: Schema.Int
 }) {
   override get message() {
-    return `the request has ${this.bytes} bytes, at most ${this.bytesMax} are allowed; split it into several`
+    return `the request has ${this.bytes} bytes, but at most ${this.bytesMax} are allowed; split it into several requests`
   }
 }
 
@@ -44,7 +44,7 @@ export class TooManyOperations extends Schema.TaggedError<TooManyOperations>()(
   { count: Schema.Int, countMax: Schema.Int }
 ) {
   override get message() {
-    return `the transaction has ${this.count} compares or operations in one list, at most ${this.countMax} are allowed; split it into several`
+    return `the transaction has ${this.count} compares or operations in one list, but at most ${this.countMax} are allowed; split it into several transactions`
   }
 }
 
@@ -83,7 +83,7 @@ export class TxnReadTooLarge extends Schema.TaggedError<TxnReadTooLarge>()("TxnR
   bytesMax: Schema.Int
 }) {
   override get message() {
-    return `the values that the transaction gets and compares have more than ${this.bytesMax} bytes together, nothing was changed; compare revisions instead, and read large values one by one`
+    return `the transaction would read more than ${this.bytesMax} bytes of values, so nothing was changed; compare revisions instead of values, and read large values one by one`
   }
 }
 
@@ -100,7 +100,7 @@ export type TxnRefusal =
 export type Refusal = PutRefusal | RangeRefusal | TxnRefusal
 
 const exportProblems = {
-  empty: "is missing: the input is empty; pass a file that `kv export` wrote",
+  empty: "is missing because the input is empty; pass a file that `kv export` wrote",
   notAnExport:
     "is not the first line of an export; pass a file that `kv export` wrote, or use --format jsonl for your own data",
   versionUnknown:
@@ -115,7 +115,8 @@ const exportProblems = {
   checksumDiffers:
     "has a checksum that does not match the lines before it; the file is damaged, export again",
   afterEnd: "comes after the end of the export; import one export at a time",
-  endMissing: "is the last line, but not the end of an export; the file was cut off, export again"
+  endMissing:
+    "is the last line, but the export's end marker is missing; the file was cut off, export again"
 } as const
 const exportReasons = Object.keys(exportProblems) as ReadonlyArray<keyof typeof exportProblems>
 
@@ -135,7 +136,7 @@ export class KeyValueLineInvalid extends Schema.TaggedError<KeyValueLineInvalid>
   { line: Schema.Int, path: Schema.String, reason: Schema.String }
 ) {
   override get message() {
-    return `line ${this.line} is wrong at ${this.path}: ${this.reason}; each line is {"key":TEXT,"value":TEXT}, with keyBase64 and valueBase64 for other bytes`
+    return `line ${this.line} is wrong at ${this.path}: ${this.reason}; each line must be {"key":TEXT,"value":TEXT}, or use keyBase64 and valueBase64 for binary data`
   }
 }
 

@@ -34,7 +34,10 @@ const LineSchema = Schema.Struct({
     if (key === undefined && keyBase64 === undefined) return "Expected key or keyBase64"
     if (value === undefined && valueBase64 === undefined) return "Expected value or valueBase64"
     const formsAgree = isSame(key, keyBase64) && isSame(value, valueBase64)
-    return formsAgree || "Expected the same bytes as text and in base64; give one of the two"
+    return (
+      formsAgree ||
+      "Expected the same bytes as text and in base64; specify only one of the two forms"
+    )
   })
 )
 

@@ -18,7 +18,7 @@ export class LeaseFull extends Schema.TaggedError<LeaseFull>()("LeaseFull", {
   keysMax: Schema.Int
 }) {
   override get message() {
-    return `lease ${this.leaseId} has no room for more keys, at most ${this.keysMax} are allowed; put them under another lease`
+    return `lease ${this.leaseId} has no room for more keys (the limit is ${this.keysMax}); put further keys under another lease`
   }
 }
 
@@ -41,9 +41,9 @@ export class TooManyLeases extends Schema.TaggedError<TooManyLeases>()("TooManyL
 }) {
   override get message() {
     if (this.isOwn === true) {
-      return `this client has ${this.leasesMax} leases, the most that one client may have; revoke one, or put more keys under each`
+      return `this client has ${this.leasesMax} leases, which is the limit per client; revoke a lease, or put more keys under each lease`
     }
-    return `there are ${this.leasesMax} leases already; revoke one, or put more keys under each`
+    return `the cluster has ${this.leasesMax} leases, which is the limit; revoke a lease, or put more keys under each lease`
   }
 }
 
@@ -53,14 +53,14 @@ export class LeaseTimeOutOfRange extends Schema.TaggedError<LeaseTimeOutOfRange>
   { ttlMillis: Schema.Number, millisMin: Schema.Int, millisMax: Schema.Int }
 ) {
   override get message() {
-    return `the ttl of a lease must be ${this.millisMin / 1_000} to ${this.millisMax / 1_000} seconds, ${Number.isNaN(this.ttlMillis) ? "and this ttl is not a duration" : `not ${this.ttlMillis / 1_000}`}`
+    return `the ttl of a lease must be ${this.millisMin / 1_000} to ${this.millisMax / 1_000} seconds, ${Number.isNaN(this.ttlMillis) ? "but this ttl is not a duration" : `not ${this.ttlMillis / 1_000}`}`
   }
 }
 
 /** The lock is lost, and another process may hold it by now. */
 export class LockLost extends Schema.TaggedError<LockLost>()("LockLost", { name: Schema.String }) {
   override get message() {
-    return `${this.name} is lost: its lease has ended or the cluster was out of reach for too long, and another process may hold it; stop the work under this lock and take the lock again`
+    return `${this.name} is lost: its lease has ended, or the cluster was unreachable for too long. Another process might hold the lock now. Stop the work that it protects, then take the lock again`
   }
 }
 

@@ -24,10 +24,10 @@ export const refusals = {
   otherBootstrapList:
     "its --bootstrap list is different; give every node the same list, in the same order",
   nameTaken:
-    "a member with this name but a different data directory already exists; if that directory is lost, `member remove` the name first, then start this node with --join and `member add` it",
+    "a member with this name but a different data directory already exists; if that directory is lost, run `member remove` for the old member, start this node with --join, then run `member add`",
   directoryCopied:
     "its data directory is a copy of another node's; start it with an empty data directory",
-  foundedWithout: "the cluster was founded without it; start it with --join, and `member add` it",
+  foundedWithout: "the cluster was founded without it; start it with --join, then run `member add`",
   invitationUnknown:
     "its invitation has been used, is older than an hour, or was issued before the inviting node last started; create a new one: sealog member invite"
 } as const

@@ -9,10 +9,10 @@ const sentences = {
   otherGroup: "it belongs to another group",
   notThatMember:
     "it is not the member that was expected at this address; check the addresses of the members",
-  notAMember: `it is not a member, or was removed; stop it, or to add it again: ${Replacement.steps}`,
+  notAMember: `it is not a member, or was removed; leave it stopped, or add it again as follows: ${Replacement.steps}`,
   otherName:
     "its member id belongs to a node with a different name, so its data directory is a copy; stop it, and use an empty data directory if it should join",
-  otherIncarnation: `its data directory is not the one that the member joined with; ${Replacement.stepsOfMember}`,
+  otherIncarnation: `its data directory has been replaced since the member joined; ${Replacement.stepsOfMember}`,
   notReady:
     "the refusing node cannot store the boot count of its peer; check the refusing node's disk",
   diskRolledBack: `its disk was rolled back to an older copy, so it must not vote; ${Replacement.stepsOfMember}`,
@@ -20,11 +20,11 @@ const sentences = {
     "the refusing node has reached its limit of unknown nodes; retrying until it learns about this member",
   otherKey: `its key is not the member's key: either another node is at that address, or its NODE-KEY file was lost; restore the file, or ${Replacement.stepsOfMember}`,
   otherAddress:
-    "its address differs from the one that the members know; the new address is recorded once this member stops answering at the old address",
+    "its address differs from its recorded address; the leader records the new address once nothing answers at the old address",
   notVouched:
     "it claims to be a newer member, but no member known to the refusing node has signed for its key; retrying until the refusing node learns about it",
   notConfirmed:
-    "it joined while the refusing node was away, and no member known to that node has confirmed that it is still a member; start one of those members, or, if it was never removed, accept it on the refusing node: sealog member accept NAME --endpoint DATA-DIRECTORY/SOCKET"
+    "it joined while the refusing node was offline, and no known member has confirmed its membership. Start a member that the refusing node knows. Or, if the refused node was never removed, run this on the refusing node: sealog member accept NAME --endpoint DATA-DIRECTORY/SOCKET"
 } as const
 
 export type PeerRefusedReason = keyof typeof sentences
@@ -45,17 +45,17 @@ export class PeerOpeningsFull extends Schema.TaggedError<PeerOpeningsFull>()("Pe
   strangersMax: Schema.Int
 }) {
   override get message() {
-    return `this node already tracks ${this.strangersMax} nodes that are not known members, which is the limit; wait until it has learned the current members`
+    return `this node has reached its limit of ${this.strangersMax} unknown nodes; wait until it has learned the current members`
   }
 }
 
 const transferSentences = {
   notAPeer: "that member is not a peer of this node",
-  busy: "too many snapshot transfers are in progress; it will be retried",
+  busy: "too many snapshot transfers are in progress; the transfer will be retried",
   unreachable: "no connection could be made",
   broken: "the connection broke",
   stalled: "no data arrived for too long",
-  receiverFailed: "the receiver could not install it; check that node's log"
+  receiverFailed: "the receiver could not install the snapshot; check the receiver's log"
 } as const
 
 export type TransferFailedReason = keyof typeof transferSentences
@@ -69,7 +69,7 @@ export class SnapshotTransferFailure extends Schema.TaggedError<SnapshotTransfer
   }
 ) {
   override get message() {
-    return `the snapshot between this node and member ${this.peer} failed: ${transferSentences[this.reason]}`
+    return `the snapshot transfer between this node and member ${this.peer} failed: ${transferSentences[this.reason]}`
   }
 }
 
@@ -95,7 +95,8 @@ export class AdmissionRefused extends Schema.TaggedError<AdmissionRefused>()("Ad
 }
 
 const listSentences = {
-  tooMany: "at most 7 nodes can found a cluster; list fewer nodes and `member add` the others",
+  tooMany:
+    "at most 7 nodes can found a cluster; list fewer nodes, and add the others later with `member add`",
   portZero: "an address without a port cannot be dialled; specify the port",
   nameTwice: "each node needs a unique name; fix the list",
   addressTwice: "each node needs a unique address; fix the list",
@@ -140,7 +141,7 @@ export class PeerAddressDiffers extends Schema.TaggedError<PeerAddressDiffers>()
   override get message() {
     return this.known === ""
       ? `--peer-listen ${this.given} cannot be used: the other members know this node without an address; start it without --peer-listen, or ${Replacement.stepsOfMember}`
-      : `--peer-listen ${this.given} cannot be used: the other members know this node as ${this.known}; start it there, or ${Replacement.stepsOfMember}`
+      : `--peer-listen ${this.given} cannot be used: the other members know this node as ${this.known}; start it with that address, or ${Replacement.stepsOfMember}`
   }
 }
 

@@ -6,7 +6,7 @@ export class SessionUnknown extends Schema.TaggedError<SessionUnknown>()("Sessio
   sessionId: Schema.String
 }) {
   override get message() {
-    return `there is no session ${this.sessionId}; open a new session, and if a write's answer was lost, read its keys before you repeat it`
+    return `there is no session ${this.sessionId}; open a new session. If the answer to a write was lost, read the affected keys before you repeat the write`
   }
 }
 
@@ -16,7 +16,7 @@ export class SequenceForgotten extends Schema.TaggedError<SequenceForgotten>()(
   { sessionId: Schema.String, sequence: Schema.Int, floor: Schema.Int }
 ) {
   override get message() {
-    return `session ${this.sessionId} no longer has the result of write ${this.sequence} (results up to ${this.floor} were dropped); read its keys before you repeat the write, and keep fewer writes in flight`
+    return `session ${this.sessionId} no longer has the result of write ${this.sequence} (results up to ${this.floor} were dropped); read the affected keys before you repeat the write, and keep fewer writes in flight`
   }
 }
 
@@ -25,7 +25,7 @@ export class TooManySessions extends Schema.TaggedError<TooManySessions>()("TooM
   sessionsMax: Schema.Int
 }) {
   override get message() {
-    return `${this.sessionsMax} sessions are open, which is the limit; share one among more clients, or wait until idle ones expire`
+    return `${this.sessionsMax} sessions are open, which is the limit; share sessions between clients, or wait until idle sessions expire`
   }
 }
 

@@ -11,7 +11,7 @@ export class Compacted extends Schema.TaggedError<Compacted>()("Compacted", {
   oldest: Revision
 }) {
   override get message() {
-    return `changes are kept from revision ${this.oldest} on, not from ${this.from}; read the keys again, and watch from the revision of that answer plus one`
+    return `cannot watch from revision ${this.from}, because the history starts at revision ${this.oldest}; read the keys again, then watch from the returned revision plus one`
   }
 }
 

@@ -102,7 +102,7 @@ const answerBytesMax = 64 * Limits.kibibyte
 const otherKey =
   "its key does not match the invitation; check whether another node is at that address, or create a new invitation"
 const notProven =
-  "it did not prove that it knows the secret; give every node in the list the same --bootstrap-secret, or, if the cluster is already founded, add this node with `sealog member invite`"
+  "it did not prove that it knows the secret; give every node in the list the same --bootstrap-secret. If the cluster already exists, add this node with `sealog member invite`"
 
 const answerOf = (
   address: Endpoint.Endpoint,

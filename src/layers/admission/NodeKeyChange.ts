@@ -52,7 +52,7 @@ export const make = Effect.gen(function* () {
   ).pipe(
     Effect.catch((failure) =>
       Effect.as(
-        Effect.logWarning(`the key of this node is not sealed: ${failure.message}`),
+        Effect.logWarning(`could not seal this node's key: ${failure.message}`),
         retryMillis
       )
     )

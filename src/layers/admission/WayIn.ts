@@ -47,7 +47,7 @@ export class PeerListenMissing extends Data.TaggedError("PeerListenMissing") {
 /** `--join` names the node's own address. If that were allowed, the node would wait forever. */
 export class JoinOfItself extends Data.TaggedError("JoinOfItself") {
   override get message() {
-    return "--join names this node's own --peer-listen; name the peer address of a member"
+    return "--join names this node's own --peer-listen; pass the peer address of an existing member instead"
   }
 }
 
@@ -57,7 +57,7 @@ export class PeerListenNotListed extends Data.TaggedError("PeerListenNotListed")
   readonly listed: string
 }> {
   override get message() {
-    return `--peer-listen ${this.given} differs from this node's address in --bootstrap (${this.listed}); omit --peer-listen, or fix the list on every node; if the listed address is mapped to this one, pass --peer-advertise ${this.listed}`
+    return `--peer-listen ${this.given} differs from this node's address in --bootstrap (${this.listed}); omit --peer-listen, or fix the list on every node. If the listed address forwards to the --peer-listen address, pass --peer-advertise ${this.listed}`
   }
 }
 

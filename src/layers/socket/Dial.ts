@@ -77,7 +77,7 @@ export const opening = <A extends NetSocket>(open: () => A, event: string) =>
   Effect.callback<A, Error>((resume) => {
     const socket = open()
     socket.once(event, () => resume(Effect.succeed(socket)))
-    socket.once("close", () => resume(Effect.fail(new Error("the peer has hung up"))))
+    socket.once("close", () => resume(Effect.fail(new Error("the peer closed the connection"))))
     socket.on("error", (cause) => resume(Effect.fail(cause)))
     return Effect.sync(() => socket.destroy())
   })
