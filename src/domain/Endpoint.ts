@@ -1,9 +1,9 @@
 /**
  * The address at which a node listens or is reached: `HOST:PORT`, with IPv6 hosts in brackets.
  *
- * Names are not resolved here. A parsed host contains only the characters of a host name, because the
- * addresses of other nodes are printed in commands that people copy. {@link isLoopback} is never true for an
- * address outside the machine, because a node on loopback may serve unauthenticated callers.
+ * This module does not resolve names. A parsed host contains only valid host name characters, because
+ * addresses appear in commands that people copy into a shell. {@link isLoopback} must never be true for a
+ * remote address, because a node that listens on loopback can serve unauthenticated callers.
  * Proof: `test/domain/Endpoint.test.ts`.
  */
 
@@ -16,7 +16,7 @@ export interface Endpoint {
 
 const shape = /^(?:\[([0-9a-fA-F:.]+)\]|([^:[\]\s]+)):(\d{1,5})$/
 
-/** A host name and its port fit in the 255 bytes that every format reserves for an address. */
+/** The length is limited so that a host name and its port fit in the 255 bytes reserved for an address. */
 const hostName = /^\w[\w.-]{0,248}$/
 /** Matches an internationalised name, which DNS stores in an ASCII form. */
 const letters = /^[\p{L}\p{M}\p{N}.-]+$/u

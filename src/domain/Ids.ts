@@ -31,7 +31,10 @@ export const Pin = Schema.String.check(Schema.isPattern(/^[0-9a-f]{64}$/)).pipe(
 export type Pin = typeof Pin.Type
 export const isPin: (text: unknown) => text is Pin = Schema.is(Pin)
 
-/** A random id, generated once per opening. It distinguishes two openings with equal epochs (SPEC §6). */
+/**
+ * A random id for one *opening*, which is one run of a node from start to stop. It distinguishes two openings
+ * with equal epochs (SPEC §6).
+ */
 export const OpeningId = Hex128.pipe(Schema.brand("OpeningId"))
 export type OpeningId = typeof OpeningId.Type
 
@@ -74,8 +77,8 @@ export const WriterId = Schema.Int.check(Schema.isBetween({ minimum: 1, maximum:
 export type WriterId = typeof WriterId.Type
 
 /**
- * A u16 counter per node and raft data key. It increases once in each opening that may seal entries.
- * 0 means "registered by another node".
+ * A u16 counter per node and raft data key. It increases once in each run of the node that might seal
+ * entries. 0 means "registered by another node".
  */
 export const LocalEpoch = unsigned(0xffff).pipe(Schema.brand("LocalEpoch"))
 export type LocalEpoch = typeof LocalEpoch.Type
@@ -84,5 +87,5 @@ export type LocalEpoch = typeof LocalEpoch.Type
 export const LeaseId = Hex128.pipe(Schema.brand("LeaseId"))
 export type LeaseId = typeof LeaseId.Type
 
-/** A u64 that matches a proposal to its caller. It starts at a random number in each opening. */
+/** A u64 that matches a proposal to its caller. The counter starts at a random number at each node start. */
 export type ProposalId = bigint

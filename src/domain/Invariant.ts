@@ -1,4 +1,4 @@
-/** A broken invariant is a bug: it becomes a defect, and the node stops rather than guess. */
+/** Assertions for invariants. A broken invariant is a bug, so it becomes a defect and stops the node. */
 
 /** Thrown by {@link invariant}. Code must never catch it and continue. */
 export class InvariantViolated extends Error {

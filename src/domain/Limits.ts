@@ -12,20 +12,22 @@ export const mebibyte = 1024 * kibibyte
 
 // ── The key-value store (SPEC §7) ────────────────────────────────────────────────────────────────
 
-/** A key has at least 1 byte. The limit leaves room for the store's prefix within LMDB's 1,978 bytes. */
+/** The maximum key size; the minimum is 1 byte. A key and the store's prefix fit in LMDB's 1,978 bytes. */
 export const keyBytesMax = kibibyte
-/** The size of a value before it is sealed. */
+/** The maximum size of a value before it is sealed. */
 export const valueBytesMax = mebibyte
-/** The size of one encoded request. */
+/** The maximum size of one encoded request. */
 export const requestBytesMax = 4 * mebibyte
-/** Applies separately to the compares, the then-operations and the else-operations of a transaction. */
+/**
+ * The maximum length of each list in a transaction: its compares, `then` operations and `else` operations.
+ */
 export const transactionOperationsMax = 128
-/** The entries that one range request returns. The client fetches the rest with the continuation. */
+/** The maximum entries per range response. The client fetches the rest with the continuation. */
 export const rangeEntriesMax = 10_000
 /**
- * The bytes of keys and values in one response, and the bytes decrypted for one request. A range stops before
- * it exceeds the limit, and a transaction that would exceed it is rejected. `api/SealogApi` asserts how the
- * limit relates to a message on the wire.
+ * The maximum bytes of keys and values in one response, and the maximum bytes decrypted for one request. A
+ * range stops before it exceeds the limit. A transaction that would exceed the limit is rejected.
+ * `api/SealogApi` asserts that such a response fits in a message on the wire.
  */
 export const answerBytesMax = 4 * mebibyte
 /** The largest key that LMDB accepts with the page sizes in use. */
@@ -33,68 +35,71 @@ export const lmdbKeyBytesMax = 1978
 
 // ── Encryption (SPEC §4–§6) ──────────────────────────────────────────────────────────────────────
 
-/** A wrapped data key has 61 bytes under a local KEK. The rest is room for slots and for a KMS's output. */
+/** The maximum size of a wrapped data key. A local KEK needs 61 bytes; slots and KMS output need more. */
 export const wrappedDekBytesMax = kibibyte
-/** The data keys that a sidecar holds at a time. Retired keys do not count. */
+/** The maximum number of data keys in the sidecar. Retired keys do not count. */
 export const dataKeysMax = 1024
 export const nodeNameBytesMax = 64
 /** Writer ids are 1..65535 and never reused. */
 export const writerIdMax = 0xffff
 /** Local epochs are u16. The leader rotates the raft key when an epoch passes {@link epochRotationMark}. */
 export const localEpochMax = 0xffff
-/** The epochs above this mark are reserved for openings before the rotation completes (SPEC §6). */
+/**
+ * An epoch above this mark triggers a rotation of the raft key. The remaining epochs let the node restart
+ * until the rotation completes (SPEC §6).
+ */
 export const epochRotationMark = 0xff00
-/** Every decoder rejects a greater revision. */
+/** The maximum revision. Every decoder rejects a greater value. */
 export const revisionMax = 2 ** 48 - 1
 
 // ── Client sessions (SPEC §7) ────────────────────────────────────────────────────────────────────
 
-/** The sessions that may be open at a time. */
+/** The maximum number of open sessions. */
 export const sessionsMax = 4096
-/** The results kept per session. The pending writes of a client span at most half as many. */
+/** The maximum results kept per session. A client's pending writes span at most half this number. */
 export const sessionResultsMax = 128
-/** The bytes of results kept per session. The newest result is always kept. */
+/** The maximum bytes of results kept per session. The newest result is always kept. */
 export const sessionResultBytesMax = mebibyte
 
 // ── Watching, and leases (SPEC §22, §23) ─────────────────────────────────────────────────────────
 
-/** The bounds of the watch history's size. The largest transaction fits once older changes are dropped. */
+/** The allowed sizes of the watch history. Even the minimum has room for the largest transaction. */
 export const historyBytesMin = 8 * mebibyte
 export const historyBytesMax = 64 * 1024 * mebibyte
 export const historyBytesDefault = 64 * mebibyte
-/** The leases that may exist at a time. */
+/** The maximum number of leases. */
 export const leasesMax = 16_384
 /**
- * The longest that the leases of a removed client live. The leader notices the expiry a few seconds later, so
- * the leases end within a minute.
+ * The maximum time that a lease lives after its client is removed. The leader notices the expiry a few
+ * seconds later, so the lease ends within a minute.
  */
 export const orphanedLeaseMillis = 50_000
-/** The keys attached to one lease. They are all deleted in one turn. */
+/** The maximum keys per lease. When the lease ends, all its keys are deleted without yielding the thread. */
 export const leaseKeysMax = 1_024
 /** The bounds of a lease's time to live. */
 export const leaseMillisMin = 1_000
 export const leaseMillisMax = 30 * 24 * 60 * 60_000
 
-/** The stored size of one value in the state's tables: a value with its envelope, or a result. */
+/** The maximum stored size of a row's value, which is a user's value with its envelope, or a result. */
 export const stateValueBytesMax = 8 * mebibyte
 
 // ── The log (SPEC §7–§10) ────────────────────────────────────────────────────────────────────────
 
 /** The bytes that a proposal envelope and a raft envelope add to a payload. */
 export const proposalOverheadBytes = 9 + 34
-/** The data of one entry. A batch closes before it exceeds this limit, and the largest request fits. */
+/** The maximum data in one entry. The largest request fits, and a batch is closed before it exceeds this. */
 export const entryDataBytesMax = 8 * mebibyte
 
-/** The total size of the responses to one batch. */
+/** The maximum total size of the responses to one batch. */
 export const batchAnswerBytesMax = 16 * mebibyte
-/** A run of applied entries ends once its responses reach this size. The next entry starts a new run. */
+/** Entries are applied in groups called *runs*. A run ends once its responses reach this size. */
 export const runAnswerBytesMax = 8 * mebibyte
 
 // ── A log in a database (SPEC §25) ───────────────────────────────────────────────────────────────
 
-/** The entries and records of one commit. The largest entry fits, with room for others. */
+/** The maximum bytes of entries and records in one commit. The largest entry fits, with room to spare. */
 export const sharedCommitBytesMax = 2 * entryDataBytesMax
-/** The length of a shared log's name, in characters. */
+/** The maximum length of a shared log's name, in characters. */
 export const sharedLogNameMax = 255
 
 // ── The disk (SPEC §8) ───────────────────────────────────────────────────────────────────────────
@@ -102,44 +107,45 @@ export const sharedLogNameMax = 255
 /** The page size of both the log environment and the state environment. */
 export const lmdbPageBytes = 8 * kibibyte
 /**
- * The bytes of applied keys and values that may queue behind the state commit in progress. That commit may
- * hold as much again. The limit is checked after each run, so one run may exceed it.
+ * The maximum bytes of applied keys and values that wait for the next state commit. The commit in progress
+ * can hold the same amount. The limit is checked after each run of entries, so one run can exceed it.
  */
 export const stateWaitingBytesMax = 16 * mebibyte
 /**
- * The number of keys in that queue. They are all passed to LMDB in one turn, which blocks other work. A run
- * that starts below the limit may exceed it.
+ * The maximum number of keys that wait for the next state commit. Passing these keys to LMDB blocks the
+ * thread. A run of entries that starts below the limit can exceed it.
  */
 export const stateWaitingCountMax = 8_192
 /**
- * The bytes that one run may add to that queue: the values of its entries, and the responses that sessions
- * record. A single entry may have the largest size. The run ends after the entry whose responses exceed
- * their limit.
+ * The maximum bytes that one run of entries adds to the next state commit. This is the sum of the entries'
+ * values and the responses that sessions record. A run can overshoot `runAnswerBytesMax` by the responses of
+ * its last entry, so the sum includes one more batch.
  */
 export const stateRunBytesMax = entryDataBytesMax + runAnswerBytesMax + batchAnswerBytesMax
-/** The snapshot rows written in one commit. As much again may be buffered during the commit. */
+/** The bytes of snapshot rows written in one commit. The same amount can be buffered during the commit. */
 export const stagedBatchBytes = 4 * mebibyte
-/** The lowest free-space mark at which commits stop. It is room for 1,000 pages that a commit copies. */
+/** The minimum for the free-space threshold that stops commits. It lets a commit copy 1,000 pages. */
 export const freeBytesHaltMin = 8 * mebibyte
 
 // ── Between members ──────────────────────────────────────────────────────────────────────────────
 
-/** The size of a frame. The largest entry fits if it is alone in its message. */
+/** The maximum size of a frame. A message with only the largest entry fits. */
 export const frameBytesMax = entryDataBytesMax + 64 * kibibyte
 /**
- * The size of the entries in one append. All founding entries fit, so a node receives all of them or none.
- * With only some, it would know too few voters, and they could elect a leader that lacks the rest.
+ * The maximum size of the entries in one append. All founding entries fit, so a node receives all of them or
+ * none. A node with only some of them would know too few voters, and could help elect a leader that lacks the
+ * remaining entries.
  */
 export const appendBytesMax = mebibyte
-/** The voters that a cluster can be founded with. More can be added later. */
+/** The maximum number of voters in a new cluster. More voters can be added later. */
 export const foundingVotersMax = 7
-/** The nodes whose openings this node tracks although it does not yet know them as members. */
+/** The maximum number of unknown nodes that this node tracks before it learns that they are members. */
 export const strangersMax = 64
-/** The sessions of one client that is identified by its key. */
+/** The maximum number of sessions for one authenticated client. */
 export const ownedSessionsMax = 256
-/** The clients that may have access at a time. */
+/** The maximum number of clients that have access. */
 export const grantsMax = 1_024
-/** The snapshot bytes in one frame. Larger pieces are split. */
+/** The maximum snapshot bytes in one frame. Larger pieces are split. */
 export const snapshotFrameBytesMax = 256 * kibibyte
 /** The greatest term that a message may carry. No cluster will ever hold that many elections. */
 export const termMax = 2 ** 48 - 1

@@ -2,8 +2,8 @@
  * Makes untrusted text safe to print: a name, an address, a key, a value or an error from another node.
  *
  * Control characters can move a terminal's cursor, change its title or clear it. Bidirectional controls
- * change the order in which a line is read. None of these may reach a terminal, a log line or a page. They
- * are escaped as in JSON, so a line of JSON keeps its meaning.
+ * change the order in which a line is read. These characters must not reach a terminal, a log line or a page.
+ * They are escaped as in JSON, so a line of JSON keeps its meaning.
  * Proof: `PrintableText.test.ts`, `test/security/StrangersText.test.ts`.
  */
 

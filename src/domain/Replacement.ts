@@ -1,8 +1,8 @@
 /**
  * The steps that bring back a member whose data directory is no longer usable.
  *
- * The order matters. The old name is taken until the member is removed, the old directory still records its
- * membership, and a node can be added only after it has asked to join.
+ * The order matters. The old name is unavailable until the member is removed. The old directory must be
+ * emptied because it still records the membership. A node can be added only after it has asked to join.
  *
  * Proof: `test/e2e/RemovedMember.test.ts`.
  */

@@ -1,11 +1,11 @@
 /**
- * Builds a command that people copy into a shell. The shell receives each word unchanged, whatever it holds.
+ * Builds a command that people copy into a shell. Each word is quoted so that the shell cannot interpret it.
  *
  * Proof: `ShellCommand.test.ts`, `test/security/StrangersText.test.ts`.
  */
 import * as PrintableText from "./PrintableText.ts"
 
-/** Quotes one word, unless a shell reads it literally. */
+/** Quotes one word if it contains characters that are special to a shell. */
 export const word = (text: string): string =>
   /^[\w@%+=:,./-]+$/.test(text)
     ? text

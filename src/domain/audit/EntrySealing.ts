@@ -23,7 +23,7 @@ export class EntrySealing {
   constructor(state: ReplicatedState.ReplicatedState | undefined) {
     this.appliedIndex = state?.applied.index ?? (0 as LogIndex)
     this.revision = state?.applied.revision ?? (0 as Revision)
-    // If the state is lost, any cluster id will do: it does not affect which entries are sealed.
+    // If the state is lost, use a placeholder cluster id. The id does not affect which entries are sealed.
     this.sidecar = state?.sidecar ?? SidecarState.initial("0".repeat(32) as ClusterId)
   }
 
@@ -34,7 +34,7 @@ export class EntrySealing {
     const body = index > this.appliedIndex ? ProposalEnvelope.bodyOf(data) : undefined
     const command = body && Result.getOrUndefined(Command.decode(body))
     if (command !== undefined) {
-      // Revisions concern values, not entries.
+      // The revision only affects which values are sealed, so an outdated revision is harmless here.
       const at = { index, revision: this.revision }
       this.sidecar = SidecarState.apply(this.sidecar, command, at).state
     }

@@ -1,14 +1,14 @@
 /**
- * Decides whether the free pages of a store's file may still hold old plaintext (SPEC §18).
+ * Decides whether the free pages of a store's file might still hold old plaintext (SPEC §18).
  *
  * LMDB does not erase a page that it frees, and plaintext in a free page cannot be distinguished from sealed
- * bytes. Only the file's history can show that it is clean: it was scrubbed after the last plaintext was
- * gone. A file that has ever held plaintext is never reported as clean.
+ * bytes. So only its history can show that a file is clean: the file must have been scrubbed after the last
+ * plaintext was removed. A file that has ever held plaintext is never reported as clean.
  * Proof: `test/domain/audit/FileHistory.test.ts`.
  */
 import type { LogIndex } from "../Ids.ts"
 
-/** The reasons why a file may hold plaintext. The first that applies is reported. */
+/** The reasons why a file might hold plaintext. The first reason that applies is reported. */
 export const reasons = [
   /** New data is still written to the file as plaintext. */
   "notEncrypted",
@@ -16,7 +16,7 @@ export const reasons = [
   "holdsClear",
   /** The file has never been scrubbed, so its earlier content is unknown. */
   "notWrittenAnew",
-  /** No rewrite has recorded when the last plaintext value was gone. */
+  /** No rewrite has recorded the index at which the last plaintext value was removed. */
   "lastClearUnknown",
   /** The file was scrubbed while it still held plaintext. */
   "writtenAnewTooEarly"
@@ -35,7 +35,7 @@ interface History {
   readonly writtenAnew: LogIndex | undefined
 }
 
-/** `cleanSince` is the index at which the last plaintext value and the last plaintext result were gone. */
+/** `cleanSince` is the index since which the state has held no plaintext values or results. */
 export function whyStateMayKeep({
   clearCount,
   cleanSince,
@@ -54,7 +54,7 @@ export function whyStateMayKeep({
   return writtenAnew >= cleanSince ? undefined : "writtenAnewTooEarly"
 }
 
-/** In a log that has the marker, no entry above the marker was ever plaintext (SPEC §19, I7). */
+/** Checks the log file. Entries after the cutover marker were never plaintext (SPEC §19, I7). */
 export function whyLogMayKeep({
   clearCount,
   cutoverIndex,

@@ -1,8 +1,9 @@
 /**
  * Inspects every entry that the log holds when the audit begins, one page at a time (SPEC §11, §18).
  *
- * The log keeps changing during the audit. Entries that are compacted before the audit reaches them no longer
- * matter, and new entries are sealed if the log is cut over. Every plaintext entry that remains is counted.
+ * The log keeps changing during the audit. The audit can ignore entries that are compacted before it reaches
+ * them. It can also ignore new entries, which are always sealed after the cutover. Every plaintext entry that
+ * remains in the log is counted.
  * Proof: `test/domain/audit/LogAudit.test.ts`.
  */
 import type * as ReplicatedState from "../apply/ReplicatedState.ts"
@@ -51,7 +52,7 @@ export class LogAudit {
     return Position.larger(this.from, this.log.firstIndex()) > last
   }
 
-  /** The number of entries that the audit has passed. */
+  /** The number of entries that the audit has processed. */
   get seenCount(): number {
     return this.from - this.first
   }
@@ -74,7 +75,7 @@ export class LogAudit {
     else if (entry.kind === "normal" && !isClusterCommand(entry)) this.entries.clear()
   }
 
-  /** Reads a page of entries, up to the first damaged entry. Returns none if the next entry is damaged. */
+  /** Reads a page of entries, stopping before a damaged entry. The page is empty if the first is damaged. */
   private readPage(until: LogIndex): ReadonlyArray<Entry> {
     if (this.from === until) return []
     try {

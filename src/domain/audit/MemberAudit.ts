@@ -1,8 +1,8 @@
 /**
  * The result of a member's audit of its own files, and the plaintext that remains in them (SPEC §18).
  *
- * It holds counts, indices and file names, but no keys or values. A member is never reported as clean while
- * anything about it is unknown. Proof: `test/domain/audit/MemberAudit.test.ts`.
+ * The result holds counts, indices and file names, but no keys or values. A member is reported as clean only
+ * if nothing about its files is uncertain. Proof: `test/domain/audit/MemberAudit.test.ts`.
  */
 import * as Schema from "effect/Schema"
 import * as Ids from "../Ids.ts"
@@ -27,21 +27,24 @@ export const MemberAudit = Schema.Struct({
   nodeName: Ids.NodeName,
   incarnation: Ids.Incarnation,
   softwareVersion: Schema.String,
-  /** The time of the audited state, by the member's clock. */
+  /** When the audit read the state, by the member's clock. */
   atMillis: Schema.Finite,
   appliedIndex: Ids.LogIndex,
   /** 0 = not enabled. */
   storageEnvelopeIndex: Ids.LogIndex,
   /** 0 = not cut over. */
   cutoverIndex: Ids.LogIndex,
-  /** The log's bounds at that time. `entries` counts only `normal` entries; the others hold no user data. */
+  /**
+   * The log's bounds during the audit. `entries` counts only `normal` entries, because other kinds hold no
+   * user data.
+   */
   firstIndex: Ids.LogIndex,
   lastIndex: Ids.LogIndex,
   entries: SealCount,
   values: SealCount,
   /** The results recorded for sessions. */
   results: SealCount,
-  /** The reason why the file's free pages may hold plaintext. It is absent if they cannot. */
+  /** Why the file's free pages might hold plaintext. The field is absent if the file is clean. */
   logMayKeep: MayKeep,
   stateMayKeep: MayKeep,
   /** The first 256 leftover files. */
@@ -49,7 +52,7 @@ export const MemberAudit = Schema.Struct({
 })
 export type MemberAudit = typeof MemberAudit.Type
 
-/** A finding: something that is plaintext, or may be. */
+/** An audit finding: data that is plaintext or might be plaintext. */
 export type Left =
   | { readonly what: "entries" | "values" | "results"; readonly count: number }
   | { readonly what: "unreadable"; readonly count: number }

@@ -1,7 +1,7 @@
 /**
  * Counts how many items are plaintext, and which data keys the sealed items need (SPEC §18).
  *
- * An item that may or may not be sealed is never counted as sealed.
+ * If it is uncertain whether an item is sealed, the item is never counted as sealed.
  * Proof: `test/domain/audit/StateAudit.test.ts`.
  */
 import * as Schema from "effect/Schema"
@@ -11,7 +11,7 @@ import * as Ids from "../Ids.ts"
 
 export const SealCount = Schema.Struct({
   clearCount: Schema.Int,
-  /** Items that are damaged or name a key that the cluster lacks. They may or may not be sealed. */
+  /** Items that are damaged or name an unknown key, so the audit cannot tell whether they are sealed. */
   unreadableCount: Schema.Int,
   /** The count for each data key, ascending by key id. */
   sealed: Schema.Array(Schema.Struct({ keyId: Ids.KeyId, count: Schema.Int }))
@@ -38,7 +38,10 @@ export class SealCounter {
     this.unreadableCount += 1
   }
 
-  /** An unknown key makes the item unreadable, unless `isNew` says that the key may not be applied yet. */
+  /**
+   * Counts a sealed item. An item under an unknown key counts as unreadable. Set `isNew` to skip that check
+   * for an unapplied entry, whose key might not be in the state yet.
+   */
   sealedUnder(keyId: Ids.KeyId, isNew = false): void {
     if (keyId === 0 || !(isNew || this.knownKeyIds.has(keyId))) this.unreadable()
     else this.sealed.set(keyId, (this.sealed.get(keyId) ?? 0) + 1)

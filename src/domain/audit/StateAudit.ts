@@ -18,14 +18,14 @@ import { SealCounter } from "./SealCount.ts"
 /** The audited tables, in the order of the audit. */
 export const tables = ["kv", "sessions", "history"] as const
 
-/** The size of one read from the state. It is small enough to take only part of a turn of the thread. */
+/** The size of one read from the state. It is small so that a read blocks the thread only briefly. */
 const page = { limit: 256, bytesMax: 256 * 1024 }
 
 /** Mutable. It accumulates the counts as the audit proceeds. */
 export class StateAudit {
   readonly values: SealCounter
   readonly results: SealCounter
-  /** The number of rows that the audit has passed. */
+  /** The number of rows that the audit has processed. */
   seenCount = 0
   private readonly state: StateTransaction.StateReader
   private readonly groupId: GroupId

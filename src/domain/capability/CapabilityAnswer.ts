@@ -29,7 +29,10 @@ export interface CapabilityAnswer extends WriterIdentity.WriterIdentity {
   readonly encryption: "off" | "withoutKek" | "ready"
   /** The node's newest epoch under the challenge's raft key. The field is wider than a valid epoch. */
   readonly epoch: number
-  /** The current opening, if it took that epoch. Otherwise the opening will take a greater epoch. */
+  /**
+   * The id of the current opening, if it has taken `epoch`. If `undefined`, the opening will take a greater
+   * epoch later.
+   */
   readonly epochTakenBy: OpeningId | undefined
   readonly softwareVersion: string
   /** The newest supported version of each format, by format id. */
@@ -51,7 +54,7 @@ const formatsMax = 0xff
 const proofsMax = 2
 const fixedBytes = magic.length + 1 + 8 + 16 + 8 + 1 + 4 + 16 + 3
 
-/** A receiver rejects anything longer. */
+/** The maximum size of an answer. A receiver rejects anything longer. */
 export const bytesMax =
   fixedBytes + 17 + 64 + versionBytesMax + 2 * formatsMax + proofsMax * (4 + Proof.bytes) + pinBytes
 

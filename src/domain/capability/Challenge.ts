@@ -1,10 +1,11 @@
 /**
  * The challenge that a leader sends to a node before the next encryption step or a join (SPEC §14).
  *
- * It carries the wrapped data keys that the node must be able to use: the active keys, or a throwaway key if
- * the cluster has none yet. A lagging node or a non-member can therefore answer too. The node proves the key
- * that it holds under that id, or else the key that it unwraps from the challenge. A challenge is never
- * reused, because an old proof could then be replayed. Proof: `Challenge.test.ts`.
+ * The challenge carries the wrapped data keys that the node must be able to use. These are the active keys,
+ * or a throwaway key if the cluster has no keys yet. A lagging node or a non-member can therefore answer too.
+ * If the node already holds a key with that id, it computes its proof with that key. Otherwise it unwraps the
+ * key in the challenge. A challenge is never reused, because reuse would let an attacker replay an old proof.
+ * Proof: `Challenge.test.ts`.
  *
  * Shape: `"SEALOGQ" ‖ version(1) 0x01, or 0x02 to ask for a pin ‖ requestId(8) ‖ nonce(32) ‖ clusterId(16)
  * ‖ keyCount(1)`, then ascending `keyId(4) ‖ purpose(1: 1 storage, 2 raft) ‖ clusterId(16) ‖ length(2) ‖
@@ -16,7 +17,7 @@ import { type DataKeyIdentity, purposeByte } from "../encryption/DataKey.ts"
 import type { ClusterId, KeyId } from "../Ids.ts"
 import * as Limits from "../Limits.ts"
 
-/** A data key that the node must prove. Its cluster id is that of the cluster that created the key. */
+/** A data key that the node must prove it can use. `clusterId` identifies the cluster that created it. */
 export interface AskedKey extends DataKeyIdentity {
   readonly wrapped: Uint8Array
 }
@@ -30,7 +31,7 @@ export interface Challenge {
   readonly clusterId: ClusterId
   /** At most one key per purpose, ascending by id. The list is empty if no proof is needed. */
   readonly keys: ReadonlyArray<AskedKey>
-  /** Requests the node's pin. Only releases that support pins understand such a challenge. */
+  /** Requests the node's pin. Releases without pins cannot decode a challenge that sets this. */
   readonly asksPin?: boolean
 }
 
@@ -43,7 +44,7 @@ const keysMax = 2
 const headBytes = magic.length + 1 + 8 + nonceBytes + 16 + 1
 const keyHeadBytes = 4 + 1 + 16 + 2
 
-/** A receiver rejects anything longer from a sender that it has not yet identified. */
+/** The maximum size of a challenge. A receiver rejects anything longer from an unidentified sender. */
 export const bytesMax = headBytes + keysMax * (keyHeadBytes + Limits.wrappedDekBytesMax)
 
 export function encode({ asksPin, clusterId, keys, nonce, requestId }: Challenge): Buffer {

@@ -30,7 +30,7 @@ export const own: ReadonlyMap<number, number> = new Map(
   [...formats, ...ofLevel(Level.open)].map(({ id, version }) => [id, version])
 )
 
-/** Returns the first needed format whose supported version is too old, if any. */
+/** Returns the first format in `needed` for which the node supports only an older version, if any. */
 export const tooOld = (
   understood: ReadonlyMap<number, number>,
   needed = formats

@@ -4,7 +4,7 @@
  * HMAC-SHA-256 over `challenge(32) ‖ clusterId(16) ‖ nodeName ‖ incarnation(16) ‖ keyId(4)`, under
  * HKDF-SHA-256 of the data key with the info `sealog/capability-proof`. Every field except the name has a
  * fixed length, so two different subjects never have the same bytes. A proof from another node, or for
- * another challenge, is never accepted. The time of a comparison does not reveal where two proofs differ.
+ * another challenge, is never accepted. Proofs are compared in constant time.
  * Proof: `Proof.test.ts`.
  */
 import { createHmac, timingSafeEqual } from "node:crypto"
@@ -12,7 +12,7 @@ import { ByteWriter } from "../bytes/ByteWriter.ts"
 import type { DataKey } from "../encryption/DataKey.ts"
 import type { ClusterId, Incarnation, NodeName } from "../Ids.ts"
 
-/** The challenge, the challenger's cluster and the node that a proof is bound to. */
+/** The values that a proof is bound to: the challenge, the challenger's cluster and the answering node. */
 export interface Subject {
   readonly nonce: Uint8Array
   /** The cluster of the challenger. */

@@ -1,6 +1,6 @@
 /**
- * The reasons why a node cannot take part in encryption (SPEC §14). They cross RPC, so their fields are
- * numbers, names and literals.
+ * The reasons why a node cannot take part in encryption (SPEC §14). The reasons are sent over RPC, so their
+ * fields are numbers, names and literals.
  *
  * Proof: `Verdict.test.ts`.
  */

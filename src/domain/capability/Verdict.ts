@@ -19,7 +19,7 @@ export interface Asked extends WriterIdentity {
   readonly member: { readonly clusterId: ClusterId; readonly id: MemberId } | undefined
 }
 
-/** The facts that the leader has besides the answer. */
+/** What the leader knows in addition to the node's answer. */
 export interface Facts {
   /** Every key that the challenge requested. */
   readonly keyIds: ReadonlyArray<KeyId>
@@ -29,7 +29,7 @@ export interface Facts {
   readonly row: Pick<Row, "lastEpoch" | "openingId"> | undefined
 }
 
-/** A node's answer, and the verdict on it. */
+/** A node's answer, and the leader's verdict on that node. */
 export interface Report {
   readonly nodeName: NodeName
   /** `undefined` if the node did not answer. */

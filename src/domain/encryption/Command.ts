@@ -2,9 +2,9 @@
  * The commands that change the replicated encryption state: the payloads with opcodes `0x04` (bootstrap)
  * and `0x05` (key lifecycle) (SPEC §7).
  *
- * The commands carry data keys only in wrapped form, never as plaintext. Key ids are never 0. An opcode or
- * sub-tag that this release does not know fails with `UnknownOpcode` instead of `Malformed`, because it
- * means that a newer release wrote it. Proof: `Command.test.ts`.
+ * The commands carry data keys only in wrapped form, never as plaintext. Key ids are never 0. An unknown
+ * opcode or sub-tag means that a newer release wrote the command, so decoding fails with `UnknownOpcode`
+ * instead of `Malformed`. Proof: `Command.test.ts`.
  *
  * Shapes, after the opcode; a *delivery* is `keyId(4) ‖ length(2) ‖ wrapped`:
  * - `0x04`: storage delivery ‖ raft delivery ‖ `count(2)` ‖ writers (see {@link WriterIdentity})
@@ -68,13 +68,16 @@ export interface Retire {
   readonly keyId: KeyId
 }
 
-/** Phase 0 → 1: from this entry on, values are sealed under the named storage key. */
+/** Phase 0 → 1: after this entry, new values are sealed under the named storage key. */
 export interface EnableStorageEnvelope {
   readonly _tag: "EnableStorageEnvelope"
   readonly storageKeyId: KeyId
 }
 
-/** The cutover marker. Phase 1 → 2: every later entry is sealed. It is stale unless its key is active. */
+/**
+ * The cutover marker. Phase 1 → 2: every later entry is sealed. The marker has no effect unless `raftKeyId`
+ * is still the active raft key.
+ */
 export interface EnableRaftEnvelope {
   readonly _tag: "EnableRaftEnvelope"
   readonly raftKeyId: KeyId

@@ -1,10 +1,10 @@
 /**
  * Key material in memory: the data keys, and the KEK that wraps them (SPEC §4).
  *
- * A key must be usable but never printable. Its bytes live only in a `KeyObject` (a raw key would also be 3.5
- * times slower). The buffer that supplied them is zeroed, and every way of printing a key yields
- * `<redacted>`. This is best effort: the runtime may already have copied the bytes, and it frees the key's
- * memory only when it collects the object.
+ * A key must be usable but never printable. Its bytes are stored only in a `KeyObject`, which is also 3.5
+ * times faster than a raw key. The source buffer is zeroed, and every way of printing a key yields
+ * `<redacted>`. This protection is best effort: the runtime might already have copied the bytes, and it frees
+ * a key's memory only during garbage collection.
  * Proof: `DataKey.test.ts`.
  */
 import { createSecretKey, hkdfSync, type KeyObject } from "node:crypto"
@@ -103,7 +103,7 @@ export class DataKey extends SecretKey implements DataKeyIdentity {
 
 /** The key-encryption key. It wraps data keys and never seals data. */
 export class KeyEncryptionKey extends SecretKey {
-  /** Distinguishes the type from {@link DataKey}, which must never wrap a key. */
+  /** Distinguishes this type from {@link DataKey}, because a data key must never wrap another key. */
   readonly purpose = "wrap"
   #pair: KeyObject | undefined
   #slotKey: string | undefined
@@ -130,7 +130,10 @@ export class KeyEncryptionKey extends SecretKey {
     if (!isZero) zeroedBuffers.add(bytes)
   }
 
-  /** The public key that lets a node without this KEK wrap data keys for it (`KeySlot`). */
+  /**
+   * The public key of this KEK. With it, a node can wrap data keys for the KEK without holding the KEK
+   * (`KeySlot`).
+   */
   get slotKey(): string {
     this.#slotKey ??= KeySlot.publicKeyOf(this.pair)
     return this.#slotKey
@@ -149,7 +152,10 @@ export class KeyEncryptionKey extends SecretKey {
   }
 }
 
-/** Buffers that a KEK has zeroed. A second KEK from such a buffer would silently be all zeros. */
+/**
+ * The buffers that the KEK constructor has zeroed. Reusing such a buffer would silently produce an all-zero
+ * KEK.
+ */
 const zeroedBuffers = new WeakSet<Uint8Array>()
 
 const unusable = (problem: Pick<KekUnavailable, "reason" | "detail">) =>

@@ -3,8 +3,8 @@
  * the checks that reject an envelope (SPEC §5).
  *
  * Shape: `version 0x01 ‖ flag(1) ‖ keyId(4) ‖ nonce(12) ‖ ciphertext ‖ tag(16)`, AES-256-GCM; 34 bytes
- * more than the plaintext. The tag is always the last 16 bytes: without an explicit length the runtime
- * accepts a tag of 4, which an attacker can guess.
+ * more than the plaintext. The tag is always the last 16 bytes. Its length is set explicitly, because the
+ * runtime would otherwise accept a 4-byte tag, which an attacker can guess.
  *
  * Plaintext is never returned before the tag has verified, and a key is used only for its own purpose.
  * Proof: `RaftEnvelope.test.ts`, `StorageEnvelope.test.ts` (against another implementation, every flipped
@@ -36,8 +36,8 @@ const algorithm = "aes-256-gcm"
 const flag = 0x00
 
 /**
- * Starts an AAD: `label(1) ‖ version ‖ flag ‖ keyId(4) ‖ clusterId(16) ‖ groupId(2)`, 25 bytes, with
- * room for `moreBytes`. The cluster id is that of the cluster that created the key.
+ * Starts an AAD: `label(1) ‖ version ‖ flag ‖ keyId(4) ‖ clusterId(16) ‖ groupId(2)`, 25 bytes, with room for
+ * `moreBytes`. `clusterId` identifies the cluster that created the key.
  */
 export const beginAad = (
   label: "F" | "N" | "R" | "S" | "Q",
@@ -52,7 +52,7 @@ export const beginAad = (
     .bytes(key.clusterIdBytes)
     .u16(groupId)
 
-/** The inputs for sealing, besides the plaintext. The nonce is derived from all three. */
+/** The inputs for sealing, besides the plaintext. The nonce is derived from the key, AAD and plaintext. */
 export interface Sealing {
   readonly key: DataKey
   readonly aad: Uint8Array
@@ -78,11 +78,11 @@ export function sealInto(
   writer.bytes(cipher.getAuthTag()).done()
 }
 
-/** The inputs for opening an envelope: the available keys, and the AAD that it must be bound to. */
+/** The inputs for opening an envelope: the available keys, and the AAD that the envelope must match. */
 export interface Opening {
   readonly purpose: KeyPurpose
   readonly keys: KeyLookup
-  /** Derives the key for this use from the data key. By default the data key itself is used. */
+  /** Derives the decryption key from the data key. By default the data key itself is used. */
   readonly use?: (key: DataKey) => DataKey
   readonly aadOf: (key: DataKey) => Uint8Array
 }
@@ -100,7 +100,7 @@ export function open(
   return plaintext === undefined ? Result.fail("tagMismatch") : Result.succeed(plaintext)
 }
 
-/** Checks the header and returns the key that it names, or the reason to reject it without decrypting. */
+/** Checks the header without decrypting. Returns the key that the header names, or a rejection reason. */
 function keyOf(
   sealed: Buffer,
   purpose: KeyPurpose,

@@ -1,7 +1,8 @@
 /**
- * The errors with which encryption rejects a request, fails, or stops a node (SPEC §5, §11–§17).
+ * The encryption errors. Each one rejects a request, fails an operation or stops a node (SPEC §5, §11–§17).
  *
- * They all cross RPC, so their fields are numbers, names and literals. They never hold key or user bytes.
+ * These errors are sent over RPC, so their fields are numbers, names and literals. They never contain key
+ * material or user data.
  */
 import * as Schema from "effect/Schema"
 import { NodeName } from "../Ids.ts"
@@ -31,7 +32,7 @@ const reasonInWords: Record<EnvelopeReason, string> = {
   tagMismatch: "it was changed, moved, or sealed under another key; restore it from a peer"
 }
 
-/** An envelope outside the log does not open. `keyId` is 0 if it is shorter than 6 bytes. */
+/** An envelope outside the log does not open. `keyId` is 0 if the envelope is shorter than 6 bytes. */
 export class EnvelopeRefused extends Schema.TaggedError<EnvelopeRefused>()("EnvelopeRefused", {
   envelope: Schema.Literals(["storage", "wrappedDek"]),
   keyId: Schema.Int,
@@ -42,7 +43,7 @@ export class EnvelopeRefused extends Schema.TaggedError<EnvelopeRefused>()("Enve
   }
 }
 
-/** A committed entry above the cutover index does not open; the node halts there (SPEC §11). */
+/** A committed entry above the cutover index does not open. The node halts at that entry (SPEC §11). */
 export class RaftUnwrapFailed extends Schema.TaggedError<RaftUnwrapFailed>()("RaftUnwrapFailed", {
   groupId: Schema.Int,
   index: Schema.Int,
@@ -55,7 +56,7 @@ export class RaftUnwrapFailed extends Schema.TaggedError<RaftUnwrapFailed>()("Ra
   }
 }
 
-/** An encryption command cannot be applied here; the node halts there (SPEC §11). */
+/** This node cannot apply an encryption command, and halts at that entry (SPEC §11). */
 export class EncryptionApplyFailed extends Schema.TaggedError<EncryptionApplyFailed>()(
   "EncryptionApplyFailed",
   { groupId: Schema.Int, index: Schema.Int, term: Schema.Int, reason: Schema.String }
@@ -114,7 +115,7 @@ export class CutoverInFlight extends Schema.TaggedError<CutoverInFlight>()("Cuto
   }
 }
 
-/** There is no active raft data key to cut over to. */
+/** The cluster has no active raft data key yet, so the cutover cannot start. */
 export class EncryptionNotBootstrapped extends Schema.TaggedError<EncryptionNotBootstrapped>()(
   "EncryptionNotBootstrapped",
   {}
@@ -143,7 +144,10 @@ export class DrainTimedOut extends Schema.TaggedError<DrainTimedOut>()("DrainTim
   }
 }
 
-/** The marker may be in the log. The outcome is settled without operator action (SPEC §12). */
+/**
+ * The cutover marker might be in the log. The cluster resolves the outcome without operator action
+ * (SPEC §12).
+ */
 export class CutoverOutcomeUnknown extends Schema.TaggedError<CutoverOutcomeUnknown>()(
   "CutoverOutcomeUnknown",
   {}
@@ -160,7 +164,7 @@ export class RaftDekChanged extends Schema.TaggedError<RaftDekChanged>()("RaftDe
   }
 }
 
-/** A place that still needs a data key, or may need it. */
+/** One reason why a data key is still needed, or might be needed. */
 export const DekPlace = Schema.Struct({
   nodeName: Schema.optionalKey(Schema.String),
   reason: Schema.Literals([
@@ -170,7 +174,7 @@ export const DekPlace = Schema.Struct({
   count: Schema.optionalKey(Schema.Int),
   /** For reason `active`, the purpose of the key. Members of earlier releases do not send it. */
   detail: Schema.optionalKey(Schema.String),
-  /** For reason `clients`, the clients whose access files name an older fingerprint derived from the key. */
+  /** For reason `clients`, the clients whose access files still name this key's fingerprint. */
   clients: Schema.optionalKey(Schema.Array(Schema.String)),
   /** The cluster does not know which fingerprint these clients use. They may already have new files. */
   isUnrecorded: Schema.optionalKey(Schema.Boolean)
@@ -248,7 +252,10 @@ export class TooManyDeks extends Schema.TaggedError<TooManyDeks>()("TooManyDeks"
   }
 }
 
-/** The rotation was proposed, but the wait timed out or the node stopped before the outcome (SPEC §18). */
+/**
+ * The rotation was proposed, but its outcome is unknown because the wait timed out or the node stopped
+ * (SPEC §18).
+ */
 export class RotationOutcomeUnknown extends Schema.TaggedError<RotationOutcomeUnknown>()(
   "RotationOutcomeUnknown",
   { purpose: Schema.Literals(["storage", "raft"]), replaces: Schema.Int, cause: Schema.String }
@@ -278,8 +285,8 @@ export class KekMismatch extends Schema.TaggedError<KekMismatch>()("KekMismatch"
   keyIds: Schema.Array(Schema.Int),
   nodeName: Schema.optionalKey(NodeName),
   /**
-   * The thing that failed to open: a snapshot file or directory copy passed to a command, or the node's own
-   * key. It is absent for the data keys of a node.
+   * The file that failed to open: a snapshot or directory copy that was passed to a command, or the node's
+   * own key. The field is absent if the node failed to unwrap its data keys.
    */
   opening: Schema.optionalKey(
     Schema.Struct({
@@ -315,7 +322,7 @@ export class KekUnavailable extends Schema.TaggedError<KekUnavailable>()("KekUna
     "notBase64",
     "mistyped"
   ]),
-  /** What the source held instead, such as a file mode or a size. It never contains key bytes. */
+  /** Describes the problem, for example with a file mode or a size. It never contains key bytes. */
   detail: Schema.optionalKey(Schema.String),
   /** The node that looked for the KEK. */
   nodeName: Schema.optionalKey(NodeName)
@@ -339,7 +346,7 @@ export class KekUnavailable extends Schema.TaggedError<KekUnavailable>()("KekUna
 
 // ── Writers and epochs (SPEC §6) ─────────────────────────────────────────────────────────────────
 
-/** This node has used all 65535 epochs under this data key. It still follows, but does not campaign. */
+/** This node has used all 65535 epochs under this data key. It stays a follower and does not campaign. */
 export class LocalEpochExhausted extends Schema.TaggedError<LocalEpochExhausted>()(
   "LocalEpochExhausted",
   { keyId: Schema.Int }

@@ -4,9 +4,9 @@
  * The content is either the raw key or text: hexadecimal, base64, base64url, or the digits of a recovery key.
  * Text may have white space and a byte order mark, and may be UTF-16, as tools and editors save it.
  *
- * Ambiguous content is rejected. For example, 32 bytes and a line end could be a key with a line end
- * appended, or a key with some other byte inserted. Key bytes never appear in a message, or in a string,
- * which cannot be zeroed. Proof: `KekContent.test.ts`.
+ * Ambiguous content is rejected. For example, 33 bytes that end in a line feed could be a key with a line
+ * feed appended, or a key with some other byte inserted. Key bytes never appear in a message. They are never
+ * put in a string either, because strings cannot be zeroed. Proof: `KekContent.test.ts`.
  */
 import * as Result from "effect/Result"
 import { keyBytes } from "./DataKey.ts"
@@ -21,7 +21,7 @@ export interface NoKey {
 
 type KeyResult = Result.Result<Buffer, NoKey>
 
-/** The longest text that can hold a key. */
+/** The maximum size of a key's text form. */
 export const bytesMax = 1024
 
 /** Decodes a file's content into a new buffer. Exactly 32 bytes are always taken as the raw key. */
@@ -45,7 +45,7 @@ export function decodeText(content: Uint8Array): KeyResult {
 const refuse = (reason: NoKey["reason"], detail: string): Result.Result<never, NoKey> =>
   Result.fail({ reason, detail })
 
-/** At most one encoding yields 32 bytes: hexadecimal has 64 digits, and base64 has 43. */
+/** Detects the encoding. The result is unambiguous, because a key has 64 hexadecimal or 43 base64 digits. */
 function keyIn(text: Buffer): KeyResult {
   const recovery = RecoveryKey.read(text)
   if (recovery?._tag === "Kek") return Result.succeed(Buffer.from(recovery.bytes.buffer))
@@ -110,7 +110,7 @@ function layoutOf(content: Uint8Array): Layout {
 const isWhiteSpace = (byte: number): boolean => byte === 0x20 || (byte >= 0x09 && byte <= 0x0d)
 const isVisible = (byte: number): boolean => byte > 0x20 && byte < 0x7f
 
-/** Returns the characters without white space, or `undefined` if any is not printable ASCII. */
+/** Strips white space. Returns `undefined` if any other character is not printable ASCII. */
 function visibleOf(content: Uint8Array): Buffer | undefined {
   const { low, mark, step } = layoutOf(content)
   const text = Buffer.allocUnsafeSlow(content.length)
@@ -155,7 +155,7 @@ const sizeIn = ({ bits }: Alphabet, { length }: Uint8Array): number =>
 
 const equalsSign = 0x3d
 
-/** Strips the padding, which may be missing as in base64url. Returns `undefined` if it is invalid. */
+/** Strips the base64 padding, which is optional. Returns `undefined` if the padding is invalid. */
 function stripPadding(text: Buffer): Buffer | undefined {
   const end = text.indexOf(equalsSign)
   if (end < 0) return text

@@ -1,9 +1,10 @@
 /**
- * The creation dates of the data keys, by the clock of the leader at the time. This module has the record in
- * the table `sidecar` and the command that adds to it (SPEC §8, §18).
+ * The creation dates of the data keys, taken from the leader's clock. This module defines the record that
+ * stores the dates in the table `sidecar`, and the command that adds dates (SPEC §8, §18).
  *
- * The state machine has no clock, so the leader proposes a date for each key that lacks one. A key created
- * below `Level.datedKeys` gets the date on which a leader first finds it undated. A date never changes.
+ * The state machine has no clock, so the leader proposes a date for each undated key. If a key was created
+ * before the cluster reached `Level.datedKeys`, its date is the time at which a leader first found it
+ * undated. A date never changes.
  * Proof: `KeyDates.test.ts`.
  *
  * Shapes:
@@ -33,7 +34,7 @@ const version = 0x01
 /** The key of this record in the table `sidecar`. */
 export const key: Uint8Array = Buffer.from([4])
 
-/** Adds the date to each of `keyIds` that has none, and drops the dates of retired keys. */
+/** Sets the date of each undated key in `keyIds`, and drops the dates of retired keys. */
 export function dated(
   before: KeyDates | undefined,
   { createdMillis, keyIds }: Omit<DateKeys, "_tag">,

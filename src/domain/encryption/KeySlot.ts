@@ -2,8 +2,8 @@
  * The key slots of a cluster. Each KEK that opens the data keys has one slot, which holds the public half of
  * a key pair derived from that KEK (SPEC §4).
  *
- * A node that changes the data keys therefore needs only its own KEK. Other KEKs, and a recovery key in a
- * safe, stay where they are. Proof: `SlottedDek.test.ts`.
+ * A node that changes the data keys therefore needs only its own KEK. It never needs the other KEKs, such as
+ * a recovery key that is kept in a safe. Proof: `SlottedDek.test.ts`.
  */
 import { createPrivateKey, createPublicKey, diffieHellman, type KeyObject } from "node:crypto"
 import * as Result from "effect/Result"
@@ -21,7 +21,10 @@ export const isSlotName: (text: unknown) => boolean = Schema.is(SlotName)
 /** The public key of a slot, as 64 hexadecimal digits. */
 export const SlotKey = Schema.String.check(Schema.isPattern(/^[0-9a-f]{64}$/))
 
-/** Nodes start with a `node` KEK. A `recovery` KEK is kept offline and stays when the others are replaced. */
+/**
+ * Nodes start with a `node` KEK. A `recovery` KEK is kept offline, and its slot survives when the node KEKs
+ * are replaced.
+ */
 export const kinds = ["node", "recovery"] as const
 
 export const KeySlot = Schema.Struct({
@@ -31,7 +34,7 @@ export const KeySlot = Schema.Struct({
 })
 export type KeySlot = typeof KeySlot.Type
 
-/** The same limit as in LUKS 1. */
+/** The maximum number of slots, as in LUKS 1. */
 export const countMax = 8
 
 /** The slot name for the KEK that a cluster used before it had slots. */

@@ -1,6 +1,6 @@
 /**
- * The 12-byte AES-GCM nonces. Each is derived from the data that it seals, so a nonce never seals two
- * different messages under one key (SPEC §6).
+ * The 12-byte AES-GCM nonces. Each nonce is derived from the data being sealed, so two different messages
+ * never share a nonce under one key (SPEC §6).
  *
  * Reusing a nonce under a key reveals the difference of two plaintexts and allows forgery. A counter or a
  * random generator can repeat when a disk, a cluster or a memory image is cloned. A derived nonce repeats
@@ -10,8 +10,8 @@
  * HKDF-SHA-256 of the sealing key, with no salt and the info `sealog/nonce`. The length separates the end of
  * the AAD from the start of the plaintext. Decryption reads the nonce from the envelope.
  *
- * The nonce must depend on every byte that it seals. Only a key (`DataKey`) calls this module, and only an
- * envelope asks a key for a nonce. Proof: `Nonce.test.ts`.
+ * The nonce must depend on every byte being sealed. Only `DataKey.ts` calls this module, and only envelope
+ * code requests nonces. Proof: `Nonce.test.ts`.
  */
 import { createHmac, createSecretKey, hkdfSync, type KeyObject } from "node:crypto"
 
@@ -20,7 +20,7 @@ export const bytes = 12
 
 const hmacKeyBytes = 32
 
-/** Derives the HMAC key for all nonces under `material`. Only the key object retains its bytes. */
+/** Derives the nonce HMAC key from the sealing key `material`, and zeroes the temporary bytes. */
 export function keyOf(material: KeyObject): KeyObject {
   const derived = new Uint8Array(hkdfSync("sha256", material, "", "sealog/nonce", hmacKeyBytes))
   const key = createSecretKey(derived)
@@ -28,7 +28,7 @@ export function keyOf(material: KeyObject): KeyObject {
   return key
 }
 
-/** Returns the nonce for sealing `plaintext` with `aad`. `nonceKey` is {@link keyOf} the sealing key. */
+/** Returns the nonce for sealing `plaintext` with `aad`. Get `nonceKey` from {@link keyOf}. */
 export function of(nonceKey: KeyObject, aad: Uint8Array, plaintext: Uint8Array): Buffer {
   const aadLength = Buffer.allocUnsafe(4)
   aadLength.writeUInt32BE(aad.length)

@@ -37,7 +37,9 @@ export function seal(options: SealOptions, body: Uint8Array): Buffer {
   return sealed
 }
 
-/** Seals into `out` at `from`. With `ProposalEnvelope.allocate`, an entry needs only one buffer. */
+/**
+ * Seals `body` into `out` at offset `from`. Use it with `ProposalEnvelope.allocate` to avoid a second buffer.
+ */
 export function sealInto(out: Buffer, from: number, options: SealOptions, body: Uint8Array): void {
   const { key } = options
   invariant(key.purpose === "raft", "an entry is sealed under a raft data key")

@@ -1,9 +1,9 @@
 /**
  * A KEK that a person writes down: 16 random bytes as eight groups of six digits (SPEC §4).
  *
- * Each group is two of the bytes, multiplied by eleven. A wrong digit or two swapped neighbouring digits are
- * therefore detected, along with their group. Reading a recovery key never puts its digits in a string,
- * which cannot be zeroed. Proof: `RecoveryKey.test.ts`.
+ * Each group is a two-byte number multiplied by eleven. This detects a wrong digit or two swapped
+ * neighbouring digits, and identifies the mistyped group. The parser never puts the digits in a string,
+ * because strings cannot be zeroed. Proof: `RecoveryKey.test.ts`.
  */
 import { hkdfSync } from "node:crypto"
 import { invariant } from "../Invariant.ts"

@@ -16,11 +16,11 @@ import { invariant } from "../Invariant.ts"
 import * as Limits from "../Limits.ts"
 import * as WriterIdentity from "./WriterIdentity.ts"
 
-/** A writer, the epoch that it registers, and the opening that registers it. */
+/** A writer's claim to an epoch. An *opening* is one run of a node, from start to stop. */
 export interface Registration extends WriterIdentity.WriterIdentity {
   /** The id of the raft data key, never 0. */
   readonly keyId: KeyId
-  /** 0 = on behalf of another node. */
+  /** Epoch 0 marks a registration on behalf of another node. */
   readonly epoch: LocalEpoch
   /** The opening that proposes the registration. */
   readonly openingId: OpeningId
@@ -49,7 +49,7 @@ export function decode(data: Uint8Array): Decoded<Registration> {
   return reader.end({ keyId, nodeName, incarnation, epoch, openingId })
 }
 
-/** Returns true if this opening made the registration for itself. */
+/** Returns true if the given opening proposed this registration for itself, not for another node. */
 export const isOf = (
   data: Uint8Array,
   { openingId }: { readonly openingId: OpeningId }

@@ -1,6 +1,6 @@
 /**
- * The commands of a rewrite, which seals the state's plaintext and the rows under an old storage key with the
- * active storage key (SPEC §18).
+ * The commands of a rewrite. A rewrite uses the active storage key to seal every row that is plaintext or
+ * sealed under an old key (SPEC §18).
  *
  * A step carries limits but no rows: each replica continues where the previous step ended.
  * Proof: `Payload.test.ts`.
@@ -21,7 +21,7 @@ export interface BeginReseal {
   readonly keyId: KeyId
 }
 
-/** One step. It visits at most `rowsMax` rows, and stops after the row that reaches `bytesMax`. */
+/** One step of a rewrite. It stops after `rowsMax` rows, or once it has processed `bytesMax` bytes. */
 export interface Reseal {
   readonly _tag: "Reseal"
   readonly keyId: KeyId
@@ -35,15 +35,15 @@ export type ResealCommand = BeginReseal | Reseal
 export type ResealOutcome =
   | {
       readonly _tag: "Applied"
-      /** The rows that were not yet under that key. A replica with a damaged row counts fewer. */
+      /** The number of rows that this step sealed. A replica with a damaged row reports a lower count. */
       readonly sealedCount: number
     }
   | {
       readonly _tag: /** A rewrite under that key has already begun. */
         | "AlreadySo"
-        /** That key is not the active key, or the rewrite is finished. */
+        /** The command's key is not the active key, or the rewrite is finished. */
         | "Stale"
-        /** Some members may not support this command. */
+        /** The cluster's level is too low, so some members might not support this command. */
         | "LevelTooLow"
     }
 

@@ -15,7 +15,7 @@ const windowMillis = 60_000
 export class RewritePace {
   private samples: ReadonlyArray<Sample> = []
 
-  /** Records a sample. A count that has decreased was restarted, so the earlier samples are dropped. */
+  /** Records a sample. A lower count means that the rewrite restarted, so earlier samples are dropped. */
   look(sample: Sample): void {
     const last = this.samples.at(-1)
     const earlier = last !== undefined && sample.count < last.count ? [] : this.samples

@@ -1,10 +1,10 @@
 /**
- * The leader's decision, from its applied state, on whether a data key may be rotated or already has been
- * (SPEC §18).
+ * Decides whether a data key can be rotated, or has been rotated already. The leader decides from its applied
+ * state (SPEC §18).
  *
- * A request names the key to replace. A retried request, or two concurrent requests, therefore rotate only
- * once: the later request finds the rotation done. Only the active key may be rotated. The state machine
- * checks again on apply, in case the leader missed a change (`SidecarState.rotate`).
+ * A request names the key to replace. A retry or a concurrent request therefore finds the rotation done and
+ * does not rotate again. Only the active key can be rotated. The state machine repeats the check when it
+ * applies the command, in case the leader missed a change (`SidecarState.rotate`).
  * Proof: `Rotation.test.ts`.
  */
 import type { KeyId, LogIndex } from "../Ids.ts"
@@ -53,7 +53,7 @@ export function decide(
   if (sidecar.keys.length >= Limits.dataKeysMax) {
     return refuse(new TooManyDeks({ countMax: Limits.dataKeysMax }))
   }
-  // A rotation now would make the marker stale, and the cutover would have to start again.
+  // Rotating the raft key during a cutover would invalidate the marker and restart the cutover.
   if (purpose === "raft" && isBarrierClosed) return refuse(new CutoverInFlight({}))
   return { _tag: "Rotate" }
 }

@@ -1,8 +1,8 @@
 /**
  * The replicated encryption state, the *sidecar*, and how commands change it (SPEC §2, §8, §11).
  *
- * The log alone decides which key is active and from which index entries are sealed, so every replica at the
- * same applied index holds the same sidecar. Transitions are pure. A rejected command changes nothing and is
+ * Only the log determines which key is active and where sealed entries begin, so every replica at the same
+ * applied index holds the same sidecar. Transitions are pure. A rejected command changes nothing and is
  * an outcome, not a failure: the applied index still advances.
  *
  * The cutover index is set only once, and no two keys share an id. An entry counts as sealed because of its
@@ -36,8 +36,9 @@ export interface SidecarState {
   /** The index of the entry that enabled the storage envelope; 0 = off. */
   readonly storageEnvelopeIndex: LogIndex
   /**
-   * The state machine's revision when the storage envelope was enabled. Values above it are sealed. It is 0
-   * both while the envelope is off and if nothing was written before; check `storageEnvelopeIndex` for which.
+   * The state machine's revision when the storage envelope was enabled. Values with a higher revision are
+   * sealed. The field is 0 if the envelope is off, and also if it was enabled before the first write. Use
+   * `storageEnvelopeIndex` to tell these cases apart.
    */
   readonly storageEnvelopeRevision: Revision
   /** The index of the cutover marker; 0 = not cut over, so no entry is sealed. */
@@ -65,7 +66,7 @@ export type SidecarOutcome =
   | { readonly _tag: "KeyUnknown"; readonly keyId: KeyId }
   /** The key to retire is active. */
   | { readonly _tag: "KeyActive"; readonly keyId: KeyId }
-  /** A rewrap does not list exactly the current keys: a key was added or retired after it was built. */
+  /** A rewrap does not list exactly the current keys, because a key was added or retired in the meantime. */
   | { readonly _tag: "KeysChanged" }
   /** The command was built before the last rewrap, so a removed KEK might open its keys. */
   | { readonly _tag: "WrappingChanged" }
@@ -117,7 +118,7 @@ export const retiredSince = (before: SidecarState, after: SidecarState): Readonl
     ? []
     : before.keys.flatMap(({ id }) => (keyOf(after, id) === undefined ? [id] : []))
 
-/** Applies any command. For a bootstrap it applies only the keys; `WriterRegistry` applies the writers. */
+/** Applies a command. For a bootstrap, this adds only the keys; `WriterRegistry` adds the writers. */
 export function apply(
   state: SidecarState,
   command: Command.Command,
@@ -248,5 +249,5 @@ const createKey = (
   createdIndex: LogIndex
 ): WrappedKey => ({ id: keyId, purpose, clusterId, wrapped: ownCopy(wrapped), createdIndex })
 
-/** The state outlives the entry that delivered the key, and must not keep that entry's memory alive. */
+/** Copies the bytes, so that the long-lived state does not keep the log entry's buffer alive. */
 const ownCopy = (bytes: Uint8Array): Uint8Array => Uint8Array.from(bytes)

@@ -1,10 +1,10 @@
 /**
- * A data key that any of several KEKs can open. Sealing it needs only their public keys (SPEC §4).
+ * A data key that any of several KEKs can open. Wrapping it needs only the KEKs' public keys (SPEC §4).
  *
  * For each slot, the data key is wrapped as a {@link WrappedDek}. The wrapping key comes from a key agreement
- * between the slot's KEK and the key pair whose public half is in the header. That pair is derived from the
- * data key and the slots. The same key and slots therefore always yield the same bytes, and a different key
- * or set of slots yields a different pair. Only the listed slots can open the data key.
+ * between the slot's KEK and a second key pair, whose public key is in the header. The second pair is derived
+ * from the data key and the slots. The output is therefore deterministic, and a different data key or set of
+ * slots yields a different pair. Only the KEKs of the listed slots can open the data key.
  * Proof: `SlottedDek.test.ts`.
  *
  * Shape: `version 0x02 ‖ flags(1: 1 exposed) ‖ publicKey(32) ‖ slotCount(1)`, then `kind(1) ‖ length(1) ‖
@@ -24,7 +24,10 @@ import * as WrappedDek from "./WrappedDek.ts"
 /** The fields that can be read without a KEK. */
 export interface Slotted {
   readonly slots: ReadonlyArray<KeySlot.KeySlot>
-  /** A removed KEK could once open this key. Anyone with that KEK and an old copy can recover the key. */
+  /**
+   * True if this key was once wrapped for a KEK that has since been removed. Anyone with that KEK and an old
+   * copy of the data can recover the key.
+   */
   readonly isExposed: boolean
 }
 
@@ -102,7 +105,7 @@ export function decode(wrapped: Uint8Array): Decoded<Opened> {
   return reader.end({ publicKey, slots, isExposed, wrapped: wrappedKeys })
 }
 
-/** Derives the key pair of the header. Deriving it requires the data key. */
+/** Derives the header's key pair from the data key and the slots. */
 const pairOf = (dek: DataKey, slots: ReadonlyArray<KeySlot.KeySlot>) => {
   const salt = Buffer.from(slots.map(({ publicKey }) => publicKey).join(""), "hex")
   return KeySlot.privateKeyOf(new Uint8Array(hkdfSync("sha256", dek.material, salt, use, keyBytes)))

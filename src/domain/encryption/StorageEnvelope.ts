@@ -40,7 +40,7 @@ export function seal(options: SealOptions, value: Uint8Array): Buffer {
   return sealed
 }
 
-/** Seals into `out` at `from`. With `Value.allocate`, a value needs only one buffer. */
+/** Seals `value` into `out` at offset `from`. Use it with `Value.allocate` to avoid a second buffer. */
 export function sealInto(out: Buffer, from: number, options: SealOptions, value: Uint8Array): void {
   const { key } = options
   invariant(key.purpose === "storage", "a value is sealed under a storage data key")

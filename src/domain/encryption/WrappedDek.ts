@@ -56,7 +56,7 @@ export function unwrap(
   if (sealed.length === 0) return refuse(identity, "truncated")
   if (sealed[0] !== version) return refuse(identity, "badVersion")
   if (sealed.length < bytes) return refuse(identity, "truncated")
-  // Version 1 has a fixed length. With extra bytes, the last 16 are no longer the original tag.
+  // Version 1 has a fixed length, so extra bytes mean that the wrapped key was altered.
   if (sealed.length > bytes) return refuse(identity, "tagMismatch")
   const ciphertextFrom = 1 + Nonce.bytes
   const nonce = sealed.subarray(1, ciphertextFrom)

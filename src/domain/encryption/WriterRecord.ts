@@ -2,8 +2,8 @@
  * The encoding of the writer registry: records in the table `writers`, and a part of every snapshot
  * (SPEC §6, §8, §16).
  *
- * The table has one record per writer and one per row, because a registration changes at most one of each.
- * {@link changed} returns those records. Every record is checksummed together with its key.
+ * The table has one record per writer and one per row, because a registration changes at most one writer and
+ * one row. {@link changed} returns the changed records. A record's checksum also covers its key.
  * Proof: `WriterRecord.test.ts`.
  *
  * Shapes:
@@ -34,7 +34,7 @@ const version = 0x01
 const prefixes = { writer: 0x01, row: 0x02 } as const
 const rowBytes = 26
 
-/** Returns the records to write to turn `before` into `after`, a later state of the same registry. */
+/** Returns the records that differ between `before` and `after`, a later state of the same registry. */
 export function changed(
   groupId: GroupId,
   before: WriterRegistry.WriterRegistry,

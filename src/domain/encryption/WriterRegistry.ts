@@ -1,9 +1,9 @@
 /**
- * Maps writers to their ids, and records the epochs that each has used under each raft data key (SPEC §6).
+ * Maps writers to their ids, and records each writer's epochs under each raft data key (SPEC §6).
  *
- * Two openings must never hold the same epoch under one data key. If a different opening registers an epoch
- * that has not increased, its disk was restored or cloned, and the registration is rejected. Releases that
- * build nonces from the writer id, the epoch and a counter also rely on this rule.
+ * Two openings (runs of a node) must never hold the same epoch under one data key. A new opening must
+ * therefore register a higher epoch. If it does not, its disk was restored or cloned, and the registration is
+ * rejected. This rule also protects releases that build nonces from the writer id, the epoch and a counter.
  *
  * Writer ids are allocated in log order, and an id never belongs to two identities. The registry is
  * replicated and pure: a rejection is an outcome and changes nothing.
@@ -46,7 +46,7 @@ export interface WriterRegistry {
 
 /** The result of a registration. The last two outcomes are rejections and change nothing. */
 export type RegisterOutcome =
-  /** A registration on behalf of another node, which now has this writer id or already had it. */
+  /** The registration was on behalf of another node. `writerId` is that node's new or existing id. */
   | { readonly _tag: "Allocated"; readonly writerId: WriterId }
   /** The writer registered its first epoch under this data key. */
   | { readonly _tag: "Inserted"; readonly writerId: WriterId }
@@ -117,7 +117,7 @@ export function register(registry: WriterRegistry, registration: Registration): 
     : transition(registry, { _tag: "LocalEpochRollback", writerId, lastEpoch: row.lastEpoch })
 }
 
-/** Returns true if an epoch has passed the mark at which the leader rotates the raft key automatically. */
+/** Returns true if any writer's epoch is high enough that the leader must rotate the raft key. */
 export const needsRotation = (registry: WriterRegistry, raftKeyId: KeyId): boolean =>
   registry.rows.some(
     ({ keyId, lastEpoch }) => keyId === raftKeyId && lastEpoch > Limits.epochRotationMark

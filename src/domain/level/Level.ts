@@ -2,7 +2,7 @@
  * The level of a cluster: the formats that all of its members can read (SPEC §15).
  *
  * A format that an earlier release cannot read is proposed only once the cluster has reached the level that
- * introduced it. A log entry raises the level after every member has confirmed its support. From then on, an
+ * introduced it. A log entry raises the level after every member has confirmed its support. After that, an
  * earlier release rejects the data directory (`FormatVersionUnknown`). A level cannot be lowered.
  * Proof: `Level.test.ts`, `test/e2e/Upgrade.test.ts`.
  *
@@ -26,52 +26,54 @@ import { ByteReader, type Decoded } from "../bytes/ByteReader.ts"
 import { ByteWriter } from "../bytes/ByteWriter.ts"
 import * as PinTable from "../peer/PinTable.ts"
 
-/** The level of a cluster that was never raised, and of every directory of the first release. */
+/**
+ * The lowest level. It applies to clusters that were never upgraded and to the first release's directories.
+ */
 export const first = 1
 /** The newest level whose formats are final. New clusters start at it, and `upgrade finish` reaches it. */
 export const newest = 10
 /**
- * The level whose formats are still changing. Only tests reach it (`LevelLimit`), because a later commit may
- * be unable to read it. It equals {@link newest} while no level is open.
+ * The level whose formats are still changing. Only tests use it (`LevelLimit`), because later versions of the
+ * code might be unable to read its data. If no level is in development, `open` equals {@link newest}.
  */
 export const open = 11
 /**
- * Every release that reads a level above 1 reads all levels up to this one. A member of a cluster above level
- * 1 therefore need not confirm its support for them.
+ * Every release that supports level 2 also supports all levels up to this one. So once a cluster is at level
+ * 2, its members need not confirm their support for these levels.
  */
 export const commonToPinned = 9
-/** From this level on, members have pins. */
+/** At this level or higher, members have pins. */
 export const pinned = 2
-/** From this level on, the state records which clients have access. */
+/** At this level or higher, the state records which clients have access. */
 export const accessible = 3
-/** From this level on, the state records the cluster key's data key, and the role `backup` exists. */
+/** At this level or higher, the cluster key can be renewed, and the role `backup` exists. */
 export const renewable = 4
-/** From this level on, the state can be rewritten. */
+/** At this level or higher, the state can be rewritten. */
 export const resealable = 5
-/** From this level on, KEKs have slots. */
+/** At this level or higher, KEKs have slots. */
 export const slotted = 6
-/** From this level on, the small results of a session share one record. */
+/** At this level or higher, the small results of a session share one record. */
 export const gathered = 7
-/** From this level on, the log stores a large entry in pieces. */
+/** At this level or higher, the log stores a large entry in pieces. */
 export const pieced = 8
-/** From this level on, changes are kept for watchers, and keys can expire with leases. */
+/** At this level or higher, changes are kept for watchers, and keys can expire with leases. */
 export const watchable = 9
-/** From this level on, members seal their own keys, and a member's pin can change. */
+/** At this level or higher, members seal their own keys, and a member's pin can change. */
 export const sealedKeys = 10
 
-/** From this level on, a grant records which cluster key its client uses. */
+/** At this level or higher, a grant records which cluster key its client uses. */
 export const seenKeys = 10
 
 /**
- * From this level on, a cluster that has had access control stays closed after its last grant is removed, and
- * the leases of a removed client end within a minute.
+ * At this level or higher, removing the last grant does not reopen the cluster to local users. Also, the
+ * leases of a removed client end within a minute.
  */
 export const closable = 10
 
-/** From this level on, the state records when data keys were created. */
+/** At this level or higher, the state records when data keys were created. */
 export const datedKeys = 11
 
-/** From this level on, a new leader knows the remaining time of each lease. */
+/** At this level or higher, a new leader knows the remaining time of each lease. */
 export const timedLeases = 11
 
 /** Returns the levels from `level` to `last`, inclusive. */

@@ -1,9 +1,9 @@
 /**
  * Decides whether a change of the membership is allowed, and which log entry makes it (SPEC §15).
  *
- * The leader decides from its applied state and the progress of the other members; nothing here waits or
- * proposes. A change always leaves a reachable majority. A wiped node is never mistaken for the member that
- * it used to be. A node gets its vote only after it has received the log.
+ * The leader decides from its applied state and the progress of the other members. This module neither waits
+ * nor proposes. After a change, a majority of the voters is always reachable. A wiped node is never mistaken
+ * for the member that it used to be. A node becomes a voter only after it has received the log.
  * Proof: `test/domain/members/Administration.test.ts`.
  */
 import * as Result from "effect/Result"
@@ -27,9 +27,9 @@ export interface Facts {
   readonly isReachable: (id: MemberId) => boolean
   /** Whether the cluster has DEKs, which every member must be able to use. */
   readonly isEncrypted: boolean
-  /** How many committed entries a learner may lack when it is promoted. */
+  /** The maximum number of committed entries that a learner can be missing and still be promoted. */
   readonly lagMax: number
-  /** The pin of the joining node, once it has reported it. Only used if the members have pins. */
+  /** The pin that the joining node has reported, if any. It is used only if the members have pins. */
   readonly newcomerPin?: Pin | undefined
 }
 
@@ -42,7 +42,7 @@ export interface Proposal {
 /** The entry to propose, or `Done` if the change has already been made. */
 export type Step = Proposal | { readonly _tag: "Done"; readonly member: Member }
 
-/** A node to add, with its introduction if it has sent one. */
+/** A node to add. `introduction` is its request to join, if it has sent that request. */
 export interface Newcomer {
   readonly nodeName: NodeName
   readonly address: Endpoint.Endpoint
@@ -160,7 +160,7 @@ const findMember = (
   return Result.fail(new Errors.MemberUnknown({ nodeName, members: names }))
 }
 
-/** Without an introduction, the node is assumed to have the member's incarnation. */
+/** Returns how the node differs from the member. Without an introduction, only the address is compared. */
 function differenceOf(
   member: Member,
   { address, introduction }: Newcomer

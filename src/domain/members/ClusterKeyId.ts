@@ -1,6 +1,6 @@
 /**
- * Finds the storage DEK from which the cluster key is derived. Clients recognize the cluster by that key
- * (SPEC §21).
+ * Finds the storage DEK from which the cluster key is derived. Clients use the cluster key to recognize the
+ * cluster (SPEC §21).
  *
  * Proof: `ClusterKeyId.test.ts`.
  */
@@ -16,7 +16,10 @@ export const storageKeysOf = ({ keys }: SidecarState): ReadonlyArray<WrappedKey>
     .filter(({ purpose }) => purpose === "storage")
     .toSorted((a, b) => a.createdIndex - b.createdIndex)
 
-/** Returns the first storage DEK until the cluster key is renewed, and `undefined` before there are DEKs. */
+/**
+ * Returns the id of the DEK from which the cluster key is derived. Until a renewal, this is the first storage
+ * DEK. Returns `undefined` if the cluster has no DEKs.
+ */
 export const clusterKeyIdOf = (
   { clusterKeyId }: Pick<Members, "clusterKeyId">,
   sidecar: SidecarState
@@ -24,13 +27,16 @@ export const clusterKeyIdOf = (
 
 /** The names of the clients that would be locked out if an older storage DEK were retired. */
 export interface Locked {
-  /** These clients' access files name the fingerprint that is derived from that DEK. */
+  /** The clients whose access files name the fingerprint derived from the older DEK. */
   readonly recorded: ReadonlyArray<string>
-  /** Nothing is recorded about these clients, so their access files may name that fingerprint. */
+  /** The clients whose fingerprint is not recorded. Their access files might name the old fingerprint. */
   readonly unrecorded: ReadonlyArray<string>
 }
 
-/** `keyId` must not be the DEK of the current cluster key, which every client needs. */
+/**
+ * Lists the clients that still need this DEK. Do not pass the current cluster key's DEK, which every client
+ * needs.
+ */
 export function lockedWithout(
   members: Pick<Members, "access" | "clusterKeyId">,
   sidecar: SidecarState,
@@ -39,7 +45,7 @@ export function lockedWithout(
   const storageKeys = storageKeysOf(sidecar).map(({ id }) => id)
   const current = clusterKeyIdOf(members, sidecar)
   if (current === undefined || !storageKeys.includes(keyId)) return { recorded: [], unrecorded: [] }
-  // The cluster key is only renewed to newer DEKs, so it was never derived from a DEK after the current one.
+  // A renewal always moves to a newer DEK, so only DEKs older than the current one can have been in use.
   const wasMaybeKnown = storageKeys.indexOf(keyId) < storageKeys.indexOf(current)
   const grants = [...members.access.values()]
   const namesOf = (isLocked: (seen: SeenKeys.SeenKeys | undefined) => boolean) =>

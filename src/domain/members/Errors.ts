@@ -1,6 +1,6 @@
 /**
- * The reasons why a change of the membership is rejected (SPEC §15). After each of them except
- * `LearnerLagging`, nothing was proposed and nothing has changed.
+ * The reasons why a membership change is rejected (SPEC §15). Except for `LearnerLagging`, each error means
+ * that nothing was proposed and nothing has changed.
  *
  * Each message says what to do next. Proof: `test/domain/members/Administration.test.ts`.
  */
@@ -19,7 +19,7 @@ export class MemberUnknown extends Schema.TaggedError<MemberUnknown>()("MemberUn
   }
 }
 
-/** Either no node or several nodes with this name are waiting to be accepted. */
+/** The name matches no waiting node, or more than one waiting node. */
 export class NewcomerUnknown extends Schema.TaggedError<NewcomerUnknown>()("NewcomerUnknown", {
   nodeName: NodeName,
   /** The member ids of the nodes that claim this name. */
@@ -78,7 +78,7 @@ export class NodeAtAnotherAddress extends Schema.TaggedError<NodeAtAnotherAddres
   }
 }
 
-/** A cluster without voters could never commit anything again. */
+/** The last voter cannot be removed, because a cluster without voters could never commit again. */
 export class LastVoter extends Schema.TaggedError<LastVoter>()("LastVoter", {
   nodeName: NodeName
 }) {
@@ -97,7 +97,7 @@ export class QuorumWouldBeLost extends Schema.TaggedError<QuorumWouldBeLost>()(
   }
 }
 
-/** The membership is changed one step at a time. */
+/** Another membership change is in progress. The cluster makes only one change at a time. */
 export class MembershipChangeInProgress extends Schema.TaggedError<MembershipChangeInProgress>()(
   "MembershipChangeInProgress",
   {}
@@ -110,7 +110,7 @@ export class MembershipChangeInProgress extends Schema.TaggedError<MembershipCha
 /** The learner is too far behind to be promoted. It stays a learner and keeps catching up. */
 export class LearnerLagging extends Schema.TaggedError<LearnerLagging>()("LearnerLagging", {
   nodeName: NodeName,
-  /** Committed entries that the learner is not known to have. */
+  /** The number of committed entries that the learner has not acknowledged. */
   lag: Schema.Int,
   lagMax: Schema.Int
 }) {
@@ -147,7 +147,7 @@ export class PeerNotEncryptionCapable extends Schema.TaggedError<PeerNotEncrypti
   }
 }
 
-/** The node could not get a writer id, without which it could never lead (SPEC §6). */
+/** The node could not get a writer id, which it needs in order to become leader (SPEC §6). */
 export class PeerNotRegistered extends Schema.TaggedError<PeerNotRegistered>()(
   "PeerNotRegistered",
   { nodeName: NodeName, reason: Schema.Literals(["WriterIdsExhausted", "KeyUnknown"]) }
@@ -163,7 +163,7 @@ const registrationAdvice = {
   KeyUnknown: "the raft key is no longer known; try again"
 } as const
 
-/** The leader is unchanged, or a different member was elected. */
+/** The leadership transfer failed: the leader is unchanged, or a different member was elected. */
 export class LeadershipTransferFailed extends Schema.TaggedError<LeadershipTransferFailed>()(
   "LeadershipTransferFailed",
   { nodeName: NodeName, reason: Schema.Literals(["inProgress", "timedOut", "anotherLeads"]) }

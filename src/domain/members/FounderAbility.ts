@@ -2,8 +2,8 @@
  * What a founding node announces in its introduction: the newest level that it can read, and the id of its
  * KEK (SPEC §15).
  *
- * The announcement follows the `+` of the software version, where earlier releases ignore it. The id of a KEK
- * is derived from its public half, so it reveals nothing. Proof: `test/domain/members/Founding.test.ts`.
+ * The announcement follows the `+` of the software version, where earlier releases ignore it. The KEK's id is
+ * derived from its public key, so the id reveals no secret. Proof: `test/domain/members/Founding.test.ts`.
  *
  * Shape: `VERSION+LEVEL` or `VERSION+LEVEL.KEK`, `KEK` being 16 hexadecimal digits.
  */
@@ -16,7 +16,7 @@ export interface FounderAbility {
   readonly kekId: string | undefined
 }
 
-/** The ability that is assumed for a node that announces none. */
+/** The default for a node that announces no ability. */
 export const unsaid: FounderAbility = { level: Level.watchable, kekId: undefined }
 
 const shape = /\+(\d{1,3})(?:\.([0-9a-f]{16}))?$/
@@ -28,7 +28,10 @@ export const kekIdOf = (publicKey: string): string =>
 export const format = (version: string, { kekId, level }: FounderAbility): string =>
   `${version}+${level}${kekId === undefined ? "" : `.${kekId}`}`
 
-/** Returns `undefined` for a node that has no node key to present, or that runs an earlier release. */
+/**
+ * Returns `undefined` if the node announced no ability, because it has no node key or runs an earlier
+ * release.
+ */
 export function parse(softwareVersion: string): FounderAbility | undefined {
   const [, level, kekId] = shape.exec(softwareVersion) ?? []
   return level === undefined ? undefined : { level: Number(level), kekId }

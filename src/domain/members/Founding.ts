@@ -1,8 +1,8 @@
 /**
  * The state of a cluster's founder while it waits for the other nodes of its bootstrap list (SPEC §3, §15).
  *
- * The state is immutable. A cluster is founded only after every listed node has introduced itself, and never
- * with the same data directory twice. Proof: `Founding.test.ts`.
+ * The state is immutable. A cluster is founded only after every listed node has introduced itself. No two of
+ * these nodes can have copies of the same data directory. Proof: `Founding.test.ts`.
  */
 import type { WriterIdentity } from "../encryption/WriterIdentity.ts"
 import type { MemberId, NodeName, Pin, Term } from "../Ids.ts"
@@ -12,13 +12,15 @@ import type { Introduction } from "../peer/Introduction.ts"
 import * as FounderAbility from "./FounderAbility.ts"
 import type { Member } from "./Member.ts"
 
-/** The term of the first entries. It has no leader, because the first election is for a later term. */
+/**
+ * The term of the founding entries. This term has no leader, because the first election uses a later term.
+ */
 export const term = 1 as Term
 
 export interface Founding {
   readonly list: BootstrapList.BootstrapList
   readonly founder: Founder
-  /** The other nodes, each with the latest introduction under its name. */
+  /** The latest introduction from each of the other nodes, by name. */
   readonly introduced: ReadonlyMap<NodeName, Introduced>
 }
 
@@ -49,7 +51,7 @@ export function introduce(
     answer: { _tag: "Refused", reason } as const
   })
   const waiting = { _tag: "Waiting", leader: undefined } as const
-  // This node wants to join, not to found. It must wait until the cluster exists and has a leader.
+  // The node is joining, not founding, so it must wait until the cluster exists and has a leader.
   if (listDigest === undefined) return { founding, answer: waiting }
   const isListed = list.some((entry) => entry.nodeName === nodeName)
   if (listDigest !== BootstrapList.digestOf(list) || !isListed) return refuse("otherBootstrapList")
@@ -85,8 +87,9 @@ export const levelOf = ({ founder, introduced }: Founding, own: number): number 
   )
 
 /**
- * Returns why the cluster cannot begin sealed: some nodes have no KEK or a different KEK, and would halt at
- * the first entries. Returns `undefined` if all nodes have the same KEK, or none has a KEK.
+ * Returns an error message if the founding nodes disagree about the KEK, because a node with a missing or
+ * different KEK would halt at the first entries. Returns `undefined` if all nodes have the same KEK, or if no
+ * node has a KEK.
  */
 export function kekConflict({ founder, introduced }: Founding): string | undefined {
   const own = founder.ability?.kekId
@@ -113,8 +116,9 @@ export function kekConflict({ founder, introduced }: Founding): string | undefin
 }
 
 /**
- * Returns the first voters, with the ids 1, 2, … in list order, or `undefined` while a node is missing. They
- * get pins only if all of them have presented a key, because members with pins reject a member without one.
+ * Returns the first voters, with the ids 1, 2, … in list order. Returns `undefined` while a node is missing.
+ * The voters get pins only if every voter has presented a key, because pinned members reject unpinned
+ * members.
  */
 export function voters(founding: Founding): ReadonlyArray<Member> | undefined {
   const { founder, introduced, list } = founding

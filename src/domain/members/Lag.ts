@@ -1,14 +1,16 @@
 /**
- * A member's lag: the number of committed entries that the member is not known to have (SPEC §15).
+ * A member's lag: the number of committed entries that the member has not acknowledged (SPEC §15).
  *
  * Proof: `test/domain/members/Lag.test.ts`.
  */
 
 /** A log that reaches beyond the commit index has a lag of 0. */
-export const of = (position: { readonly commitIndex: number; readonly lastIndex: number }): number =>
-  Math.max(0, position.commitIndex - position.lastIndex)
+export const of = (position: {
+  readonly commitIndex: number
+  readonly lastIndex: number
+}): number => Math.max(0, position.commitIndex - position.lastIndex)
 
-/** Returns the lag as seen from outside: behind the highest commit index that any member has reported. */
+/** Returns the lag relative to the highest commit index that any member has reported. */
 export const among = (
   statuses: ReadonlyArray<{ readonly commitIndex: number }>,
   { lastIndex }: { readonly lastIndex: number }

@@ -1,6 +1,5 @@
 /**
- * A member of the group in the replicated state: which node has this member id, and its address
- * (SPEC §3, §15).
+ * The replicated record of one member: its id, its node identity and its address (SPEC §3, §15).
  *
  * Each member has exactly one encoding, because replicas compare their states byte by byte.
  * Proof: `test/domain/members/MembersRecord.test.ts`.

@@ -3,8 +3,8 @@
  * the clients that have access (SPEC §8, §15, §21).
  *
  * The value is immutable and computed from the log alone, so all replicas agree at the same index. A member
- * id is never reused, and no two members share a name. The configuration always equals the one that the Raft
- * core computes from the same entry.
+ * id is never reused, and no two members share a name. The configuration always equals the Raft core's
+ * configuration at the same entry.
  * Proof: `test/domain/members/Members.test.ts`.
  */
 import * as Access from "../grants/Access.ts"
@@ -26,12 +26,14 @@ export interface Members {
   readonly configuration: Membership.Membership
   readonly byId: ReadonlyMap<MemberId, Member>
   readonly nextMemberId: MemberId
-  /** The level of the cluster, which every member can read. */
+  /** The level of the cluster. Every member supports the formats of this level. */
   readonly level: number
   readonly access: Access.Access
-  /** Are local users rejected although no client has access? Always false below `Level.closable`. */
+  /**
+   * If true, local users are rejected even when no client has access. Always false below `Level.closable`.
+   */
   readonly isClosed: boolean
-  /** Was the cluster sealed before its first write? Always false below `Level.closable`. */
+  /** True if the cluster was encrypted before its first write. Always false below `Level.closable`. */
   readonly isSealedFromStart: boolean
   /** The DEK from which the cluster key is derived (SPEC §21); 0 means the first storage DEK. */
   readonly clusterKeyId: KeyId
@@ -82,7 +84,7 @@ export const changeOf = (
   context: MembersContext.encode(descriptions)
 })
 
-/** The founding of a cluster: one change for each of its first voters, in order. */
+/** Returns the changes that found a cluster: one change for each initial voter, in order. */
 export const founding = (
   voters: ReadonlyArray<Member>
 ): ReadonlyArray<MembershipChange.MembershipChange> =>
@@ -154,7 +156,7 @@ export function raised(
   }
 }
 
-/** Derives the cluster key from this storage DEK from now on. The caller checks that the DEK exists. */
+/** Makes this storage DEK the source of the cluster key. The caller must check that the DEK exists. */
 export function renewed(
   members: Members,
   clusterKeyId: KeyId
@@ -206,7 +208,10 @@ function openAccess(members: Members): ReturnType<typeof accessed> {
   return { outcome: { _tag: "Applied" }, members: { ...members, isClosed: false } }
 }
 
-/** Checks a description. An existing member may change its address, and from `Level.sealedKeys` its pin. */
+/**
+ * Validates a member's description. An existing member can change its address. At `Level.sealedKeys` or
+ * higher, it can also change its pin.
+ */
 function descriptionRefusalOf(
   { level, nextMemberId }: Members,
   rows: ReadonlyMap<MemberId, Member>,

@@ -4,7 +4,7 @@
  *
  * Shape: empty if it describes no member; otherwise `version ‖ count(2)`, then each member (`Member`),
  * ascending by id. Version 0x01 has no pins, and version 0x02 has pins. Below `Level.pinned`, version 0x02 is
- * rejected, just as the releases that do not know it reject it.
+ * rejected, to match the behaviour of earlier releases.
  * Proof: `test/domain/members/MembersRecord.test.ts`.
  */
 import * as Result from "effect/Result"

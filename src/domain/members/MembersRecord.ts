@@ -1,8 +1,8 @@
 /**
  * Encodes the members as records of the table `members`, which is part of every snapshot (SPEC §8, §16).
  *
- * The configuration and each member have separate records, because most changes touch one member. A lost
- * record is detected as corruption, and never read as a member that did not exist.
+ * The configuration and each member have separate records, because most changes touch one member. A missing
+ * record is reported as corruption. It never looks as if the member did not exist.
  * Proof: `test/domain/members/MembersRecord.test.ts`.
  *
  * Each value is a {@link Record}, checksummed together with its key:

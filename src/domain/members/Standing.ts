@@ -1,8 +1,9 @@
 /**
- * A member's answer when another member asks about a node that it does not know (SPEC §9).
+ * The answer to the question "is this node a member?". A member asks its peers when it meets an unknown node
+ * (SPEC §9).
  *
- * `removed` is final even if the answering member is behind, because an id is never reused. `unknown` means
- * that the id or the key may be newer than that member's state.
+ * The answer `removed` is final even if the peer is behind, because ids are never reused. The answer
+ * `unknown` means that the node's id or key might be newer than the peer's state.
  * Proof: `test/domain/members/Standing.test.ts`.
  */
 import type { Incarnation, MemberId, Pin } from "../Ids.ts"
@@ -26,7 +27,10 @@ export function standingOf(
   return row.pin === pin ? "member" : "unknown"
 }
 
-/** One `removed` overrides every `member`, which may be outdated. Returns `undefined` if no member knows. */
+/**
+ * Combines the peers' answers. A single `removed` wins, because a `member` answer might be outdated. Returns
+ * `undefined` if no peer knows the node.
+ */
 export function agreed(
   answers: ReadonlyArray<Standing | undefined>
 ): "member" | "removed" | undefined {

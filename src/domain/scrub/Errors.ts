@@ -35,7 +35,7 @@ export class ScrubHeldUp extends Schema.TaggedError<ScrubHeldUp>()("ScrubHeldUp"
   }
 }
 
-/** The new files would not fit beside the old ones. */
+/** The disk has no room for the new files in addition to the old files. */
 export class ScrubSpaceLow extends Schema.TaggedError<ScrubSpaceLow>()("ScrubSpaceLow", {
   nodeName: NodeName,
   neededBytes: Schema.Int,
@@ -55,7 +55,7 @@ const failures = {
     "writes arrive faster than its disk can copy them; run the command again when the load is lower"
 } as const
 
-/** The scrub did not finish. At least one of the two files in use is still the old file. */
+/** The scrub did not finish. The node still uses its old log file, its old state file, or both. */
 export class ScrubNotDone extends Schema.TaggedError<ScrubNotDone>()("ScrubNotDone", {
   nodeName: NodeName,
   reason: Schema.Literals(["behind", "disk", "inProgress", "outpaced"]),

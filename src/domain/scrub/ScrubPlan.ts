@@ -1,8 +1,8 @@
 /**
- * Plans a scrub: which members scrub their files, in which order, and what prevents it (SPEC §18).
+ * Plans a scrub: which members scrub their files, and in which order (SPEC §18).
  *
- * There is no plan while a member still needs entries that the others would discard, or while a disk lacks
- * room for the new files. Proof: `test/domain/scrub/ScrubPlan.test.ts`.
+ * Planning fails if a member still needs entries that the others would discard, or if a disk has no room for
+ * the new files. Proof: `test/domain/scrub/ScrubPlan.test.ts`.
  */
 import * as Result from "effect/Result"
 import type { LogIndex, MemberId, NodeName } from "../Ids.ts"
@@ -11,13 +11,13 @@ import { ScrubHeldUp, ScrubSpaceLow, ScrubTooEarly } from "./Errors.ts"
 
 /** A member's report on its own files. */
 export interface Readiness {
-  /** Both files were scrubbed after the cutover, or have never held plaintext. */
+  /** True if the log and the state were both scrubbed after the cutover, or have never held plaintext. */
   readonly isClean: boolean
   /** An estimate of the space that the new files need beside the old files. */
   readonly neededBytes: number
   /** The free space beyond the node's reserve. */
   readonly freeBytes: number
-  /** When the member last served a snapshot file. It is absent if it has served none since it started. */
+  /** When the member last served a snapshot file. Absent if it has not served a snapshot since it started. */
   readonly savedAtMillis?: number
 }
 
@@ -50,7 +50,7 @@ export interface WrittenAnew {
   readonly state: LogIndex | undefined
 }
 
-/** `sealedSince` is the index from which the state has held nothing that a scrub must remove. */
+/** `sealedSince` is the index since which the state has held no plaintext. */
 export const isClean = (
   { log, state }: WrittenAnew,
   { cutoverIndex, sealedSince }: { readonly cutoverIndex: LogIndex; readonly sealedSince: LogIndex }
@@ -66,11 +66,14 @@ export function lastSavedOf(members: ReadonlyArray<Seen>): number | undefined {
   return times.length === 0 ? undefined : Math.max(...times)
 }
 
-/** Returns the last index that a scrub discards. Entries up to it are plaintext or under an old raft key. */
+/**
+ * Returns the last index that a scrub discards. The discarded entries are plaintext or sealed under an old
+ * raft key.
+ */
 export const forgottenThrough = (cutoverIndex: LogIndex, raftKeySince: LogIndex): LogIndex =>
   cutoverIndex === 0 ? cutoverIndex : Position.larger(cutoverIndex, raftKeySince)
 
-/** The leader goes last, so it transfers leadership only once, and to a member that is already scrubbed. */
+/** Orders the members with the leader last, so that leadership moves only once, to a scrubbed member. */
 export function planOf(
   members: ReadonlyArray<Seen>,
   {

@@ -1,8 +1,8 @@
 /**
  * Checks that the newest snapshot and the sidecar agree about the cutover (SPEC §17).
  *
- * A single index decides which entries are sealed. If the snapshot that a node would restore from and the
- * state that it runs on name different indices, the node would misread some entry.
+ * The cutover index alone decides which entries are sealed. If a node's snapshot and its current state had
+ * different cutover indices, the node would misread some entries.
  * Proof: `CutoverDivergence.test.ts`, over all small positions.
  */
 import { EnvelopeCutoverDivergence } from "../encryption/Errors.ts"

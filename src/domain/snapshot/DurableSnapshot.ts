@@ -2,8 +2,8 @@
  * Describes the newest snapshot to the Raft core: the position and the configuration of the durable state.
  * The durable state *is* the snapshot, and its rows are read only when it is sent (SPEC §16).
  *
- * The position and the configuration must be from the same point in time, so both are read from one reader
- * in one turn. Proof: `SnapshotCheck.test.ts`.
+ * The position and the configuration must be from the same point in time, so both are read from the same
+ * reader without yielding. Proof: `SnapshotCheck.test.ts`.
  */
 import * as Result from "effect/Result"
 import * as ReplicatedState from "../apply/ReplicatedState.ts"

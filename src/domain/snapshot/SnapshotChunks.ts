@@ -8,7 +8,7 @@
 import { behind, type Row, type StateReader, type Table } from "../state/StateTransaction.ts"
 import { SnapshotEncoder, type SnapshotOf, tablesInOrder } from "./SnapshotStream.ts"
 
-/** The size of one read. The count limits small rows, and the bytes limit large rows. */
+/** The size of one read. `limit` bounds a read of small rows, and `bytesMax` bounds a read of large rows. */
 const page = { limit: 1024, bytesMax: 256 * 1024 } as const
 
 export const tablesOfFile = tablesInOrder.filter((table) => table !== "history")
@@ -23,7 +23,9 @@ export class SnapshotChunks {
   private last: Uint8Array | undefined = undefined
   private state: "header" | "rows" | "ended" = "header"
 
-  /** A snapshot file omits the watch history, because watchers must read a restored cluster from scratch. */
+  /**
+   * A snapshot file omits the watch history, because after a restore watchers must reread the store anyway.
+   */
   constructor(reader: StateReader, of: SnapshotOf, { isForFile = false } = {}) {
     this.reader = reader
     this.tables = [...(isForFile ? tablesOfFile : tablesInOrder)]

@@ -2,7 +2,7 @@
  * The format of a snapshot file, which is stored outside the cluster (SPEC §16). It is the snapshot stream,
  * encrypted under a key that is generated for the file.
  *
- * The state holds the names of keys in plaintext, but a copy that leaves the machines must not. Frames are
+ * The state stores key names as plaintext, but a copy that leaves the cluster must hide them. Frames are
  * numbered and the last frame is marked, so no frame can be dropped, moved or taken from another file. A file
  * without its last frame is never accepted as complete, and no bytes are used before their tag has verified.
  * Proof: `SnapshotFile.test.ts`.
@@ -91,7 +91,7 @@ const slotsOf = ({ origin: { proofs, signature }, slot }: Head): ReadonlyArray<S
   return slots
 }
 
-/** A release that cannot read the level then reports an unknown version instead of a damaged file. */
+/** The version equals the level, so that an older release reports an unknown version, not a damaged file. */
 const versionOf = (level: number): number => (level < Level.sealedKeys ? firstVersion : level)
 
 const isKnown = (version: number): boolean =>
@@ -113,7 +113,7 @@ function encodeHead(head: Head): Buffer {
   return writer.done()
 }
 
-/** Returns the bytes that proofs and the signature cover: the head, encoded without either of them. */
+/** Returns the bytes to authenticate: the head, encoded without its proofs and its signature. */
 export const provable = (head: Head): Buffer =>
   encodeHead({ ...head, origin: SnapshotProof.unknown })
 

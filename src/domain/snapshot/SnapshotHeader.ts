@@ -1,10 +1,10 @@
 /**
  * The header of a snapshot: its applied index, and the index at which the log was cut over (SPEC §16).
  *
- * A node that installs a snapshot must know from which index entries are sealed before it applies the next
- * entry. v1 has no cutover field and is written before the cutover; v2 is written after it. Snapshots from
- * before and after the cutover therefore never look alike. Fields that a newer release adds are never
- * mistaken for the body. Proof: `SnapshotHeader.test.ts`.
+ * A node that installs a snapshot must know the cutover index before it applies the next entry. Version 1 has
+ * no cutover field and is written before the cutover. Version 2 is written after the cutover, so the two
+ * kinds of snapshot cannot be confused. Header fields that a newer release adds are never mistaken for the
+ * body. Proof: `SnapshotHeader.test.ts`.
  *
  * Shapes: v1 `"SEALSNP1" ‖ ceiling(8)`, 16 bytes; v2 `"SEALSNP2" ‖ length(2) ‖ ceiling(8) ‖ cutover(8)`,
  * 26 bytes. The length counts the fields that follow it: 16, or more if a newer release added fields, which
@@ -20,7 +20,7 @@ import { SnapshotCorrupted, SnapshotVersionUnknown } from "./Errors.ts"
 export interface SnapshotHeader {
   /** The applied index of the snapshot; at least 1. */
   readonly ceiling: LogIndex
-  /** The cutover index, at most `ceiling`; 0 = not cut over, and version 1. */
+  /** The cutover index, at most `ceiling`. It is 0 before the cutover, which selects version 1. */
   readonly cutover: LogIndex
 }
 

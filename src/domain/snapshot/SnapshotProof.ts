@@ -1,17 +1,19 @@
 /**
  * Authenticates the origin of a snapshot file (SPEC §16).
  *
- * The slots of a cluster are public keys, so anyone who can read a backup can encrypt a forged file for them.
- * A *proof* requires a KEK. It is HMAC-SHA-256 of the file's head (`SnapshotFile.provable`) under
- * HKDF-SHA-256 of the KEK, with the info `sealog/snapshot-proof`. No node holds a recovery key, so a file has
- * no proof for it. The *signature* covers that case. It signs the same bytes with the cluster's Ed25519 key,
- * and is verified with the fingerprint in the clients' access files.
+ * The slots of a cluster are public keys, so anyone who can read a backup can encrypt a forged file for those
+ * slots. A *proof* prevents this, because creating a proof requires a KEK. The proof is HMAC-SHA-256 of the
+ * file's head (`SnapshotFile.provable`) under HKDF-SHA-256 of the KEK, with the info `sealog/snapshot-proof`.
+ *
+ * No node holds a recovery key, so a file has no proof that a recovery key can check. The file therefore also
+ * has a *signature* of the same bytes, made with the cluster's Ed25519 key. The signature is verified against
+ * the fingerprint in the clients' access files.
  *
  * The head contains the file's wrapped key, and every frame is sealed under that key with the head's digest
  * in its AAD. Proof and signature therefore protect the whole file against anyone who cannot decrypt it.
  *
- * The time of a comparison does not reveal where two proofs differ. The signed bytes begin with the name of
- * the format, so that the signature cannot be reused in TLS or in a certificate.
+ * Proofs are compared in constant time. The signed bytes begin with the name of the format, so that the
+ * signature cannot be reused in TLS or in a certificate.
  * Proof: `SnapshotProof.test.ts`, `test/security/ForgedSnapshot.test.ts`.
  *
  * Shape of the signature: `publicKey(32) ‖ signature(64)`.
@@ -37,7 +39,7 @@ export interface Origin {
   readonly signature?: Uint8Array
 }
 
-/** The origin of a plaintext file, and of a file from a release that wrote no proofs. */
+/** An origin without proofs. Plaintext files have this origin, as do files from releases without proofs. */
 export const unknown: Origin = { proofs: [] }
 
 export const proofBytes = 32
@@ -46,7 +48,7 @@ export const signatureBytes = 96
 const publicKeyBytes = 32
 const use = "sealog/snapshot-proof"
 
-/** Derives the key that makes and checks the proofs of one KEK. The KEK cannot be computed from it. */
+/** Derives a KEK's proof key, which creates and checks proofs. The proof key does not reveal the KEK. */
 export function keyOf(kek: KeyEncryptionKey): KeyObject {
   const material = new Uint8Array(hkdfSync("sha256", kek.material, "", use, keyBytes))
   const key = createSecretKey(material)

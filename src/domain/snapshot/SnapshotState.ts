@@ -61,11 +61,13 @@ export interface NewLife {
   /** The new active data keys, if the old cluster had data keys. */
   readonly keys: { readonly storage: WrappedKey; readonly raft: WrappedKey } | undefined
   /**
-   * Clients keep their access files. This is safe only if no attacker has the machines of the old cluster,
-   * because those machines could impersonate the restored cluster.
+   * If true, the clients' access files stay valid. Set this only if no attacker controls a machine of the old
+   * cluster, because such a machine could impersonate the restored cluster.
    */
   readonly keepsAccess: boolean
-  /** The minimum level. A higher level of the old cluster is kept, so that its data stays readable. */
+  /**
+   * The minimum level. If the old cluster had a higher level, that level is kept so the data stays readable.
+   */
   readonly level: number
 }
 
@@ -90,7 +92,7 @@ export function begun(
     byId: new Map([[id, { ...member, id }]]),
     nextMemberId: 2 as MemberId,
     level: Math.max(level, old.members.level),
-    // A restored cluster without the old grants must not be open to local users.
+    // A closed cluster stays closed to local users, even if the restore drops its grants.
     isClosed: old.members.isClosed,
     ...(keepsAccess
       ? { access: old.members.access, clusterKeyId: old.members.clusterKeyId }

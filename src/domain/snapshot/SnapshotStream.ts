@@ -1,10 +1,10 @@
 /**
  * A snapshot as a stream of checksummed chunks: all rows of the state of one applied index (SPEC §16).
  *
- * The rows are those of the state environment, byte for byte. They include the values as stored, sealed or
- * not, the wrapped data keys, the writer registry, the sessions and the members. Each side holds one chunk at
- * a time. The decoder rejects a missing chunk, a chunk of another snapshot, and a row out of order, which
- * could be a duplicate. A stream without its end is never complete.
+ * The rows are exact copies of the rows in the state environment. They include the stored values (sealed or
+ * plaintext), the wrapped data keys, the writer registry, the sessions and the members. The sender and the
+ * receiver each hold one chunk at a time. The decoder rejects missing chunks, chunks of another snapshot, and
+ * duplicate or out-of-order rows. A stream is complete only once its end marker has arrived.
  * Proof: `SnapshotStream.test.ts`.
  *
  * Shapes: the stream is the header ({@link SnapshotHeader}), then chunks `length(4) ‖ number(4) ‖
@@ -28,7 +28,7 @@ import * as SnapshotHeader from "./SnapshotHeader.ts"
 
 /** The position in the log that a snapshot represents. */
 export interface SnapshotOf extends SnapshotHeader.SnapshotHeader {
-  /** The term of the entry at the ceiling. */
+  /** The term of the entry at index `ceiling`. */
   readonly term: Term
 }
 
@@ -136,7 +136,7 @@ export class SnapshotDecoder {
     return this.ended && this.waiting.length === 0
   }
 
-  /** Returns the rows of the chunks that these bytes complete. */
+  /** Consumes the bytes, and returns the rows of every chunk that is now complete. */
   push(bytes: Uint8Array): Result.Result<ReadonlyArray<TableRow>, Refusal> {
     const { waiting } = this
     waiting.push(bytes)
@@ -158,7 +158,9 @@ export class SnapshotDecoder {
     return Result.succeed(rows)
   }
 
-  /** A truncated header is not an error while more bytes could still complete it. */
+  /**
+   * Reads the header. If the header is truncated and more bytes could complete it, waits instead of failing.
+   */
   private readHeader(): Refusal | undefined {
     const { waiting } = this
     const decoded = SnapshotHeader.decode(waiting.peek(waiting.length))

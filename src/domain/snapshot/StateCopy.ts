@@ -1,10 +1,9 @@
 /**
- * Tracks a copy of the state that is made while the state changes: which rows come next, and which must be
- * copied again (SPEC §18).
+ * Tracks the progress of copying the state while the state keeps changing (SPEC §18).
  *
- * A cursor scans the tables in snapshot order. A change behind the cursor is noted by key and copied again,
- * and the scan will reach a change ahead of it. No change is missed. The copy therefore equals the state once
- * the scan is complete and no key is noted. Only rows that change after they were copied are copied twice.
+ * A cursor scans the tables in snapshot order. If a row behind the cursor changes, its key is *noted* and the
+ * row is copied again. If a row ahead of the cursor changes, the scan picks up the change later. No change is
+ * missed, so the copy equals the state once the scan is complete and no noted keys remain.
  * Proof: `test/domain/snapshot/StateCopy.test.ts`.
  */
 import type { Changes } from "../state/Changes.ts"
@@ -19,7 +18,7 @@ export interface CopiedRow {
   readonly value: Uint8Array | undefined
 }
 
-/** A page is small because it is read in one turn, on the thread that serves users. */
+/** Pages are small, because reading a page blocks the thread that serves users. */
 const pageBytesMax = 256 * 1024
 const pageRowsMax = 1024
 
@@ -38,7 +37,7 @@ export class StateCopy {
     this.reader = reader
   }
 
-  /** True once the scan has passed every row. Noted keys may remain. */
+  /** True once the scan has visited every row. Some rows might still need to be copied again. */
   get isThrough(): boolean {
     return this.tableAt === tablesInOrder.length
   }
@@ -70,7 +69,7 @@ export class StateCopy {
     return rows.map(({ key, value }) => ({ table, key, value }))
   }
 
-  /** Returns a page of noted rows with their current values, and clears their notes. */
+  /** Returns the next page of rows that must be copied again, with their current values. */
   again(): ReadonlyArray<CopiedRow> {
     const rows: Array<CopiedRow> = []
     let bytes = 0

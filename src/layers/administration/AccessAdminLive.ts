@@ -120,8 +120,8 @@ const makeSeenKeys = Effect.gen(function* () {
   const nameOf = ({ keyId, pin }: KeyUse) => `${pin} ${keyId}`
   const today = () => SeenKeys.dayOf(clock.currentTimeMillisUnsafe())
   /**
-   * Whether the use would change the replicated state. It does not if the client has lost its access or the
-   * DEK is retired, because the state would reject it every time.
+   * Returns true if recording this use would change the replicated state. Returns false if the client has
+   * lost its access or the DEK is retired, because the state machine would reject the record.
    */
   const needsRecording = ({ keyId, pin }: KeyUse): boolean => {
     const { access, level } = applied.members

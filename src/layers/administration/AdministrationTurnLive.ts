@@ -1,8 +1,9 @@
 /**
- * The administration turn, as a lock in this process.
+ * The administration turn, implemented as a lock in this process.
  *
- * A fiber takes the turn in the same synchronous step in which it finds it free. The turn is never passed to
- * a waiting fiber, which might be gone by then. So it has at most one holder, and that holder can end it.
+ * A fiber checks that the lock is free and takes it in one synchronous step. The lock is never handed
+ * directly to a waiting fiber, because that fiber might have been interrupted. So the lock has at most one
+ * holder, and the holder is always able to release it.
  * Proof: `test/layers/administration/AdministrationTurn.test.ts`.
  */
 import * as Effect from "effect/Effect"

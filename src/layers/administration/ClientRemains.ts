@@ -1,6 +1,6 @@
 /**
- * Handles what a client leaves behind when its access is removed (SPEC §21). The leader ends its sessions at
- * once; its leases expire by themselves.
+ * Cleans up after a client whose access is removed (SPEC §21). The leader ends the client's sessions
+ * immediately. The client's leases expire on their own.
  *
  * Proof: `test/layers/administration/AccessAdmin.test.ts`, `test/security/OneClient.test.ts`.
  */
@@ -16,7 +16,7 @@ import { Coordinator } from "../../services/requests/Coordinator.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 import { attempt } from "../SynchronousFailure.ts"
 
-/** How many sessions one entry ends, together with their stored results. */
+/** The maximum number of sessions that one log entry ends. Their stored results are deleted too. */
 const entrySessionsMax = 64
 
 export interface Leased {
@@ -30,7 +30,9 @@ export const make = Effect.gen(function* () {
   const { groupId } = yield* Opening
   const { reader } = yield* StateStore
   return {
-    /** Returns zeros if a record is damaged, because the removal must not depend on these counts. */
+    /**
+     * Counts the client's leases. Returns zeros if a record is damaged, so that the removal still succeeds.
+     */
     leasedBy: (pin: Pin): Effect.Effect<Leased> =>
       attempt(() => LeaseTable.ownedBy(reader, groupId, pin)).pipe(
         Effect.map((leases) => ({

@@ -2,10 +2,12 @@
  * Changes the membership on the leader. `domain/members/Administration` decides, and the engine makes the
  * change (SPEC §15).
  *
- * Only the leader decides a change, and the change is made in the term in which it was decided. A node gets
- * its vote only after it has received the log. No member joins between a check of the capability gate and the
- * proposal that depends on it, so adding and promoting take the administration turn. A removal needs no
- * turn, because the engine makes one change at a time. Proof:
+ * Only the leader decides a change, and the change is made in the term in which it was decided. A node
+ * becomes a voter only after it has received the log.
+ *
+ * A member must not join between a capability check and the proposal that depends on that check. Adding and
+ * promoting therefore take a lock, the administration turn. A removal does not need the lock, because the
+ * engine makes one change at a time. Proof:
  * `test/layers/administration/ClusterAdmin.test.ts`, `ClusterAdminCapable.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -130,8 +132,8 @@ const make = Effect.gen(function* () {
 })
 
 /**
- * A member updates its own record when its address or key changes. Such an update must not fail an operator's
- * change, so the change is decided again after the update is applied.
+ * Retries a change that collided with another membership change. A member updates its own record when its
+ * address or key changes, and such an update must not make an operator's change fail.
  */
 const retryAfterOtherChange = <A, E>(change: Effect.Effect<A, E>): Effect.Effect<A, E> =>
   Effect.retry(change, {
@@ -227,7 +229,10 @@ const makeEngineCalls = Effect.gen(function* () {
   const { proposalTimeoutMillis: timeoutMillis } = yield* NodeConfig
   return {
     leading: yield* LeadingTerm.make,
-    /** Keeps the turn until the change is made or has failed in this term, even if the caller is gone. */
+    /**
+     * Proposes the change. Holds the turn until the change is applied or fails, even if the caller is
+     * interrupted.
+     */
     propose: (
       change: MembershipChange,
       { keep, term }: { readonly term: Term; readonly keep?: Turn["keep"] }
@@ -249,7 +254,7 @@ const makeEngineCalls = Effect.gen(function* () {
             duration: timeoutMillis,
             orElse: () => Effect.fail(new ProposalTimedOut({ timeoutMillis }))
           }),
-        // The change was decided before another change was applied.
+        // Another change was applied after this change was decided.
         Effect.catchTag("MembershipChangeRefused", () =>
           Effect.fail(new MembershipChangeInProgress({}))
         ),

@@ -1,8 +1,8 @@
 /**
  * Waits until a leader has applied the latest configuration in its log (SPEC §14).
  *
- * A caller that surveys or counts the members must read the applied members right afterwards, without
- * yielding. The wait has a time-out. Proof: `test/layers/administration/LatestConfiguration.test.ts`.
+ * To survey or count the members, read the applied members right after this wait, without yielding. The wait
+ * has a time-out. Proof: `test/layers/administration/LatestConfiguration.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import { MembershipChangeInProgress } from "../../domain/members/Errors.ts"

@@ -22,7 +22,9 @@ const make = Effect.gen(function* () {
     const nodeName = leader && applied.members.byId.get(leader)?.nodeName
     return { term, nodeName, isHere: engine.intake()._tag === "Open" }
   }
-  /** The queue holds at most one signal, because the leader is read only when the signal is taken. */
+  /**
+   * Subscribes to leader changes. One queued signal is enough, because the consumer reads the current leader.
+   */
   const subscribe = Effect.gen(function* () {
     const signals = yield* Queue.sliding<void>(1)
     const signal = () => void Queue.offerUnsafe(signals, undefined)

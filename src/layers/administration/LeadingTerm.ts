@@ -1,5 +1,5 @@
 /**
- * Returns the term in which this node accepts proposals, or fails with the reason why it accepts none. An
+ * Returns the term in which this node accepts proposals, or fails with the reason why it rejects them. An
  * administrative operation reads this term first, and proposes only in that term (SPEC §12, §13).
  * Proof: `test/layers/encryption/EncryptionAdminLeader.test.ts`,
  * `test/layers/administration/ClusterAdmin.test.ts`.

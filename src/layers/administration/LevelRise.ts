@@ -1,7 +1,7 @@
 /**
  * Raises the level of the cluster, after every member has confirmed that it can read that level (SPEC §15).
  *
- * It holds the administration turn, so no member can join between the check and the proposal. Proof:
+ * The operation holds the administration turn, so no member can join between check and proposal. Proof:
  * `test/layers/administration/LevelRise.test.ts`, `test/e2e/Upgrade.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -11,7 +11,7 @@ import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { Coordinator } from "../../services/requests/Coordinator.ts"
 import * as LeadingTerm from "./LeadingTerm.ts"
 
-/** How often a concurrent removal may make a proposal stale before one call gives up. */
+/** The maximum number of attempts that can fail because a member was removed concurrently. */
 const staleTimesMax = 8
 
 export const make = Effect.gen(function* () {
@@ -25,7 +25,7 @@ export const make = Effect.gen(function* () {
     const initialLevel = applied.members.level
     const raiseOnce = Effect.gen(function* () {
       const term = yield* leadingTerm
-      // Read before the gate, so that a rise applied in the meantime cannot push this one past the target.
+      // Read the level before the check, so that a concurrent raise cannot push the result past the target.
       const level = applied.members.level + 1
       const pins = yield* gate.pins(targetLevel)
       return yield* coordinator.raiseLevel({ level, pins }, { term, keep: turn.keep })

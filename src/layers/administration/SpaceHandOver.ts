@@ -1,8 +1,8 @@
 /**
  * A leader whose disk is too full for writes transfers the leadership to a member with free space (SPEC §8).
  *
- * `domain/engine/SpaceHandOver` makes the decisions. A member that does not answer neither stops this node
- * nor delays a write. Proof: `test/layers/administration/SpaceHandOver.test.ts`, `test/e2e/FullDisk.test.ts`.
+ * `domain/engine/SpaceHandOver` makes the decisions. An unresponsive member cannot stop this node or delay a
+ * write. Proof: `test/layers/administration/SpaceHandOver.test.ts`, `test/e2e/FullDisk.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -28,7 +28,10 @@ const make = Effect.gen(function* () {
   const askForRoom = yield* makeAskForRoom
   let memory = Decision.initial
 
-  /** Whether even the smallest request would be rejected. False during a cutover, so as not to disturb it. */
+  /**
+   * Returns true if the disk is too full for any write. Always false during a cutover, which a leadership
+   * transfer would disturb.
+   */
   const isLow = (): boolean => {
     if (barrier.state().isClosed) return false
     if (space.reserve(0) !== undefined) return true

@@ -1,5 +1,5 @@
 /**
- * Audits everything that this node stores, in short turns on its thread (SPEC §18).
+ * Audits everything that this node stores. The audit runs in short time slices (SPEC §18).
  *
  * The audit reads a point-in-time view of the state, which includes every write acknowledged before it began.
  * The node keeps serving during the audit, and the audit's memory does not grow with the data.
@@ -29,7 +29,9 @@ import { StateStore } from "../../services/storage/StateStore.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import * as ThreadTurns from "../ThreadTurns.ts"
 
-/** The pause between two turns. It is as long as a turn, which leaves half of the thread for other work. */
+/**
+ * The pause between two time slices. It is as long as a slice, so the audit uses half of the thread's time.
+ */
 const restMillis = 4
 
 /** An audit that proceeds one page at a time. */
@@ -46,7 +48,7 @@ const make = Effect.gen(function* () {
   const store = yield* StateStore
   const { passes } = (yield* Telemetry).counters
   const thread = yield* ThreadTurns.make
-  // Audits run one at a time. Each pins the pages of its view, so several could fill the disk.
+  // Audits run one at a time. Each audit keeps LMDB from reusing old pages, so several could fill the disk.
   const turn = yield* Semaphore.make(1)
 
   const runAudit = <A extends Paged>(audit: A, seenBefore: number): Effect.Effect<A> =>
@@ -66,7 +68,7 @@ const make = Effect.gen(function* () {
     })
 
   const read = Effect.gen(function* () {
-    // A node that cannot write or read its state stops anyway.
+    // Treat a storage failure as a defect, because such a failure stops the node anyway.
     yield* Effect.orDie(store.flush)
     const { reader } = yield* store.snapshot
     const atMillis = yield* Clock.currentTimeMillis

@@ -1,8 +1,9 @@
 /**
  * On the leader, removes a data key from every replica, unless the replicated state needs it (SPEC §18).
  *
- * Retiring a key never locks out a client whose cluster key is derived from it, unless the caller asks for
- * that. Proof: `test/e2e/RetireDek.test.ts`, `test/layers/administration/AccessAdmin.test.ts`.
+ * Retirement fails if a client still uses the cluster key derived from the data key, unless the caller asks
+ * to lock out such clients. Proof: `test/e2e/RetireDek.test.ts`,
+ * `test/layers/administration/AccessAdmin.test.ts`.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -31,8 +32,8 @@ const make = Effect.gen(function* () {
   const isClusterKey = (keyId: KeyId) =>
     ClusterKeyId.clusterKeyIdOf(applied.members, sidecar.state()) === keyId
   /**
-   * Renews the cluster key if no client uses it. This happens before the data key is retired, so a client
-   * that is added concurrently either gets the new fingerprint or is seen by the next check.
+   * Renews the cluster key if it is derived from this data key and no client has access. This runs before the
+   * retirement, so a concurrently added client either gets the new fingerprint or is found by the next check.
    */
   const renewUnused = Effect.fnUntraced(function* (keyId: KeyId, term: Term) {
     const { access, level } = applied.members
@@ -40,7 +41,7 @@ const make = Effect.gen(function* () {
     const { storage } = sidecar.state().active
     yield* coordinator.changeAccess({ _tag: "RenewClusterKey", keyId: storage }, { term })
   })
-  /** Returns the term in which this node leads. */
+  /** Fails if the key is unknown or still active. Returns the term in which this node leads. */
   const requireReplaced = Effect.fnUntraced(function* (keyId: KeyId) {
     const term = yield* leading
     const state = sidecar.state()
@@ -76,7 +77,7 @@ const make = Effect.gen(function* () {
       const failIfNeeded = (places: ReadonlyArray<DekPlace>) =>
         places.length > 0 ? Effect.fail(new DekNeeded({ keyId, places })) : Effect.void
       yield* Effect.flatMap(placesOf(keyId, options), failIfNeeded)
-      // One process of a client may have the new access file while another is still connected with the old.
+      // Wait and check again, because a client process might still be connected with the old access file.
       if (applied.members.access.size > 0 && options.locksOutClients !== true) {
         yield* Effect.sleep(SeenKeys.notedWithinMillis)
         yield* Effect.flatMap(placesOf(keyId, options), failIfNeeded)

@@ -33,7 +33,9 @@ import * as MonotonicClock from "../MonotonicClock.ts"
 /** The limits of one step, which takes a few milliseconds of each replica's thread. */
 const rowsMax = 1_024
 const bytesMax = 256 * Limits.kibibyte
-/** The share of time that steps may take. It is higher while they only pass rows that are already sealed. */
+/**
+ * The share of time that the rewrite can use. The share is higher while it only skips already sealed rows.
+ */
 const share = { sealing: 0.1, passing: 0.5 }
 const pauseMillis = { min: 10, max: 1_000 }
 const checkIntervalMillis = 1_000
@@ -55,7 +57,7 @@ const make = Effect.gen(function* () {
     pace.look({ atMillis: nowMillis(), count: resealing.seenCount })
   })
   const { appliedBeyond } = yield* RaftEngine
-  // Only an applied entry starts a rewrite.
+  // While no rewrite is running, wait for the next applied entry, because only an entry can start a rewrite.
   const nextCheck = Effect.suspend(() =>
     applied.resealing?.endedIndex === 0 ? Effect.void : appliedBeyond(applied.position.index)
   ).pipe(Effect.andThen(Effect.sleep(checkIntervalMillis)))
@@ -102,14 +104,15 @@ const make = Effect.gen(function* () {
   })
 })
 
-/** The number of concurrent rotations that one call tolerates. */
+/** The maximum number of retries after a concurrent key rotation. */
 const staleTimesMax = 8
 
 /**
  * Proposes steps for as long as this node leads and nothing blocks the rewrite.
  *
- * A rewrite ends at a step that finds no row, but users may keep adding rows, which are already sealed. So
- * after a step that had nothing to seal, the next two steps are proposed together, with no write between.
+ * A rewrite ends when a step finds no more rows. Users might keep adding sealed rows, which could delay that
+ * forever. So if a step had nothing to seal, the next two steps are proposed together, with no write between
+ * them.
  */
 const makeRunSteps = Effect.gen(function* () {
   const applied = yield* AppliedState

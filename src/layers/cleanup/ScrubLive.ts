@@ -2,9 +2,10 @@
  * Scrubs this node while it serves: compacts the log, then copies the state and the log into new files
  * (SPEC §18).
  *
- * Log writes wait while the log is copied, so the log goes last, when it is short. No entry that a member
- * needs is discarded; the leader checks that when it plans the scrub. A leader first transfers leadership if
- * another member can take it. Proof: `test/layers/cleanup/Scrub.test.ts`, `test/e2e/Scrub.test.ts`.
+ * Log writes wait while the log is copied, so the log is copied last, after compaction has made it short. The
+ * scrub never discards an entry that a member still needs, because the leader's plan checks for that. A
+ * leader first transfers leadership if another member can take over.
+ * Proof: `test/layers/cleanup/Scrub.test.ts`, `test/e2e/Scrub.test.ts`.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -36,7 +37,7 @@ import * as StateRenewal from "./StateRenewal.ts"
 /** Extra space for the compacted log, and for the writes that arrive during the scrub. */
 const spareBytes = 64 * Limits.mebibyte
 
-/** The largest log that a scrub copies, because log writes wait for the copy. */
+/** The maximum size of a log that a scrub copies. The limit exists because log writes wait for the copy. */
 const logBytesMax = 48 * Limits.mebibyte
 
 /** A new file may be a little larger, because the values may fill its pages less densely. */
@@ -61,7 +62,7 @@ const make = Effect.gen(function* () {
       applied.members.isSealedFromStart ||
       ScrubPlan.isClean(scrubIndices(), {
         cutoverIndex: cutoverIndex(),
-        // Until a rewrite records when the last plaintext was gone, the cutover is the best available index.
+        // If no rewrite has recorded when the last plaintext was removed, fall back to the cutover index.
         sealedSince: applied.resealing?.clearUntil || cutoverIndex()
       }),
     neededBytes: neededBytesFor(store.sizeOf().usedBytes),
@@ -136,7 +137,7 @@ function lastUnderOldKey(
   return through
 }
 
-/** Runs the steps of a scrub. It is safe to stop after any step; the next attempt starts from the first. */
+/** Runs the steps of a scrub. It is safe to stop after any step, because the next attempt starts over. */
 const makeScrubFiles = Effect.gen(function* () {
   const compaction = yield* LogCompaction
   const engine = yield* RaftEngine
@@ -190,7 +191,7 @@ const makeScrubFiles = Effect.gen(function* () {
     yield* scrubState
     yield* handOver
     yield* orStopped(compaction.forget(through))
-    // The log is still long if this member is far behind in applying, and its writes would wait too long.
+    // A member that is far behind in applying still has a long log. Copying it would block writes too long.
     if (log.bytes() > logBytesMax) return yield* notDone("outpaced")
     yield* orStopped(log.writeAnew)
   })

@@ -1,8 +1,9 @@
 /**
- * Scrubs the state: copies it into a new file while entries are applied, then switches to it (SPEC §18).
+ * Scrubs the state: copies it into a new file while the node keeps applying entries, then switches to the new
+ * file (SPEC §18).
  *
- * Rows that change during the copy are copied again, until so few remain that the engine can wait for them.
- * The rest is then copied between two rounds of the engine, and one log commit makes the new state current.
+ * Rows that change during the copy are copied again. Once only a few changed rows remain, the engine pauses
+ * between two rounds while they are copied. A single log commit then makes the new state current.
  *
  * The copy misses no change, and readers and entries never see an older state. Memory does not grow with the
  * state. Proof: `test/layers/cleanup/StateRenewal.test.ts`.
@@ -21,7 +22,7 @@ import { type Staging, StateStore } from "../../services/storage/StateStore.ts"
 import * as MonotonicClock from "../MonotonicClock.ts"
 import * as WorkTurn from "../WorkTurn.ts"
 
-/** The most keys that may remain for the final copy, during which the engine waits. */
+/** The maximum number of keys for the final copy, which pauses the engine. */
 const restCountMax = 256
 /** Once this many keys must be copied again, they take priority over the scan. */
 const notedCountSoft = 32_768
@@ -49,7 +50,7 @@ type Failure =
   | SpaceLow
   | StateWriteFailure
 
-/** Copies until so little remains that the engine can wait for the rest. */
+/** Copies rows until the remainder is small enough to copy while the engine is paused. */
 const copyBulk = Effect.fnUntraced(function* (
   copy: StateCopy,
   staging: Staging,
@@ -72,7 +73,7 @@ const copyBulk = Effect.fnUntraced(function* (
   }
 })
 
-/** Copies the rest and installs the copy. It runs between two rounds, so the state cannot change. */
+/** Copies the remaining rows and installs the copy. The engine is paused, so the state cannot change. */
 const finishCopy = Effect.fnUntraced(function* (
   copy: StateCopy,
   staging: Staging,
@@ -113,7 +114,7 @@ const scrubState = Effect.fnUntraced(function* (
   const rest = finishCopy(copy, staging, sourceGeneration).pipe(
     Effect.provideService(RaftLogStore, log),
     Effect.provideService(StateStore, store),
-    // Only a failed write may stop the node, so the other failures are returned as values.
+    // Only a failed write should stop the node, so the other failures are returned as values.
     Effect.map((): Result.Result<void, Refusal> => Result.void),
     Effect.catchTags({
       DataDirectoryFailure: asResult,

@@ -56,7 +56,7 @@ const make = Effect.gen(function* () {
       ]
     )
   ).pipe(
-    // If this node has no KEK, its own answer reports that.
+    // If this node has no KEK, send no keys. The node's own answer will report the missing KEK.
     Effect.catch(() => Effect.succeed<Challenge["keys"]>([]))
   )
   const keysToProve = Effect.gen(function* () {
@@ -102,7 +102,10 @@ const makePins = Effect.gen(function* () {
   const { clusterId } = yield* Opening
   const ask = yield* makeAsk
   const latestApplied = yield* LatestConfiguration.makeApplied
-  /** Asks twice, because a release without pins cannot decode a pin request but must report its formats. */
+  /**
+   * Sends two challenges. The first omits the pin request, so that a release without pins can still decode it
+   * and report its formats.
+   */
   const pinReport = Effect.fnUntraced(function* (node: Candidate, level: number) {
     const sendChallenge = Effect.fnUntraced(function* (asksPin: boolean) {
       const question = { ...createChallenge(csprng, clusterId, []), asksPin }
@@ -116,8 +119,8 @@ const makePins = Effect.gen(function* () {
     return first.reason === undefined ? yield* sendChallenge(true) : first
   })
   /**
-   * Returns the recorded pin of an unreachable member, if that member is sure to support the level. Replacing
-   * a stolen KEK may need a higher level, and must work while a member is down.
+   * Returns the recorded pin of an unreachable member, if the member is certain to support the level. This
+   * lets an operator raise the level to replace a stolen KEK while a member is down.
    */
   const knownPinOf = ({ pin }: Member, level: number): Pin | undefined =>
     applied.members.level >= Level.pinned && level <= Level.commonToPinned ? pin : undefined
@@ -164,7 +167,7 @@ const toSurveyed = ({ answer, nodeName, reason }: Verdict.Report): Surveyed => (
   reason
 })
 
-/** Answers locally for this node, and sends the challenge to any other node with a time-out. */
+/** Sends a challenge to a node, with a time-out. A challenge to this node is answered locally. */
 const makeAsk = Effect.gen(function* () {
   const capability = yield* Capability
   const challenges = yield* MemberChallenge

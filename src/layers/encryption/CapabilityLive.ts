@@ -55,7 +55,7 @@ export const ofNewcomer = Effect.gen(function* () {
     answering(keystore, { ...node, pin, member: undefined, newestEpoch: () => noEpoch })
 })
 
-/** Returns the pin of the node's newest key, which belongs in its member row. */
+/** Returns the pin of the node's newest key. The node's member record must hold this pin. */
 const ownPin = Effect.map(Effect.serviceOption(NodeIdentity), (service) => {
   const identity = Option.getOrUndefined(service)
   return () => identity?.sealing?.newestPin() ?? identity?.pin

@@ -52,7 +52,9 @@ const blocks = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g
 const textOf = (content: Buffer): string =>
   Result.getOrElse(SavedText.decode(content.subarray(0, bytesMax)), () => "")
 
-/** The key stays in memory that is never zeroed, like every key that is used in a TLS handshake. */
+/**
+ * Parses the private key. Like every key used in a TLS handshake, it stays in memory that is never zeroed.
+ */
 const keyOf = (content: Buffer): Result.Result<PrivateKey, SecretFile.Unusable<"noKey">> =>
   Result.try({
     try: () => createPrivateKey(textOf(content)),
@@ -98,7 +100,7 @@ const read = Effect.fnUntraced(function* (paths: Paths) {
 
 const isSame = (a: Certificate, b: Certificate) => a.chain === b.chain && a.key.equals(b.key)
 
-/** Fails if the files are unusable at start-up. After that, it keeps the last usable certificate. */
+/** Fails if the files are unusable at start-up. If a later reload fails, the previous certificate is kept. */
 const watch = Effect.fnUntraced(function* (paths: Paths) {
   let current = yield* read(paths)
   let problem: string | undefined

@@ -1,6 +1,6 @@
 /**
- * The cluster key, derived from the first storage data key until the cluster key is renewed. Rotating a data
- * key does not change it, so the fingerprint in access files stays valid (SPEC §21).
+ * The cluster key, which is derived from the first storage data key until it is renewed. Rotating a data key
+ * does not change the cluster key, so the fingerprint in access files stays valid (SPEC §21).
  *
  * Proof: `test/layers/administration/AccessAdmin.test.ts`.
  */

@@ -1,10 +1,11 @@
 /**
- * Rotates a data key on the leader. `domain/encryption/Rotation` decides, and this module generates the key
- * and proposes it in the term of that decision (SPEC §18).
+ * Rotates a data key on the leader. `domain/encryption/Rotation` decides whether to rotate. This module
+ * generates the new key and proposes it in the same Raft term (SPEC §18).
  *
  * A rotation skips the capability gate, because every member with data keys has a KEK that opens them
  * (SPEC §17). One request must never rotate twice. The command therefore names the key that it replaces, and
- * is stale once that key is replaced. If the outcome is unknown, the error names that key for the retry.
+ * has no effect once that key is replaced. If the outcome is unknown, the error names the old key so that the
+ * caller can retry safely.
  * Proof: `test/layers/encryption/DekRotation.test.ts`, `test/layers/encryption/DekRotationCluster.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -29,7 +30,7 @@ import { Sidecar } from "../../services/engine/Sidecar.ts"
 import { Coordinator } from "../../services/requests/Coordinator.ts"
 import * as LeadingTerm from "../administration/LeadingTerm.ts"
 
-/** The retries with a new key, after another key took the id or the KEKs changed. */
+/** The maximum retries with a new key. A retry is needed if the key id is taken or the KEKs have changed. */
 const retriesMax = 8
 const retryableOutcomes: ReadonlySet<string> = new Set(["KeyIdTaken", "WrappingChanged"])
 
@@ -79,7 +80,7 @@ const makePropose = Effect.gen(function* () {
         times: retriesMax
       }),
       Effect.catchTags({
-        // The entry may be on this disk or on another member's, so the next leader may commit it.
+        // The entry might already be on some member's disk, so the next leader could still commit it.
         NodeStopped: ({ message }) => failAsUnknown(request, message),
         ProposalTimedOut: ({ timeoutMillis }) =>
           failAsUnknown(request, `no answer within ${timeoutMillis} ms`)
@@ -118,13 +119,16 @@ export const makeDrawn = Effect.gen(function* () {
   const keystore = yield* Keystore
   return ({ purpose, replaces }: Rotation.Asked) => {
     const { clusterId, keys, rewrappedIndex } = sidecar.state()
-    const taken = new Set<KeyId>(keys.map(({ id }) => id))
+    const takenIds = new Set<KeyId>(keys.map(({ id }) => id))
     const replacedKey = keys.find(({ id }) => id === replaces)
     const beside = replacedKey === undefined ? {} : { beside: replacedKey.wrapped }
     const since = rewrappedIndex === 0 ? {} : { since: rewrappedIndex }
-    return Effect.map(keystore.draw({ purpose, clusterId, taken, ...beside }), (newKey) => ({
-      keyId: newKey.keyId,
-      body: Command.encode({ _tag: "Rotate", ...since, purpose, replaces, ...newKey })
-    }))
+    return Effect.map(
+      keystore.draw({ purpose, clusterId, taken: takenIds, ...beside }),
+      (newKey) => ({
+        keyId: newKey.keyId,
+        body: Command.encode({ _tag: "Rotate", ...since, purpose, replaces, ...newKey })
+      })
+    )
   }
 })

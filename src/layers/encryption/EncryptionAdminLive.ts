@@ -37,7 +37,7 @@ import * as LeadingTerm from "../administration/LeadingTerm.ts"
 import * as DekRotation from "./DekRotation.ts"
 import * as SlotChange from "./SlotChange.ts"
 
-/** The number of concurrent rotations that one call tolerates. */
+/** The maximum number of retries after a concurrent key rotation. */
 const staleTimesMax = 8
 
 const make = Effect.gen(function* () {
@@ -51,7 +51,7 @@ const make = Effect.gen(function* () {
   const turns = yield* AdministrationTurn
   const { begin } = yield* Resealing
 
-  /** A concurrent rotation makes the command stale. It is then proposed again with the new key. */
+  /** Proposes the command. If a concurrent rotation replaces the storage key, retries with the new key. */
   const propose = (term: Term, turn: Turn) =>
     Effect.suspend(() => {
       const storageKeyId = sidecar.state().active.storage
@@ -75,7 +75,7 @@ const make = Effect.gen(function* () {
     ...rotation,
     ...(yield* SlotChange.make(rotation)),
     rewrite: begin,
-    // Check leadership before taking the turn too, because only the leader may grant or deny a turn.
+    // Check leadership first, so that a follower reports that it is not the leader instead of a busy turn.
     enableStorageEnvelope: Effect.andThen(
       leading,
       Effect.acquireUseRelease(turns.take("encryption"), enableInTurn, ({ end }) =>
@@ -87,7 +87,9 @@ const make = Effect.gen(function* () {
   })
 })
 
-/** Generates both data keys and proposes them. If another bootstrap is applied first, it wins. */
+/**
+ * Generates both data keys and proposes them. If a concurrent bootstrap is applied first, its keys are used.
+ */
 const makeBootstrap = Effect.gen(function* () {
   const applied = yield* AppliedState
   const sidecar = yield* Sidecar
@@ -95,10 +97,10 @@ const makeBootstrap = Effect.gen(function* () {
   const keystore = yield* Keystore
   return Effect.fnUntraced(function* (term: Term, turn: Turn) {
     const { clusterId, keys } = sidecar.state()
-    const taken = new Set<KeyId>(keys.map(({ id }) => id))
-    const storage = yield* keystore.draw({ purpose: "storage", clusterId, taken })
-    taken.add(storage.keyId)
-    const raft = yield* keystore.draw({ purpose: "raft", clusterId, taken })
+    const takenIds = new Set<KeyId>(keys.map(({ id }) => id))
+    const storage = yield* keystore.draw({ purpose: "storage", clusterId, taken: takenIds })
+    takenIds.add(storage.keyId)
+    const raft = yield* keystore.draw({ purpose: "raft", clusterId, taken: takenIds })
     const writers = [...applied.members.byId.values()].map(({ incarnation, nodeName }) => ({
       nodeName,
       incarnation
@@ -181,7 +183,7 @@ const makeSlots = Effect.gen(function* () {
       const [first] = keys
       if (slots === undefined || first === undefined) return undefined
       const own = slots.own(first.wrapped)?.name
-      // The node's own key must also be sealed for these KEKs.
+      // A KEK change is complete only once the node's own key is also sealed for the current KEKs.
       const isOwnKeyPast = identity?.sealing?.isSealedFor(first.wrapped) ?? true
       const isPast = engine.status().firstIndex > index && isOwnKeyPast
       return { slots: slots.of(first.wrapped).slots, index, isPast, ...definedFields({ own }) }

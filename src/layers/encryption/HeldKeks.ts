@@ -1,8 +1,8 @@
 /**
  * The KEKs that a node has loaded from its KEK source, and the data keys that they unwrap (SPEC §4).
  *
- * The source is read at start-up. It is read again when no held KEK opens a key, because the KEK in the
- * source may have been replaced. Proof: `test/layers/encryption/HeldKeks.test.ts`.
+ * The source is read at start-up. If none of the loaded KEKs opens a data key, the source is read again,
+ * because it might hold a new KEK. Proof: `test/layers/encryption/HeldKeks.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
@@ -14,7 +14,10 @@ import * as SlottedDek from "../../domain/encryption/SlottedDek.ts"
 import type { KeyId } from "../../domain/Ids.ts"
 import type { KekProvider } from "../../services/encryption/KekProvider.ts"
 
-/** The KEKs held besides the start-up KEK, which is always kept: without slots, it is the cluster's KEK. */
+/**
+ * The maximum number of KEKs kept in addition to the start-up KEK. The start-up KEK is always kept, because a
+ * cluster without slots depends on it.
+ */
 const laterMax = 3
 
 export interface Unwrapped {
@@ -27,8 +30,8 @@ export interface HeldKeks {
   readonly all: () => ReadonlyArray<KeyEncryptionKey>
   readonly unwrap: (rows: ReadonlyArray<AskedKey>) => Effect.Effect<Unwrapped>
   /**
-   * Returns the KEKs that open this wrapped key. Reads the source again if a `node` slot has a KEK that is
-   * not held, because during a KEK rotation the source may already have the new KEK.
+   * Returns the KEKs that open this wrapped key. If the node lacks the KEK of a `node` slot, it first reads
+   * the source again, because a KEK rotation might have put the new KEK there.
    */
   readonly opening: (wrapped: Uint8Array) => Effect.Effect<ReadonlyArray<KeyEncryptionKey>>
 }

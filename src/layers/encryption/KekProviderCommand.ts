@@ -2,9 +2,9 @@
  * Loads the KEK from the output of a locally configured command (SPEC §4). Any key manager that has a
  * command-line tool can therefore hold the KEK.
  *
- * The command must come only from this machine's configuration. It has a time-out, and its processes are
- * killed when that expires. An error never contains bytes of the KEK. The command's stderr is passed through
- * unchanged. Proof: `test/layers/encryption/KekProviderCommand.test.ts`.
+ * The command must come only from this machine's configuration. If the command times out, its processes are
+ * killed. An error never contains bytes of the KEK. The command's stderr is passed through unchanged.
+ * Proof: `test/layers/encryption/KekProviderCommand.test.ts`.
  */
 import { spawn } from "node:child_process"
 import * as Effect from "effect/Effect"
@@ -29,7 +29,7 @@ type Unusable = Pick<KekUnavailable, "reason" | "detail">
 
 const defaultTimeoutMillis = 30_000
 
-/** Returns the command's stdout. It keeps one byte more than the longest KEK text, to detect excess. */
+/** Returns the command's stdout. Keeps one byte more than the limit, so that oversized output is detected. */
 const runCommand = ({
   command,
   environment = process.env

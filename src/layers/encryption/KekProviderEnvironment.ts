@@ -2,8 +2,8 @@
  * Loads the KEK as text from an environment variable. Use it only for tests and CI (SPEC §4).
  *
  * The variable is deleted after it is read, so that no child process inherits it. Its text stays in this
- * process's memory until the runtime collects it, and on Linux it stays in `/proc/PID/environ`. Use a file
- * everywhere else. Proof: `KekProviderEnvironment.test.ts`.
+ * process's memory until the runtime collects it, and on Linux it stays in `/proc/PID/environ`. In
+ * production, use a file instead. Proof: `KekProviderEnvironment.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"

@@ -1,9 +1,9 @@
 /**
  * Loads the KEK from a file that holds 32 raw bytes or their text encoding (SPEC §4).
  *
- * The file may be group-readable, because systemd and Kubernetes pass secrets to a service that way: an ACL
- * for one user appears in the mode as group permissions. The node logs an event in that case. A file that is
- * world-readable, or writable by anyone but its owner, is rejected. No key bytes are left in a buffer.
+ * A group-readable file is accepted, and the node logs an event. This is because systemd and Kubernetes pass
+ * secrets in such files: an ACL for one user shows up as group permissions in the mode. A file is rejected if
+ * it is world-readable, or writable by anyone but its owner. No key bytes are left in a buffer.
  * Proof: `test/layers/encryption/KekProvider.test.ts`.
  */
 import * as Config from "effect/Config"

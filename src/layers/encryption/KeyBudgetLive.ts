@@ -2,8 +2,8 @@
  * On the leader, rotates an active data key automatically when it reaches its usage or age limit, and records
  * when keys were created (SPEC §6, §18).
  *
- * The rotation names the key that it replaces, as an operator's rotation does. If two leaders, or a leader
- * and an operator, try at once, only one rotation happens. A failure to generate a key never stops the node.
+ * The rotation names the key that it replaces, so concurrent attempts by leaders or operators rotate the key
+ * only once. A failure to generate a key never stops the node.
  * Proof: `test/layers/encryption/KeyBudget.test.ts`.
  */
 import * as Clock from "effect/Clock"

@@ -1,8 +1,8 @@
 /**
  * The keystore: an in-memory map of the data keys that the KEK has unwrapped (SPEC §4).
  *
- * A data key is kept only if it unwrapped under its own identity. The bytes of a newly generated key are not
- * kept after it is wrapped. Proof: `test/layers/encryption/Keystore.test.ts`.
+ * A data key is kept only if it unwraps with the expected id, purpose and cluster. The bytes of a newly
+ * generated key are discarded once the key is wrapped. Proof: `test/layers/encryption/Keystore.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -103,7 +103,7 @@ const makeDraw = Effect.map(
     ({
       clusterId,
       purpose,
-      taken
+      taken: takenIds
     }: {
       readonly clusterId: ClusterId
       readonly purpose: KeyPurpose
@@ -111,7 +111,7 @@ const makeDraw = Effect.map(
     }): DataKey => {
       for (;;) {
         const id = bytes(4).readUInt32BE() as KeyId
-        if (id !== 0 && !taken.has(id)) {
+        if (id !== 0 && !takenIds.has(id)) {
           return new DataKey({ id, purpose, clusterId }, bytes(keyBytes))
         }
       }

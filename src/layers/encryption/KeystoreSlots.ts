@@ -23,7 +23,10 @@ interface Parts {
 }
 
 export const make = ({ draw, held, keks }: Parts): KeystoreSlots => {
-  /** A key without slots is wrapped under the KEK that all nodes share, which this node started with. */
+  /**
+   * Returns the slots of a wrapped key. A key without slots is reported as having one slot, for the KEK that
+   * this node started with. All nodes share that KEK.
+   */
   const of = (wrapped: Uint8Array): SlottedDek.Slotted => {
     const slotted = SlottedDek.read(wrapped)
     if (slotted !== undefined) return slotted
@@ -51,8 +54,8 @@ export const make = ({ draw, held, keks }: Parts): KeystoreSlots => {
         const isExposed = before.isExposed || before.slots.some(isRemoved)
         return { keyId, wrapped: SlottedDek.seal({ slots, isExposed }, dek) }
       }),
-    probe: (clusterId, taken, slots) => {
-      const dek = draw({ clusterId, purpose: "storage", taken })
+    probe: (clusterId, takenIds, slots) => {
+      const dek = draw({ clusterId, purpose: "storage", taken: takenIds })
       const { id, purpose } = dek
       return { id, purpose, clusterId, wrapped: SlottedDek.seal({ slots, isExposed: false }, dek) }
     }

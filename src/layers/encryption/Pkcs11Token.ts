@@ -74,7 +74,7 @@ const readPin = (path: string | undefined): Effect.Effect<string, Unusable> =>
         })
       )
 
-/** Decodes the PIN as editors save it. An empty PIN is never tried, because wrong PINs lock the token. */
+/** Decodes the PIN file's text. Rejects an empty PIN, because failed logins can lock the token. */
 const decodePin = (content: Buffer): Result.Result<string, SecretFile.Unusable<never>> => {
   const pin = Result.getOrElse(SavedText.decode(content), () => "").trim()
   return pin === ""

@@ -1,8 +1,8 @@
 /**
  * Reads a small file that holds a secret.
  *
- * A file that is world-readable, or writable by anyone but its owner, is rejected. It may be group-readable,
- * because systemd and Kubernetes pass secrets to a service that way. The read buffer is always zeroed.
+ * A file is rejected if it is world-readable, or writable by anyone but its owner. A group-readable file is
+ * accepted, because systemd and Kubernetes pass secrets in such files. The read buffer is always zeroed.
  * Proof: `test/layers/encryption/KekProvider.test.ts`.
  */
 import { constants } from "node:fs"
@@ -12,7 +12,7 @@ import * as Result from "effect/Result"
 
 export interface Unusable<Reason> {
   readonly reason: Reason | "missing" | "tooOpen" | "unreadable"
-  /** What the file held instead. It never contains bytes of the secret. */
+  /** Describes the problem. It never contains bytes of the secret. */
   readonly detail?: string
 }
 

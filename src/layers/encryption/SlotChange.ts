@@ -39,7 +39,7 @@ import * as LeadingTerm from "../administration/LeadingTerm.ts"
 import * as LevelRise from "../administration/LevelRise.ts"
 import type * as DekRotation from "./DekRotation.ts"
 
-/** The number of concurrent rotations or other key changes that one call tolerates. */
+/** The maximum number of retries after a concurrent key change, such as a rotation. */
 const staleTimesMax = 8
 
 type Methods = Pick<EncryptionAdmin["Service"], "addSlot" | "removeSlots">
@@ -86,7 +86,7 @@ export const make = Effect.fnUntraced(function* ({
     )
   })
 
-  /** Returns true if a removed KEK could once open this data key. */
+  /** Returns true if this data key was once wrapped for a KEK that has since been removed. */
   const isExposed = (keyId: KeyId): boolean => {
     const key = SidecarState.keyOf(sidecar.state(), keyId)
     return key !== undefined && slots?.of(key.wrapped).isExposed === true
@@ -114,7 +114,7 @@ export const make = Effect.fnUntraced(function* ({
     )
     yield* rotateIfExposed("storage")
     const fingerprint = yield* renewClusterKey(isExposed)
-    // This comes last, because this node cannot seal entries until it has registered for the new raft key.
+    // Rotate the raft key last, because this node cannot seal entries until it registers for the new key.
     yield* rotateIfExposed("raft")
     return { index: sidecar.state().rewrappedIndex, removed, ...(fingerprint && { fingerprint }) }
   })
@@ -122,8 +122,9 @@ export const make = Effect.fnUntraced(function* ({
 })
 
 /**
- * Derives the cluster key from the active storage key if the current cluster key is exposed. Clients that use
- * the old key are still served. Returns the fingerprint.
+ * Renews the cluster key if a removed KEK could open the data key behind it. The new cluster key is derived
+ * from the active storage key. Clients that use the old cluster key are still served. Returns the current
+ * fingerprint.
  */
 const makeRenewClusterKey = Effect.gen(function* () {
   const applied = yield* AppliedState

@@ -28,9 +28,9 @@ export interface Revoked {
   readonly wasAlready: boolean
   /** Clients that still have access. */
   readonly clientCount: number
-  /** Whether the cluster rejects local users when no client is left. Otherwise they have full access. */
+  /** If true, local users are rejected even when no client is left. If false, they then have full access. */
   readonly isClosed?: boolean
-  /** Leases of the removed client. They end within a minute, and their keys with them. */
+  /** The number of leases that the removed client had. They expire within a minute, deleting their keys. */
   readonly leaseCount?: number
   readonly leasedKeyCount?: number
 }
@@ -46,11 +46,13 @@ export class AccessAdmin extends Context.Service<
   {
     /** Returns the grants that this node has applied. */
     readonly current: () => Access
-    /** Does the cluster reject local users although no client has access? */
+    /** Returns true if the cluster rejects local users even when no client has access. */
     readonly isClosed: () => boolean
-    /** Waits until this node has applied everything committed so far. Also returns if it cannot find out. */
+    /**
+     * Waits until this node has applied all committed entries. Returns early if no leader can confirm that.
+     */
     readonly confirmed: Effect.Effect<void>
-    /** Grants access. First raises the cluster to the required level if necessary, which is irreversible. */
+    /** Grants access. If necessary, first raises the cluster's level, which cannot be undone. */
     readonly add: (
       grant: Grant
     ) => Effect.Effect<
@@ -62,8 +64,8 @@ export class AccessAdmin extends Context.Service<
       | ProposeFailure
     >
     /**
-     * Derives the cluster key from this storage DEK from now on, and returns the new fingerprint. First
-     * raises the cluster to the required level if necessary.
+     * Makes this storage DEK the source of the cluster key, and returns the new fingerprint. If necessary,
+     * first raises the cluster's level.
      */
     readonly renewKey: (
       keyId: KeyId
@@ -75,13 +77,18 @@ export class AccessAdmin extends Context.Service<
     readonly fingerprint: () => Pin | undefined
     /** Returns which cluster key the client's access file names, as far as this node knows. */
     readonly fileOf: (grant: Grant) => FileState
-    /** Notes that a client has connected to this node with this host name (SNI); empty if it sent none. */
+    /**
+     * Notes that a client has connected to this node. `hostName` is its SNI name, or empty if it sent no
+     * name.
+     */
     readonly saw: (pin: Pin, hostName: string) => void
-    /** The uses from {@link saw} that the replicated state lacks: at most one per client and key. */
+    /**
+     * Returns the key uses noted by {@link saw} that are not yet replicated, at most one per client and key.
+     */
     readonly unrecorded: () => ReadonlyArray<KeyUse>
-    /** Removes the use from {@link unrecorded}, even if this node has not applied its entry yet. */
+    /** Removes the key use from {@link unrecorded}, even if this node has not applied its log entry yet. */
     readonly recorded: (use: KeyUse) => void
-    /** Writes the use to the log, unless the state already has it. */
+    /** Writes the key use to the log, unless the state has already recorded it. */
     readonly record: (use: KeyUse) => Effect.Effect<void, LeaderLost | ProposeFailure>
     /** Revokes a client's access. This takes effect at once, also on open connections. */
     readonly remove: (name: string) => Effect.Effect<Revoked, LeaderLost | ProposeFailure>

@@ -1,11 +1,11 @@
 /**
- * A lock on the leader that serializes changes to the membership and to what the members must support
- * (SPEC §12, §14, §15).
+ * The *administration turn*: a lock on the leader. It serializes membership changes, encryption changes and
+ * level changes (SPEC §12, §14, §15).
  *
- * No member may join between a check of the capability gate and the proposal that depends on it. No other
- * check may start while a marker or a membership entry is in flight. A removal needs no turn, because it adds
- * no unchecked member. The turn is local to this node and does not prove leadership, so each proposal carries
- * the term in which it was decided.
+ * The lock prevents a member from joining between a capability check and the proposal that depends on that
+ * check. It also prevents a new check while a cutover marker or a membership entry is in flight. A removal
+ * does not need the lock, because it adds no unchecked member. The lock is local to this node and does not
+ * prove leadership, so each proposal carries the term in which it was decided.
  * Proof: `test/layers/administration/AdministrationTurn.test.ts`.
  */
 import * as Context from "effect/Context"
@@ -17,7 +17,7 @@ import type { MembershipChangeInProgress } from "../../domain/members/Errors.ts"
 export type TurnHolder = "cutover" | "encryption" | "membership"
 
 export interface Turn {
-  /** Releases the taker's hold on the turn. Calling it again does nothing. */
+  /** Releases the caller's hold on the turn. Calling it again does nothing. */
   readonly end: () => void
   /** Extends the turn until the returned function is called. Use it while an entry is in flight. */
   readonly keep: () => () => void
@@ -27,9 +27,10 @@ export class AdministrationTurn extends Context.Service<
   AdministrationTurn,
   {
     /**
-     * Takes the turn; use it as the acquisition of a resource. Waits interruptibly for the turn to be free,
-     * up to the proposal time-out. Then fails with `MembershipChangeInProgress` if a membership change holds
-     * the turn, and otherwise with `CutoverInFlight`. A second cutover is rejected at once.
+     * Takes the turn. Use this as the acquire step of a resource. If the turn is held, waits interruptibly
+     * for up to the proposal time-out. After a time-out, fails with `MembershipChangeInProgress` if a
+     * membership change holds the turn, and with `CutoverInFlight` in other cases. A cutover fails
+     * immediately if another cutover holds the turn.
      */
     readonly take: (
       holder: TurnHolder

@@ -38,7 +38,7 @@ export interface MemberStatus {
   readonly incarnation: Incarnation
   /** The peer address, `HOST:PORT`. A node that was founded alone has none. */
   readonly address: string | undefined
-  /** The address at which the member serves clients, as it last announced it; `undefined` if unknown. */
+  /** The client address that the member last announced, or `undefined` if unknown. */
   readonly endpoint: string | undefined
   readonly role: "voter" | "learner"
   readonly isLeader: boolean
@@ -53,7 +53,7 @@ export interface AddRequest {
   readonly nodeName: NodeName
   /** The node's peer address. */
   readonly address: Endpoint
-  /** Keeps the node a learner. Otherwise it is promoted once it has caught up. */
+  /** If true, the node stays a learner. If false, the node is promoted once it has caught up. */
   readonly learner: boolean
   /** For an invited node: the introduction that the inviting member has verified. */
   readonly introduction?: Introduction | undefined
@@ -75,14 +75,14 @@ export type ChangeFailure =
   | NotLeader
   | LeaderNotReady
   | LeaderLost
-  /** Adding and promoting fail with this while encryption is being changed. */
+  /** Adding and promoting fail with this error while an encryption change is in progress. */
   | CutoverInFlight
   | MembershipChangeInProgress
   | MembershipOutcomeUnknown
   | NodeStopped
   | ProposalTimedOut
   | TooManyProposals
-  /** Only a remote client gets this. */
+  /** Only a remote client gets this error. */
   | AccessDenied
 
 /** The node cannot use the cluster's DEKs, or could not get a writer id. Nothing was changed. */
@@ -100,8 +100,8 @@ export class ClusterAdmin extends Context.Service<
     readonly readMembers: Effect.Effect<ReadonlyArray<MemberStatus>, NotLeader | AccessDenied>
     /**
      * Adds a node that is waiting to join (`serve --join`) as a learner. Unless `learner` is set, waits until
-     * the node has all entries committed so far, and promotes it. After `LearnerLagging` the node is a
-     * learner that did not catch up in time.
+     * the node has all entries committed so far, and promotes it. If the node does not catch up in time, the
+     * call fails with `LearnerLagging` and the node stays a learner.
      */
     readonly add: (
       request: AddRequest
@@ -109,7 +109,7 @@ export class ClusterAdmin extends Context.Service<
       MemberChanged,
       ChangeFailure | CapabilityRefusal | Administration.AddRefusal | Administration.PromoteRefusal
     >
-    /** Promotes a learner that has caught up to a voter. */
+    /** Promotes a learner to voter. The learner must have caught up. */
     readonly promote: (
       nodeName: NodeName
     ) => Effect.Effect<
@@ -132,7 +132,7 @@ export class ClusterAdmin extends Context.Service<
       | ProposeFailure
       | AccessDenied
     >
-    /** Returns once that member is known to be the leader. */
+    /** Transfers leadership to the named member, and waits until that member is the leader. */
     readonly transferLeadership: (
       nodeName: NodeName
     ) => Effect.Effect<

@@ -1,8 +1,9 @@
 /**
  * The leader of the cluster as this member sees it. Use it for work that only one member should do.
  *
- * A leader that was cut off learns late that it has been replaced. If two members must never do the work at
- * once, pass the term as a fencing number to the system that you write to, and compare it there. Proof:
+ * A partitioned leader might not know yet that it has been replaced. If two members must never do the work at
+ * once, send the term as a fencing token to the system that you write to. That system must reject older
+ * terms. Proof:
  * `test/layers/node/MemberMemory.test.ts`.
  */
 import * as Context from "effect/Context"
@@ -12,7 +13,7 @@ import type { NodeName, Term } from "../../domain/Ids.ts"
 export interface Leader {
   /** The term increases with each election. */
   readonly term: Term
-  /** `undefined` while there is no leader, or this member does not know it. */
+  /** The leader's name. `undefined` if there is no leader, or if this member does not know the leader. */
   readonly nodeName: NodeName | undefined
   /** Whether this member is the leader and accepts writes. */
   readonly isHere: boolean

@@ -1,9 +1,10 @@
 /**
- * The level at which a cluster is founded or restored, and to which it is raised. The default is the newest
- * closed level, whose format is final.
+ * The target level for founding, restoring or upgrading a cluster. The default is `Level.newest`, the newest
+ * level whose formats are final.
  *
- * Tests set `SEALOG_TEST_LEVEL` to an earlier level or to the open level. Do not set it elsewhere: a later
- * commit may be unable to read a directory of an open level. Proof: `test/e2e/OpenLevel.test.ts`.
+ * Tests set `SEALOG_TEST_LEVEL` to an earlier level or to `Level.open`. Do not set the variable outside
+ * tests, because later versions might be unable to read data written at `Level.open`.
+ * Proof: `test/e2e/OpenLevel.test.ts`.
  */
 import * as Context from "effect/Context"
 import * as Level from "../../domain/level/Level.ts"

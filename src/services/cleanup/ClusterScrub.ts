@@ -22,7 +22,7 @@ export class ClusterScrub extends Context.Service<
   {
     /** Returns the readiness of this node. */
     readonly readiness: () => Readiness
-    /** The leader makes the plan, because it knows which entries each member still needs. */
+    /** Plans the scrub. This runs on the leader, which knows which entries each member still needs. */
     readonly plan: (options: Options) => Effect.Effect<
       {
         readonly cutoverIndex: LogIndex
@@ -32,7 +32,7 @@ export class ClusterScrub extends Context.Service<
       },
       LeaderLost | NodeStopped | NotLeader | Refusal
     >
-    /** Returns when that member has finished. Interrupting the call stops the member's scrub. */
+    /** Scrubs one member and waits for it to finish. Interrupting the call stops the member's scrub. */
     readonly member: (
       member: MemberId,
       options: Options

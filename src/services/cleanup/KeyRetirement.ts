@@ -23,8 +23,8 @@ export class KeyRetirement extends Context.Service<
     /** Fails if the data key does not exist or is active. It does not contact other members. */
     readonly requireReplaced: (keyId: KeyId) => Effect.Effect<void, RetireFailure>
     /**
-     * In the node's own layer, the caller must have verified that no member needs the data key. The front
-     * layer, which users call, checks with every member first.
+     * Retires the data key. The node-level implementation does not check whether other members need the key,
+     * so its caller must check. The front layer, which users call, asks every member first.
      */
     readonly retire: (keyId: KeyId, options?: RetireOptions) => Effect.Effect<void, RetireFailure>
   }

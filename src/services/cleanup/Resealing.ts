@@ -1,6 +1,6 @@
 /**
- * The rewrite, which seals the state's plaintext and the rows under old keys with the active storage key
- * (SPEC §18). An operator begins it, and the current leader continues it.
+ * The rewrite, which uses the active storage key to seal every row that is plaintext or under an old key
+ * (SPEC §18). An operator begins the rewrite, and the current leader continues it.
  *
  * Proof: `test/layers/cleanup/Resealing.test.ts`.
  */
@@ -30,7 +30,10 @@ export type RewriteFailure =
 export class Resealing extends Context.Service<
   Resealing,
   {
-    /** Idempotent for the active key. Raises the cluster to `Level.resealable` first if necessary. */
+    /**
+     * Begins a rewrite, unless one has already begun under the active key. If necessary, first raises the
+     * cluster to `Level.resealable`.
+     */
     readonly begin: Effect.Effect<RewriteBegun, RewriteFailure>
     /** Returns the progress that this node has applied, or `undefined` if no rewrite has begun. */
     readonly status: () => RewriteStatus | undefined

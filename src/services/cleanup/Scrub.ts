@@ -29,9 +29,9 @@ export class Scrub extends Context.Service<
   {
     readonly readiness: () => Readiness
     /**
-     * Compacts the log up to the cutover, which every member must already have, then copies the state and the
-     * log into new files. A leader transfers leadership first. A clean node is skipped unless `again` is set.
-     * The call may be interrupted and repeated.
+     * Compacts the log up to the cutover, then copies the state and the log into new files. Every member must
+     * already have the compacted entries. A leader transfers leadership first. A clean node is skipped unless
+     * `again` is set. It is safe to interrupt and repeat the call.
      */
     readonly run: (options: { readonly again: boolean }) => Effect.Effect<Scrubbed, ScrubFailure>
   }

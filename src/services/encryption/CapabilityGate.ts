@@ -34,11 +34,12 @@ export class CapabilityGate extends Context.Service<
   {
     /**
      * Challenges the members of the latest configuration in the log, including both halves of a joint
-     * configuration. Waits until that configuration is applied, and fails with `MembershipChangeInProgress`
-     * if that takes too long. Each member proves the active data keys, or a throwaway key if there are none.
+     * configuration. First waits until that configuration is applied, and fails with
+     * `MembershipChangeInProgress` if the wait times out. Each member must prove that it can use the active
+     * data keys. If the cluster has no data keys, a throwaway key is used instead.
      */
     readonly survey: Effect.Effect<ReadonlyArray<Surveyed>, MembershipChangeInProgress>
-    /** Like `survey`, but each member proves these keys, which it may have to unwrap first. */
+    /** Like `survey`, but each member must prove that it holds or can unwrap these keys. */
     readonly surveyOf: (
       keys: Challenge["keys"]
     ) => Effect.Effect<ReadonlyArray<Surveyed>, MembershipChangeInProgress>

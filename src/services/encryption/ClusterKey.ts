@@ -1,7 +1,7 @@
 /**
- * The cluster key, with which every node identifies the cluster to clients (SPEC §21).
+ * The cluster key. Every node uses it to prove the cluster's identity to clients (SPEC §21).
  *
- * It is derived from a data key, which only the members have, so it is never stored, sent or replicated.
+ * Each member derives the cluster key from a data key, so the cluster key is never stored or sent.
  */
 import * as Context from "effect/Context"
 import type { KeyId } from "../../domain/Ids.ts"
@@ -13,11 +13,11 @@ export class ClusterKey extends Context.Service<
     /** Returns `undefined` until there are data keys. Returns the same object until the key changes. */
     readonly current: () => PrivateKey | undefined
     /**
-     * Returns the current key and the keys from before a renewal. Clients that use an old key are served
-     * until they have new access files, which gives no advantage to an attacker who has stolen that key.
+     * Returns the current cluster key and all earlier ones. Clients that use an old key are served until they
+     * have new access files. Serving them does not help an attacker who has stolen the old key.
      */
     readonly all: () => ReadonlyArray<PrivateKey>
-    /** Returns the data key behind the cluster key that a client requests by this host name, if any. */
+    /** Clients select a cluster key by host name. Returns the id of that cluster key's data key, if any. */
     readonly keyIdOf: (hostName: string) => KeyId | undefined
   }
 >()("sealog/ClusterKey") {}

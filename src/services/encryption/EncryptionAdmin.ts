@@ -36,7 +36,7 @@ export interface RotateRequest {
 
 /** The data key that is active now, and the index of the entry that delivered it. */
 export interface DekRotated extends Rotation.Rotated {
-  /** From that index on, this key is used only for reading. */
+  /** The previous active key, which is now used only for reading. */
   readonly replacedKeyId: KeyId
   /** The key had already been replaced, by another caller or by an earlier attempt of this call. */
   readonly wasAlreadyRotated: boolean
@@ -47,7 +47,7 @@ export type RotateFailure =
   | LeaderLost
   | Rotation.Refusal
   | KekUnavailable
-  /** The rotation was proposed, but may not be applied. A retry that names the same key rotates only once. */
+  /** The rotation was proposed, but might not be applied. It is safe to retry with the same `replaces`. */
   | RotationOutcomeUnknown
   /** Only a client fails with this error. */
   | AccessDenied
@@ -62,7 +62,7 @@ export interface SlotsRemoved {
   readonly index: LogIndex
   /** The names of the slots that this call removed. */
   readonly removed: ReadonlyArray<string>
-  /** The fingerprint that clients must use from now on. Earlier releases do not return it. */
+  /** The fingerprint that clients must use after the removal. Earlier releases do not return it. */
   readonly fingerprint?: Pin
 }
 
@@ -108,8 +108,9 @@ export class EncryptionAdmin extends Context.Service<
       names: ReadonlyArray<string>
     ) => Effect.Effect<SlotsRemoved, SlotFailure | RotateFailure | SlotNeeded>
     /**
-     * Begins a rewrite, which seals the state's plaintext and the rows under old keys with the active storage
-     * key. It continues in the background, and the status shows its progress. Idempotent for the active key.
+     * Begins a rewrite, which uses the active storage key to seal every row that is plaintext or under an old
+     * key. The rewrite continues in the background, and the status shows its progress. Calling this again
+     * does nothing unless the active key has changed.
      */
     readonly rewrite: Effect.Effect<RewriteBegun, RewriteFailure | LeaderLost | AccessDenied>
     /**

@@ -1,5 +1,5 @@
 /**
- * Collects the node status and the encryption status of every member. Any node can do so (SPEC §12).
+ * Collects the node status and the encryption status of every member. It works on any node (SPEC §12).
  *
  * A member that does not answer is still listed, and does not delay the answers of the others.
  * Proof: `test/layers/front/EncryptionSurvey.test.ts`.

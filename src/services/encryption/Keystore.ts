@@ -6,8 +6,8 @@
  *
  * **Rules for a custom keystore**
  * 1. `get` is synchronous. Once `unwrap` has added a key, `get` returns that key with its original id,
- *    purpose and cluster, because all three are authenticated. A lost key halts the node at the next entry
- *    or value under it.
+ *    purpose and cluster, because all three are authenticated. If `get` loses a key, the node halts at the
+ *    next entry or value that is sealed under that key.
  * 2. Only the wrapped bytes of a key are stored, 1 to 1,024 of them. Every node of the cluster must be able
  *    to unwrap them at every start, for as long as data exists under the key.
  * 3. `unwrap` keeps all the keys or none of them.
@@ -45,14 +45,17 @@ export interface FileKey {
 /** Manages which KEKs open the data keys (SPEC §4). The methods never contact the KEK source. */
 export interface KeystoreSlots {
   readonly of: (wrapped: Uint8Array) => Slotted
-  /** Returns the slot of the most recently loaded KEK that has a slot. */
+  /** Returns this node's slot. If several loaded KEKs have slots, the most recently loaded KEK wins. */
   readonly own: (wrapped: Uint8Array) => KeySlot | undefined
   /** Wraps these data keys for exactly these slots. The keystore must already hold all of the keys. */
   readonly wrap: (
     keys: ReadonlyArray<WrappedKey>,
     slots: ReadonlyArray<KeySlot>
   ) => ReadonlyArray<NewKey>
-  /** Generates a throwaway data key. A node that proves it can start with one of these slots. */
+  /**
+   * Generates a throwaway data key for these slots. If a node can unwrap the key, it can start with one of
+   * them.
+   */
   readonly probe: (
     clusterId: ClusterId,
     taken: ReadonlySet<KeyId>,
@@ -74,13 +77,13 @@ export class Keystore extends Context.Service<
     readonly unwrap: (
       keys: ReadonlyArray<WrappedKey>
     ) => Effect.Effect<void, KekMismatch | KekUnavailable>
-    /** Drops a key that the cluster has retired. Without this method, the key is held until a restart. */
+    /** Drops a retired key. If a keystore omits this method, retired keys stay in memory until a restart. */
     readonly forget?: (keyId: KeyId) => void
-    /** Support for KEK slots. Without it, the cluster has only the KEK that its nodes start with. */
+    /** Support for KEK slots. If a keystore omits this, the cluster can have only one KEK. */
     readonly slots?: KeystoreSlots
     /**
-     * Returns a proof for each of these keys that this node can use. It proves the key that it holds under
-     * that id and purpose, or else unwraps the key under its KEK without keeping it (SPEC §14).
+     * Returns a proof for each of these keys that this node can use. If the keystore holds a key with that id
+     * and purpose, it uses the held key. Otherwise it unwraps the key temporarily (SPEC §14).
      */
     readonly prove: (
       subject: Subject,
@@ -93,16 +96,16 @@ export class Keystore extends Context.Service<
       proofs: ReadonlyArray<KeyProof>
     ) => Effect.Effect<ReadonlySet<KeyId>>
     /**
-     * Generates a key for one file that is stored outside the cluster. The key is wrapped for the node's KEK
-     * or, if `beside` is set, for every KEK that opens that wrapped key.
+     * Generates a key for one file that is stored outside the cluster. By default the key is wrapped for the
+     * node's KEK. If `beside` is set, the key is wrapped for the same KEKs as `beside`.
      */
     readonly drawFileKey: (
       clusterId: ClusterId,
       beside?: Uint8Array
     ) => Effect.Effect<FileKey, KekUnavailable>
     /**
-     * Returns proofs that this cluster made a snapshot file (`SnapshotProof`). There is one proof over
-     * `provable` for each held KEK that opens the file's `wrapped` key. Without this method, backups have no
+     * Returns proofs that this cluster made a snapshot file (`SnapshotProof`). Each loaded KEK that opens the
+     * file's `wrapped` key yields one proof over `provable`. If a keystore omits this method, backups have no
      * proof, and a restore needs `--allow-unauthenticated`.
      */
     readonly proveFile?: (
