@@ -9,7 +9,7 @@
 
 /** The steps for a node that is no longer a member. */
 export const steps =
-  "stop it, empty its data directory, start it with --join, then `member add` it: it rejoins as a new member"
+  "stop it, empty its data directory, start it with --join, then add it as a new member with `member add`"
 
 /** The steps for a node that is still a member. */
-export const stepsOfMember = `\`member remove\` it, ${steps}`
+export const stepsOfMember = `remove it with \`member remove\`, ${steps}`

@@ -71,7 +71,7 @@ export function sentenceOf(reason: CapabilityReason): string {
     case "LocalEpochOutOfRange":
       return `it reports local epoch ${reason.epoch}, which is not within 0..65535; it is damaged or runs an incompatible release`
     case "EpochBelowRegistry":
-      return `its local epoch ${reason.epoch} is behind the registered ${reason.registered}: its disk was restored or cloned; ${Replacement.stepsOfMember}`
+      return `its local epoch ${reason.epoch} is behind the registered epoch ${reason.registered}, which means that its disk was restored or cloned; ${Replacement.stepsOfMember}`
     case "EpochExhausted":
       return `it has used its last local epoch ${reason.epoch}; rotate the raft key, or ${Replacement.stepsOfMember}`
   }

@@ -28,7 +28,8 @@ const reasonInWords: Record<EnvelopeReason, string> = {
   truncated: "it is too short",
   badVersion: "its version is unknown; upgrade this node",
   badFlag: "it has a flag this release does not know; upgrade this node",
-  unknownKeyId: "this node does not hold that key; start it with the KEK that unwraps it",
+  unknownKeyId:
+    "this node does not hold that key; start the node with the KEK that unwraps the key",
   tagMismatch: "it was changed, moved, or sealed under another key; restore it from a peer"
 }
 
@@ -39,7 +40,7 @@ export class EnvelopeRefused extends Schema.TaggedError<EnvelopeRefused>()("Enve
   reason: EnvelopeReason
 }) {
   override get message() {
-    return `a ${this.envelope} envelope under key ${this.keyId} does not open (${this.reason}): ${reasonInWords[this.reason]}`
+    return `cannot decrypt a ${this.envelope} envelope under key ${this.keyId} (${this.reason}): ${reasonInWords[this.reason]}`
   }
 }
 
@@ -52,7 +53,7 @@ export class RaftUnwrapFailed extends Schema.TaggedError<RaftUnwrapFailed>()("Ra
   reason: EnvelopeReason
 }) {
   override get message() {
-    return `entry ${this.index} of term ${this.term} in group ${this.groupId} does not open under key ${this.keyId} (${this.reason}): ${reasonInWords[this.reason]}; the node replays this entry when it restarts`
+    return `entry ${this.index} of term ${this.term} in group ${this.groupId} cannot be decrypted under key ${this.keyId} (${this.reason}): ${reasonInWords[this.reason]}; the node replays this entry when it restarts`
   }
 }
 
@@ -62,7 +63,7 @@ export class EncryptionApplyFailed extends Schema.TaggedError<EncryptionApplyFai
   { groupId: Schema.Int, index: Schema.Int, term: Schema.Int, reason: Schema.String }
 ) {
   override get message() {
-    return `the encryption command at index ${this.index} of term ${this.term} in group ${this.groupId} cannot be applied here: ${this.reason}; fix that and restart the node, which then replays this entry`
+    return `the encryption command at index ${this.index} of term ${this.term} in group ${this.groupId} cannot be applied on this node: ${this.reason}; fix the cause and restart the node, which then replays this entry`
   }
 }
 
@@ -102,7 +103,7 @@ export class SealedStateNotEnabled extends Schema.TaggedError<SealedStateNotEnab
 ) {
   override get message() {
     const finding = { value: "a sealed value", writer: "a writer of sealed entries" }[this.found]
-    return `the state at ${this.appliedIndex} holds ${finding}, but its encryption state says that encryption was never enabled; restore the node from its peers, or from a backup`
+    return `the state at index ${this.appliedIndex} holds ${finding}, but its encryption state says that encryption was never enabled; restore the node from its peers, or from a backup`
   }
 }
 
@@ -111,7 +112,7 @@ export class SealedStateNotEnabled extends Schema.TaggedError<SealedStateNotEnab
 /** A cutover is in progress, so user writes and a second cutover are rejected. */
 export class CutoverInFlight extends Schema.TaggedError<CutoverInFlight>()("CutoverInFlight", {}) {
   override get message() {
-    return "the cluster is switching its log to ciphertext; nothing was proposed, try again in a moment"
+    return "the cluster is switching its log to ciphertext; nothing was proposed, so try again in a moment"
   }
 }
 
@@ -140,7 +141,7 @@ export class DrainTimedOut extends Schema.TaggedError<DrainTimedOut>()("DrainTim
   timeoutMillis: Schema.Int
 }) {
   override get message() {
-    return `writes in flight did not finish within ${this.timeoutMillis} ms; nothing has changed, try again once writes complete faster`
+    return `writes in flight did not finish within ${this.timeoutMillis} ms; nothing has changed, so try again when the write load is lower`
   }
 }
 
@@ -160,7 +161,7 @@ export class CutoverOutcomeUnknown extends Schema.TaggedError<CutoverOutcomeUnkn
 /** The marker was applied, but its raft data key had already been rotated. Nothing changed. */
 export class RaftDekChanged extends Schema.TaggedError<RaftDekChanged>()("RaftDekChanged", {}) {
   override get message() {
-    return "the raft key was rotated while the cutover was under way; nothing has changed, run enable-raft-envelope again"
+    return "the raft key was rotated while the cutover was under way; nothing has changed, so run enable-raft-envelope again"
   }
 }
 
@@ -184,35 +185,36 @@ export type DekPlace = typeof DekPlace.Type
 const placeDescriptions: Readonly<Record<DekPlace["reason"], (place: DekPlace) => string>> = {
   active: ({ detail: purpose }) =>
     purpose === undefined
-      ? "it is an active key, replace it first with `sealog encryption rotate-dek`"
-      : `it is the active ${purpose} key, replace it first with \`sealog encryption rotate-dek --purpose ${purpose}\``,
+      ? "it is an active key, so replace it first with `sealog encryption rotate-dek`"
+      : `it is the active ${purpose} key, so replace it first with \`sealog encryption rotate-dek --purpose ${purpose}\``,
   clients: (place) => describeClients(place),
   entries: ({ count, nodeName }) =>
-    `${nodeName} has ${count} log entries under it, run \`sealog encryption scrub --again\` first`,
+    `${nodeName} has ${count} log entries sealed under this key, so run \`sealog encryption scrub --again\` first`,
   values: ({ count, nodeName }) =>
-    `${nodeName} has ${count} values under it, run \`sealog encryption rewrite\` first`,
+    `${nodeName} has ${count} values sealed under this key, so run \`sealog encryption rewrite\` first`,
   results: ({ count, nodeName }) =>
-    `${nodeName} has ${count} recorded results under it, run \`sealog encryption rewrite\` first`,
-  unanswered: ({ detail, nodeName }) => `${nodeName} may need it and does not answer (${detail})`,
-  unconfirmed: () => "no leader confirmed the list of members, try again"
+    `${nodeName} has ${count} recorded results sealed under this key, so run \`sealog encryption rewrite\` first`,
+  unanswered: ({ detail, nodeName }) =>
+    `${nodeName} does not answer and might still need this key (${detail})`,
+  unconfirmed: () => "no leader confirmed the list of members, so try again"
 }
 
 const namesMax = 20
 
 function describeClients({ clients, isUnrecorded = false }: DekPlace): string {
   if (clients === undefined) {
-    return "clients identify the cluster by a key derived from it, run `sealog access renew-key` first, and give them the new fingerprint"
+    return "the cluster's fingerprint is derived from this key, so run `sealog access renew-key` first and give clients the new fingerprint"
   }
   const others = clients.length > namesMax ? ` and ${clients.length - namesMax} others` : ""
   const names = `${clients.slice(0, namesMax).join(", ")}${others}`
   const flag = "retire the key with --lock-out-clients"
   return isUnrecorded
-    ? `the access files of ${names} may still name the old fingerprint derived from it, which the cluster cannot check: make sure that they have the new fingerprint, then ${flag}`
-    : `the access files of ${names} still name the old fingerprint derived from it; put the new fingerprint into them, or ${flag}`
+    ? `the access files of ${names} may still name the old fingerprint, which is derived from this key. The cluster cannot check these files. Make sure that they have the new fingerprint, then ${flag}`
+    : `the access files of ${names} still name the old fingerprint, which is derived from this key; put the new fingerprint into these files, or ${flag}`
 }
 
 const activeClusterKeyAdvice =
-  "it is the active storage key, and clients identify the cluster by a key derived from it; replace both with `sealog access renew-key`, then give clients the new fingerprint"
+  "it is the active storage key, and the cluster's fingerprint is derived from it; replace both with `sealog access renew-key`, then give clients the new fingerprint"
 
 /** The data key is still needed, so it was not retired. Nothing changed. */
 export class DekNeeded extends Schema.TaggedError<DekNeeded>()("DekNeeded", {
@@ -261,7 +263,7 @@ export class RotationOutcomeUnknown extends Schema.TaggedError<RotationOutcomeUn
   { purpose: Schema.Literals(["storage", "raft"]), replaces: Schema.Int, cause: Schema.String }
 ) {
   override get message() {
-    return `the ${this.purpose} key ${this.replaces} may or may not be rotated (${this.cause}); run rotate-dek --purpose ${this.purpose} --replaces ${this.replaces}: it rotates that key only if it is still active`
+    return `the ${this.purpose} key ${this.replaces} may or may not be rotated (${this.cause}); run rotate-dek --purpose ${this.purpose} --replaces ${this.replaces}, which rotates the key only if it is still active`
   }
 }
 
@@ -337,7 +339,7 @@ export class KekUnavailable extends Schema.TaggedError<KekUnavailable>()("KekUna
         "other users can read or change it; set its mode to 0600, or 0440 for a group, and if they may have read it, replace it with `sealog encryption rotate-kek`",
       wrongSize: "a KEK has exactly 32 bytes; provide only those bytes, or their base64 encoding",
       notBase64: "a KEK has exactly 32 bytes; provide their base64 encoding",
-      mistyped: "that group is mistyped; compare it with your written copy"
+      mistyped: "this group of digits is mistyped; compare it with your written copy"
     }
     const detailText = this.detail === undefined ? "" : `${this.detail}; `
     return `no key-encryption key${ofNode(this)} from ${this.source} (${this.reason}): ${detailText}${advice[this.reason]}`
@@ -369,6 +371,6 @@ export class EnvelopeCutoverDivergence extends Schema.TaggedError<EnvelopeCutove
   }
 ) {
   override get message() {
-    return `the snapshot at ${this.snapshotIndex} says cutover ${this.snapshotCutover}, the state at ${this.appliedIndex} says ${this.sidecarCutover}; restore this node from its peers`
+    return `the snapshot and the state disagree about the cutover index: the snapshot at ${this.snapshotIndex} says cutover ${this.snapshotCutover}, the state at ${this.appliedIndex} says ${this.sidecarCutover}; restore this node from its peers`
   }
 }

@@ -3,8 +3,10 @@ import * as Schema from "effect/Schema"
 import * as KeySlot from "./KeySlot.ts"
 
 const reasons = {
-  keyTaken: "this slot already has the same KEK; use a different KEK, or keep the existing slot",
-  lastSlot: "no node could start without it; add a slot for another KEK first",
+  keyTaken:
+    "this slot already holds the KEK that you are adding; use a different KEK, or keep the existing slot",
+  lastSlot:
+    "cannot remove the last node slot, because no node could start without it; add a slot for another KEK first",
   nameTaken:
     "this slot already has a different KEK; choose another name, or remove that slot first",
   tooMany: `a cluster can have at most ${KeySlot.countMax} slots; remove a slot first`,

@@ -54,7 +54,7 @@ export class MemberAddressTaken extends Schema.TaggedError<MemberAddressTaken>()
   { address: Schema.String, nodeName: NodeName }
 ) {
   override get message() {
-    return `${this.address} is the address of member ${this.nodeName}; give the peer address of the new node`
+    return `${this.address} is the address of member ${this.nodeName}; pass the peer address of the new node instead`
   }
 }
 
@@ -64,7 +64,7 @@ export class NodeNotIntroduced extends Schema.TaggedError<NodeNotIntroduced>()(
   { nodeName: NodeName, address: Schema.String }
 ) {
   override get message() {
-    return `no node called ${this.nodeName} has asked the leader to be let in; start it first with \`sealog serve --name ${this.nodeName} --join ADDRESS-OF-A-MEMBER --peer-listen ${ShellCommand.word(this.address)}\`, then add it again; a former member needs an empty data directory`
+    return `no node called ${this.nodeName} has asked the leader to be let in; start it first with \`sealog serve --name ${this.nodeName} --join ADDRESS-OF-A-MEMBER --peer-listen ${ShellCommand.word(this.address)}\`, then add it again. A former member needs an empty data directory`
   }
 }
 
@@ -93,7 +93,7 @@ export class QuorumWouldBeLost extends Schema.TaggedError<QuorumWouldBeLost>()(
   { nodeName: NodeName, voterCount: Schema.Int, reachableCount: Schema.Int }
 ) {
   override get message() {
-    return `without ${this.nodeName} there would be ${this.voterCount} voters, of which only ${this.reachableCount} can be reached, which is not a majority; first restart or remove the voters that are down`
+    return `without ${this.nodeName} there would be ${this.voterCount} voters, of which only ${this.reachableCount} can be reached. That is not a majority, so first restart or remove the voters that are down`
   }
 }
 
@@ -115,7 +115,7 @@ export class LearnerLagging extends Schema.TaggedError<LearnerLagging>()("Learne
   lagMax: Schema.Int
 }) {
   override get message() {
-    return `${this.nodeName} is a learner and lacks ${this.lag} entries (at most ${this.lagMax} may be missing for a promotion); it keeps catching up: check \`member list\`, then run \`member promote ${this.nodeName}\``
+    return `${this.nodeName} is a learner and lacks ${this.lag} entries (at most ${this.lagMax} can be missing for a promotion). It is still catching up. Check \`member list\`, then run \`member promote ${this.nodeName}\``
   }
 }
 

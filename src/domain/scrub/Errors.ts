@@ -10,9 +10,9 @@ export class ScrubTooEarly extends Schema.TaggedError<ScrubTooEarly>()("ScrubToo
 }
 
 const reasons = {
-  lagging: "still needs entries that the scrub would discard, let it catch up",
-  outdated: "runs a release that does not support this command, upgrade it",
-  silent: "does not answer, start it or remove it with `sealog member remove`"
+  lagging: "still needs entries that the scrub would discard, so let it catch up",
+  outdated: "runs a release that does not support this command, so upgrade it",
+  silent: "does not answer, so start it or remove it with `sealog member remove`"
 } as const
 
 /** These members prevent the scrub from starting or continuing. */

@@ -63,7 +63,9 @@ const make = Effect.gen(function* () {
   ).pipe(Effect.andThen(Effect.sleep(checkIntervalMillis)))
   yield* Effect.forkScoped(Effect.forever(Effect.andThen(measure, nextCheck)))
   // If a step is rejected or leadership is lost, the next check continues the rewrite.
-  const runOrLog = Effect.catch(runSteps, (cause) => Effect.logDebug("the rewrite waits", cause))
+  const runOrLog = Effect.catch(runSteps, (cause) =>
+    Effect.logDebug("the rewrite is paused and will be retried", cause)
+  )
   const startSignal = Latch.makeUnsafe(false)
   const wakeUp = Effect.raceFirst(startSignal.await, nextCheck)
   const loop = Effect.andThen(

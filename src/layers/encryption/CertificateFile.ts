@@ -27,7 +27,7 @@ const problems = {
   unreadable: "it cannot be read",
   noCertificate: "it contains no PEM certificate, which begins with -----BEGIN CERTIFICATE-----",
   noKey: "it contains no PEM private key that opens without a password",
-  otherKey: "it is the key of another certificate"
+  otherKey: "this private key does not match the certificate"
 }
 
 /** The certificate or its key cannot be used. A running node keeps serving the previous certificate. */

@@ -60,7 +60,7 @@ const make = Effect.gen(function* () {
   })
   // A failure is only logged, because the next check retries.
   const checkOrWarn = Effect.catch(check, (cause) =>
-    Effect.logWarning("a key was not rotated", cause)
+    Effect.logWarning("automatic key rotation failed; retrying in a minute", cause)
   )
   yield* Effect.forkScoped(
     Effect.forever(Effect.andThen(Effect.sleep(checkIntervalMillis), checkOrWarn))
