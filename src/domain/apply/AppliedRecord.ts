@@ -1,8 +1,8 @@
 /**
- * The record of how far the state has been applied (SPEC §8, table `applied`). Each state has one such
- * record, written in the same commit as the changes of the entries that it covers.
+ * Records the last entry that was applied to the state (SPEC §8, table `applied`). Each state has one such
+ * record. The record is written in the same commit as the changes of the applied entries.
  *
- * The record repeats the checksum of the sidecar record, which detects a sidecar from a different commit.
+ * The record also stores the sidecar record's checksum, so that a sidecar from another commit is detected.
  *
  * Shape of the body: `version 0x02 ‖ index(8) ‖ term(8) ‖ revision(8) ‖ sidecarChecksum(4)`.
  * Proof: `AppliedRecord.test.ts`.

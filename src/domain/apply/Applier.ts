@@ -1,8 +1,9 @@
 /**
  * Applies committed entries to the state, in order and each atomically (SPEC §11).
  *
- * One commit carries a run of entries: their values, the sidecar, the registry and the applied index.
- * The applied index never passes an entry that failed. Only its index decides whether a payload is sealed.
+ * One commit covers several consecutive entries (a run). It writes their values, the sidecar, the registry
+ * and the applied index. The applied index never passes an entry that failed. An entry's index alone
+ * determines whether its payload is sealed.
  * The wrap flag is set before an applied cutover marker becomes visible.
  * Proof: `Applier.test.ts`.
  */
@@ -40,7 +41,10 @@ import * as SealedValueStore from "./SealedValueStore.ts"
 import * as StoreChanges from "./StoreChanges.ts"
 import { asApplyFailure, NeedsFormat, NeedsKeys, thrownByMachine } from "./Thrown.ts"
 
-/** Mutable, one per opening. Only the engine's fiber applies entries; any fiber may read. */
+/**
+ * Mutable. A node creates a new applier each time it starts. Only the engine's fiber applies entries, but any
+ * fiber may read.
+ */
 export class Applier {
   private readonly parts: Parts
   private readonly writes = new SessionWrites()
@@ -90,7 +94,7 @@ export class Applier {
     return this.state.history
   }
 
-  /** The progress of the rewrite. */
+  /** The progress of the rewrite, which reseals all rows under the active DEK. */
   get resealing() {
     return this.state.resealing
   }
@@ -165,9 +169,9 @@ export class Applier {
   }
 
   /**
-   * Applies as many entries as possible in one commit. The run ends early once its results reach
-   * `Limits.runAnswerBytesMax`, or `isOver` returns true. Both are checked after each entry, so neither
-   * prevents the first entry. Throws `StateWriteFailure` if the commit fails.
+   * Applies as many entries as possible in one commit. Stops early if the results reach
+   * `Limits.runAnswerBytesMax` or if `isOver` returns true. Both limits are checked after each entry, so the
+   * first entry is always attempted. Throws `StateWriteFailure` if the commit fails.
    */
   apply(entries: ReadonlyArray<Entry>, isOver = never): Run {
     let until = entries.length
@@ -182,13 +186,17 @@ export class Applier {
       }
       until = attempt.offset
       stoppedBy = attempt
-      // These entries fit in the time once. Cutting the retry short would repeat the failing attempt too.
+      // Retry without the time limit, because these entries already fit within it once. If the retry ended
+      // early, the next call would have to repeat the failed attempt.
       endsRun = never
     }
     return { outcomes: [], ...stoppedBy }
   }
 
-  /** Commits a prefix of the entries before `until`, or commits nothing and returns where it stopped. */
+  /**
+   * Commits entries from the start of the list, at most `until` of them. If an entry cannot be applied,
+   * commits nothing and returns that entry's offset.
+   */
   private commit(
     entries: ReadonlyArray<Entry>,
     { isOver, until }: { readonly until: number; readonly isOver: () => boolean }
@@ -223,7 +231,8 @@ export class Applier {
     const retiredKeys = Sidecar.retiredSince(this.state.sidecar, next.sidecar)
     this.state = next
     this.feed.tell(next.history?.bytesMax ?? 0)
-    // The feed may hold values sealed under a retired key. The state has them all under a newer key.
+    // Restart the feed, because it may hold values sealed under a retired key. The state holds the same
+    // values under a newer key.
     if (retiredKeys.length > 0) this.feed.restart((this.revision + 1) as Revision)
     this.parts.counters.entriesApplied += outcomes.length
     return { _tag: "Committed", outcomes }

@@ -3,7 +3,7 @@ import type * as Sidecar from "../encryption/SidecarState.ts"
 import type { AppliedOutcome } from "../engine/Outcome.ts"
 import type { ApplyFailure } from "./Errors.ts"
 
-/** The outcomes of the entries that were applied, and why the next entry was not. */
+/** The outcomes of the applied entries, and the reason why the next entry was not applied. */
 export interface Run {
   /** One outcome per applied entry, in order. */
   readonly outcomes: ReadonlyArray<AppliedOutcome>
@@ -17,7 +17,7 @@ export interface Run {
 
 export const nothing = { missingKeys: [], missingFormat: undefined, failure: undefined }
 
-/** An attempt at a run that was committed. */
+/** The result of an attempt that committed its entries. */
 export interface Committed {
   readonly _tag: "Committed"
   readonly outcomes: ReadonlyArray<AppliedOutcome>

@@ -1,6 +1,7 @@
 /**
- * Extracts the payload of a committed entry (SPEC §11). The proposal envelope is decoded first. Its body is
- * sealed exactly if the entry's index is above the cutover index. Proof: `Applier.test.ts`.
+ * Extracts the payload of a committed entry (SPEC §11). The proposal envelope is decoded first. The
+ * envelope's body is sealed if and only if the entry's index is above the cutover index.
+ * Proof: `Applier.test.ts`.
  */
 import * as Result from "effect/Result"
 import type { KeyLookup } from "../encryption/Envelope.ts"

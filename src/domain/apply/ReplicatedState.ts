@@ -32,15 +32,15 @@ export class ReplicatedState {
   registry: WriterRegistry.WriterRegistry
   members: Members.Members
   applied: AppliedRecord.Applied
-  /** The number of seals under the active DEKs. `undefined` below the level that counts them. */
+  /** How often each active DEK has sealed data. `undefined` until the cluster reaches `Level.resealable`. */
   seals: SealsRecord.Seals | undefined
   /** The progress of the rewrite. `undefined` if no rewrite was ever started. */
   resealing: ResealingRecord.Resealing | undefined
   /** The extent of the history kept for watchers. `undefined` until history is first requested. */
   history: HistoryRecord.History | undefined
-  /** When the data keys were created. `undefined` below the level that records it. */
+  /** When the data keys were created. `undefined` until the cluster's level supports key dates. */
   keyDates: KeyDates.KeyDates | undefined
-  /** The checksum of the sidecar record that was last saved or loaded; 0 before that. */
+  /** The checksum of the sidecar record that was last saved or loaded. Initially 0. */
   sidecarChecksum: number
 
   constructor(
@@ -74,7 +74,7 @@ export class ReplicatedState {
     return new ReplicatedState(this)
   }
 
-  /** Replaces the sidecar, and resets the seal count of any purpose whose active key changes. */
+  /** Replaces the sidecar. If the active storage key or raft key changes, resets that key's seal count. */
   changeSidecar(sidecar: Sidecar.SidecarState): void {
     const { active } = this.sidecar
     this.sidecar = sidecar
@@ -91,7 +91,9 @@ export class ReplicatedState {
     this.seals = { ...this.seals, [purpose]: this.seals[purpose] + count }
   }
 
-  /** Starts counting seals. Earlier seals were not counted, so the number of writes stands in for them. */
+  /**
+   * Starts counting seals. Earlier seals were not counted, so they are estimated from the number of writes.
+   */
   beginCounting(): void {
     const { index, revision } = this.applied
     this.seals ??= { storage: revision, raft: index }

@@ -1,12 +1,13 @@
 /**
- * Applies the rewrite, which step by step seals all rows that are still in plaintext or under an old storage
- * DEK (SPEC §18).
+ * Applies the steps of the rewrite. The rewrite finds every row that is still in plaintext or sealed under an
+ * old storage DEK, and seals it under the active DEK (SPEC §18).
  *
- * Each step is an entry, so every replica seals the same rows at the same index. A write between two steps
- * is already sealed under the active DEK. Contents, revisions and recorded results do not change.
+ * Each step is a log entry, so every replica seals the same rows at the same index. A value that is written
+ * between two steps is already sealed under the active DEK. The rewrite does not change contents, revisions
+ * or recorded results.
  *
- * The rewrite ends only after it has visited every row. Its progress is the same on every replica, so a row
- * that is damaged on one replica is left unchanged and counted like any other.
+ * The rewrite ends only after it has visited every row. Progress must be the same on every replica. A replica
+ * that finds a damaged row therefore leaves the row unchanged, but still counts it.
  * Proof: `test/domain/apply/Resealing.test.ts`.
  */
 import type { ResealCommand, ResealOutcome } from "../encryption/ResealCommand.ts"
@@ -49,7 +50,8 @@ export function apply(
   const sealedCount = reseal(table, rows, { transaction, reading })
   const hasHistory = state.history !== undefined
   state.resealing = progressAfter(resealing, rows, { index, hasHistory })
-  // Count every visited row. A replica with a damaged row could disagree on how many needed sealing.
+  // Count every visited row, not only the resealed rows. A replica with a damaged row reseals fewer rows, and
+  // all replicas must have the same count.
   state.sealed("storage", rows.length)
   return { _tag: "Applied", sealedCount }
 }
@@ -80,14 +82,14 @@ function progressAfter(
     index
   }: {
     readonly index: LogIndex
-    /** Without history the table is skipped, because members of earlier releases do not have it. */
+    /** If false, the `history` table is skipped, because members on earlier releases lack that table. */
     readonly hasHistory: boolean
   }
 ): Resealing {
   const { table } = before.next
   const last = rows.at(-1)
   const progress = { ...before, seenCount: before.seenCount + rows.length }
-  // Only an empty page ends a table. A short page may have hit the byte limit.
+  // The table is finished only when a page is empty. A short page might just have hit the byte limit.
   if (last !== undefined)
     return { ...progress, next: { table, from: Uint8Array.from(behind(last.key)) } }
   const next = hasHistory || table === "kv" ? nextTableStarts[table] : undefined
@@ -96,7 +98,7 @@ function progressAfter(
     : { ...progress, next }
 }
 
-/** Returns how many rows were not under the active DEK yet. */
+/** Seals the rows under the active DEK. Returns the number of rows that changed. */
 function reseal(
   table: Place["table"],
   rows: ReadonlyArray<Row>,

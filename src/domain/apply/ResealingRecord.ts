@@ -21,7 +21,7 @@ const tables = ["kv", "sessions", "history"] as const
 /** Where the rewrite continues. */
 export interface Place {
   readonly table: (typeof tables)[number]
-  /** The first key that may not have been visited. The empty key sorts before all others. */
+  /** The rewrite resumes at this key, inclusive. The empty key sorts before all other keys. */
   readonly from: Uint8Array
 }
 
@@ -33,13 +33,13 @@ export interface Resealing {
   /** The index of the entry that finished the rewrite, or 0 while it is running. */
   readonly endedIndex: LogIndex
   /**
-   * The `endedIndex` of the first rewrite that finished, or 0 if none has. From that index on the state holds
-   * no plaintext, whichever keys are added or retired later.
+   * The `endedIndex` of the first completed rewrite, or 0 if no rewrite has completed. Starting at that
+   * index, the state holds no plaintext, even if keys are added or retired later.
    */
   readonly clearUntil: LogIndex
   /**
-   * The number of values, history values and recorded results visited. The number that needed sealing is not
-   * replicated, because it can differ between nodes.
+   * The number of rows visited: values, history values and recorded results. The number of rows that needed
+   * sealing is not stored here, because it can differ between nodes.
    */
   readonly seenCount: number
   readonly next: Place

@@ -1,10 +1,10 @@
 /**
- * Detects a state that holds sealed values or writers although its sidecar says that encryption was never
- * enabled (SPEC §17).
+ * Detects an inconsistent state: the sidecar says that encryption was never enabled, but the state holds
+ * sealed values or registered writers (SPEC §17).
  *
- * A node must not run in phase 0 over sealed values: it would report each of them as corrupt, and write new
- * values in plaintext. Checking every value of a large state would delay each start, so only the first values
- * are checked. A sealed value after them still fails when it is read.
+ * A node must not run with encryption off (phase 0) if it has sealed values. It would report those values as
+ * corrupt, and write new values in plaintext. Only the first `valuesMax` values are checked, because a full
+ * scan would delay every start. A sealed value that the check misses still fails when it is read.
  * Proof: `SealedState.test.ts`.
  */
 import * as Result from "effect/Result"
@@ -43,7 +43,7 @@ function hasSealedValue(reader: StateReader): boolean {
   return false
 }
 
-/** A value that cannot be decoded is ignored here. Reading it reports the corruption. */
+/** Returns false if the value cannot be decoded. That corruption is reported when the value is read. */
 const isSealed = (stored: Uint8Array): boolean => {
   const value = Value.decode(stored)
   return Result.isSuccess(value) && value.success.isSealed

@@ -58,7 +58,7 @@ interface Place {
   readonly lease?: LeaseId | undefined
 }
 
-/** One request's view. After the request, `revision` is the next request's starting point. */
+/** The store as one request sees it. When the request is done, the next request starts from `revision`. */
 export class SealedValueStore implements ValueStore {
   private readonly transaction: StateTransaction
   private readonly reading: Reading
@@ -166,8 +166,8 @@ function seal(
 }
 
 /**
- * Returns the value sealed under the active DEK. Returns `undefined` if it already is, or if it is damaged.
- * The damage is reported when the value is read.
+ * Returns the value sealed under the active DEK. Returns `undefined` if the value already uses that DEK, or
+ * is damaged. Damage is reported when the value is read.
  */
 export function resealed({ key, value }: Row, reading: Reading): Buffer | undefined {
   try {
@@ -192,15 +192,17 @@ export interface StoredRow {
 export interface StoredPage extends Pick<Reading, "revision"> {
   readonly rows: ReadonlyArray<StoredRow>
   readonly isComplete: boolean
-  /** Decrypts a row. Works later too, as long as the page's DEKs are available. Throws `ValueCorrupted`. */
+  /**
+   * Decrypts a row. Can be called later, as long as the page's DEKs are available. Throws `ValueCorrupted`.
+   */
   readonly open: (row: StoredRow) => KeyedValue
 }
 
 /**
  * Reads the rows of a range up to its limits, without decrypting them. Throws `ValueCorrupted`.
  *
- * `bytesMax` counts plaintext bytes, and stored values are larger. So the state is read repeatedly for the
- * remaining budget, which copies at most one row too many.
+ * `bytesMax` counts plaintext bytes, but stored values are larger, so one read might not fill the page. The
+ * function keeps reading until the budget is used up. It copies at most one row more than it returns.
  */
 export function storedPage(state: StateReader, reading: Reading, query: RangeQuery): StoredPage {
   const { bytesMax, limit, until } = query

@@ -1,7 +1,7 @@
 /**
  * The number of seals under the active DEKs, stored in the table `sidecar` (SPEC §6, §8).
  *
- * Every replica keeps the same count, starting at the level that introduces it. The count lets the cluster
+ * Counting starts at `Level.resealable`, and every replica keeps the same count. The count lets the cluster
  * rotate a key before a nonce collision becomes likely. Proof: `test/domain/apply/Resealing.test.ts`.
  *
  * Shape: `version 0x01 ‖ storage(8) ‖ raft(8)`.

@@ -1,6 +1,6 @@
 /**
- * Applies a request or the end of a lease to the store. Each gets its own revision, and its changes are
- * recorded for watchers (SPEC §7, §22, §23).
+ * Changes the store when a request is applied or a lease ends. Each request and each ended lease gets its own
+ * revision. The changes are recorded for watchers (SPEC §7, §22, §23).
  *
  * Proof: `Applier.test.ts`, `test/domain/watch/History.test.ts`.
  */
@@ -70,7 +70,7 @@ export function apply(
   }
 }
 
-/** Removes each lease with all its keys, as one request per lease. Returns how many leases existed. */
+/** Removes each lease and its keys, in a separate request per lease. Returns the number of leases removed. */
 function endLeases(changing: Changing, { leaseIds }: EndLeases): number {
   const { groupId, transaction } = changing
   let count = 0

@@ -1,9 +1,9 @@
 /**
  * Converts an error thrown during apply into the failure that halts the node at that entry (SPEC §11).
  *
- * A state machine throws in the middle of a commit, and only the applier knows at which entry. A failure of
- * the store is never attributed to the state machine. Proof: `Applier.test.ts`,
- * `test/layers/requests/Replica.test.ts`.
+ * A state machine throws in the middle of a commit, and only the applier knows which entry was being applied.
+ * A failure of the store is never attributed to the state machine.
+ * Proof: `Applier.test.ts`, `test/layers/requests/Replica.test.ts`.
  */
 import type { WrappedKey } from "../encryption/SidecarState.ts"
 import type { GroupId } from "../Ids.ts"
@@ -11,7 +11,7 @@ import type { Entry } from "../raft/Entry.ts"
 import { StateWriteFailure } from "../state/Errors.ts"
 import { ApplyFailed, isApplyFailure } from "./Errors.ts"
 
-/** Wraps a state machine's own error until it reaches the code that knows the entry. */
+/** Carries an error thrown by the state machine up to `asApplyFailure`, which adds the entry's position. */
 class MachineThrew {
   readonly thrown: unknown
   constructor(thrown: unknown) {
@@ -67,8 +67,8 @@ export class NeedsKeys {
 }
 
 /**
- * Thrown inside a commit to stop before an entry that needs a newer log format. Raising the format keeps
- * earlier releases from opening the directory once the entry is applied.
+ * Thrown inside a commit to stop before an entry that needs a newer log format. The format is raised first,
+ * so that earlier releases cannot open the directory after the entry is applied.
  */
 export class NeedsFormat {
   readonly format: number

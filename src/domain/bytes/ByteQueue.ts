@@ -1,10 +1,12 @@
 /**
- * A queue of bytes that arrive in pieces of any size, and are taken in sizes that the reader chooses.
+ * A byte queue. Bytes arrive in pieces of any size, and the reader removes as many bytes as it needs.
  *
- * The sender chooses the pieces. Storing them as they arrive would make a frame sent byte by byte take
- * hundreds of times its size, and would keep empty pieces forever. The queue's memory stays close to the
- * number of queued bytes. Bytes that were handed out never change, and a large piece that is taken whole is
- * not copied. Proof: `ByteQueue.test.ts`.
+ * The sender controls the size of the pieces. If every piece were stored separately, a frame sent byte by
+ * byte would use hundreds of times its size in memory. So the queue merges small pieces and drops empty
+ * pieces, which keeps its memory use close to the number of queued bytes.
+ *
+ * Returned bytes never change. A large piece is not copied if it is removed whole.
+ * Proof: `ByteQueue.test.ts`.
  */
 import { asBuffer } from "./ByteReader.ts"
 
@@ -26,7 +28,7 @@ export class ByteQueue {
     return this.bytes
   }
 
-  /** The number of buffers that hold the bytes. It stays small, however the bytes arrived. */
+  /** The number of buffers that hold the bytes. It stays small even if the bytes arrive in tiny pieces. */
   get pieceCount(): number {
     return this.pieces.length
   }
@@ -59,7 +61,10 @@ export class ByteQueue {
     return bytes
   }
 
-  /** Copies bytes into the block. Extends the last piece if it is adjacent, and otherwise adds a piece. */
+  /**
+   * Copies bytes into the block. If the copy directly follows the last piece, extends that piece. Otherwise
+   * adds a new piece.
+   */
   private gather(bytes: Uint8Array): void {
     let { block } = this
     if (block === undefined || block.length - this.blockUsed < bytes.length) {
@@ -77,7 +82,9 @@ export class ByteQueue {
     else this.pieces.push(block.subarray(from, this.blockUsed))
   }
 
-  /** Copies only the first `count` bytes, because much more may be queued after them. */
+  /**
+   * Copies the first `count` bytes into one buffer. The rest of the queue can be large, and is not copied.
+   */
   private concatenate(count: number): Buffer {
     const bytes = Buffer.allocUnsafe(count)
     let offset = 0

@@ -1,13 +1,13 @@
 /**
  * A bounds-checked cursor over untrusted bytes.
  *
- * A decoder must refuse every invalid input with a reason. It must never throw, hang, or allocate from an
- * unchecked length. The reader makes that easy, because **the first refusal sticks**: every later read
- * returns zero or no bytes, and every count returns 0. A decoder is therefore straight-line code without a
- * branch per field, and {@link ByteReader.end} returns the result.
+ * A decoder must refuse every invalid input with a reason. It must never throw, hang, or allocate memory
+ * based on an unchecked length. The reader makes this easy, because **it remembers the first refusal**. After
+ * a refusal, every read returns zero or no bytes, and every count is 0. A decoder therefore needs no error
+ * check per field, and gets the result from {@link ByteReader.end}.
  *
- * Every decoder in the domain returns a `Result`. A byte format fails with {@link Malformed}. A decoder of
- * stored state fails with the corruption error of its area, which has the same reasons.
+ * Every decoder in the domain returns a `Result`. Decoders of byte formats fail with {@link Malformed}.
+ * Decoders of stored state fail with their own corruption errors, which use the same reasons.
  *
  * The reader never reads outside its input, returns an inexact number, or copies the input
  * ({@link ByteReader.bytes} returns views). Proof: `ByteReader.test.ts`, and the fuzz test of every decoder.
@@ -20,7 +20,7 @@ export type Decoded<A> = Result.Result<A, Malformed>
 
 const nothing = Buffer.alloc(0)
 
-/** Integers are big-endian. One reader serves one decode and is not shared. */
+/** Reads big-endian integers. Create a new reader for each decode, and do not share it. */
 export class ByteReader {
   readonly #format: string
   readonly #bytes: Buffer
@@ -159,7 +159,7 @@ export class ByteReader {
     return this.#refusal === undefined ? Result.succeed(value) : Result.fail(this.#refusal)
   }
 
-  /** Fails immediately, with an earlier refusal if there is one, and otherwise with `reason`. */
+  /** Returns a failure immediately. Reports the earlier refusal if there was one, and `reason` otherwise. */
   refused(reason: Reason): Result.Result<never, Malformed> {
     this.refuse(reason)
     return Result.fail(this.#refusal!)

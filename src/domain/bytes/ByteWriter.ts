@@ -1,14 +1,14 @@
 /**
  * Fills a buffer whose size is known in advance.
  *
- * An encoder allocates once. If it writes more or less than it computed, that is a bug which must not reach
- * the disk. The buffer starts uninitialized and may hold unrelated data, so {@link ByteWriter.done} checks
- * that every byte was written.
+ * An encoder computes its size and allocates once. If it then writes more or fewer bytes, it has a bug, and
+ * the result must not reach the disk. The buffer starts uninitialized and can hold unrelated data, so
+ * {@link ByteWriter.done} checks that every byte was written.
  * Proof: `ByteWriter.test.ts`.
  */
 import { invariant } from "../Invariant.ts"
 
-/** Integers are big-endian. Writing past the end or a number that does not fit is a bug. */
+/** Writes big-endian integers. It is a bug to write past the end, or to write a number that does not fit. */
 export class ByteWriter {
   readonly #bytes: Buffer
   readonly #end: number

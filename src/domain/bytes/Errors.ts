@@ -7,7 +7,7 @@ import * as Schema from "effect/Schema"
  * - `truncated`: the bytes end too early, or a count exceeds what the remaining bytes can hold.
  * - `trailingBytes`: something follows the end of the format.
  * - `unknownVersion`, `unknownFlag`, `unknownTag`: a value this release does not know.
- * - `outOfRange`: a number, a length or a text outside what the field may hold.
+ * - `outOfRange`: a number, length or text is outside the field's allowed range.
  * - `notCanonical`: a value is not in its one canonical encoding.
  * - `repeated`: an item that may occur only once occurs again.
  */
@@ -31,9 +31,11 @@ export class Malformed extends Schema.TaggedError<Malformed>()("Malformed", {
   format: Schema.String,
   reason: Reason,
   offset: Schema.Int,
-  /** The key, with its prefix, of a stored value that its schema rejects. */
+  /** The full key, including its prefix, of the stored value that does not match its schema. */
   key: Schema.optionalKey(Schema.String),
-  /** Where a schema rejects the value: `$.lines[2].amount`, or `$` for the whole value. */
+  /**
+   * The part of the value that does not match the schema: `$.lines[2].amount`, or `$` for the whole value.
+   */
   path: Schema.optionalKey(Schema.String)
 }) {
   override get message(): string {
@@ -69,8 +71,8 @@ export class TextUnreadable extends Schema.TaggedError<TextUnreadable>()("TextUn
 
 /**
  * A small checksummed record is damaged (SPEC §8). `record` is its label. `malformed` means that the checksum
- * is valid but the content cannot be decoded. `inconsistent` means that the content contradicts itself. Both
- * point to another release or to a bug.
+ * is valid but the content cannot be decoded. `inconsistent` means that the content contradicts itself. These
+ * two reasons suggest a bug, or that another release wrote the record.
  */
 export class RecordCorrupted extends Schema.TaggedError<RecordCorrupted>()("RecordCorrupted", {
   record: Schema.String,
@@ -83,8 +85,8 @@ export class RecordCorrupted extends Schema.TaggedError<RecordCorrupted>()("Reco
 }
 
 /**
- * The payload begins with an opcode, or an opcode and a sub-tag, that this release does not know: a
- * newer release wrote it. Apply halts (SPEC §7, §11).
+ * This release does not know the payload's opcode or sub-tag, so a newer release must have written the
+ * payload. The node stops applying entries (SPEC §7, §11).
  */
 export class UnknownOpcode extends Schema.TaggedError<UnknownOpcode>()("UnknownOpcode", {
   opcode: Schema.Int,

@@ -2,9 +2,11 @@
  * A small record whose checksum also covers its label and group (SPEC §8). It wraps the hard state, the
  * snapshot pointer, the local record, the sidecar, the writers and the applied index.
  *
- * LMDB has no checksums: of 60 single flipped bits, 38 came back as different values. The label and the group
- * are not stored, so a record that is read under another name or in another group also counts as corrupt.
- * A CRC detects damage, not forgery: anyone who can write the file can compute it.
+ * LMDB has no checksums. In a test that flipped 60 single bits, LMDB returned a wrong value 38 times.
+ *
+ * The label and the group are part of the checksum but are not stored. A record that is read under the wrong
+ * label or in the wrong group therefore counts as corrupt. A CRC detects damage but not forgery, because
+ * anyone who can write the file can recompute the CRC.
  *
  * Shape: `body ‖ checksum(4)`, checksum = CRC-32 of `label ‖ 0x00 ‖ groupId(2) ‖ body`. Any version number
  * is part of the body. Proof: `Record.test.ts`.
@@ -65,7 +67,7 @@ export const corrupted = (
 ): Result.Result<never, RecordCorrupted> =>
   Result.fail(new RecordCorrupted({ record: label, groupId, reason }))
 
-/** Returns a record's checksum. It identifies the content against accidents, but not against an attacker. */
+/** Returns a record's checksum. The checksum detects accidental changes, but not tampering. */
 export const checksumIn = (record: Uint8Array): number =>
   asBuffer(record).readUInt32BE(record.length - checksumBytes)
 

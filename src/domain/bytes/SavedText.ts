@@ -1,10 +1,10 @@
 /**
  * Reads a text file line by line. Accepts UTF-8 and UTF-16, with or without a byte-order mark. Lines end in
- * LF or CR LF, and the last line may have no ending.
+ * LF or CR LF. The last line does not need a line ending.
  *
- * Editors and shells save the same text in many ways, and all of them must decode alike. Invalid bytes are
- * an error, because a replacement character would silently change a value. Memory use is bounded by one line
- * and one piece of input. Proof: `SavedText.test.ts`.
+ * Editors and shells save text in different encodings, and the result must be the same for each encoding.
+ * Invalid bytes are an error, because a replacement character would silently change a value. The reader holds
+ * at most one line and one piece of input in memory. Proof: `SavedText.test.ts`.
  */
 import * as Result from "effect/Result"
 import { ByteQueue } from "./ByteQueue.ts"
@@ -34,12 +34,12 @@ export function decode(bytes: Uint8Array): Result.Result<string, TextUnreadable>
 
 /**
  * Mutable. Use one reader per text, and do not use it after a failure. After each `feed` and after `end`,
- * call `next` until it returns `undefined`. The last line feed is followed by one more, possibly empty, line.
+ * call `next` until it returns `undefined`. If the text ends with a line feed, the last line is empty.
  */
 export class SavedTextReader {
   private readonly utf8 = new Utf8Converter()
   private readonly bytes = new ByteQueue()
-  /** The size of each complete line, including its line feed. The first `linesTaken` were returned. */
+  /** The size of each complete line, including its line feed. `next` has returned the first `linesTaken`. */
   private lines: Array<number> = []
   private linesTaken = 0
   /** The total size of the complete lines that have not been returned yet. */
@@ -104,7 +104,7 @@ export class SavedTextReader {
 class Utf8Converter {
   /** Why the conversion stopped, if it did. */
   problem: TextUnreadable["reason"] | undefined = undefined
-  /** The first bytes, until there are enough to know the encoding. */
+  /** Buffers the first bytes of the input until the encoding can be detected. */
   private beginning: Buffer | undefined = Buffer.alloc(0)
   /** `undefined` if the input is already UTF-8. */
   private utf16: Utf16Decoder | undefined = undefined
@@ -191,7 +191,7 @@ const markBytesMax = 4
 function detectEncoding(beginning: Buffer): Encoding {
   const signature = signatures.find(([bytes]) => bytes.every((byte, at) => beginning[at] === byte))
   if (signature !== undefined) return signature[1]
-  // There is no mark. Text contains no NUL, but every ASCII character in UTF-16 has a zero byte.
+  // There is no byte-order mark. Text contains no NUL characters, so a zero byte indicates UTF-16.
   const [first = 0, second = 0] = beginning
   if (first === 0 && second !== 0) return { markBytes: 0, utf16: "bigEndian" }
   if (first !== 0 && second === 0 && beginning.length > 1) {

@@ -1,15 +1,15 @@
 /**
  * The quiescence barrier as a pure transition function (SPEC §9, §12).
  *
- * It decides whether a proposal is admitted, and tracks the user proposals in flight. `QuiescenceBarrier`
- * adds the waiting. The count never rises while the barrier is closed, and the barrier is never drained while
- * a user proposal of the current term is in flight.
+ * The barrier decides whether a proposal is admitted, and counts the user proposals in flight.
+ * `QuiescenceBarrier` adds the ability to wait. The count never rises while the barrier is closed. The
+ * barrier is never reported as drained while a user proposal of the current term is in flight.
  * Proof: `test/domain/cutover/Barrier.test.ts`.
  */
 import type { Term } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
 
-/** The origin of a proposal. A closed barrier stops user requests, but not the program that closed it. */
+/** The origin of a proposal. A closed barrier blocks `user` proposals and admits `encryptionAdmin` ones. */
 export type ProposalSource = "user" | "encryptionAdmin"
 
 export interface Barrier {
@@ -23,8 +23,8 @@ export interface Barrier {
 export const initial: Barrier = { isClosed: false, term: 0 as Term, inflightCount: 0 }
 
 /**
- * Admits a proposal, or returns `undefined` if it is refused. Only user proposals of the newest term are
- * counted, because the engine refuses those of earlier terms.
+ * Admits a proposal, or returns `undefined` if the proposal is refused. Only user proposals of the newest
+ * term are counted, because the engine refuses proposals of earlier terms.
  */
 export function letIn(
   barrier: Barrier,

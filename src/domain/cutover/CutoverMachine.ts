@@ -1,27 +1,29 @@
 /**
  * The cutover of SPEC §12 as a pure transition function. It decides the next step, when the barrier opens,
- * and what the caller receives.
+ * and what the caller receives. A run is one attempt at the cutover.
  *
  * **Invariants**
- * 1. Once the marker may be in the log, the barrier opens only on one of the three release conditions.
- * 2. Every run that closes the barrier opens it again when it ends.
- * 3. The caller receives at most one answer, and that answer is true.
+ * 1. Once the marker might be in the log, the barrier stays closed until the marker is applied, the marker is
+ *    refused, or the node leaves the term.
+ * 2. Every run that closes the barrier reopens the barrier when the run ends.
+ * 3. The caller receives at most one answer, and the answer is correct.
  *
- * Proof: `test/domain/cutover/CutoverMachine.test.ts` visits every state, and `CutoverModel.test.ts` every
- * combined state of the machine, the barrier and a model of the world.
+ * Proof: `test/domain/cutover/CutoverMachine.test.ts` visits every state of the machine.
+ * `CutoverModel.test.ts` visits every combined state of the machine, the barrier and a model of their
+ * environment.
  */
 import type { CutoverInFlight } from "../encryption/Errors.ts"
 import type { LeaderNotReady, NodeStopped, NotLeader, TooManyProposals } from "../engine/Errors.ts"
 import type { LogIndex, Term } from "../Ids.ts"
 
-/** The current step of the cutover. Between runs it is `Idle`. */
+/** The current step of the cutover. The state is `Idle` when no cutover is running. */
 export type CutoverState =
   | { readonly _tag: "Idle" }
   /** The barrier is closed and waits for admitted user proposals. Nothing has been proposed yet. */
   | { readonly _tag: "Draining"; readonly term: Term }
-  /** The marker was handed to the engine, which has not responded yet. The marker may be in the log. */
+  /** The marker was handed to the engine, which has not responded yet. The marker might be in the log. */
   | { readonly _tag: "Appending"; readonly term: Term; readonly isAwaited: boolean }
-  /** The marker is in this node's log, and is not known to be applied or replaced. */
+  /** The marker is in this node's log. The node does not know yet whether it will be applied or replaced. */
   | {
       readonly _tag: "Appended"
       readonly term: Term
@@ -55,12 +57,12 @@ export type CutoverEvent =
   | { readonly _tag: "MarkerAppended"; readonly index: LogIndex }
   | { readonly _tag: "MarkerApplied"; readonly outcome: MarkerOutcome }
   /**
-   * The node has left the term in which it appended the marker, even if it leads again in a later term.
-   * Stopping the node counts as leaving the term.
+   * The term in which the node appended the marker is over, or the node has stopped. This event occurs even
+   * if the node leads again in a later term.
    */
   | { readonly _tag: "TermLeft" }
 
-/** How a run ended. */
+/** How a cutover attempt ended. */
 export type CutoverEnd =
   | { readonly _tag: "CutOver"; readonly cutoverIndex: LogIndex }
   | { readonly _tag: "RaftDekChanged" }
@@ -70,18 +72,20 @@ export type CutoverEnd =
   /** The next leader decides whether the marker survives (SPEC §13). */
   | { readonly _tag: "TermLeft" }
 
-/** The answer to the caller of a run. */
+/** The answer that the caller of the cutover receives. */
 export type CutoverAnswer =
   | Exclude<CutoverEnd, { readonly _tag: "CallerLeft" | "TermLeft" }>
-  /** The marker may be in the log. It will be committed or replaced without the caller. */
+  /**
+   * The marker might be in the log. It will be committed or replaced after the caller has stopped waiting.
+   */
   | { readonly _tag: "OutcomeUnknown" }
 
-/** The actions that the shell performs, in this order. */
+/** The actions that `CutoverLive` performs, in the order listed here. */
 export type CutoverAction =
   | { readonly _tag: "CloseBarrier" }
   | { readonly _tag: "ProposeMarker"; readonly term: Term }
   | { readonly _tag: "SetWrapFlag" }
-  /** Precedes `OpenBarrier`, because a fiber that waits for the barrier may start the next run at once. */
+  /** Comes before `OpenBarrier`, because a fiber waiting at the barrier can start a new cutover at once. */
   | { readonly _tag: "End"; readonly end: CutoverEnd }
   | { readonly _tag: "OpenBarrier" }
   | { readonly _tag: "Answer"; readonly answer: CutoverAnswer }
@@ -93,10 +97,10 @@ export interface Transition {
 
 export const idle: CutoverState = { _tag: "Idle" }
 
-/** Returns whether a run is in progress, in which case a second caller is refused. */
+/** Returns whether a cutover is in progress. While it is, other callers are refused. */
 export const isInFlight = (state: CutoverState): boolean => state._tag !== "Idle"
 
-/** Returns whether the marker may be in the log. If so, only the release rule opens the barrier. */
+/** Returns whether the marker might be in the log. If so, the barrier stays closed (see invariant 1). */
 export const mayBeInLog = (state: CutoverState): boolean =>
   state._tag === "Appending" || state._tag === "Appended"
 
@@ -116,8 +120,8 @@ export function transition(state: CutoverState, event: CutoverEvent): Transition
 }
 
 /**
- * The run can be abandoned at any time in this state. A change of term needs no case: it drains the barrier,
- * and the engine then refuses the marker.
+ * Handles an event while the barrier drains. The cutover can still be abandoned at any time. A term change
+ * needs no special case, because it drains the barrier and the engine then refuses the marker.
  */
 function whileDraining(
   state: CutoverState & { readonly _tag: "Draining" },
@@ -138,7 +142,7 @@ function whileDraining(
   }
 }
 
-/** The caller may leave at any time, but only the outcome of the marker opens the barrier. */
+/** Handles an event while the marker might be in the log. The barrier stays closed if the caller leaves. */
 function whileInLog(
   state: CutoverState & { readonly _tag: "Appending" | "Appended" },
   event: CutoverEvent

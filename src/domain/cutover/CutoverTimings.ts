@@ -1,15 +1,15 @@
 /**
- * How long each step of a cutover took on the node that ran it, derived from the transitions of the
- * machine (SPEC §12).
+ * Measures how long each step of a cutover took on the node that ran it. The timings are derived from the
+ * transitions of `CutoverMachine` (SPEC §12).
  *
- * Timings are local to this node and this opening, because replicated state has no clock. Points in time are
- * milliseconds since the barrier closed. A step has a duration only once it is over, so a step without one is
- * in progress or was never reached. Proof: `test/domain/cutover/CutoverTimings.test.ts`.
+ * Timings stay on this node and are lost on restart, because replicated state has no clock. Times are in
+ * milliseconds since the barrier closed. A step gets its duration when it ends. A step without a duration is
+ * either in progress or was never reached. Proof: `test/domain/cutover/CutoverTimings.test.ts`.
  */
 import type { Term } from "../Ids.ts"
 import type { CutoverEnd, CutoverState } from "./CutoverMachine.ts"
 
-/** The steps that take time, in order. During the first two the barrier is open. */
+/** The timed steps, in order. The barrier is still open during the first two steps. */
 export const steps = ["gate", "registration", "drain", "append", "apply"] as const
 export type Step = (typeof steps)[number]
 
@@ -21,11 +21,11 @@ export interface Preceding {
 
 export interface CutoverTimings {
   readonly term: Term
-  /** The duration of each finished step. If the run failed, its last step counts up to the failure. */
+  /** The duration of each finished step. If the cutover failed, the last step is timed until the failure. */
   readonly stepMillis: Preceding & { readonly [Later in Exclude<Step, keyof Preceding>]?: number }
   /** When the current step began, in milliseconds since the barrier closed. */
   readonly stepBeganAt: number
-  /** `undefined` while the run is in progress. */
+  /** `undefined` while the cutover is in progress. */
   readonly ended: Ended | undefined
 }
 
@@ -34,7 +34,7 @@ export interface Ended {
   readonly barrierClosedMillis: number
 }
 
-/** Returns the timings of a run that has just closed the barrier. */
+/** Returns the initial timings of a cutover that has just closed the barrier. */
 export const began = (term: Term, preceding: Preceding): CutoverTimings => ({
   term,
   stepMillis: preceding,
@@ -50,7 +50,7 @@ export function left(timings: CutoverTimings, from: CutoverState, at: number): C
   return { ...timings, stepMillis, stepBeganAt: at }
 }
 
-/** Records that the run ended and opened the barrier at time `at`. */
+/** Records that the cutover ended and opened the barrier at time `at`. */
 export function ended(
   timings: CutoverTimings,
   end: CutoverEnd["_tag"],
@@ -66,7 +66,7 @@ export function ended(
   }
 }
 
-/** Returns the step that a state waits for. */
+/** Returns the step that is in progress in this state. */
 function stepOf({ _tag }: CutoverState): Exclude<Step, keyof Preceding> | undefined {
   switch (_tag) {
     case "Idle":

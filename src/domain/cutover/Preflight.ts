@@ -1,9 +1,9 @@
 /**
  * The checks that can refuse a cutover before it has any side effect, in the order of SPEC §12.
  *
- * The checks run twice, because the capability gate takes time: before the gate, and again in the turn that
- * closes the barrier. A run never starts while another run is in progress, or if the term or the raft DEK has
- * changed since the first check. Proof: `test/domain/cutover/Preflight.test.ts`.
+ * The capability gate takes time, so the checks run twice: before the gate, and again just as the barrier
+ * closes. A cutover never starts while another cutover is in progress. It also does not start if the term or
+ * the raft DEK has changed since the first check. Proof: `test/domain/cutover/Preflight.test.ts`.
  */
 import {
   CutoverInFlight,
@@ -29,7 +29,7 @@ export interface Facts {
     | { readonly _tag: "Open"; readonly term: Term }
     | { readonly _tag: "Shut"; readonly reason: NotLeader | LeaderNotReady | NodeStopped }
   readonly sidecar: SidecarState
-  /** Whether this node's log holds a marker that counts (SPEC §10). */
+  /** Whether the cutover is done, or this node's log holds a marker that is not applied yet (SPEC §10). */
   readonly markerCounts: boolean
   /** Set if the disk is too full for administration commands (SPEC §8). */
   readonly spaceLow: SpaceLow | undefined
@@ -84,7 +84,7 @@ export function leadershipRefusal(
   intake: Facts["intake"]
 ): NotLeader | LeaderNotReady | NodeStopped | undefined {
   if (intake._tag === "Shut") return intake.reason
-  // The node leads again in a later term, so a retry will succeed in finding the leader.
+  // If the term differs, this node was re-elected in the meantime, so the caller can simply retry.
   return intake.term === term ? undefined : new NotLeader({ leader: undefined })
 }
 

@@ -1,8 +1,8 @@
 /**
  * Decides when the log is compacted, and how far (SPEC §16).
  *
- * An entry is removed only after its effects are durable in the state. A tail is kept, so that members that
- * lag slightly need no snapshot. If the entries are large, the tail is shorter.
+ * An entry is removed only after its effects are durable in the state. The newest entries are kept, so that a
+ * member that lags slightly does not need a snapshot. If the entries are large, fewer are kept.
  * Proof: `Compaction.test.ts`.
  */
 import type { LogIndex } from "../Ids.ts"
@@ -19,13 +19,13 @@ export interface CompactionLimits {
   /** The log is compacted when it exceeds `entriesMax` or `bytesMax`. */
   readonly entriesMax: number
   readonly bytesMax: number
-  /** Entries kept below the durable applied index; fewer if they would exceed half of `bytesMax`. */
+  /** How many entries to keep below the durable applied index. They are capped at half of `bytesMax`. */
   readonly tailEntries: number
 }
 
 const countOf = ({ first, last }: LogExtent): number => last - first + 1
 
-/** Must stay cheap, because it is called after every run of entries. */
+/** Returns whether the log exceeds a limit. Must stay cheap, because it runs after every applied batch. */
 export const isDue = (extent: LogExtent, { bytesMax, entriesMax }: CompactionLimits): boolean =>
   countOf(extent) > entriesMax || extent.bytes > bytesMax
 

@@ -1,7 +1,7 @@
 /**
  * The value of the log's `entries` table (SPEC §8).
  *
- * The index is the table's key and the group is the table's file, so the record stores neither. The checksum
+ * The record stores neither its index (the row's key) nor its group (which has its own file). The checksum
  * covers both, so a record that was copied or restored to another index or group is detected as corrupt.
  * Damage is never read as the end of the log, or as a different entry.
  * Proof: `EntryRecord.test.ts` (every flipped bit, every wrong index).

@@ -16,7 +16,7 @@ export class LogCorrupted extends Schema.TaggedError<LogCorrupted>()("LogCorrupt
 const isDatabaseError = (cause: unknown): cause is Error =>
   cause instanceof Error && cause.name.startsWith("SharedLog")
 
-/** A write to the log environment failed. Its data may or may not be on disk. */
+/** A write to the log environment failed. It is unknown whether the data reached the disk. */
 export class LogWriteFailure extends Schema.TaggedError<LogWriteFailure>()("LogWriteFailure", {
   operation: Schema.String,
   cause: Schema.Defect()
@@ -35,6 +35,6 @@ export function unwrapFenced<E>(failure: E): E | SharedLogFenced {
   return cause instanceof SharedLogFenced ? cause : failure
 }
 
-/** The log environment wraps the failure of its backend, which may be a `LogWriteFailure` already. */
+/** Unwraps nested `LogWriteFailure`s, which occur when the log environment wraps its backend's failure. */
 const rootCauseOf = (failure: unknown): unknown =>
   failure instanceof LogWriteFailure ? rootCauseOf(failure.cause) : failure

@@ -14,7 +14,7 @@ import type { HardState } from "../raft/HardState.ts"
 
 const label = "hardState"
 
-/** 28 bytes; the group is part of the checksum. */
+/** Returns a record of 28 bytes. The checksum also covers the group id. */
 export function encode(groupId: GroupId, { term, vote, commit }: HardState): Buffer {
   const body = ByteWriter.allocate(24)
     .u64(term)
@@ -24,7 +24,7 @@ export function encode(groupId: GroupId, { term, vote, commit }: HardState): Buf
   return Record.encode({ label, groupId }, body)
 }
 
-/** Fails with `RecordCorrupted`, naming `hardState`. */
+/** Decodes the record. Fails with `RecordCorrupted` for the label `hardState`. */
 export const decode = (
   groupId: GroupId,
   record: Uint8Array

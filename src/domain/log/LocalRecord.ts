@@ -1,8 +1,10 @@
 /**
- * What a node stores about itself and about its peers' openings (SPEC §3, §6, table `local`).
+ * Stores a node's own identity and counters, and the latest known start (opening) of each peer (SPEC §3, §6,
+ * table `local`).
  *
- * Epochs and the boot count never decrease. They are how a restored disk is detected before it votes. A
- * damaged record is reported as corruption, and never treated as a new node.
+ * Epochs and the boot count never decrease. A disk that was restored from an old copy can therefore be
+ * detected before the node votes. A damaged record is reported as corruption, and is never mistaken for the
+ * missing record of a new node.
  * Proof: `LocalRecord.test.ts`.
  *
  * The body is wrapped in a checksummed {@link Record}, which also covers the group:
@@ -41,13 +43,13 @@ export interface LocalRecord {
   /** A random id, generated when the directory was created. */
   readonly incarnation: Incarnation
   readonly groupId: GroupId
-  /** `undefined` until the node founds a cluster or is admitted to one. Never changes after that. */
+  /** `undefined` until the node founds or joins a cluster. Never changes after that. */
   readonly admitted: AdmittedAs | undefined
   /** How often this directory has been opened, including the current opening. */
   readonly bootCount: number
   /** The last epoch used with each raft DEK. Epochs never decrease. */
   readonly epochs: ReadonlyMap<KeyId, LocalEpoch>
-  /** The newest known opening of each peer incarnation. */
+  /** The latest known start of each peer, by the peer's incarnation. */
   readonly peers: ReadonlyMap<Incarnation, SeenOpening>
 }
 
@@ -55,7 +57,7 @@ const version = 0x02
 const epochBytes = 6
 const peerBytes = 40
 
-/** Equal records have equal bytes, whatever the order of their maps. */
+/** Encodes the record. The maps are sorted first, so equal records always have the same bytes. */
 export function encode(local: LocalRecord): Buffer {
   const epochs = [...local.epochs].sort(([a], [b]) => a - b)
   const peers = [...local.peers].sort(([a], [b]) => (a < b ? -1 : 1))
@@ -75,7 +77,7 @@ export function encode(local: LocalRecord): Buffer {
   return Record.encode(identity(local.groupId), writer.done())
 }
 
-/** Decodes the record of this group. Fails with `RecordCorrupted`, naming `local`. */
+/** Decodes the record of this group. Fails with `RecordCorrupted` for the label `local`. */
 export const decode = (
   groupId: GroupId,
   record: Uint8Array

@@ -6,8 +6,9 @@
  * - `0x01` a batch: `count(4)`, then `length(4) ‖ request` each; at least one
  * - `0x02`, `0x03` reserved
  * - `0x04`, `0x05` the commands of `encryption/Command`
- * - `0x06` client session: `0x01 ‖ sessionId(16)` open; `0x02 ‖ count(4)`, then `sessionId(16) ‖
- *   lastIndex(8)` each, expire
+ * - `0x06` client sessions, with a sub-tag:
+ * - `0x06 0x01` opens a session: `sessionId(16)`
+ * - `0x06 0x02` expires sessions: `count(4)`, then `sessionId(16) ‖ lastIndex(8)` for each session
  * - `0x07` the cluster's level: `level/Level`
  * - `0x08` client access: `grants/AccessCommand`
  * - `0x09` the rewrite: `encryption/ResealCommand`
@@ -15,9 +16,10 @@
  * - `0x0b` leases: `lease/LeaseCommand`
  * - `0x0c` the creation dates of data keys: `encryption/KeyDates`
  *
- * An opcode or sub-tag that this release does not know fails with `UnknownOpcode` instead of `Malformed`,
- * because a newer release wrote it. Both halt apply (SPEC §11). A sealed body must never be decoded as a
- * payload; only the entry's index says whether it is sealed. Proof: `Payload.test.ts`.
+ * An unknown opcode or sub-tag means that a newer release wrote the payload, so decoding fails with
+ * `UnknownOpcode` instead of `Malformed`. Both errors stop the node from applying entries (SPEC §11). A
+ * sealed body must never be decoded as a payload. Only the entry's index shows whether the body is sealed.
+ * Proof: `Payload.test.ts`.
  */
 import * as Result from "effect/Result"
 import { ByteReader, type Decoded } from "../bytes/ByteReader.ts"
@@ -48,19 +50,19 @@ export interface OpenSession {
   readonly sessionId: Request.SessionId
 }
 
-/** A session, with the index of its last write at the time it was inspected. */
+/** A session, and the index of its last write as of the moment when the leader found the session idle. */
 export interface IdleSession {
   readonly sessionId: Request.SessionId
   readonly lastIndex: LogIndex
 }
 
-/** Ends sessions that the leader found idle for too long. A session that was used since then is kept. */
+/** Ends sessions that have been idle for too long. A session is kept if it was used after its `lastIndex`. */
 export interface ExpireSessions {
   readonly _tag: "ExpireSessions"
   readonly sessions: ReadonlyArray<IdleSession>
 }
 
-/** Dispatch by `_tag`; the encryption commands are variants of their own. */
+/** Any payload, distinguished by `_tag`. Each encryption command has its own tag. */
 export type Payload =
   | Requests
   | Command.Command

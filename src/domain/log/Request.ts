@@ -4,8 +4,8 @@
  * The content is opaque here, because embedders can provide their own state machine. A request with a
  * session and a sequence is applied once, however often it is proposed.
  *
- * Shape: `flag(1)`, 0x00 no session, 0x01 session, then `sessionId(16) ‖ sequence(8)` if there is one,
- * then the content. Proof: `Payload.test.ts`.
+ * Shape: `flag(1) ‖ content` if the flag is 0x00 (no session), or
+ * `flag(1) ‖ sessionId(16) ‖ sequence(8) ‖ content` if the flag is 0x01. Proof: `Payload.test.ts`.
  */
 import * as Schema from "effect/Schema"
 import type { ByteReader } from "../bytes/ByteReader.ts"
@@ -30,7 +30,7 @@ export interface Request {
   readonly content: Uint8Array
 }
 
-/** Returns whether {@link write} can encode this sequence. Check every sequence from outside with it. */
+/** Returns whether {@link write} can encode this sequence number. Use it to validate external input. */
 export const isSequence = (sequence: number): boolean =>
   Number.isSafeInteger(sequence) && sequence >= 1
 

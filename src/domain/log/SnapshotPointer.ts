@@ -8,11 +8,11 @@
 import type { LogIndex, StateGeneration } from "../Ids.ts"
 import * as Position from "../raft/Position.ts"
 
-/** The position is that of the entry just before the log's first entry, so its term is still known. */
+/** `index` and `term` identify the entry just before the log's first entry, whose term must stay known. */
 export interface SnapshotPointer extends Position.Position {
   /** The cutover index, if the marker is at or below `index`; else 0. */
   readonly cutover: LogIndex
-  /** The state environment that holds at least everything up to `index`. */
+  /** The generation of the state environment that has applied all entries up to `index`, or more. */
   readonly generation: StateGeneration
 }
 

@@ -14,7 +14,7 @@ import type { SnapshotPointer } from "./SnapshotPointer.ts"
 
 const label = "snapshotPointer"
 
-/** 36 bytes; the group is part of the checksum. */
+/** Returns a record of 36 bytes. The checksum also covers the group id. */
 export const encode = (
   groupId: GroupId,
   { cutover, generation, index, term }: SnapshotPointer
@@ -24,7 +24,7 @@ export const encode = (
     ByteWriter.allocate(32).u64(index).u64(term).u64(cutover).u64(generation).done()
   )
 
-/** Fails with `RecordCorrupted`, naming `snapshotPointer`. */
+/** Decodes the record. Fails with `RecordCorrupted` for the label `snapshotPointer`. */
 export const decode = (
   groupId: GroupId,
   record: Uint8Array

@@ -35,7 +35,7 @@ export interface RangeQuery {
 
 export interface RangePage {
   readonly entries: ReadonlyArray<KeyedValue>
-  /** False if a limit ended the page. The page then has at least one entry, and at least one more follows. */
+  /** False if a limit cut the page short. In that case the page is not empty, and more entries follow. */
   readonly isComplete: boolean
 }
 
@@ -53,13 +53,17 @@ export interface ValueReader {
 /** One request's view: reads see its own writes, and all its writes share one revision. */
 export interface ValueStore extends ValueReader {
   /**
-   * Writes a value and returns this request's revision. With a `lease`, which must have room for the key, the
-   * key is deleted when the lease ends. Without one, the key is detached from any lease that it had.
+   * Writes a value and returns this request's revision. If you pass a `lease`, the key is deleted when the
+   * lease ends. The lease must have room for the key. If you pass no lease, the key is detached from its
+   * current lease.
    */
   readonly put: (key: Uint8Array, value: Uint8Array, lease?: LeaseId) => Revision
   /** Removes a key. Returns false and changes nothing if the key does not exist. */
   readonly remove: (key: Uint8Array) => boolean
-  /** Returns why the keys cannot be attached to the lease, if so. Absent in a store without leases. */
+  /**
+   * Returns why the keys cannot be attached to the lease, or `undefined` if they can. A store without leases
+   * does not have this method.
+   */
   readonly leaseProblem?: (
     lease: LeaseId,
     keys: ReadonlyArray<Uint8Array>

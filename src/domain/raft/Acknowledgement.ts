@@ -25,7 +25,9 @@ export function handleAppendResponse(state: State, leader: Leader, message: Appe
   if (progress.matched(message.index) || isProbed) handleMatch(state, leader, progress, message)
 }
 
-/** Probes again at an earlier index. Both sides skip the terms in which their logs cannot match. */
+/**
+ * Probes again at an earlier index. Leader and follower each skip the terms in which the logs cannot match.
+ */
 function handleRejection(
   state: State,
   leader: Leader,
@@ -71,7 +73,8 @@ function updateFlow(state: State, progress: Progress, index: AppendResponse["ind
       flow.inflights.freeThrough(index)
       break
     case "Snapshot":
-      // Resume replication once the member has caught up with the log, with or without this snapshot.
+      // Resume replication once the log holds the next entry that the member needs. It does not matter
+      // whether the member caught up through this snapshot.
       if (Position.after(progress.match) >= state.log.firstIndex) {
         progress.becomeProbe()
         progress.becomeReplicate()
@@ -80,7 +83,7 @@ function updateFlow(state: State, progress: Progress, index: AppendResponse["ind
   }
 }
 
-/** Sends the member the entries it lacks, and counts its response towards the pending reads. */
+/** Sends the member its missing entries, and counts the response as a confirmation of the pending reads. */
 export function handleHeartbeatResponse(
   state: State,
   leader: Leader,

@@ -30,7 +30,7 @@ export type Reason = "timeout" | "transfer"
  */
 export function campaign(state: State, reason: Reason): void {
   if (state.role._tag === "Leader" || !isPromotable(state) || hasMembershipToApply(state)) return
-  // A transfer skips the pre-vote: the leader has just reached this member, so it is not partitioned.
+  // A transfer skips the pre-vote. The leader has just reached this member, so there is no partition.
   if (state.options.preVote && reason === "timeout") requestPreVotes(state)
   else requestVotes(state, reason)
 }
@@ -59,7 +59,7 @@ function requestVotes(state: State, reason: Reason): void {
 
 type AnswerTag = (VoteResponse | PreVoteResponse)["_tag"]
 
-/** Grants a vote. A candidate's own vote takes this path too, so it counts only once it is persisted. */
+/** Grants a vote. A candidate's vote for itself is sent the same way, so it counts only once persisted. */
 function grant(
   state: State,
   _tag: AnswerTag,
@@ -76,8 +76,8 @@ export function refuse(state: State, _tag: AnswerTag, to: MemberId): void {
 }
 
 /**
- * Handles a vote request of the current term. Learners respond too, because the candidate may have a
- * newer configuration in which they vote.
+ * Handles a vote request of the current term. A learner responds too, because the candidate might have a
+ * newer configuration in which the learner is a voter.
  */
 export function handleVote(state: State, message: Vote): void {
   const mayVote =
@@ -144,11 +144,13 @@ export function handlePreVoteResponse(
 /**
  * Advances the commit index to the position in a vote refusal, if this log holds that entry.
  *
- * The refusing member may be the only one that knows the entry is committed. Suppose the entry removed that
- * member. It never campaigns, and it refuses candidates with shorter logs. The candidates need its vote
- * until they learn that the removal is committed, so no election could succeed.
+ * The member that refused might be the only member that knows that the entry is committed. Suppose that the
+ * entry removes this member from the group. The removed member never campaigns, and it refuses candidates
+ * with shorter logs. But the candidates need its vote until they learn that the removal is committed. Without
+ * this function, no election could succeed.
  *
- * A candidate that learns of a committed membership change steps down, as the change may have removed it.
+ * A candidate steps down when it learns of a committed membership change, because the change might have
+ * removed the candidate.
  */
 export function learnCommitted(state: State, { committed }: VoteResponse | PreVoteResponse): void {
   const { log, plantedBug, role } = state

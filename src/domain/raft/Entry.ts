@@ -19,7 +19,7 @@ export interface Entry {
 /** The size of an entry without its data, in a message or on disk: term, index, kind and lengths. */
 export const overheadBytes = 24
 
-/** Returns the size of an entry as the byte limits of the core and the log stores count it. */
+/** Returns the size of an entry, as counted against the byte limits of the core and the log stores. */
 export const bytesOf = (entry: Entry): number => overheadBytes + entry.data.length
 
 /** Returns the size of the data alone, which counts against the quota of uncommitted proposals. */

@@ -67,7 +67,7 @@ function acknowledge(state: State, message: Append | InstallSnapshot, index: Log
   send(state, { _tag: "AppendResponse", from, to, term, index, rejectionHint: undefined })
 }
 
-/** Rejects an append. The hint is the last position that may match, so the leader skips the rest. */
+/** Rejects an append. The hint is the last position that might match, so the leader can skip later ones. */
 function reject(state: State, { from: leader, previous }: Append): void {
   const { id: from, log, term } = state
   const rejectionHint = log.lastAgreement({

@@ -1,8 +1,9 @@
 /**
  * A member's log: the entries in the store, followed by a tail that is not persisted yet.
  *
- * The two cursors only grow, and `applied ≤ committed ≤ lastIndex`. The tail overlaps the store when a
- * leader of a later term replaces entries. The tail takes precedence until the driver has written it.
+ * `applied` and `committed` never decrease, and `applied ≤ committed ≤ lastIndex`. The tail overlaps the
+ * store when a leader of a later term replaces entries. Reads prefer the tail until the driver has written
+ * it.
  *
  * Entries at or below `committed` never change. Proof: `Log.test.ts`.
  */
@@ -80,7 +81,7 @@ export class Log {
     return Position.isAtLeast(last, this.last)
   }
 
-  /** Returns the entries starting at `from` that fit in `bytesMax`, or `undefined` if it is compacted. */
+  /** Returns the entries starting at `from` that fit in `bytesMax`, or `undefined` if `from` is compacted. */
   entriesFrom(from: LogIndex, bytesMax: number): ReadonlyArray<Entry.Entry> | undefined {
     return from > this.lastIndex ? [] : this.slice(from, Position.after(this.lastIndex), bytesMax)
   }
@@ -117,8 +118,8 @@ export class Log {
 
   /**
    * Applies a leader's append and returns the index of its last entry. Returns `undefined` and changes
-   * nothing if the log does not hold `previous`. Without a conflict, existing entries stay, including those
-   * after the append: a delayed, shorter append must not truncate the entries of a newer one.
+   * nothing if the log does not hold `previous`. Existing entries are removed only if there is a conflict,
+   * because a short append that arrives late must not truncate the entries of a newer append.
    */
   appendAfter(
     previous: Position.Position,
@@ -135,8 +136,9 @@ export class Log {
 
   /**
    * Estimates the last position at which this log matches another log, given one position of that log.
-   * Returns the highest index at or below `other.index` whose term is at most `other.term`. A compacted
-   * index may match, and is returned with term 0. Both sides call this, so a probe skips whole terms.
+   * Returns the highest index at or below `other.index` whose term is at most `other.term`. If the search
+   * reaches a compacted index, returns that index with term 0, because it might match. Leader and follower
+   * both call this method, so a probe skips whole terms.
    */
   lastAgreement(other: Position.Position): Position.Position {
     for (let index = other.index; index > 0; index = Position.before(index)) {

@@ -15,9 +15,9 @@ import type { Snapshot } from "./Snapshot.ts"
 export interface InitialState {
   readonly hardState: HardState
   /**
-   * The configuration at the applied index that the core starts with. No entry holds a group's first
-   * configuration, so the founders start from a snapshot at index 1 instead of an empty log. A member that
-   * joins later gets the configuration from a snapshot, and later changes from the log.
+   * The configuration as of the applied index at startup. A group's first configuration is not in any entry,
+   * so the founding members start from a snapshot at index 1 instead of an empty log. A member that joins
+   * later gets its first configuration from a snapshot, and subsequent changes from the log.
    */
   readonly membership: Membership
 }
@@ -37,9 +37,9 @@ export interface LogReader {
   readonly lastIndex: () => LogIndex
 
   /**
-   * Returns the term of the entry at `index`. This includes `firstIndex() − 1`: that entry is gone, but
-   * its term is needed to match the next entry (the term at index 0 is 0). Returns `undefined` exactly when
-   * `index` is outside `[firstIndex() − 1, lastIndex()]`.
+   * Returns the term of the entry at `index`, or `undefined` if `index` is outside
+   * `[firstIndex() − 1, lastIndex()]`. The entry at `firstIndex() − 1` has been removed, but its term is kept
+   * because it is needed to match the next entry. The term at index 0 is 0.
    */
   readonly term: (index: LogIndex) => Term | undefined
 

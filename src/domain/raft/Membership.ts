@@ -1,8 +1,9 @@
 /**
  * The configuration of a group, as immutable data: its voters, learners and outgoing voters.
  *
- * A configuration is joint while `votersOutgoing` is not empty. Every decision then needs a majority of
- * both halves (Raft thesis §4.3). `MembershipChange` derives one configuration from another.
+ * A configuration is joint while `votersOutgoing` is not empty. A joint configuration has two halves,
+ * `voters` and `votersOutgoing`, and every decision needs a majority of each half (Raft thesis §4.3).
+ * `MembershipChange` derives one configuration from another.
  * A member is never both a voter and a learner. Proof: `MembershipChange.test.ts`.
  */
 import type { MemberId } from "../Ids.ts"
@@ -23,7 +24,7 @@ export interface Membership {
   readonly learners: ReadonlyArray<MemberId>
   /** Outgoing voters that become learners when the group leaves the joint configuration. */
   readonly learnersNext: ReadonlyArray<MemberId>
-  /** Whether the leader leaves the joint configuration automatically once it has applied it. */
+  /** Whether the leader ends the joint configuration automatically after applying it. */
   readonly autoLeave: boolean
 }
 
@@ -48,7 +49,7 @@ export const make = (
 
 export const isJoint = (membership: Membership): boolean => membership.votersOutgoing.length > 0
 
-/** Returns whether the member votes in either half. */
+/** Returns whether the member is an incoming or an outgoing voter. */
 export const isVoter = (membership: Membership, id: MemberId): boolean =>
   membership.voters.includes(id) || membership.votersOutgoing.includes(id)
 
@@ -59,7 +60,7 @@ export const isLearner = (membership: Membership, id: MemberId): boolean =>
 export const isMember = (membership: Membership, id: MemberId): boolean =>
   isVoter(membership, id) || isLearner(membership, id)
 
-/** The voters of both halves. */
+/** Returns the incoming and the outgoing voters. */
 export const allVoters = (membership: Membership): ReadonlyArray<MemberId> =>
   isJoint(membership)
     ? sorted([...membership.voters, ...membership.votersOutgoing])

@@ -2,8 +2,9 @@
  * Derives one configuration from another (Raft thesis §4, §4.2.1, §4.3).
  *
  * A change of at most one voter takes effect directly, because the old and new majorities overlap. Any other
- * change goes through a joint configuration. A member is kept as long as either half counts it: a voter
- * that is being demoted to a learner stays a voter until the group leaves the joint configuration.
+ * change goes through a joint configuration. A member stays in the group while it is an incoming or an
+ * outgoing voter. For example, a voter that is demoted to a learner still votes until the joint configuration
+ * ends.
  *
  * Two consecutive configurations never have disjoint majorities.
  * Proof: `MembershipChange.test.ts`.
@@ -15,7 +16,10 @@ import * as Membership from "./Membership.ts"
 export interface Step {
   /** `update` changes only member data that the core does not use. */
   readonly action: "addVoter" | "addLearner" | "remove" | "update"
-  /** 0 cancels the step. A driver may cancel a step of a committed change before applying it. */
+  /**
+   * The member to change. If it is 0, the step is skipped. A driver can use this to cancel a step of a
+   * committed change.
+   */
   readonly member: MemberId
 }
 
@@ -26,7 +30,7 @@ export interface Step {
  */
 export type Transition = "auto" | "implicit" | "explicit"
 
-/** The content of a `membership` entry. With `auto` and no steps it leaves a joint configuration. */
+/** The content of a `membership` entry. A change with `auto` and no steps ends a joint configuration. */
 export interface MembershipChange {
   readonly transition: Transition
   readonly steps: ReadonlyArray<Step>
@@ -165,7 +169,7 @@ function addVoter(workspace: Workspace, id: MemberId): void {
   workspace.voters.add(id)
 }
 
-/** An outgoing voter is only marked here. It becomes a learner when the joint configuration ends. */
+/** Adds a learner. An outgoing voter goes to `learnersNext` until the joint configuration ends. */
 function addLearner(workspace: Workspace, id: MemberId): void {
   if (workspace.learners.has(id)) return
   if (!isMember(workspace, id)) workspace.joined.add(id)

@@ -16,7 +16,7 @@ interface Addressed {
   readonly to: MemberId
 }
 
-/** `term` is the sender's term, except in pre-vote messages. */
+/** `term` is the sender's current term, except in pre-vote messages. */
 interface Termed extends Addressed {
   readonly term: Term
 }
@@ -30,13 +30,16 @@ export interface Append extends Termed {
 }
 
 /**
- * Member → leader: the member's log durably matches the leader's up to `index`. With a `rejectionHint`, the
- * member lacks the append's `previous` entry, which is at `index`. **Ordering**: vouches for durable state.
+ * Member → leader: the member's log durably matches the leader's log up to `index`. If `rejectionHint` is
+ * set, the append was rejected instead, because the member lacks the `previous` entry at `index`.
+ * **Ordering**: sent only after the member's state is durable.
  */
 export interface AppendResponse extends Termed {
   readonly _tag: "AppendResponse"
   readonly index: LogIndex
-  /** The last position at which the logs may match. Its term is 0 if the member does not know it. */
+  /**
+   * The last position at which the logs might match. The term is 0 if the member no longer knows that term.
+   */
   readonly rejectionHint: Position | undefined
 }
 
@@ -48,15 +51,18 @@ export interface Vote extends Termed {
   readonly isTransfer: boolean
 }
 
-/** Voter → candidate. **Ordering**: vouches for durable state. */
+/** Voter → candidate. **Ordering**: sent only after the voter's state is durable. */
 export interface VoteResponse extends Termed {
   readonly _tag: "VoteResponse"
   readonly granted: boolean
-  /** In a refusal: an entry that the voter knows is committed. The candidate may hold it too. */
+  /** If the vote is refused, the voter's last committed position. The candidate might hold that entry too. */
   readonly committed: Position | undefined
 }
 
-/** Pre-candidate → voter: asks whether it would get a vote in `term`, its next term. No term changes. */
+/**
+ * Pre-candidate → voter: asks whether the voter would grant a vote in `term`, the sender's next term. Neither
+ * member changes its term.
+ */
 export interface PreVote extends Termed {
   readonly _tag: "PreVote"
   readonly last: Position
@@ -73,9 +79,9 @@ export interface PreVoteResponse extends Termed {
 /** Leader → member: the sender is still the leader. */
 export interface Heartbeat extends Termed {
   readonly _tag: "Heartbeat"
-  /** Never above the last index that the leader knows this member holds. */
+  /** The leader's commit index, capped at this member's match index. */
   readonly commit: LogIndex
-  /** The number of the last read that awaits confirmation, or 0 if none does (see `ReadQueue`). */
+  /** The number of the last unconfirmed read, or 0 if all reads are confirmed (see `ReadQueue`). */
   readonly readPosition: number
 }
 
@@ -105,7 +111,7 @@ export interface TransferLeadership extends Termed {
 /** Identifies a read that waits for its read index. */
 export interface ReadRequest {
   readonly requester: MemberId
-  /** A u64 that is unique to the requester across restarts. Each opening starts at a random number. */
+  /** A u64 that the requester does not reuse, even after a restart. Numbering starts at a random value. */
   readonly requestId: bigint
 }
 
@@ -141,8 +147,8 @@ export type Message =
 export type TermedMessage = Exclude<Message, ReadIndex>
 
 /**
- * Returns whether the message vouches for durable state. Such a message may be sent only after all state
- * changes that preceded it have been persisted (Raft thesis §3.8).
+ * Returns whether the message promises that the sender's state is durable. Such a message must not be sent
+ * until all earlier state changes have been persisted (Raft thesis §3.8).
  */
 export const isVouching = (
   message: Message

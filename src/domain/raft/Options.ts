@@ -1,4 +1,4 @@
-/** The options of the Raft core. Everything that varies between runs is an option or an input. */
+/** The options of the Raft core. The core's behavior depends only on these options and on its inputs. */
 import type { LogIndex, MemberId } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
 import type { LogReader } from "./LogReader.ts"
@@ -26,21 +26,24 @@ export interface Options {
   /** Maximum data bytes in flight to one follower; one append may exceed it. At least `messageBytesMax`. */
   readonly inflightBytesMax: number
   /**
-   * The maximum of unapplied data bytes in the leader's log. A proposal that would exceed it is refused,
-   * except for the noop and the entry that leaves a joint configuration.
+   * The maximum size of the unapplied data in the leader's log. A proposal that would exceed this limit is
+   * refused. The noop and the entry that ends a joint configuration are exempt.
    */
   readonly uncommittedBytesMax: number
-  /** The maximum size of the committed entries in a Ready (`Entry.bytesOf`). A larger entry comes alone. */
+  /**
+   * The maximum size of the committed entries in a Ready (`Entry.bytesOf`). A larger entry gets a Ready of
+   * its own.
+   */
   readonly committedBytesPerReadyMax: number
 
   /** Runs a pre-vote before campaigning, so that a partitioned node does not depose a working leader. */
   readonly preVote: boolean
   /**
-   * A leader steps down after `electionTicks` without responses from a quorum, and voters ignore
-   * candidates while they are in contact with a leader.
+   * If true, a leader steps down when a quorum has not responded for `electionTicks`. Voters also ignore
+   * candidates while a leader is in contact.
    */
   readonly checkQuorum: boolean
-  /** A leader steps down when it applies its own removal, or its demotion to a learner. */
+  /** If true, a leader steps down when it applies its own removal, or its demotion to a learner. */
   readonly stepDownOnRemoval: boolean
 }
 

@@ -1,8 +1,8 @@
 /**
- * Known ways to break Raft, for the tests that must catch them.
+ * Deliberate Raft bugs, used to check that the tests detect them.
  *
- * Each bug is a switch at the one place where the core enforces the rule. Only tests enable a bug.
- * `Simulation.test.ts` asserts that the checkers detect each of them.
+ * Each bug disables one rule at the place where the core enforces that rule. Only tests enable a bug.
+ * `Simulation.test.ts` asserts that the checkers detect every bug.
  */
 
 /** The rule that is broken. */
@@ -11,7 +11,7 @@ export type PlantedBug =
   | "votesTwice"
   /** A voter does not look at the candidate's log (thesis §3.6.1). */
   | "votesForAnyLog"
-  /** A leader counts replicas of an entry of an earlier term (thesis §3.6.2). */
+  /** A leader commits an entry of an earlier term by counting its replicas (thesis §3.6.2). */
   | "commitsEarlierTerms"
   /** A follower accepts an append if it has any entry at the previous index (thesis §3.5). */
   | "appendsWithoutMatch"
@@ -27,7 +27,7 @@ export type PlantedBug =
   | "readsWithoutQuorum"
   /** The acknowledgements and votes of learners count towards a quorum (thesis §4.2.1). */
   | "countsLearners"
-  /** A refused candidate commits its entry at the reported index without checking the term (SPEC §13). */
+  /** After a vote refusal, a candidate commits the reported index without checking the term (SPEC §13). */
   | "learnsCommittedOfAnyTerm"
   /** A vote refusal omits the voter's last committed position (SPEC §13). */
   | "refusesWithoutCommitted"

@@ -1,12 +1,12 @@
 /**
  * Detects messages that no correct member could have sent to this member in its current state.
  *
- * A member that has lost part of its log, runs other software or is compromised may send messages that break
- * the core's assumptions. The driver drops them before `step`, so they neither enter the log nor stop this
- * member (the core's invariants are meant to catch its own bugs).
+ * A peer can send messages that break the core's assumptions if it has lost part of its log, runs other
+ * software, or is compromised. The driver drops such messages before `step`, so they cannot enter the log or
+ * stop this member. The core's invariants exist only to catch the core's own bugs.
  *
- * A message that a correct member may send is never refused, however late it arrives.
- * Proof: `Plausibility.test.ts`; `Simulation.test.ts` checks every message of its runs.
+ * A message from a correct member is never refused, no matter how late it arrives.
+ * Proof: `Plausibility.test.ts`; `Simulation.test.ts` checks every simulated message.
  */
 import * as Limits from "../Limits.ts"
 import type { Append, AppendResponse, HeartbeatResponse, Message } from "./Message.ts"
@@ -16,7 +16,7 @@ import type { State } from "./State.ts"
  * - `misaddressed`: the message is for another member, or claims to be from this member.
  * - `termTooLarge`: no realistic number of elections reaches this term.
  * - `twoLeaders`: the sender claims to lead the term that this member leads.
- * - `commitBeyondLog`: a heartbeat commits entries that this member supposedly acknowledged but lacks.
+ * - `commitBeyondLog`: a heartbeat's commit index is past the end of this member's log.
  * - `termsOutOfOrder`: the terms of the entries decrease, or exceed the sender's term.
  * - `acknowledgesBeyondLog`: the sender acknowledges entries that this leader never appended.
  * - `bareSnapshot`: a snapshot arrived without its content. The driver detects this case.

@@ -23,7 +23,7 @@ export interface Replicate {
   isPaused: boolean
 }
 
-/** The member needs compacted entries. No append is sent until the snapshot is delivered or fails. */
+/** The member needs entries that were compacted. Appends pause until the snapshot transfer ends. */
 export interface AwaitSnapshot {
   readonly _tag: "Snapshot"
   readonly pendingIndex: LogIndex
@@ -35,7 +35,7 @@ export type Flow = Probe | Replicate | AwaitSnapshot
 export class Progress {
   /** The member's log is known to match the leader's up to this index. Never decreases within a term. */
   match: LogIndex
-  /** The first entry to send next. */
+  /** The index of the next entry to send. */
   next: LogIndex
   /** Whether the member has responded since the last quorum check. Always true for the leader itself. */
   isRecentlyActive: boolean
@@ -65,7 +65,10 @@ export class Progress {
     return this.currentFlow._tag === "Snapshot" || this.currentFlow.isPaused
   }
 
-  /** After a snapshot was delivered, probing starts just past it, even before the member acknowledges it. */
+  /**
+   * Switches to probing. After a delivered snapshot, probing starts at the entry after the snapshot, even if
+   * the member has not acknowledged the snapshot yet.
+   */
   becomeProbe(): void {
     const { currentFlow } = this
     const afterMatch = Position.after(this.match)
@@ -92,7 +95,9 @@ export class Progress {
     this.commitSent = index
   }
 
-  /** Ends the snapshot phase. Delivered or not, the next append waits until the member responds. */
+  /**
+   * Ends the snapshot transfer. Even after a successful transfer, appends pause until the member responds.
+   */
   snapshotReported(isDelivered: boolean): void {
     invariant(this.currentFlow._tag === "Snapshot", "a report is about a snapshot being sent")
     if (!isDelivered) this.currentFlow = { _tag: "Probe", isPaused: false }
@@ -115,7 +120,9 @@ export class Progress {
     currentFlow.isPaused = currentFlow.inflights.isFull
   }
 
-  /** Returns whether sending `commit` could advance the member's commit index beyond what was sent. */
+  /**
+   * Returns whether sending `commit` could give the member a higher commit index than earlier messages did.
+   */
   canLearnCommit(commit: LogIndex): boolean {
     return commit > this.commitSent && this.commitSent < Position.before(this.next)
   }
@@ -134,8 +141,8 @@ export class Progress {
   }
 
   /**
-   * Records that the member rejected the append that follows `rejectedIndex`, and may match at `hint`.
-   * Returns false if the rejection is stale: the append has since been acknowledged, or was an older probe.
+   * Records that the member rejected the append after `rejectedIndex`. The logs might match at `hint`.
+   * Returns false if the rejection is stale, because the append was later acknowledged or was an older probe.
    */
   rejected(rejectedIndex: LogIndex, hint: LogIndex): boolean {
     const afterMatch = Position.after(this.match)

@@ -17,16 +17,16 @@ import { leaderOf, type State } from "./State.ts"
 /**
  * An entry that has no position yet.
  *
- * If `data` is a function, it is called exactly once, in batch order, after the batch has been accepted and
- * the position is final. The caller uses it to seal a payload with its term and index. If it throws, the core
- * is unchanged. A `membership` draft always carries bytes, from `MembershipChange.encode`.
+ * If `data` is a function, it is called exactly once, in batch order, after the batch is accepted and the
+ * position is final. This lets the caller seal a payload with its term and index. If the function throws, the
+ * core is unchanged. A `membership` draft always carries bytes from `MembershipChange.encode`.
  */
 export interface Draft {
   readonly kind: EntryKind
   readonly data: Uint8Array | ((position: Position.Position) => Uint8Array)
 }
 
-/** The entries got the indexes `[from, until)` in `term`. They may still be replaced. */
+/** The entries were appended at `[from, until)` in `term`. A later leader can still replace them. */
 export interface Appended {
   readonly _tag: "Appended"
   readonly term: Term
@@ -59,8 +59,8 @@ export interface UncommittedTooLarge {
 }
 
 /**
- * The membership change cannot be made now. `pending` means that the log holds, or may hold, another change
- * that is not applied yet. `malformed` means that the data does not decode.
+ * The membership change cannot be made now. `pending` means that the log might hold another change that is
+ * not applied yet. `malformed` means that the data cannot be decoded.
  */
 export interface MembershipChangeRefused {
   readonly _tag: "MembershipChangeRefused"
@@ -104,9 +104,9 @@ function toEntry({ data, kind }: Draft, position: Position.Position): Entry {
 }
 
 /**
- * Enforces the limit on the data that a leader accumulates without committing it. Any batch is accepted when
- * nothing is outstanding. A `data` function counts as one byte here, because its size is not known yet. It
- * counts in full once appended, so the total may exceed the quota by one batch.
+ * Limits the uncommitted data in the leader's log. If there is no such data, a batch of any size is accepted.
+ * A `data` function counts as one byte here, because its size is not known yet. Its real size is counted
+ * after the append, so the total can exceed the quota by one batch.
  */
 function checkQuota(
   { options }: State,

@@ -13,13 +13,13 @@ export interface JointVoters {
   readonly votersOutgoing: ReadonlyArray<MemberId>
 }
 
-/** The result is `pending` while the voters that have not responded could still decide it either way. */
+/** An election is `pending` while the missing votes could still change the result. */
 export type VoteResult = "won" | "lost" | "pending"
 
-/** The majority index of an empty half, so that it never holds back the other half. */
+/** The majority index of an empty voter set. It is infinite, so the other voter set alone decides. */
 export const everyIndex = Number.POSITIVE_INFINITY as LogIndex
 
-/** Returns the highest index that a majority of each half has acknowledged. */
+/** Returns the highest index acknowledged by a majority of both the incoming and the outgoing voters. */
 export function committedIndex(
   joint: JointVoters,
   acknowledged: (id: MemberId) => LogIndex | undefined
@@ -30,11 +30,13 @@ export function committedIndex(
   return incoming < outgoing ? incoming : outgoing
 }
 
-/** Returns whether `members` include a majority of each half. */
+/** Returns whether `members` include a majority of both the incoming and the outgoing voters. */
 export const isOf = (joint: JointVoters, members: ReadonlyArray<MemberId>): boolean =>
   voteResult(joint, new Map(members.map((id) => [id, true]))) === "won"
 
-/** An election is won if it is won in both halves, and lost if it is lost in either half. */
+/**
+ * A candidate must win among both the incoming and the outgoing voters. It loses if either set rejects it.
+ */
 export function voteResult(joint: JointVoters, votes: ReadonlyMap<MemberId, boolean>): VoteResult {
   const incoming = majorityVote(joint.voters, votes)
   const outgoing = majorityVote(joint.votersOutgoing, votes)
@@ -42,7 +44,9 @@ export function voteResult(joint: JointVoters, votes: ReadonlyMap<MemberId, bool
   return incoming === "lost" || outgoing === "lost" ? "lost" : "pending"
 }
 
-/** Returns the highest index that a majority of `voters` has acknowledged. No response counts as 0. */
+/**
+ * Returns the highest index that a majority of `voters` has acknowledged. A silent voter counts as index 0.
+ */
 export function majorityIndex(
   voters: ReadonlyArray<MemberId>,
   acknowledged: (id: MemberId) => LogIndex | undefined

@@ -5,8 +5,8 @@
  * so equal inputs give equal outputs. The driver's loop is
  * `if (raft.hasReady()) { ready → persist → send → apply → advance }`.
  *
- * A message never vouches for state that is not durable yet. Such a message is part of the Ready that
- * carries the state, and the driver sends it after persisting that state. The member's own votes and
+ * A message never promises state that is not durable yet. A vote or an acknowledgement is part of the same
+ * Ready as the state that it depends on, and the driver persists the state first. The member's own votes and
  * acknowledgements are counted in `advance`.
  * Proof: `paper.test.ts`, `Raft.test.ts`, `Simulation.test.ts`, `interop/`.
  */
@@ -40,7 +40,7 @@ interface Outstanding {
   readonly toSelf: ReadonlyArray<Message>
 }
 
-/** A Raft member. Every method is synchronous; a failure of the log reader passes through. */
+/** A Raft member. Every method is synchronous. Errors thrown by the log reader propagate to the caller. */
 export class Raft {
   private readonly state: State.State
   private lastSoftState: SoftState
@@ -60,10 +60,11 @@ export class Raft {
   }
 
   /**
-   * Processes a message. Returns `unknownPeer` and changes nothing if it is a response from a non-member.
+   * Processes a message. A response from a non-member is ignored, and the result is `unknownPeer`.
    *
-   * Pass an `InstallSnapshot` only after all of its content has arrived. Between `ready` and `advance` it is
-   * deferred until `advance`, because its configuration is newer than the entries being applied.
+   * Pass an `InstallSnapshot` only after all of its content has arrived. A snapshot that arrives between
+   * `ready` and `advance` is deferred until `advance`, because its configuration is newer than the entries
+   * being applied.
    */
   step(message: Message): "stepped" | "unknownPeer" {
     if (isResponse(message) && !Membership.isMember(this.state.membership, message.from)) {
@@ -90,7 +91,7 @@ export class Raft {
     return propose(this.state, drafts)
   }
 
-  /** Campaigns now, if this member may. */
+  /** Starts a campaign now, if this member is eligible. */
   campaign(): void {
     campaign(this.state, "timeout")
   }
@@ -113,21 +114,22 @@ export class Raft {
   }
 
   /**
-   * Requests the index from which a read is linearizable. The result arrives in `readStates` of a later
-   * Ready, or never if the leader changes or a message is lost. Returns false if no leader is known.
+   * Requests a read index: the index that must be applied before a read is linearizable. The result arrives
+   * in `readStates` of a later Ready. No result arrives if the leader changes or a message is lost. Returns
+   * false if no leader is known.
    */
   readIndex(requestId: bigint): boolean {
     const { id: requester } = this.state
     return requestRead(this.state, { requester, requestId }, requester)
   }
 
-  /** Reports that the driver could not send to this member, so recent messages are probably lost. */
+  /** Reports that the driver could not send to `peer`, so recent messages are probably lost. */
   reportUnreachable(peer: MemberId): void {
     const { role } = this.state
     if (role._tag === "Leader") handleUnreachable(role, peer)
   }
 
-  /** Reports the end of a snapshot transfer to this member. Must be called for every snapshot sent. */
+  /** Reports the end of a snapshot transfer to `peer`. Must be called for every snapshot sent. */
   reportSnapshot(peer: MemberId, outcome: "delivered" | "failed"): void {
     const { role } = this.state
     if (role._tag === "Leader") handleSnapshotReport(role, peer, outcome === "delivered")
@@ -138,7 +140,7 @@ export class Raft {
     return applyMembershipChange(this.state, change)
   }
 
-  /** Whether this member leads and its log may hold a membership change that it has not applied. */
+  /** Whether this member is the leader and its log might hold an unapplied membership change. */
   get isMembershipPending(): boolean {
     const { log, role } = this.state
     return role._tag === "Leader" && log.applied < role.membershipPendingUntil
@@ -192,7 +194,7 @@ export class Raft {
 
   /**
    * Reports that the Ready has been persisted, sent and applied. The member's own votes and acknowledgements
-   * count from now on, so this is where a sole voter wins its election and commits its entries.
+   * are counted here. A sole voter therefore wins its election and commits its entries in this call.
    */
   advance(ready: Ready): void {
     const { outstanding, state } = this

@@ -2,11 +2,11 @@
  * The reads that wait for a quorum to confirm the leader (Raft thesis §6.4).
  *
  * Reads are numbered in order of arrival, and a heartbeat carries the number of the last read. A response
- * confirms all reads up to that number: the member still followed this leader after they were requested.
- * One round of heartbeats therefore confirms any number of reads.
+ * confirms all reads up to that number, because it shows that the member still followed this leader after the
+ * reads were requested. One round of heartbeats therefore confirms any number of reads.
  *
- * A read index is never below the commit index at the time of the request, and never comes from a leader
- * that had been replaced by then. Proof: `Reading.test.ts`.
+ * A read index is never below the commit index at the time of the request. It never comes from a leader that
+ * was replaced before the request. Proof: `Reading.test.ts`.
  */
 import type { LogIndex, MemberId } from "../Ids.ts"
 import type { ReadRequest } from "./Message.ts"
@@ -19,7 +19,7 @@ export interface PendingRead {
 }
 
 export class ReadQueue {
-  /** Reads `confirmedCount + 1 …`, oldest first. */
+  /** The unconfirmed reads, oldest first. The first has the number `confirmedCount + 1`. */
   private unconfirmed: Array<PendingRead> = []
   private confirmedCount = 0
   private readonly acknowledged = new Map<MemberId, number>()

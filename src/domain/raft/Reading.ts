@@ -1,13 +1,15 @@
 /**
  * Linearizable reads without a log entry (Raft thesis §6.4).
  *
- * The leader responds with its commit index at the time of the request, once a quorum has confirmed that it
- * still led at that time. A leader does not know the commit index until it commits an entry of its own term,
- * so earlier reads wait. This applies to a group of one too, because a crash may set its commit index back.
+ * The leader notes its commit index when a request arrives. It responds with that index once a quorum has
+ * confirmed that it was still the leader. A new leader does not know the commit index until it commits an
+ * entry of its own term, so reads wait for that commit. Even a sole voter must wait, because a crash can
+ * lower its stored commit index.
  *
- * A member's request counts as that member's confirmation, so three voters need no heartbeat round. The
- * member sends the request to the leader of its current term, after the read began. At that time it had not
- * voted in any later term, however late the request arrives. Proof: `Reading.test.ts`.
+ * A follower's request counts as that follower's confirmation, so a group of three voters needs no heartbeat
+ * round. This is safe because the follower sends the request after the read began, to the leader of its
+ * current term. The follower had not voted in a later term when it sent the request, so a delay in delivery
+ * does not matter. Proof: `Reading.test.ts`.
  */
 import type { LogIndex, MemberId } from "../Ids.ts"
 import type { HeartbeatResponse, ReadRequest } from "./Message.ts"

@@ -14,7 +14,7 @@ export interface SoftState {
   readonly role: Role["_tag"]
 }
 
-/** A read that this node requested may be served once this node has applied `index`. */
+/** The result of a read index request. The read can be served once this node has applied `index`. */
 export interface ReadState {
   readonly index: LogIndex
   readonly requestId: bigint
@@ -22,11 +22,10 @@ export interface ReadState {
 
 /**
  * **Ordering**
- * 1. `snapshot`, if any, is installed first, durably: it replaces the log. `entries` and `hardState`
- *    are then written in one commit. `entries` replace all stored entries at or above their first
- *    index.
- * 2. `messages` are sent in order, only after step 1 is durable (or merely written, if `mustSync` is
- *    false). The network may lose, duplicate or reorder them.
+ * 1. If there is a `snapshot`, it is durably installed first, and replaces the log. `entries` and `hardState`
+ *    are then written in one commit. `entries` replace all stored entries at or above their first index.
+ * 2. `messages` are sent in order, only after step 1 is durable (or merely written, if `mustSync` is false).
+ *    The network may lose, duplicate or reorder them.
  * 3. `committedEntries` are applied, in this order. For a `membership` entry the driver calls
  *    `Raft.applyMembershipChange`.
  * 4. `advance` is called with this Ready. A driver that failed in steps 1–3 stops instead.

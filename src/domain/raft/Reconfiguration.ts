@@ -1,8 +1,8 @@
 /**
- * Updates the core as entries are applied: moves the cursors and changes the configuration (Raft thesis §4).
+ * Advances the applied index and changes the configuration as entries are applied (Raft thesis §4).
  *
- * A configuration takes effect when its entry is applied, not when it is appended. The driver decides when
- * that is, and no further change is proposed until then (SPEC §15).
+ * A configuration takes effect when the driver applies its entry, not when the entry is appended. No further
+ * change is proposed until that entry is applied (SPEC §15).
  * Proof: `Reconfiguration.test.ts`.
  */
 import type { LogIndex, MemberId } from "../Ids.ts"
@@ -43,7 +43,7 @@ function lead(state: State, leader: Leader, joined: ReadonlyArray<MemberId>): vo
       bytesMax: state.options.inflightBytesMax
     }
   })
-  // Without the option, a removed leader keeps leading, without counting itself, until it is replaced.
+  // Without `stepDownOnRemoval`, a removed leader leads until it is replaced, but is not part of any quorum.
   if (state.options.stepDownOnRemoval && !Membership.isVoter(membership, state.id)) {
     becomeFollower(state, state.term, undefined)
     return
@@ -63,7 +63,7 @@ function lead(state: State, leader: Leader, joined: ReadonlyArray<MemberId>): vo
 
 /**
  * Returns the progress of each member, ordered by id. A new member is probed from the end of the leader's
- * log. It starts as active, so that adding it does not make the leader fail its quorum check.
+ * log. A new member also starts as active, so that the leader does not fail its next quorum check.
  */
 export function trackMembers(
   progress: ReadonlyMap<MemberId, Progress>,
@@ -111,8 +111,9 @@ export function snapshotInstalled(state: State, index: LogIndex): void {
 }
 
 /**
- * Moves the applied index. Once no change is pending, proposes to leave an `autoLeave` joint configuration.
- * A refusal (during a leadership transfer, say) is harmless, because the next applied entry retries.
+ * Advances the applied index. If `autoLeave` is set and no change is pending, proposes to end the joint
+ * configuration. The proposal can be refused, for example during a leadership transfer. That is harmless,
+ * because the proposal is repeated after the next applied entry.
  */
 function appliedThrough(state: State, index: LogIndex): void {
   const { log, membership, role } = state

@@ -14,14 +14,15 @@ import * as Quorum from "./Quorum.ts"
 import type { Leader } from "./Role.ts"
 import { forEachPeer, type State, send, votersOf } from "./State.ts"
 
-/** Sends a peer its missing entries, or else an empty append, which probes and carries the commit index. */
+/** Sends a peer its missing entries. If there are none, sends an empty append with the commit index. */
 export function sendAppend(state: State, leader: Leader, to: MemberId): void {
   trySendAppend(state, leader, to, { evenIfEmpty: true })
 }
 
 /**
- * The entry bytes that one response from a peer may trigger. The limit exists because they are read from
- * the log in one step. Each response to these appends triggers another burst, so throughput still ramps up.
+ * The maximum size of the entries sent in reply to one response from a peer. The limit exists because the
+ * entries are read from the log in one step. Throughput still ramps up, because each response to these
+ * appends triggers another burst.
  */
 export const burstBytesMax = 2 * mebibyte
 
@@ -77,7 +78,10 @@ export function trySendAppend(
   return entries
 }
 
-/** Does nothing if the peer is inactive or no snapshot is available. The peer's next response retries. */
+/**
+ * Sends a snapshot, unless the peer is inactive or no snapshot is available. The leader tries again when the
+ * peer next responds.
+ */
 function trySendSnapshot(state: State, progress: Progress, to: MemberId): void {
   if (!progress.isRecentlyActive) return
   const snapshot = state.options.log.snapshot()
@@ -107,7 +111,7 @@ export function broadcastHeartbeat(state: State, leader: Leader): void {
 
 /**
  * Appends to the leader's own log. The leader acknowledges the entries once they are persisted. The caller
- * sends them to the peers, and may do so before they are persisted (thesis §10.2.1).
+ * sends the entries to the peers, and need not wait until they are persisted (thesis §10.2.1).
  */
 export function appendOwn(state: State, leader: Leader, entries: ReadonlyArray<Entry.Entry>): void {
   state.log.append(entries)
@@ -127,8 +131,9 @@ export function appendOwn(state: State, leader: Leader, entries: ReadonlyArray<E
 }
 
 /**
- * Commits the entries that a quorum holds. Counting replicas proves nothing about an entry of an earlier
- * term, because a later leader could still replace it. Committing an entry of this term commits all before.
+ * Commits the entries that a quorum holds, if the last such entry is from this term. An entry of an earlier
+ * term is not safe even on a quorum, because a later leader could still replace it. Committing an entry of
+ * this term also commits all earlier entries.
  */
 export function tryCommit(state: State, leader: Leader): boolean {
   const { log, term } = state

@@ -1,8 +1,8 @@
 /**
  * The roles of a member, each with the state that only this role has.
  *
- * `Transitions.ts` replaces a role as a whole, so no state leaks from an earlier leadership or candidacy
- * into a later one.
+ * `Transitions.ts` always replaces the whole role object, so no state survives from an earlier leadership or
+ * candidacy.
  */
 import type { LogIndex, MemberId } from "../Ids.ts"
 import type { ReadRequest } from "./Message.ts"
@@ -15,7 +15,7 @@ export interface Follower {
   leader: MemberId | undefined
 }
 
-/** Checks whether it would win an election before it starts a new term. */
+/** A pre-candidate checks whether it would win an election before it starts a new term. */
 export interface PreCandidate {
   readonly _tag: "PreCandidate"
   readonly votes: Map<MemberId, boolean>

@@ -102,11 +102,14 @@ export function votersOf(state: State): Pick<Membership.Membership, "voters" | "
   return { ...membership, voters: [...membership.voters, ...membership.learners] }
 }
 
-/** A leader does not know the true commit index until it has committed an entry of its own term. */
+/** Returns whether an entry of this term is committed. Until then, a leader's commit index might be stale. */
 export const hasCommittedInTerm = (state: State): boolean =>
   state.log.term(state.log.committed) === state.term
 
-/** Only a voter may campaign, and not after renouncing candidacy or while it installs a snapshot. */
+/**
+ * Returns whether this member can campaign: it is a voter, has not renounced its candidacy, and is not
+ * installing a snapshot.
+ */
 export const isPromotable = (state: State): boolean =>
   !state.hasRenouncedCandidacy &&
   Membership.isVoter(state.membership, state.id) &&

@@ -45,9 +45,10 @@ export function step(state: State, message: Message): void {
 }
 
 /**
- * Drops most messages of an earlier term, with two exceptions. A deposed leader or a pre-candidate gets a
- * response with the current term: with pre-vote or check-quorum, it might never learn that term otherwise.
- * The committed position in a vote response is still used, because it is valid in every term.
+ * Drops a message of an earlier term, with two exceptions:
+ * - A deposed leader or a pre-candidate gets a response with the current term. If pre-vote or check-quorum is
+ *   enabled, this response might be its only way to learn the term.
+ * - The committed position in a vote response is still used, because it is valid in every term.
  */
 function handleEarlierTerm(state: State, message: TermedMessage): void {
   const { id: from, options, term } = state
@@ -70,7 +71,10 @@ function handleEarlierTerm(state: State, message: TermedMessage): void {
   }
 }
 
-/** Becomes a follower in the later term. Pre-vote requests and grants are exempt: their term is tentative. */
+/**
+ * Becomes a follower in the later term. A pre-vote request or a granted pre-vote does not change the term,
+ * because it refers to an election that has not started yet.
+ */
 function enterLaterTerm(state: State, message: TermedMessage): void {
   switch (message._tag) {
     case "PreVote":
@@ -137,7 +141,7 @@ function follow(state: State, message: Append | Heartbeat | InstallSnapshot): vo
   }
 }
 
-/** Dispatches the messages that only one role handles. In any other role they are stale and are ignored. */
+/** Dispatches the messages that only one role handles. Other roles ignore such a message as stale. */
 function dispatchByRole(state: State, message: TermedMessage): void {
   const { role } = state
   switch (role._tag) {

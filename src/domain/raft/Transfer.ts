@@ -12,7 +12,7 @@ import { sendAppend } from "./Replication.ts"
 import type { Leader } from "./Role.ts"
 import { type State, send } from "./State.ts"
 
-/** Starts a transfer on the leader, or forwards the request to it. Does nothing if no leader is known. */
+/** Starts a transfer, or forwards the request to the leader. Does nothing if no leader is known. */
 export function requestTransfer(state: State, transferee: MemberId): void {
   const { role } = state
   if (role._tag === "Leader") {
@@ -23,7 +23,7 @@ export function requestTransfer(state: State, transferee: MemberId): void {
   }
 }
 
-/** A new request replaces the current transfer. A transfer to the leader itself only cancels it. */
+/** A new request replaces the current transfer. A request that names the leader just cancels the transfer. */
 function handleTransfer(state: State, leader: Leader, transferee: MemberId): void {
   const progress = leader.progress.get(transferee)
   if (progress === undefined || Membership.isLearner(state.membership, transferee)) return

@@ -35,7 +35,10 @@ export function becomeCandidate(state: State): void {
   state.role = { _tag: "Candidate", votes: new Map() }
 }
 
-/** Becomes leader and appends a noop, because only an entry of its own term can be committed by counting. */
+/**
+ * Becomes leader and appends a noop. A leader cannot commit earlier entries until it commits an entry of its
+ * own term.
+ */
 export function becomeLeader(state: State): void {
   invariant(state.role._tag === "Candidate", "only a candidate becomes leader")
   enterTerm(state, state.term)
@@ -47,7 +50,7 @@ export function becomeLeader(state: State): void {
     ),
     ticksSinceHeartbeat: 0,
     transferee: undefined,
-    // Any unapplied entry may be a membership change. Waiting for all of them is cheaper than a scan.
+    // Any unapplied entry might be a membership change. Waiting until all are applied avoids a log scan.
     membershipPendingUntil: log.lastIndex,
     uncommittedBytes: 0,
     reads: new ReadQueue(),

@@ -1,9 +1,9 @@
 /**
- * An in-memory overlay of changes to the state's tables: an open transaction, or commits that are not on
- * disk yet.
+ * An in-memory overlay of changes to the state's tables. It holds either an open transaction, or commits that
+ * are not on disk yet.
  *
  * A reader always sees the newest change of a key, including a removal. Reading a few rows of a range never
- * copies the whole state. Proof: `Changes.test.ts`, against a map and a base that counts its reads.
+ * copies the whole state. Proof: `Changes.test.ts`, which compares with a map and counts the base's reads.
  */
 import { invariant } from "../Invariant.ts"
 import * as Limits from "../Limits.ts"
@@ -28,7 +28,7 @@ export const keyText = (key: Uint8Array): string =>
 export interface Change {
   readonly key: Uint8Array
   readonly value: Uint8Array | undefined
-  /** The length of a lazy value, so that it can be read without computing the value. */
+  /** The length of a `LateChange`'s value, available without computing the value. */
   readonly length?: number
 }
 
@@ -220,15 +220,18 @@ function* liveRows(entries: Iterable<KeyedChange>): Generator<Row> {
   }
 }
 
-/** The limits of one page read from the base. The byte limit bounds how much is copied in vain. */
+/** The limits of one page read from the base. The byte limit caps the cost of copying rows that go unused. */
 const pageBytesMax = 256 * Limits.kibibyte
 const pageRowsMax = 1024
-/** The row limit of the second page, needed if changes hide rows of the first. Later pages double it. */
+/**
+ * The row limit of the second page, which is needed if changes hide rows of the first page. The limit doubles
+ * for each later page.
+ */
 const secondPageRows = 4
 
 /**
- * Reads the rows of the base lazily, page by page. The pages need not be consistent with each other: a
- * commit that reaches the disk between two pages is still in the overlay above both.
+ * Reads the rows of the base lazily, page by page. A commit can reach the disk between two pages. That is
+ * harmless, because the overlay still holds the commit's changes and takes precedence.
  */
 function* rowsOf(base: StateReader, table: Table, range: KeyRange): Generator<KeyedChange> {
   const bytesMax = Math.min(range.bytesMax ?? pageBytesMax, pageBytesMax)
@@ -236,7 +239,7 @@ function* rowsOf(base: StateReader, table: Table, range: KeyRange): Generator<Ke
   let limit = Math.min(range.limit ?? pageRowsMax, pageRowsMax)
   for (let next = secondPageRows; ; next = Math.min(2 * next, pageRowsMax)) {
     const page = base.range(table, { from, until: range.until, limit, bytesMax })
-    // Only an empty page ends the range. A short page may have hit the byte limit.
+    // The range is finished only when a page is empty. A short page might just have hit the byte limit.
     const last = page.at(-1)
     if (last === undefined) return
     const isInRange = from === undefined || Buffer.compare(page[0]!.key, from) >= 0

@@ -77,7 +77,7 @@ export class DirectoryOfAnotherCluster extends Schema.TaggedError<DirectoryOfAno
   }
 }
 
-/** The state's applied index does not fit the log in the same data directory (SPEC §17). */
+/** The state's applied index is outside the range of the log in the same data directory (SPEC §17). */
 export class AppliedIndexOutsideLog extends Schema.TaggedError<AppliedIndexOutsideLog>()(
   "AppliedIndexOutsideLog",
   { appliedIndex: Schema.Int, firstIndex: Schema.Int, lastIndex: Schema.Int }
@@ -97,7 +97,9 @@ export class NoNodeInDirectory extends Schema.TaggedError<NoNodeInDirectory>()(
   }
 }
 
-/** The state is still empty: the node was never admitted to a cluster, or stopped before writing it. */
+/**
+ * The state is still empty. Either the node never joined a cluster, or it stopped before saving the state.
+ */
 export class EncryptionStateMissing extends Schema.TaggedError<EncryptionStateMissing>()(
   "EncryptionStateMissing",
   { directory: Schema.String }
@@ -107,7 +109,7 @@ export class EncryptionStateMissing extends Schema.TaggedError<EncryptionStateMi
   }
 }
 
-/** The format version that marks a log as moved to a database (SPEC §25). No node runs on it again. */
+/** The format version that marks a log as moved to a database (SPEC §25). No node starts on such a log. */
 export const movedFormat = 0xffff
 
 /** An environment on disk has a layout this release does not know (SPEC §17). */

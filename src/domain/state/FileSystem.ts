@@ -1,9 +1,10 @@
 /**
  * Recognizes file systems that are known not to make a commit durable (SPEC §17).
  *
- * The check uses the file system's type and mount options, and refuses two cases: a mount that ignores syncs,
- * and a network file system (LMDB maps its file into memory, and two hosts do not share that memory).
- * A disk that lies about its cache, or a FUSE file system whose `fsync` does nothing, cannot be detected.
+ * The check uses the file system's type and mount options. It refuses a mount that ignores syncs. It also
+ * refuses a network file system, because LMDB maps its file into memory and two hosts cannot share that
+ * memory. The check cannot detect a disk that lies about its cache, or a FUSE file system whose `fsync` does
+ * nothing.
  * An in-memory file system is allowed: tests use it, and an operator who mounts one knows the risk.
  * Proof: `FileSystem.test.ts`.
  */
@@ -24,10 +25,10 @@ const networkTypes: ReadonlyMap<number, string> = new Map([
 /** The mount type of a Windows drive under WSL 1, which can only be recognized by name. */
 const windowsDrive = "drvfs"
 
-/** gVisor reports local pass-through files as 9P, with this option. Linux's own 9P never shows it. */
+/** gVisor reports local files as 9P and sets this mount option. A real 9P mount on Linux never has it. */
 const passThroughOption = "rfdno="
 
-/** Options that ignore syncs (overlayfs, in its old and new spelling) or skip flushing the disk's cache. */
+/** Mount options that ignore syncs (two spellings for overlayfs) or that skip flushing the disk's cache. */
 const unsafeOptions: ReadonlySet<string> = new Set([
   ...["volatile", "fsync=volatile"],
   ...["nobarrier", "barrier=0"]
@@ -69,7 +70,7 @@ export function mountOf(mountInfo: string, path: string): Mount | undefined {
   return innermost
 }
 
-/** `36 35 98:0 /root /mnt rw,noatime master:1 - ext4 /dev/sda1 rw,barrier=0` */
+/** Parses a line such as `36 35 98:0 /root /mnt rw,noatime master:1 - ext4 /dev/sda1 rw,barrier=0`. */
 function parse(line: string): Mount | undefined {
   const [before, after] = line.split(" - ")
   const mountPoint = before?.split(" ")[4]

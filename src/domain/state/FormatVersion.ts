@@ -18,7 +18,7 @@ export type EnvironmentName = "log" | "state"
 
 /** The version of a newly created environment. */
 export const first = 1
-/** The newest versions that this release reads. A log's version follows the cluster's `level/Level`. */
+/** The newest versions that this release can read. The log's version rises with the cluster's level. */
 export const newest: Readonly<Record<EnvironmentName, number>> = {
   log: Level.open,
   state: 1
@@ -36,9 +36,9 @@ export function encode(environment: EnvironmentName, groupId: GroupId, version =
 }
 
 /**
- * Returns the version in the record, or fails if this release does not know it. An `undefined` record means
- * that a non-empty environment lacks it, and fails as `missing`. With `mayBeMoved`, the version that marks a
- * log as moved to a database is accepted too.
+ * Returns the version in the record, or fails if this release does not know that version. Pass `undefined` if
+ * a non-empty environment has no such record; the check then fails as `missing`. If `mayBeMoved` is set,
+ * `movedFormat` is accepted too.
  */
 export function check(
   environment: EnvironmentName,
@@ -51,9 +51,9 @@ export function check(
   const body = Record.decode(recordIdentity, record)
   if (Result.isFailure(body)) return Result.fail(body.failure)
   if (body.success.length < 2) return Record.corrupted(recordIdentity, "malformed")
-  const found = body.success.readUInt16BE(0)
-  const known = newest[environment]
-  return (found >= first && found <= known) || (mayBeMoved && found === movedFormat)
-    ? Result.succeed(found)
-    : Result.fail(new FormatVersionUnknown({ environment, found, known }))
+  const version = body.success.readUInt16BE(0)
+  const newestVersion = newest[environment]
+  return (version >= first && version <= newestVersion) || (mayBeMoved && version === movedFormat)
+    ? Result.succeed(version)
+    : Result.fail(new FormatVersionUnknown({ environment, found: version, known: newestVersion }))
 }

@@ -1,6 +1,6 @@
 /**
- * A sorted set of strings, stored in blocks of bounded size. An insertion moves only a few strings, however
- * large the set is, and a range starts without scanning the strings before it.
+ * A sorted set of strings, stored in blocks of bounded size. An insertion moves only a few strings, even in a
+ * large set. A range read finds its start by binary search.
  *
  * Proof: `SortedTexts.test.ts`, against a sorted list.
  */
@@ -62,7 +62,9 @@ export class SortedTexts {
     return copy
   }
 
-  /** Searches the last block that begins at or below the text, or else the first block. */
+  /**
+   * Finds the text's place in the last block that starts at or before it, or in the first block if none does.
+   */
   private placeOf(text: string): Place {
     const { blocks } = this
     const block = Math.max(0, countOf(blocks.length, (at) => blocks[at]![0]! <= text) - 1)

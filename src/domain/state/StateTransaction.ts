@@ -17,7 +17,7 @@ export interface KeyRange {
   readonly from?: Uint8Array | undefined
   readonly until?: Uint8Array | undefined
   readonly limit?: number | undefined
-  /** The range ends with the row that brings the total size of keys and values to this limit. */
+  /** The page ends with the first row at which the total size of keys and values reaches this limit. */
   readonly bytesMax?: number | undefined
 }
 
@@ -32,7 +32,9 @@ export interface StateReader {
    * store may return only that many leading bytes.
    */
   readonly get: (table: Table, key: Uint8Array, bytesMax?: number) => Uint8Array | undefined
-  /** Collects all rows before it returns, so that no long read pins pages. Callers should set a limit. */
+  /**
+   * Collects all rows before returning, so that no read keeps LMDB pages in use. Set a limit on the range.
+   */
   readonly range: (table: Table, range: KeyRange) => ReadonlyArray<Row>
 }
 
@@ -41,8 +43,8 @@ export interface StateTransaction extends StateReader {
   /** Keys: 1–1,100 bytes (LMDB allows 1,978). */
   readonly put: (table: Table, key: Uint8Array, value: Uint8Array) => void
   /**
-   * Like `put`, with a lazy value of `length` bytes. `make` is called when the value is needed, which may be
-   * never. It must not depend on anything that can change in the meantime.
+   * Like `put`, with a lazy value of `length` bytes. `make` is called only if the value is needed, and must
+   * not depend on anything that can change in the meantime.
    */
   readonly putLate: (table: Table, key: Uint8Array, length: number, make: () => Uint8Array) => void
   /** Removing a key that does not exist is not an error. */
@@ -52,7 +54,7 @@ export interface StateTransaction extends StateReader {
 /** The maximum size of a key in any table. */
 export const keyBytesMax = 1100
 
-/** Every store treats a key of invalid length as a bug in the caller, so they all behave like LMDB. */
+/** Asserts that a key has a valid length. Every store calls this, so all stores behave like LMDB. */
 export function assertKey(key: Uint8Array): void {
   invariant(key.length >= 1 && key.length <= keyBytesMax, "a key of the state has 1 to 1,100 bytes")
 }

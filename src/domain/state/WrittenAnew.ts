@@ -1,13 +1,14 @@
 /**
- * Records when an LMDB file was created by a scrub or a snapshot (SPEC §8): `writtenAnew` in table `meta`.
+ * Records the index at which a scrub or a snapshot created an LMDB file (SPEC §8). The record is stored as
+ * `writtenAnew` in the table `meta`.
  *
- * LMDB keeps old bytes in freed pages. A new file has no such bytes, so it is clean of all data that was
- * already gone when the file was created. For the state, the record holds the applied index at which the copy
- * began, so the file never held an older row. For the log, it holds the first index that the file ever held.
- * A file without the record is the node's first file, and may hold anything.
+ * LMDB keeps old bytes in freed pages. A new file has no freed pages, so it has no trace of data that was
+ * removed before the file was created. For the state, the record holds the applied index at which the copy
+ * began. For the log, it holds the first index that the file ever contained. A file without this record is
+ * the node's original file, and can hold data of any age.
  *
  * The body is `version 0x01 ‖ index(8)`, in a checksummed {@link Record} with the label `writtenAnew/log` or
- * `writtenAnew/state`. The index is never higher than the oldest data that the file has held.
+ * `writtenAnew/state`. The file has never held data that is older than this index.
  * Proof: `WrittenAnew.test.ts`.
  */
 import type * as Result from "effect/Result"
@@ -28,14 +29,14 @@ const identity = (environment: EnvironmentName, groupId: GroupId): Record.Identi
   groupId
 })
 
-/** 13 bytes; environment and group are part of the checksum. */
+/** Returns a record of 13 bytes. The checksum also covers the environment name and the group id. */
 export const encode = (environment: EnvironmentName, groupId: GroupId, index: LogIndex): Buffer =>
   Record.encode(
     identity(environment, groupId),
     ByteWriter.allocate(9).u8(version).u64(index).done()
   )
 
-/** Fails with `RecordCorrupted`, naming the label. */
+/** Decodes the record. Fails with `RecordCorrupted` for this record's label. */
 export const decode = (
   environment: EnvironmentName,
   groupId: GroupId,

@@ -1,10 +1,11 @@
 /**
- * The cutover program (SPEC §12): the steps that its caller goes through, in order.
+ * Performs the steps of the cutover in order (SPEC §12).
  *
- * `domain/cutover/CutoverMachine` makes the decisions; this layer waits and proposes. Once the marker may be
- * in the log, the engine's events drive the run. An interruption, a disconnected client or a timeout then
- * ends the caller's wait immediately, but never the run. A closed barrier always belongs to a run that will
- * open it. Proof: `test/layers/cutover/Cutover.test.ts`, `CutoverInterruption.test.ts`,
+ * `domain/cutover/CutoverMachine` makes the decisions, and this layer waits and proposes. Once the marker
+ * might be in the log, the engine's events drive the cutover. From that point, an interruption, a
+ * disconnected client or a timeout ends only the caller's wait. The cutover itself continues, and always
+ * reopens the barrier.
+ * Proof: `test/layers/cutover/Cutover.test.ts`, `CutoverInterruption.test.ts`,
  * `test/simulation/CutoverInterruptedAnywhere.test.ts`.
  */
 import * as Deferred from "effect/Deferred"
@@ -50,8 +51,9 @@ const make = Effect.gen(function* () {
     )
     const preceding = yield* reportRefusal(preflight.gateTimings)
 
-    // 1. Repeat the checks and close the barrier in the same turn: another caller may have started a run.
-    // Closing this scope sends `CallerLeft`; `CutoverMachine` decides whether the barrier may open.
+    // 1. Repeat the checks, because another caller might have started a cutover. Close the barrier in the
+    //    same synchronous step. Closing this scope sends `CallerLeft`, and `CutoverMachine` then decides
+    //    whether to open the barrier.
     const run = yield* Effect.acquireRelease(
       Effect.suspend((): Effect.Effect<CutoverRun | AlreadyActive, Preflight.Refusal> => {
         const decision = preflight.decidedAgain(ready)
@@ -101,15 +103,16 @@ const makeSteps = Effect.gen(function* () {
       }),
 
     /**
-     * Hands the marker to the engine and returns. The proposal runs in its own fiber, so that the machine
-     * learns whether the marker is in the log even if the caller leaves, and the caller never waits for the
-     * disk. The fiber always ends, because the engine answers every proposal, at the latest when it stops.
+     * Hands the marker to the engine and returns without waiting for the disk. The proposal runs in its own
+     * fiber, so the machine learns whether the marker is in the log even if the caller leaves. That fiber
+     * always ends, because the engine answers every proposal, at the latest during shutdown.
      */
     proposeMarker: (run: CutoverRun, ready: Preflight.Ready) =>
       Effect.suspend(() => {
         run.tell({ _tag: "Drained" })
         if (!run.isAppending()) return Effect.void
-        // Check first: a stop before proposing is a definite refusal, while a later stop leaves it unknown.
+        // Check before proposing. If the node has already stopped, the caller gets a definite refusal. If it
+        // stops after the proposal, the outcome is unknown.
         const refusal = Preflight.leadershipRefusal(ready, engine.intake())
         if (refusal !== undefined) {
           run.tell({ _tag: "MarkerRefused", rejection: refusal })
@@ -134,7 +137,7 @@ const makeSteps = Effect.gen(function* () {
         return Effect.asVoid(Effect.forkDetach(reportResult, { startImmediately: true }))
       }).pipe(Effect.uninterruptible),
 
-    /** Waits for the run's answer. After the timeout, the answer is `OutcomeUnknown`. */
+    /** Waits for the result of the cutover. If the wait times out, the result is `OutcomeUnknown`. */
     awaitAnswer: (run: CutoverRun) =>
       RunningClock.timeoutOrElse(Deferred.await(run.answer), {
         duration: cutoverTimeoutMillis,

@@ -58,7 +58,7 @@ export const make = Effect.fnUntraced(function* (state: () => CutoverState) {
   })
   return {
     decided,
-    /** Checks that every member can take part and that this leader can seal. Returns both durations. */
+    /** Waits for the capability check and for this leader's registration. Returns how long each took. */
     gateTimings: Effect.gen(function* (): Effect.fn.Return<
       CutoverTimings.Preceding,
       CutoverFailure

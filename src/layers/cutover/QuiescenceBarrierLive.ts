@@ -16,7 +16,7 @@ const make = Effect.gen(function* () {
   let state = Barrier.initial
   let closedAt: number | undefined
   let closedMillis: number | undefined
-  /** Waiters in order of arrival. All requests of a node may wait here, and be resumed in one turn. */
+  /** The waiting fibers, in order of arrival. All of a node's requests can wait here and resume together. */
   const waiters = new Set<Waiter>()
 
   const setState = (next: Barrier.Barrier) => {

@@ -1,7 +1,7 @@
 /**
- * Reports a cutover run to the counters, the log and the status: each step once, with the time since the
- * barrier closed, and then how the run ended. Proof: `test/layers/telemetry/NodeEvents.test.ts`,
- * `test/layers/encryption/EncryptionAdmin.test.ts`.
+ * Reports a cutover's progress to the counters, the log and the status. Each step is reported once, with the
+ * time since the barrier closed. The outcome is reported last.
+ * Proof: `test/layers/telemetry/NodeEvents.test.ts`, `test/layers/encryption/EncryptionAdmin.test.ts`.
  */
 import type * as Machine from "../../domain/cutover/CutoverMachine.ts"
 import * as CutoverTimings from "../../domain/cutover/CutoverTimings.ts"
@@ -13,7 +13,7 @@ import type { Telemetry } from "../../services/telemetry/Telemetry.ts"
 export class CutoverReport {
   private readonly barrier: QuiescenceBarrier["Service"]
   private readonly telemetry: Telemetry["Service"]
-  /** The timings of the current run, or else of the last run in this opening. */
+  /** The timings of the current or most recent cutover since this node started. */
   timings: CutoverTimings.CutoverTimings | undefined
 
   constructor(barrier: QuiescenceBarrier["Service"], telemetry: Telemetry["Service"]) {
@@ -21,7 +21,7 @@ export class CutoverReport {
     this.telemetry = telemetry
   }
 
-  /** Call this before the run's first transition. */
+  /** Starts the timings. Call this before the cutover's first transition. */
   began(term: Term, preceding: CutoverTimings.Preceding): void {
     this.timings = CutoverTimings.began(term, preceding)
   }
@@ -60,7 +60,9 @@ export class CutoverReport {
     telemetry.report({ _tag: "CutoverEnded", end, barrierClosedMillis })
   }
 
-  /** Logs a refusal, except `LeaderNotReady` and `NotLeader`: the caller retries those many times. */
+  /**
+   * Logs a refusal. Skips `LeaderNotReady` and `NotLeader`, because callers retry those errors many times.
+   */
   refused({ _tag: error, message: reason }: CutoverFailure): void {
     if (error === "LeaderNotReady" || error === "NotLeader") return
     this.telemetry.report({ _tag: "CutoverRefused", error, reason })

@@ -1,8 +1,9 @@
 /**
- * Holds this node's current cutover run, and performs the actions of `domain/cutover/CutoverMachine`.
+ * Tracks this node's current attempt at a cutover (a run), and performs the actions of
+ * `domain/cutover/CutoverMachine`.
  *
- * Once the marker may be in the log, the engine's events drive the run instead of its caller. An event of one
- * run never affects another run. Proof: `test/layers/cutover/CutoverHeld.test.ts`.
+ * Once the marker might be in the log, the run is driven by the engine's events, not by its caller. An event
+ * of one run never affects another run. Proof: `test/layers/cutover/CutoverHeld.test.ts`.
  */
 import * as Deferred from "effect/Deferred"
 import * as Exit from "effect/Exit"
@@ -45,7 +46,7 @@ export class CutoverRun {
 
 const termLeft = { _tag: "TermLeft" } as const
 
-/** The inputs of a run: its term, the durations of the preflight steps, and its administration turn. */
+/** The inputs of a run. `preceding` holds the preflight durations, and `turn` is the administration lock. */
 interface RunStart {
   readonly term: Term
   readonly preceding: CutoverTimings.Preceding
@@ -70,7 +71,10 @@ export class CutoverRuns {
     this.report = parts.report
   }
 
-  /** Closes the barrier. The run holds the administration turn until it ends, even if its caller leaves. */
+  /**
+   * Starts a run and closes the barrier. The run keeps the administration lock until it ends, even if its
+   * caller leaves.
+   */
   begin({ preceding, term, turn }: RunStart): CutoverRun {
     invariant(this.current === undefined, "one run at a time")
     const run = new CutoverRun(this)

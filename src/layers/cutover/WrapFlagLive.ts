@@ -1,6 +1,6 @@
 /**
- * The wrap flag as a variable in this process (SPEC §13). It starts unset. The applier sets it from the
- * cutover index when it is built, and nothing can propose before that.
+ * Keeps the wrap flag in a variable (SPEC §13). The flag starts unset. If the state is past the cutover, the
+ * applier's constructor sets the flag, before anything can be proposed.
  */
 import * as Layer from "effect/Layer"
 import { WrapFlag, type WrapFlagCause } from "../../services/cutover/WrapFlag.ts"

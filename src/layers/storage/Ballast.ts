@@ -1,9 +1,9 @@
 /**
  * Keeps a filler file in the data directory, which an operator can delete when the disk is full (SPEC §8).
  *
- * Deleting it frees enough space for the node to start, serve reads and shut down cleanly while the operator
- * makes room elsewhere. The node creates the file in the background if there is enough space, and never
- * deletes it. No start, write or shutdown ever waits for the file or fails because of it.
+ * Deleting the file frees enough space for the node to start, serve reads and shut down cleanly while the
+ * operator makes room elsewhere. The node creates the file in the background if there is enough space, and
+ * never deletes it. Starts, writes and shutdowns never wait for the file or fail because of it.
  * Proof: `test/layers/storage/Ballast.test.ts`, `test/e2e/FullDisk.test.ts`.
  */
 import { type FileHandle, open } from "node:fs/promises"
@@ -19,7 +19,7 @@ export const fileName = "BALLAST"
 
 export interface Options {
   readonly directory: string
-  /** Size of the file; 0 makes none. */
+  /** The size of the file. If it is 0, no file is created. */
   readonly bytes: number
 }
 
@@ -30,7 +30,7 @@ export const layer = (
 
 const chunkBytes = Limits.mebibyte
 
-/** Fills the file with random bytes, because a compressing file system would store zeros in no space. */
+/** Fills the file with random bytes, because zeros would take no space on a compressing file system. */
 const fill = Effect.fnUntraced(
   function* ({ bytes, directory }: Options) {
     if (bytes === 0) return

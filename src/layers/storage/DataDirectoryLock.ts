@@ -1,9 +1,10 @@
 /**
  * The exclusive lock on a data directory, held for the scope (SPEC §8).
  *
- * LMDB lets two processes write one environment, and two nodes that share an identity would vote twice.
- * SQLite takes a kernel lock (fcntl) on the file `LOCK`, so the lock ends with the process, however it dies.
- * SQLite also refuses a second opening inside the same process, which fcntl alone would allow.
+ * LMDB would let two processes write to one environment, and two nodes with the same identity could vote
+ * twice. To prevent this, SQLite takes a kernel lock (fcntl) on the file `LOCK`. The lock is released when
+ * the process exits, even if it crashes. SQLite also refuses a second lock from the same process, which fcntl
+ * alone would allow.
  *
  * Never open `LOCK` by other means in this process. POSIX drops all of a process's locks on a file when *any*
  * of its descriptors for that file is closed.
@@ -45,12 +46,12 @@ export const layer = (
     })
   )
 
-/** Real paths that this process has locked; used only to word the error. */
+/** The resolved paths that this process has locked. Used only to choose the error message. */
 const lockedPaths = new Set<string>()
 
 const lockName = "LOCK"
 
-/** The names that a node creates. Other files, and the mode of the directory itself, are left alone. */
+/** The files and directories that a node creates. Only their permissions are changed. */
 const ownNames = [
   lockName,
   Ballast.fileName,
@@ -85,8 +86,8 @@ const create = (directory: string): Effect.Effect<string, DataDirectoryFailure> 
   })
 
 /**
- * Creates a directory and its parents, and returns the first directory that it created, if any. Node's
- * `recursive` option is avoided: it loops forever if `mkdir` fails with ENOENT below an existing directory.
+ * Creates a directory and its parents, and returns the first directory that it created, if any. Does not use
+ * Node's `recursive` option, which loops forever if `mkdir` fails with ENOENT below an existing directory.
  */
 function makeDirectories(directory: string): string | undefined {
   try {
@@ -144,8 +145,8 @@ const isBusy = (cause: unknown): boolean =>
   (cause.errcode & 0xff) === busy
 
 /**
- * Loads SQLite on first use, and suppresses the warning that the module is experimental, because an operator
- * cannot act on it. The patch lasts for one synchronous call.
+ * Loads SQLite on first use. Suppresses the warning that the module is experimental, because an operator
+ * cannot act on that warning. `process.emitWarning` is replaced only for one synchronous call.
  */
 function loadSqlite(): typeof import("node:sqlite") {
   const emitWarning = process.emitWarning

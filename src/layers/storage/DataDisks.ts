@@ -10,8 +10,8 @@ import * as Result from "effect/Result"
 import * as FileSystem from "../../domain/state/FileSystem.ts"
 
 /**
- * Returns one resolved directory path per disk. A subdirectory that is created later is on the disk of the
- * data directory itself. Throws file system errors.
+ * Returns one resolved directory path per disk. A subdirectory that does not exist yet is skipped, because it
+ * will be created on the data directory's disk. Throws file system errors.
  */
 export const pathsOf = (directory: string): ReadonlyArray<string> => {
   const subdirectories = ["log", "state"].map((name) => join(directory, name)).filter(existsSync)

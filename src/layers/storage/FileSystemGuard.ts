@@ -17,7 +17,7 @@ import { FreeSpace } from "../../services/storage/FreeSpace.ts"
 import * as DataDisks from "./DataDisks.ts"
 import * as LmdbFile from "./LmdbFile.ts"
 
-/** Provides the same `DataDirectory` if it passes. Depends on `FreeSpace`, because the probe writes. */
+/** Provides the same `DataDirectory` if the checks pass. Needs `FreeSpace`, because it writes a test file. */
 export const layer: Layer.Layer<DataDirectory, FileSystemNotDurable, DataDirectory | FreeSpace> =
   Layer.effect(
     DataDirectory,

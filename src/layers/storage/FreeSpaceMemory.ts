@@ -1,5 +1,5 @@
 /**
- * The memory twin of `FreeSpaceStatfs`, which reads the free space from a {@link MemoryDisk}.
+ * An in-memory version of `FreeSpaceStatfs`. It reads the free space from a {@link MemoryDisk}.
  *
  * For tests and embedders. Proof: `test/layers/storage/FreeSpace.test.ts`.
  */

@@ -2,12 +2,12 @@
  * Reads the free space from the file system (SPEC §8).
  *
  * The read is synchronous, because `statfs` on a local file system only reads a counter. Requests that arrive
- * together share one reading. It is discarded at the end of the turn, when a reservation is released, and
- * before each commit, so it needs no margin for later writes. It is kept for a few milliseconds only if far
- * more space is free than could be used in that time.
+ * together share one cached value. The value is discarded at the end of the event loop's turn, when a
+ * reservation is released, and before each commit, so it needs no margin for later writes. If the disk has
+ * plenty of space, the value is kept for a few milliseconds instead.
  *
- * `log` and `state` may be separate mount points; the fullest disk counts. A write is never admitted if a
- * fresh reading would refuse it. Proof: `test/layers/storage/FreeSpace.test.ts`.
+ * If `log` and `state` are on separate disks, the fullest disk counts. The cache never admits a write that a
+ * fresh value would refuse. Proof: `test/layers/storage/FreeSpace.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -21,7 +21,7 @@ import { FreeSpace } from "../../services/storage/FreeSpace.ts"
 import * as DataDisks from "./DataDisks.ts"
 import * as FreeSpaceUnit from "./FreeSpaceUnit.ts"
 
-/** Fails with `DiskFullFailure` if there is no room for the writes that opening the node makes. */
+/** Fails with `DiskFullFailure` if the disk has no room for the node's startup writes. */
 export const layer: Layer.Layer<FreeSpace, DiskFullFailure, DataDirectory | NodeConfig> =
   Layer.effect(
     FreeSpace,
@@ -43,7 +43,10 @@ export interface Reading {
   readonly forget: () => void
 }
 
-/** With this much space above the users' mark, a reading is kept: no disk fills that fast. */
+/**
+ * If the free space exceeds `freeBytesMin` by `bytes`, the value is cached for `keptMillis`. No disk fills
+ * that fast.
+ */
 const ample = { bytes: 4 * 1024 * Limits.mebibyte, keptMillis: 20 }
 
 /** Caches `read` until the end of the event loop's turn, or for `ample.keptMillis` if space is ample. */
@@ -71,7 +74,7 @@ export function readingOfTurn(
   return { freeBytes, outdate, forget }
 }
 
-/** Builds the service from a {@link Reading}. The memory twin uses this too. */
+/** Builds the service from a {@link Reading}. `FreeSpaceMemory` uses this function too. */
 export const make = Effect.fnUntraced(function* ({ forget, freeBytes, outdate }: Reading) {
   const budget = new SpaceBudget(yield* NodeConfig, freeBytes, yield* OwnName)
   const withFreshReading = <A>(read: () => A): A => {

@@ -1,9 +1,9 @@
 /**
  * Opens and closes an LMDB environment (SPEC §8).
  *
- * Both environments must use the same options, each of which was measured or checked in the lmdb-js source.
- * Never enable the value cache (`cache`), uninitialized pages that could leak process memory (`noMemInit`),
- * or one of the key or value encodings of lmdb-js.
+ * The log and the state must use the same options. Each option was measured, or checked in the lmdb-js
+ * source. Never enable the value cache (`cache`) or the key and value encodings of lmdb-js. Never enable
+ * `noMemInit`, because uninitialized pages could leak process memory to disk.
  * Proof: `test/layers/storage/LmdbEnvironment.test.ts`, and the contract suites of the stores.
  */
 import { existsSync } from "node:fs"
@@ -26,7 +26,7 @@ export interface Options<Name extends string> {
   /** The data directory. */
   readonly directory: string
   readonly environment: "log" | "state"
-  /** The state's generation. Its environment is `state/<generation>`; the log's is `log`. */
+  /** The state's generation. The state is stored in `state/<generation>`, and the log in `log`. */
   readonly generation?: StateGeneration | undefined
   /** Whether the environment may be created if it does not exist. Defaults to true. */
   readonly isMade?: (() => boolean) | undefined
@@ -67,7 +67,7 @@ const flushAndClose = (environment: string, root: RootDatabase<Uint8Array, Uint8
 
 /** An open environment whose file can replace the file of another environment. */
 export interface Successor<Name extends string> extends LmdbEnvironment<Name> {
-  /** Renames this file over the file of the original environment. Sync it first. */
+  /** Renames this file over the original environment's file. Sync this environment before the call. */
   readonly succeed: () => void
 }
 
@@ -97,7 +97,7 @@ export const sync = (root: RootDatabase<Uint8Array, Uint8Array>): Effect.Effect<
     const done = (error?: unknown) =>
       resume(error === undefined || error === null ? Effect.void : Effect.fail(error))
     try {
-      // The declaration lacks the callback, which lmdb-js passes to `mdb_env_sync` on a worker thread.
+      // lmdb-js calls back after `mdb_env_sync` has run on a worker thread. Its types omit the callback.
       const environment: { readonly sync: (callback: typeof done) => void } = root as never
       environment.sync(done)
     } catch (error) {
@@ -178,8 +178,8 @@ function openAt<Name extends string>(
     maxDbs: options.tables.length,
     mapSize: options.mapSizeBytes,
     pageSize: Limits.lmdbPageBytes,
-    // A commit must be durable when it is reported. With overlapping syncs, a failed sync leaves the commit
-    // visible, accepts later commits, and makes a flush wait forever.
+    // A commit must be durable when it is reported. If overlapping syncs were enabled, a failed sync would
+    // leave the commit visible, later commits would be accepted, and a flush would wait forever.
     overlappingSync: false,
     ...tableOptions
   })

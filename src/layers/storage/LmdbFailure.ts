@@ -9,7 +9,7 @@ import type { Database, RootDatabase } from "lmdb"
 
 /**
  * Returns the underlying cause of a failed write. lmdb-js rejects every write of a failed commit with a
- * generic error. Its `commitError` is a promise that rejects with LMDB's own error at about the same time.
+ * generic error. That error's `commitError` promise rejects with LMDB's own error at about the same time.
  */
 export async function causeOf(error: unknown): Promise<unknown> {
   if (!(error instanceof Error && "commitError" in error)) return error
@@ -22,8 +22,8 @@ export async function causeOf(error: unknown): Promise<unknown> {
 }
 
 /**
- * Handles a hidden rejection; call it after issuing the writes of a turn. At the end of the turn, lmdb-js may
- * create one more promise for the commit. No write returns it, and only `committed` exposes it.
+ * Prevents an unhandled rejection. Call this after issuing a batch of writes. At the end of the event loop's
+ * turn, lmdb-js can create an extra promise for the commit, which is reachable only through `committed`.
  */
 export function observeLater(table: Database<Uint8Array, Uint8Array>): void {
   setImmediate(() => {
@@ -40,9 +40,8 @@ interface NativeEnvironment {
 const statusMax = 2
 
 /**
- * Stops lmdb-js from printing a failed commit's error and stack just before it rejects with the same error.
- * The node reports the error once, in one sentence. This depends on lmdb-js internals. If they change, the
- * only consequence is that the error is printed twice.
+ * Stops lmdb-js from printing the error and stack of a failed commit, because the node reports that error
+ * itself. This depends on lmdb-js internals. If the internals change, the error is merely printed twice.
  */
 export function sayOnce(root: RootDatabase<Uint8Array, Uint8Array>): void {
   const { env } = root as unknown as { readonly env?: Partial<NativeEnvironment> }

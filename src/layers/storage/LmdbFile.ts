@@ -1,9 +1,9 @@
 /**
  * Creates and replaces the files of an LMDB environment in a crash-safe way (SPEC §8, §17).
  *
- * LMDB writes the first pages of its file before it syncs them, and creates a new file if there is none.
- * So an environment gets its final name only once it is completely on disk, and an environment whose file is
- * missing is never mistaken for a new one.
+ * A crash can leave a new LMDB file incomplete, so an environment gets its final name only after it is fully
+ * on disk. LMDB silently creates a missing file, so this module also makes sure that an environment that has
+ * lost its file is never mistaken for a new environment.
  * Proof: `test/layers/storage/LmdbEnvironment.test.ts`, and images of power losses in `test/e2e/`.
  */
 import {
@@ -21,8 +21,9 @@ import * as DataDisks from "./DataDisks.ts"
 import * as OwnerOnly from "./OwnerOnly.ts"
 
 /**
- * Creates an environment at `path` if none exists. It is built under a temporary name, which a power loss may
- * leave behind, and renamed when it is complete. `make` must close what it opens.
+ * Creates an environment at `path` if none exists. The environment is built under a temporary name, and
+ * renamed when it is complete. A power loss can leave the temporary directory behind. `make` must close
+ * everything that it opens.
  */
 export async function ensure(path: string, make: (path: string) => Promise<void>): Promise<void> {
   if (existsSync(path)) {
@@ -71,8 +72,9 @@ export function makeSuccessor(path: string): string {
 }
 
 /**
- * Makes the successor's synced file the file of the environment. Open handles to the successor stay valid.
- * This is synchronous, so no code sees one file by name and another through a handle.
+ * Replaces the environment's file with the successor's file, which must be synced. Open handles to the
+ * successor stay valid. The function is synchronous, so no other code can run while the path and the open
+ * handle refer to different files.
  */
 export function succeed(successor: string, path: string): void {
   renameSync(dataFileOf(successor), dataFileOf(path))
@@ -88,7 +90,7 @@ export function removeUnfinished(path: string): void {
   }
 }
 
-/** Returns whether `path` is a separate, unused disk. Any other empty directory has lost its data file. */
+/** Returns whether `path` is an empty mount point. An ordinary empty directory means a lost data file. */
 const isEmptyDisk = (path: string): boolean =>
   readdirSync(path).every((name) => name === "lost+found" || name.endsWith(unfinishedSuffix)) &&
   DataDisks.isApart(path)
@@ -116,7 +118,7 @@ export function requireNotEmpty(path: string): void {
 export const damaged = (file: string, reason: string): Error =>
   new Error(`${file} is damaged (${reason}); restore the data directory from a backup`)
 
-/** LMDB flushes its file, not the directory entries that lead to it. */
+/** Syncs a directory. LMDB flushes its own file, but not the directory entries that lead to the file. */
 export function syncDirectory(path: string): void {
   const descriptor = openSync(path, "r")
   try {

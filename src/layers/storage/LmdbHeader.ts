@@ -2,8 +2,8 @@
  * Validates the page size in the header of an LMDB file before LMDB opens it.
  *
  * LMDB refuses a damaged header, but does not check the page size. A bad size makes it divide by zero
- * (SIGFPE) or report that it is out of memory. This check never refuses a file that LMDB would open. Damage
- * to the records is left to their checksums.
+ * (SIGFPE) or report that it is out of memory. This check never refuses a file that LMDB would open. Damaged
+ * records are detected separately, by their checksums.
  * Proof: `test/layers/storage/LmdbHeader.test.ts`.
  */
 import { closeSync, openSync, readSync } from "node:fs"

@@ -2,8 +2,8 @@
  * Moves the start of the log, by compacting a prefix or by installing a snapshot (SPEC §8, §16).
  *
  * One record, the snapshot pointer, defines where the log begins. Entries up to the pointer are obsolete,
- * whether or not they have been removed yet. The pointer never moves back. Entries above a snapshot are kept
- * only if they follow from it. The size of a commit never depends on the length of the log.
+ * whether or not they have been removed yet. The pointer never moves back. Entries after a snapshot are kept
+ * only if the log matches the snapshot. The size of a commit never depends on the length of the log.
  * Proof: `test/contracts/LogInstallation.ts`, `test/layers/engine/SnapshotCrash.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -20,7 +20,7 @@ import * as Position from "../../domain/raft/Position.ts"
 import type { Compaction, Installation } from "../../services/storage/RaftLogStore.ts"
 import type { LogChanges } from "./LogTables.ts"
 
-/** The bounds of the log. They move after a write has returned, except in a compaction. */
+/** The bounds of the log. They are updated after each write, except that a compaction updates them first. */
 export class Cursor {
   pointer: SnapshotPointer
   last: LogIndex
@@ -52,7 +52,7 @@ export interface Parts {
   readonly groupId: GroupId
   readonly cursor: Cursor
   readonly commit: (changes: LogChanges) => Effect.Effect<void, LogWriteFailure>
-  /** As `LogReader.term`. */
+  /** Behaves like `LogReader.term`. */
   readonly term: (index: LogIndex) => Term | undefined
   readonly hardState: () => HardState
 }
@@ -88,8 +88,8 @@ const pointerRecord = (groupId: GroupId, pointer: SnapshotPointer): Records[numb
 })
 
 export const make = (parts: Parts) => {
-  // A compaction is a series of commits. An installation must not move the pointer between building such a
-  // commit and finishing it.
+  // A compaction consists of several commits. This lock stops an installation from moving the pointer while
+  // one of those commits is in progress.
   const exclusively = Semaphore.makeUnsafe(1).withPermits(1)
   return {
     compact: makeCompact(parts, exclusively),
@@ -101,8 +101,8 @@ export const make = (parts: Parts) => {
 type Exclusively = <A, E>(effect: Effect.Effect<A, E>) => Effect.Effect<A, E>
 
 /**
- * The cursor moves before the entries are removed, so a concurrent reader sees them as compacted instead of
- * missing.
+ * Builds `compact`. The cursor moves before the entries are removed, so a concurrent reader sees the entries
+ * as compacted instead of missing.
  */
 const makeCompact = ({ commit, cursor, groupId, term }: Parts, exclusively: Exclusively) => {
   let isCompacting = false
@@ -146,7 +146,7 @@ const makeCompact = ({ commit, cursor, groupId, term }: Parts, exclusively: Excl
 export const removedAtOnce = ({ bytes, count }: Pick<Cursor, "bytes" | "count">): number =>
   Math.max(1, Math.min(removedCountMax, Math.floor((removedBytesMax * count) / Math.max(1, bytes))))
 
-/** Only the generation of the pointer changes. */
+/** Builds `replaceState`, which changes only the generation in the snapshot pointer. */
 const makeReplaceState =
   ({ commit, cursor, groupId }: Parts, exclusively: Exclusively) =>
   (generation: StateGeneration) =>
@@ -161,9 +161,9 @@ const makeReplaceState =
 
 /**
  * Installs a snapshot in three steps:
- * 1. Removes the entries that conflict with it, from the end, as if a leader had overwritten them. A crash
- *    here leaves the old log and state, minus entries that were never committed.
- * 2. Writes the pointer. This one commit decides the installation.
+ * 1. Removes the entries that conflict with the snapshot, newest first, as if a leader had overwritten them.
+ *    A crash during this step leaves the old log and state, minus entries that were never committed.
+ * 2. Writes the pointer. The snapshot is installed as soon as this commit is durable.
  * 3. Removes the obsolete entries up to the pointer.
  */
 const makeInstall = (
@@ -225,7 +225,7 @@ const makeInstall = (
     }).pipe(exclusively, Effect.uninterruptible)
 }
 
-/** Removes obsolete entries in batches. Also runs on opening, if a crash interrupted an installation. */
+/** Removes obsolete entries in batches. Also runs at startup, if a crash interrupted an installation. */
 export const removeBelow = (commit: Parts["commit"], { from, until }: Range, batchSize: number) => {
   let next = from
   return Effect.whileLoop({

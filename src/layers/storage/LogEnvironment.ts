@@ -1,13 +1,13 @@
 /**
  * Implements the Raft log store and the local store on any tables that commit atomically (SPEC §8).
  *
- * The rules of a durable log live here, so the LMDB store and its memory twin cannot disagree. A backend only
- * stores bytes.
+ * All rules of the durable log are implemented here, so the LMDB store and the memory store behave the same.
+ * A backend only stores bytes.
  *
  * **Invariants**
  * 1. An entry read from disk is returned only if its checksum is valid.
  * 2. The log has no gaps. A damaged or missing entry is never reported as the end of the log.
- * 3. The end of the cursor is never ahead of the disk.
+ * 3. The cursor's last index is never ahead of the disk.
  * 4. No write is attempted after a write has failed.
  *
  * Proof: `test/contracts/RaftLogStore.ts` and `test/contracts/LocalStore.ts`, against both backends.
@@ -42,7 +42,9 @@ export type { LogChanges, LogTables, RecordName }
 export type OpenFailure = FormatVersionUnknown | LogCorrupted | RecordCorrupted | LogWriteFailure
 
 export interface Opening {
-  /** Also opens a log that has been moved to a database, to reach the state that belongs to it. */
+  /**
+   * If true, also opens a log that was moved to a database, so that the caller can read the matching state.
+   */
   readonly mayBeMoved?: boolean | undefined
 }
 
@@ -109,7 +111,10 @@ const formatChange = (groupId: GroupId, operation: string, format?: number): Log
 const formatOf = (groupId: GroupId, tables: LogTables, mayBeMoved: boolean): number =>
   Result.getOrThrow(FormatVersion.check("log", groupId, tables.record("formatVersion"), mayBeMoved))
 
-/** Returns the store and its write function, which a founding uses to add the local record to a commit. */
+/**
+ * Returns the store and its write function. `LocalStore.found` uses the function to write the local record
+ * and the first entries in one commit.
+ */
 function makeRaftLogStore(
   groupId: GroupId,
   tables: LogTables,
@@ -273,7 +278,7 @@ const removeReplaced = (groupId: GroupId, tables: LogTables, { commit }: Writer)
 const bytesOf = ({ entries }: LogChanges): number =>
   entries.reduce((bytes, { record }) => bytes + record.length, 0)
 
-/** Encodes everything before anything is issued, so that a bug cannot leave half a write. */
+/** Encodes all records before any write is issued, so that an encoding bug cannot cause a partial write. */
 function changesOf(
   groupId: GroupId,
   { entries, hardState }: LogWrite,

@@ -3,9 +3,9 @@
  * state share a commit (SPEC §8).
  *
  * The log has its own environment, because otherwise every log batch would also flush the state's scattered
- * pages. A commit returns only after it is flushed. All its writes are issued in one turn, because two turns
- * would be two transactions. A value's buffer must not change before the commit, because LMDB reads it by
- * pointer on another thread.
+ * pages. A commit returns only after it is flushed. All writes of a commit are issued in one turn of the
+ * event loop, because lmdb-js makes each turn a separate transaction. A value's buffer must not change until
+ * the commit ends, because LMDB reads the buffer directly from another thread.
  * Proof: `test/layers/storage/LmdbStores.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -64,7 +64,7 @@ function logTables(
   const tableOf = (name: LogEnvironment.RecordName) =>
     name === "local" ? file.tables.local : file.tables.meta
 
-  /** Issues all writes in one turn, which makes them one transaction. They share one or a few promises. */
+  /** Issues all writes synchronously, so that they form one transaction. Many writes share a promise. */
   const issue = async (changes: LogEnvironment.LogChanges): Promise<void> => {
     const { entries } = file.tables
     const removals = changes.remove && LogRowsLmdb.remove(file.tables, changes.remove)

@@ -1,9 +1,9 @@
 /**
- * The memory twin of the log environment: the same records on a {@link MemoryDisk}.
+ * An in-memory version of the log environment. It stores the same records on a {@link MemoryDisk}.
  *
- * For tests and embedders. It uses no promises or real timers: a write is durable once its effect has run,
- * and takes time on Effect's clock only if the disk is configured to. It behaves like the LMDB store, because
- * both are built on `LogEnvironment`. A write never reaches the disk after its opening has crashed.
+ * For tests and embedders. It uses no promises or real timers. A write is durable once its effect has run,
+ * and is instant unless the disk has a `logWriteMillis`. This store behaves like the LMDB store, because both
+ * are built on `LogEnvironment`. After a crash, writes from the crashed node no longer reach the disk.
  * Proof: `test/contracts/`, run by `test/layers/storage/MemoryStores.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -35,7 +35,7 @@ export const layer = (
           disk.isOpen = true
           return disk.opening
         }),
-        // After a crash, the disk may already belong to another opening.
+        // After a crash, a restarted node might already have reopened the disk.
         (opening) =>
           Effect.sync(() => {
             if (disk.opening === opening) disk.isOpen = false
@@ -52,7 +52,7 @@ const logTables = (disk: MemoryDisk, opening: number): LogEnvironment.LogTables 
       return fault === undefined ? Effect.void : Effect.fail(fault)
     })
     if (disk.logWriteMillis === 0) return write
-    // A crash can then strike before the write is on disk, or after that but before it is reported.
+    // Sleep before and after the write, so that a test can crash the node on either side of it.
     const half = Effect.sleep(disk.logWriteMillis / 2)
     return half.pipe(Effect.andThen(write), Effect.andThen(half))
   }

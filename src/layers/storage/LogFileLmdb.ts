@@ -5,8 +5,8 @@
  * created in the log's directory, which may be a mount point, and renamed over the old file. Readers and
  * writers therefore fetch the tables from here each time.
  *
- * No commit runs between the start of the copy and the moment its name is durable, so both files hold the
- * same commits. Reads always have an open file.
+ * Commits are paused from the start of the copy until the rename is durable, so both files hold the same
+ * commits. Reads continue throughout.
  * Proof: `test/contracts/LogWrittenAnew.ts`, `test/layers/storage/LogFileLmdb.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -42,12 +42,15 @@ export class LogFile {
     this.file = file
   }
 
-  /** The tables of the current file. Never keep them beyond the current turn. */
+  /** The tables of the current file. Do not keep them across an asynchronous step, as the file can change. */
   get tables(): Tables {
     return this.file.environment.tables
   }
 
-  /** Calls `write` now, or after a replacement in progress. The file is not replaced until it settles. */
+  /**
+   * Calls `write`, after waiting for any file replacement in progress. The file is not replaced until the
+   * promise from `write` settles.
+   */
   commit(write: () => Promise<unknown>): Promise<unknown> {
     if (this.waiters !== undefined) {
       const { waiters } = this
@@ -154,7 +157,7 @@ function pageOf(
   return page
 }
 
-/** Writes the rows in one turn, and so in one commit. They are durable when the effect succeeds. */
+/** Writes the rows in one commit. The rows are durable when the effect succeeds. */
 const putAll = (
   table: LmdbEnvironment.TableDatabase,
   rows: ReadonlyArray<Row>

@@ -18,8 +18,9 @@ import { Cursor } from "./LogBeginning.ts"
 import type { LogTables } from "./LogTables.ts"
 
 /**
- * Refuses a log that has a gap, has a damaged entry at either end, or ends below the durable commit index.
- * A committed entry may be missing from such a log, and voting without it could lose it for the cluster.
+ * Opens the log's cursor. Refuses a log that has a gap, has a damaged entry at either end, or ends below the
+ * durable commit index. Such a log might lack a committed entry, and the cluster could lose that entry if
+ * this node voted.
  */
 export function openCursor(groupId: GroupId, tables: LogTables): Cursor {
   const pointer = pointerOf(groupId, tables)

@@ -1,9 +1,10 @@
 /**
- * Stores entry records in LMDB: a small record whole, and a large record in pieces (SPEC §8).
+ * Stores entry records in LMDB. A small record is stored whole, and a large record is split into pieces
+ * (SPEC §8).
  *
- * LMDB puts a value of more than half a page into contiguous overflow pages. In a log that is compacted, the
- * search for contiguous free pages grows with the log and slows down the writes (see docs/DECISIONS.md).
- * A piece fills half a page, so any free page will do.
+ * LMDB puts a value larger than half a page into contiguous overflow pages. Once the log is being compacted,
+ * the search for contiguous free pages gets slower as the log grows, and delays writes (see
+ * docs/DECISIONS.md). A piece takes only half a page, so it fits into any free page.
  *
  * A failed write of a piece is always reported, and a piece is removed together with its entry.
  * Proof: `test/layers/storage/LogRowsLmdb.test.ts`, `test/contracts/RaftLogStore.ts`.
@@ -44,7 +45,7 @@ function pieceKey(index: number, number: number): Buffer {
   return pieceScratch
 }
 
-/** Returns the key at which an entry's pieces begin. It gets its own buffer, because ranges are lazy. */
+/** Returns the key at which an entry's pieces begin. Allocates a buffer, because ranges read keys lazily. */
 const piecesFrom = (index: number): Buffer => indexInto(Buffer.alloc(indexBytes), index)
 
 function indexOf(key: Uint8Array): LogIndex {
@@ -83,8 +84,8 @@ export function remove(
 }
 
 /**
- * Writes entries at the end of the log; remove the entries that they replace first. Returns the promises of
- * these writes. A promise resolves to `false` if LMDB refused the write.
+ * Writes entries at the end of the log. The caller must first remove any entries that they replace. Returns
+ * the promises of these writes. A promise resolves to `false` if LMDB refused the write.
  */
 export function put(
   tables: Tables,

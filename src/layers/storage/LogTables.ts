@@ -11,11 +11,14 @@ export type RecordName = "formatVersion" | "hardState" | "snapshotPointer" | "wr
 
 /** One atomic commit. */
 export interface LogChanges {
-  /** Names the commit in the journal and in errors. */
+  /** The name of the commit, used in errors and in a `MemoryDisk`'s journal. */
   readonly operation: string
   /** Entries of `[from, until)` are removed. Applied before `entries`. */
   readonly remove: { readonly from: LogIndex; readonly until: LogIndex } | undefined
-  /** Ascending, and above all entries that remain after `remove`. The backend owns the bytes afterwards. */
+  /**
+   * The new entries in ascending order, above all entries that remain after `remove`. The backend takes
+   * ownership of the bytes.
+   */
   readonly entries: ReadonlyArray<{ readonly index: LogIndex; readonly record: Buffer }>
   /** Whether the backend may store large entries in pieces, which earlier releases cannot read. */
   readonly mayCut: boolean
@@ -39,7 +42,7 @@ export interface LogTables {
     | undefined
   /** The bytes belong to the caller. */
   readonly record: (name: RecordName) => Uint8Array | undefined
-  /** Issues everything in one synchronous turn; returns when it is durable. */
+  /** Issues all changes synchronously, and returns when they are durable. */
   readonly commit: (changes: LogChanges) => Effect.Effect<void, unknown>
   /**
    * Replaces the current file with a copy that also holds the `writtenAnew` record. The copy is made between

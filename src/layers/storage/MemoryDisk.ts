@@ -6,8 +6,8 @@
  * write that has returned, and the state keeps a prefix of its commits that includes all flushed commits.
  * It is deterministic, with no clock or randomness of its own.
  *
- * Embedders can use it in their tests too. A test can read what a thief would see (`entries`, `tables`), slow
- * the disk down (`logWriteMillis`), inject faults (`nextLogFault`, `nextStateFault`), cut the power
+ * Embedders can use this disk in their tests too. A test can inspect the stored bytes (`entries`, `tables`),
+ * slow the disk down (`logWriteMillis`), inject faults (`nextLogFault`, `nextStateFault`), cut the power
  * (`crash`), and reopen the disk by building another node on it. Only the stores call the write methods.
  * Proof: `test/contracts/`, run by `test/layers/storage/MemoryStores.test.ts`.
  */
@@ -34,7 +34,7 @@ export type JournalRecord =
 /** The journal keeps only the newest commits, so a long simulation drops the oldest. */
 const journalRecordsMax = 10_000
 
-/** Beyond this many unflushed commits, all of them are flushed, as the page cache would do. */
+/** If more commits than this are unflushed, the disk flushes them all, as the page cache would. */
 const unflushedCommitsMax = 64
 
 /** One table in key order. */
@@ -108,7 +108,7 @@ export class MemoryState {
   /** The flushed tables, which survive any crash. */
   durableTables: Tables = emptyTables()
   unflushed: Array<Changes> = []
-  /** The applied index at which this state's content began. `undefined` for a node's first state. */
+  /** The applied index at which this state was copied or installed. `undefined` for a node's first state. */
   writtenAnew: LogIndex | undefined = undefined
 
   /** Makes changes visible immediately, whether or not they reach the disk. */
@@ -148,15 +148,15 @@ export class MemoryDisk {
   readonly entries = new Map<number, Buffer>()
   /** Small records of the log environment, by name: `hardState`, `formatVersion`. */
   readonly meta = new Map<string, Buffer>()
-  /** The node's name, identity, boot count and epochs. `undefined` before its first opening. */
+  /** The node's name, identity, boot count and epochs. `undefined` until a node first starts on this disk. */
   local: Buffer | undefined = undefined
   /** The node's states by generation: the current state and any staged states. */
   private readonly states = new Map<StateGeneration, MemoryState>()
-  /** The current generation, as the log named it at the last opening or installation. */
+  /** The current generation. It is copied from the log at startup and when a snapshot is installed. */
   generation = 0 as StateGeneration
-  /** Whether the disk is open. Like a data directory, it allows one opening at a time. */
+  /** Whether the disk is open. Like a data directory, the disk can be used by one node at a time. */
   isOpen = false
-  /** Increases with every crash, so that writes of an earlier opening no longer reach the disk. */
+  /** Increases with every crash, so that writes from the crashed node no longer reach the disk. */
   opening = 0
   /** The value that `FreeSpaceMemory` reports. A test sets it; writes do not reduce it. */
   freeBytes = Number.MAX_SAFE_INTEGER
@@ -266,8 +266,8 @@ export class MemoryDisk {
   }
 
   /**
-   * Simulates a power loss. The first `keptCommits` unflushed commits survive; a staged state keeps only what
-   * was flushed. Injected faults are cleared, and the disk can be opened again.
+   * Simulates a power loss. The first `keptCommits` unflushed commits survive. A staged state keeps only its
+   * flushed commits. Injected faults are cleared, and the disk can be opened again.
    */
   crash({ keptCommits }: { readonly keptCommits: number }): void {
     invariant(keptCommits <= this.unflushedCommits, "no more commits survive than there were")

@@ -1,9 +1,9 @@
 /**
  * Stores the node's private key in the file `NODE-KEY`, which is created at the first start.
  *
- * The file is plain PEM until the cluster seals its values. From then on it is sealed under the cluster's
- * KEKs (`SealedNodeKey`). A key is on disk before any peer learns of it, and only the file's owner can read
- * it. A sealed key that cannot be opened is never replaced by a new key.
+ * The file is plaintext PEM until the cluster starts sealing its values. After that, the file is sealed under
+ * the cluster's KEKs (`SealedNodeKey`). A key is written to disk before any peer learns of it. Only the
+ * file's owner can read the file. A sealed key that cannot be opened is never replaced by a new key.
  * Proof: `test/layers/storage/NodeIdentityFile.test.ts`, `test/security/StolenDirectory.test.ts`.
  */
 import { createPrivateKey } from "node:crypto"
@@ -40,7 +40,7 @@ class Keys {
   /** The current and the previous key pair, newest first. */
   pairs: readonly [KeyPair, KeyPair?]
   sealed: SealedNodeKey.SealedNodeKey | undefined
-  /** The pin that the members have for this node, according to the applied state. */
+  /** The pin in this node's member row, as of the applied state. */
   memberPin: Pin | undefined
 
   constructor(pairs: Keys["pairs"], sealed?: SealedNodeKey.SealedNodeKey) {
@@ -96,7 +96,7 @@ const make = Effect.fnUntraced(function* ({ directory }: Options) {
       keys.sealed = sealed
       keys.pairs = pairs
     })
-  /** Creates a new sealed key. The previous key is kept for members that have not learned the new one. */
+  /** Creates a new sealed key. Keeps the previous key for members that do not know the new key yet. */
   const renew = Effect.fnUntraced(function* (clusterId: ClusterId, wrappedDek: Uint8Array) {
     const { key, wrapped } = yield* keystore.drawFileKey(clusterId, wrappedDek)
     const before = keys.current

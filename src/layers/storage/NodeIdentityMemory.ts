@@ -1,5 +1,6 @@
 /**
- * The key of a single in-memory node. It is derived from the name and is not secret: the node has no peers.
+ * The key of a single in-memory node. The key is derived from the node's name, so it is not secret. That is
+ * safe because the node has no peers.
  *
  * Proof: `test/layers/cleanup/Resealing.test.ts`.
  */

@@ -1,9 +1,9 @@
 /**
  * Restricts the contents of a data directory to its owner: 0700 and 0600, whatever the umask (SPEC §8).
  *
- * LMDB and SQLite create world-readable files, and copies and older releases may leave such files too. The
- * data directory itself keeps its mode. A mode never makes a start fail, but a file that other users can
- * still read is always reported.
+ * LMDB and SQLite create world-readable files. A copied directory or an older release can leave such files
+ * too. The mode of the data directory itself is not changed. A wrong mode never stops the node from starting,
+ * but the node reports every file that other users can still read.
  * Proof: `test/layers/storage/OwnerOnly.test.ts`.
  */
 import {
@@ -32,14 +32,17 @@ export function makeDirectory(path: string): void {
   chmodSync(path, directoryMode)
 }
 
-/** Creates an empty file unless it exists. A library that opens the file later keeps its mode. */
+/** Creates an empty owner-only file unless it exists. The mode stays when a library opens the file later. */
 export function makeFile(path: string): void {
   if (existsSync(path)) return
   closeSync(openSync(path, "wx", fileMode))
   chmodSync(path, fileMode)
 }
 
-/** Fixes the modes under these names, recursively. Returns the files that others can still read. */
+/**
+ * Recursively fixes the modes of the named files and directories. Returns the files that other users can
+ * still read.
+ */
 export const mend = (directory: string, names: ReadonlyArray<string>): ReadonlyArray<string> =>
   names
     .map((name) => join(directory, name))
@@ -50,7 +53,8 @@ function fixModes(path: string): ReadonlyArray<string> {
   const isDirectory = statSync(path, { throwIfNoEntry: false })?.isDirectory()
   if (isDirectory === undefined) return []
   const mode = isDirectory ? directoryMode : fileMode
-  // `chmod` fails on a path of another owner, such as a volume's root. Only the files inside it matter.
+  // `chmod` fails if another user owns the path, as with a volume's root. Ignore the failure, because only
+  // the files inside the directory matter.
   if (modeOf(path) !== mode) Result.try(() => chmodSync(path, mode))
   if (!isDirectory) return isReadByOthers(path) ? [path] : []
   // A directory that cannot be listed is skipped here. Opening it later reports the error.
@@ -63,7 +67,7 @@ function fixModes(path: string): ReadonlyArray<string> {
 
 const modeOf = (path: string): number => statSync(path).mode & 0o777
 
-/** Returns whether the file's mode lets others read it, and every parent directory lets them through. */
+/** Returns whether other users can read the file and traverse all of its parent directories. */
 function isReadByOthers(file: string): boolean {
   if ((modeOf(file) & readByOthers) === 0) return false
   for (let path = dirname(file); path !== dirname(path); path = dirname(path)) {

@@ -1,7 +1,7 @@
 /**
  * Stores the keys of a node's peers in the file `PEER-KEYS`. A cluster without keys has no such file.
  *
- * Releases that do not know the file ignore it. Proof: `test/layers/storage/PeerKeysFile.test.ts`.
+ * Earlier releases ignore this file. Proof: `test/layers/storage/PeerKeysFile.test.ts`.
  */
 import { existsSync, readFileSync } from "node:fs"
 import { join } from "node:path"

@@ -29,7 +29,7 @@ const ownNames = [
   "state"
 ]
 const environmentNames = ["data.mdb", "lock.mdb"]
-/** A separate disk has this directory for files that fsck recovers, which may contain anything. */
+/** The directory in which fsck puts recovered files on a separate disk. Those files can contain anything. */
 const lostAndFound = "lost+found"
 
 const kindOf = (folder: string, name: string): Remain["kind"] => {
@@ -43,7 +43,7 @@ const listRemains = (
   folder: string,
   expectedNames: ReadonlyArray<string>
 ): ReadonlyArray<Remain> => {
-  // A socket or a pipe holds nothing.
+  // Sockets and pipes store no data.
   const holdsSomething = (entry: Dirent) =>
     !entry.isSocket() && !entry.isFIFO() && !isEmptyOrUnreadable(directory, folder, entry)
   const path = join(directory, folder)
@@ -53,7 +53,10 @@ const listRemains = (
     .map(({ name }) => ({ path: join(folder, name), kind: kindOf(folder, name) }))
 }
 
-/** Skips `lost+found` if it is empty or unreadable. The node usually may not read it (SPEC §18). */
+/**
+ * Returns true for a `lost+found` that is empty or unreadable. The node usually lacks permission to read it
+ * (SPEC §18).
+ */
 const isEmptyOrUnreadable = (directory: string, folder: string, { name }: Dirent): boolean => {
   if (name !== lostAndFound) return false
   try {

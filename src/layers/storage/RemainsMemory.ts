@@ -1,5 +1,6 @@
 /**
- * The memory twin of `RemainsDirectory`. On a {@link MemoryDisk}, only other state generations can remain.
+ * An in-memory version of `RemainsDirectory`. The only possible leftovers on a {@link MemoryDisk} are other
+ * state generations.
  *
  * Proof: `test/contracts/Audit.ts`.
  */

@@ -45,7 +45,7 @@ type Environment = LmdbEnvironment.LmdbEnvironment<Table | "meta">
 
 const sum = (numbers: ReadonlyArray<number>): number => numbers.reduce((all, one) => all + one, 0)
 
-/** One reader of the environment. Readers of the same moment may share a reference-counted transaction. */
+/** One reader of the environment. Readers that start together can share a reference-counted transaction. */
 interface Reading {
   readonly transaction: Transaction
 }
@@ -78,7 +78,7 @@ export class StateEnvironment {
     this.scope = scope
   }
 
-  /** Writes the `writtenAnew` record, as part of the current turn's commit. */
+  /** Writes the `writtenAnew` record, in the same commit as the other writes of this event loop turn. */
   noteWrittenAnew(begunAt: LogIndex): Promise<boolean> {
     const record = WrittenAnew.encode("state", this.options.groupId, begunAt)
     return this.meta.put(writtenAnewKey, record)
@@ -144,7 +144,7 @@ export class StateEnvironment {
       if (this.readings.size === 0) return resume(Effect.void)
       this.onLastReadEnd = () => resume(Effect.void)
     })
-    // If the removal fails, the next opening tries again.
+    // If the removal fails, the node tries again at its next start.
     const removal = removeGeneration(this.options.directory, String(this.generation)).pipe(
       Effect.catch((cause) => Effect.logWarning("an old state could not be removed", cause))
     )
@@ -215,7 +215,7 @@ export const isThere = (directory: string): boolean => {
   return existsSync(path) && readdirSync(path).some((name) => /^\d+$/.test(name))
 }
 
-/** Removes every generation except the current one. A crash may have left them behind. */
+/** Removes every generation except the current one. A crash can leave such generations behind. */
 export const removeOthers = (
   directory: string,
   generation: StateGeneration

@@ -1,8 +1,9 @@
 /**
  * Writes the rows of a snapshot to their own environment, in bounded batches (SPEC §16).
  *
- * One batch is written while the next is collected, and a faster producer has to wait. Memory use does not
- * grow with the snapshot, and the rows never use the disk space that user requests must leave free.
+ * One batch is written while the next batch is collected. A producer that is faster than the disk has to
+ * wait, so memory use does not grow with the snapshot. Like a user request, a batch is refused if disk space
+ * is low.
  * `complete` succeeds only when all rows are durable.
  * Proof: `test/contracts/StateGenerations.ts`, `test/e2e/SnapshotMemory.test.ts`.
  */
@@ -29,7 +30,7 @@ export interface Options {
 
 export class StagedRows {
   private readonly options: Options
-  /** The applied index at which the content began, or `undefined` if it has not been set. */
+  /** The applied index at which the copy of the state began, or `undefined` if it has not been set. */
   begunAt: LogIndex | undefined = undefined
   private hasWrittenBegunAt = false
   private batch: Array<StagedRow> = []
@@ -101,7 +102,9 @@ export class StagedRows {
     )
   }
 
-  /** Writes the rows in one turn, and so in one LMDB transaction. They are durable when it resolves. */
+  /**
+   * Writes the rows in one LMDB transaction. Resolves to `undefined` once they are durable, or to a failure.
+   */
   private put(rows: ReadonlyArray<StagedRow>): Promise<StateWriteFailure | undefined> {
     const { environment } = this.options
     const { databases } = environment

@@ -76,7 +76,8 @@ const make = Effect.fnUntraced(function* (options: Options) {
     const behind = new WriteBehind(environment.databases, { broken, shortage, waitingBytesMax })
     return { environment, behind }
   }
-  // Only generation 0 may be created here. A later one that is missing is lost: an empty one would not match.
+  // Only generation 0 may be created here. If a later generation is missing, its data is lost, and an empty
+  // replacement would not match the log.
   const opening = StateEnvironmentLmdb.open(place, { generation, isMade: generation === 0 })
   let current: Current = yield* Effect.acquireRelease(Effect.map(opening, withWriteBehind), () =>
     Effect.andThen(current.behind.end, current.environment.close)
@@ -105,7 +106,7 @@ const make = Effect.fnUntraced(function* (options: Options) {
       const next = staged.get(staging)
       invariant(next?.rows.isComplete === true, "a complete state is installed, in its scope, once")
       const { environment } = next
-      // From here on the log may point to this state, so its finalizer must not remove it.
+      // After this point the log might refer to this state, so the finalizer must not remove the state.
       staged.delete(staging)
       yield* Effect.onError(decide, () => Scope.addFinalizer(storeScope, environment.close))
       const previous = current

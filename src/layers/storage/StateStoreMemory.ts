@@ -1,6 +1,6 @@
 /**
- * The memory twin of the state store, on a {@link MemoryDisk}. Commits are atomic and ordered, and a crash
- * may lose the most recent ones. Staged states are kept next to the current state.
+ * An in-memory version of the state store, on a {@link MemoryDisk}. Commits are atomic and ordered, and a
+ * crash can lose the most recent commits. Staged states are kept next to the current state.
  *
  * Proof: `test/contracts/StateStore.ts`, `test/contracts/StateGenerations.ts`, run by
  * `test/layers/storage/MemoryStores.test.ts`.
@@ -72,7 +72,7 @@ function make(disk: MemoryDisk): StateStore["Service"] {
   }
 }
 
-/** Tracks whether this opening may still write. */
+/** Tracks whether the store can still write. It cannot after a write failure or a crash of the disk. */
 class Writing {
   readonly broken = Deferred.makeUnsafe<never, StateWriteFailure>()
   private readonly disk: MemoryDisk
@@ -164,7 +164,7 @@ const makeGenerations = (
       yield* Effect.addFinalizer(() =>
         Effect.sync(() => {
           const isInstalled = !staged.delete(staging)
-          // After a crash, the disk may already belong to another opening.
+          // After a crash, a restarted node might already have reopened the disk.
           if (!isInstalled && !writing.isOver) disk.removeState(generation)
         })
       )
@@ -177,7 +177,7 @@ const makeGenerations = (
           progress?.isComplete === true,
           "a complete state is installed, in its scope, once"
         )
-        // From here on the log may point to this state, so its finalizer must not remove it.
+        // After this point the log might refer to this state, so the finalizer must not remove the state.
         staged.delete(staging)
         yield* decide
         if (!writing.isOver) disk.openState(staging.generation)

@@ -2,7 +2,7 @@
  * A write-behind buffer for one state environment on LMDB (SPEC §8).
  *
  * A commit is visible immediately, as an overlay on the environment, and becomes durable in the background.
- * One LMDB transaction runs at a time, and carries all commits that have accumulated since the previous one.
+ * Only one LMDB transaction runs at a time. It carries all commits made since the previous transaction.
  *
  * **Invariants**
  * 1. A commit is never split across two LMDB transactions, and commits reach the disk in order.
@@ -42,7 +42,10 @@ export interface Options {
   readonly shortage?: FreeSpace["Service"]["shortage"] | undefined
 }
 
-/** This much is written immediately. Less is written after the delay, or as soon as a caller waits for it. */
+/**
+ * Changes are written immediately once they reach this size or count. Smaller amounts are written after
+ * `writeDelayMillis`, or as soon as a caller waits for them.
+ */
 const writeThreshold = { bytes: 4 * Limits.mebibyte, count: Limits.stateWaitingCountMax / 2 }
 const writeDelayMillis = 2_000
 
@@ -50,7 +53,7 @@ const writeDelayMillis = 2_000
 export class WriteBehind {
   readonly durable: StateReader
   readonly reader: StateReader
-  /** The changes that LMDB is writing. It reads them by pointer until they are durable. */
+  /** The changes that LMDB is writing. LMDB reads their buffers directly until the write is durable. */
   private writing: Changes | undefined = undefined
   private waiting = new Changes()
   private readonly databases: Databases
@@ -92,8 +95,8 @@ export class WriteBehind {
   }
 
   /**
-   * Starts or schedules a write. A small write is delayed, because no caller waits for it. Its sync would
-   * slow down the log's sync, which a single client does wait for.
+   * Starts or schedules a write. A small write is delayed, because no client waits for it. Syncing the state
+   * at once would slow down the log's sync, and clients do wait for the log.
    */
   private scheduleWrite(): void {
     if (this.writing !== undefined || this.waiting.isEmpty) return
@@ -192,11 +195,14 @@ export class WriteBehind {
   }
 }
 
-/** These changes are urgent: a start reads members, writers and the sidecar before it replays the log. */
+/**
+ * Returns whether the changes touch members, writers or the sidecar. Such changes are written immediately,
+ * because a starting node reads them before it replays the log.
+ */
 const isReadAtStart = (changes: Changes): boolean =>
   changes.has("members") || changes.has("writers") || changes.find("sidecar", "\0") !== undefined
 
-/** Returns a reader of the durable state: the latest one, or the one that `transaction` sees. */
+/** Returns a reader of the durable state. It reads the latest commit, unless a `transaction` is passed. */
 export const readerOfTables = (
   databases: Databases,
   transaction?: Transaction | undefined

@@ -57,27 +57,30 @@ export type CutoverFailure =
   | MembershipChangeInProgress
   | DrainTimedOut
   | RaftDekChanged
-  /** The marker may be in some node's log. The cluster resolves it; call again to learn the outcome. */
+  /** The marker might be in some node's log. The cluster will resolve it. Call again to learn the outcome. */
   | CutoverOutcomeUnknown
-  /** Only a client fails with this. */
+  /** Occurs only when the service is called through a client. */
   | AccessDenied
 
 export class Cutover extends Context.Service<
   Cutover,
   {
-    /** Phase 1 → 2. Idempotent; interruption never opens the barrier early. */
+    /** Starts sealing log entries (phase 1 → 2). Idempotent. Interruption never opens the barrier early. */
     readonly enableRaftEnvelope: Effect.Effect<CutoverDone, CutoverFailure>
     /**
-     * Runs the checks that precede the barrier, and proposes nothing. Fails as the cutover would, except that
-     * nodes that cannot take part are listed in the result instead.
+     * Runs the checks that precede the barrier, and proposes nothing. Fails with the same errors as the
+     * cutover, with one exception: a node that cannot take part is listed in the result and causes no
+     * failure.
      */
     readonly dryRun: Effect.Effect<CutoverRehearsal, CutoverFailure | LeaderLost>
-    /** Returns this node's state. A client returns the last result of {@link readState}, or `Idle`. */
+    /**
+     * Returns this node's state. On a client, returns the last result of {@link readState}, initially `Idle`.
+     */
     readonly state: () => CutoverState
     /** Reads the current state. A client asks the node that it is connected to. */
     readonly readState: Effect.Effect<CutoverState, NotLeader | AccessDenied>
     /**
-     * Returns the timings of the current run, or else of the last run in this opening. On a client, returns
+     * Returns the timings of the current or most recent cutover since the node started. On a client, returns
      * the last result of {@link readTimings}.
      */
     readonly timings: () => CutoverTimings | undefined

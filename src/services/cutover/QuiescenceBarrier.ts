@@ -1,15 +1,15 @@
 /**
- * The gate on proposal intake that the cutover closes while it flips the wrap flag (SPEC §9, §12).
+ * Blocks new user proposals while the cutover sets the wrap flag (SPEC §9, §12).
  *
  * `domain/cutover/Barrier` makes the decisions; this service only adds the waiting.
  *
  * **What a replacement must guarantee**
- * 1. From `close` until `open`, `letIn` returns false for user proposals, and true for proposals of the
- *    encryption administration.
+ * 1. Between `close` and `open`, `letIn` returns false for `user` proposals and true for `encryptionAdmin`
+ *    proposals.
  * 2. An admitted user proposal is counted until it is settled, or until a later term is entered. `drained`
  *    returns only when the barrier is closed and the count is zero. If it returned sooner, an admitted write
  *    could land after the marker, where the log refuses plaintext, and its client would get an error.
- * 3. `opened` resumes every waiter. Otherwise their writes would wait until they time out.
+ * 3. `opened` resumes every waiter. A write whose fiber is not resumed would wait until it times out.
  * 4. Methods that do not return an `Effect` are synchronous and never throw, because the coordinator and the
  *    engine call them for each request.
  *
@@ -24,13 +24,13 @@ export class QuiescenceBarrier extends Context.Service<
   QuiescenceBarrier,
   {
     readonly state: () => Barrier
-    /** Admits a proposal, and counts it if it is a user's. Returns false if the barrier is closed to it. */
+    /** Admits a proposal, and counts it if it is a user proposal. Returns false if the barrier blocks it. */
     readonly letIn: (options: { readonly source: ProposalSource; readonly term: Term }) => boolean
     /** Reports that `count` user proposals admitted during `term` were applied or have definitely failed. */
     readonly settle: (options: { readonly count: number; readonly term: Term }) => void
     /**
-     * Stops waiting for the proposals admitted before `term`. The engine calls this at every change of term,
-     * and with the next term when it stops leading.
+     * Stops waiting for the proposals admitted before `term`. The engine calls this whenever the term
+     * changes. When the node stops leading, the engine calls this with the next term.
      */
     readonly enterTerm: (term: Term) => void
     readonly close: () => void
@@ -41,7 +41,9 @@ export class QuiescenceBarrier extends Context.Service<
     readonly opened: Effect.Effect<void>
     /** Returns how many milliseconds the barrier has been closed, or `undefined` while it is open. */
     readonly closedForMillis: () => number | undefined
-    /** Returns how many milliseconds the last completed closing lasted, or `undefined` if there was none. */
+    /**
+     * Returns how many milliseconds the barrier stayed closed last time, or `undefined` if it never reopened.
+     */
     readonly closedMillis: () => number | undefined
   }
 >()("sealog/QuiescenceBarrier") {}

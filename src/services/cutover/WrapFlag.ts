@@ -7,8 +7,8 @@
  * 1. `isSet` returns false until the first `set`, and true immediately afterwards.
  * 2. Both methods are synchronous and never throw.
  *
- * If the flag disagrees with the log, the log refuses every write, because the append guard considers only
- * the marker. A wrong flag therefore stops writes, but never lets plaintext in above the marker.
+ * The append guard checks each write against the marker, not against this flag. If the flag is wrong, the
+ * guard refuses every write. A wrong flag therefore never lets plaintext into the log after the marker.
  * Proof: `test/layers/node/NodeParts.test.ts`.
  */
 import * as Context from "effect/Context"

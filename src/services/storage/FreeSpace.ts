@@ -1,9 +1,10 @@
 /**
  * Tracks the free space on the data directory's disk, and decides which writes may use it (SPEC §8).
  *
- * LMDB must never run into a full disk, because it cannot be opened on one. So requests are refused long
- * before that, and every commit checks here first. Results are current, except that requests in the same turn
- * of the event loop share one reading. The methods are plain functions, because every request calls them.
+ * LMDB must never fill the disk, because it cannot be opened on a full disk. Requests are therefore refused
+ * long before the disk is full, and every commit checks the free space first. Results are current, except
+ * that requests in the same turn of the event loop share one measurement. The methods are plain functions,
+ * because every request calls them.
  * Proof: `test/layers/storage/FreeSpace.test.ts`, `test/e2e/FullDisk.test.ts`.
  */
 import * as Context from "effect/Context"
@@ -21,7 +22,10 @@ export class FreeSpace extends Context.Service<
      */
     readonly reserve: (requestBytes: number, recordedBytes?: number) => SpaceLow | undefined
     readonly release: (requestBytes: number, recordedBytes?: number) => void
-    /** Checks the space for an encryption command, which may use space that user requests may not. */
+    /**
+     * Returns `SpaceLow` if there is no room for an encryption command. These commands are still allowed when
+     * the disk is too full for user requests.
+     */
     readonly refusal: () => SpaceLow | undefined
     /** Returns a failure if the disk is too full for a commit of this size. Call it before every commit. */
     readonly shortage: (commitBytes: number) => DiskFullFailure | undefined

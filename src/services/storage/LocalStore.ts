@@ -18,8 +18,8 @@ export class LocalStore extends Context.Service<
     /** Replaces the record; returns when it is durable. A failure is fatal to the node. */
     readonly write: (record: LocalRecord) => Effect.Effect<void, LogWriteFailure>
     /**
-     * Founds a cluster. Atomically writes the record and the first log entries, which the founder commits
-     * alone. The log must be empty.
+     * Founds a cluster. Atomically writes the record and the first log entries, and marks those entries as
+     * committed. The log must be empty.
      */
     readonly found: (
       record: LocalRecord,

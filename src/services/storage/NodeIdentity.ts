@@ -2,7 +2,7 @@
  * The key that identifies this node to the other members (SPEC §9). It is created at the first start, and
  * replaced by a sealed key once the cluster seals its values.
  *
- * Do not cache the fields, because both keys change at that point. The private key never appears in a
+ * Do not cache the fields, because they change when the key is replaced. The private key never appears in a
  * message, a log line, the Raft log or a snapshot.
  */
 import * as Context from "effect/Context"
@@ -38,7 +38,7 @@ export interface KeySealing {
 export class NodeIdentity extends Context.Service<
   NodeIdentity,
   KeyPair & {
-    /** The previous or the next key. Other members may have applied less, or more, than this node. */
+    /** The previous or the next key. A member that is behind or ahead of this node might expect that key. */
     readonly other?: KeyPair | undefined
     readonly sealing?: KeySealing
   }

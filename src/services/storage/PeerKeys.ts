@@ -1,8 +1,8 @@
 /**
- * The key information that this node keeps outside its log (SPEC §9): the members' keys at the time it was
- * admitted, and the vouchers that other members have signed for its key.
+ * Stores the key information that this node keeps outside its log (SPEC §9): the members' keys as of this
+ * node's admission, and the vouchers that other members have signed for this node's key.
  *
- * The node never votes before the keys of the possible candidates are durable.
+ * The node never votes until the keys of all possible candidates are durable.
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
@@ -13,7 +13,7 @@ import type { DataDirectoryFailure } from "../../domain/state/Errors.ts"
 export class PeerKeys extends Context.Service<
   PeerKeys,
   {
-    /** Returns the members' pins at the time of admission. The node's own log takes precedence. */
+    /** Returns the members' pins as of this node's admission. Pins in the node's own log take precedence. */
     readonly told: () => PinTable
     /** Returns the vouchers that this node presents to peers that do not know it yet. */
     readonly vouchers: () => ReadonlyArray<Signature>

@@ -1,8 +1,8 @@
 /**
  * The durable Raft log and hard state of one group (SPEC §8, environment `log`).
  *
- * Nothing may vouch for an entry, a vote or a term before `persist` has returned. Proof: the contract
- * suite `test/contracts/RaftLogStore.ts`, run against every layer.
+ * A node must not send a message that relies on an entry, a vote or a term until `persist` has returned.
+ * Proof: the contract suite `test/contracts/RaftLogStore.ts`, run against every layer.
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
@@ -25,7 +25,7 @@ export interface LogWrite {
 export interface Compaction {
   /** The last entry to remove. The caller must ensure that it is durable in the state. */
   readonly through: LogIndex
-  /** The cutover index of that state; 0 = not cut over. */
+  /** The cutover index in the durable state, or 0 before the cutover. */
   readonly cutover: LogIndex
 }
 
@@ -67,10 +67,10 @@ export class RaftLogStore extends Context.Service<
      */
     readonly compact: (compaction: Compaction) => Effect.Effect<void, LogWriteFailure>
     /**
-     * Makes the log begin after a snapshot, and makes `generation` the current state. One durable commit
-     * decides: a crash before it leaves the old log and state, and a crash after it leaves the new ones.
-     * Later entries are kept only if the log holds the snapshot's last entry. Must not overlap a `persist`.
-     * Uninterruptible. A failure is fatal to the node.
+     * Makes the log begin after a snapshot, and makes `generation` the current state. The switch is one
+     * durable commit. A crash before that commit leaves the old log and state, and a crash after it leaves
+     * the new log and state. Later entries are kept only if the log holds the snapshot's last entry. Must not
+     * overlap a `persist`. Uninterruptible. A failure is fatal to the node.
      */
     readonly install: (installation: Installation) => Effect.Effect<void, LogWriteFailure>
     /**

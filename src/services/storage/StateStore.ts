@@ -33,25 +33,25 @@ export interface StateSize {
   readonly usedBytes: number
 }
 
-/** A row to stage. An `undefined` value removes the key, for a state that changes while it is copied. */
+/** A row to stage. An `undefined` value removes the key, which is needed if the source changes mid-copy. */
 export type StagedRow = Omit<TableRow, "value"> & { readonly value: Uint8Array | undefined }
 
 /** A state that is built row by row, next to the current state. Only one fiber may write to it. */
 export interface Staging {
   readonly generation: StateGeneration
   /**
-   * Returns whether no earlier generation is still staged. Do not install this state before then, because
-   * the log only moves to later generations.
+   * Returns true if no earlier generation is still staged. Install this state only when the result is true,
+   * because the log cannot go back to an earlier generation.
    */
   readonly isFirst: () => boolean
   /**
-   * Sets the applied index at which the content began, which the file stores as its `writtenAnew` record
-   * (SPEC §8). Call this before `complete`, or the file has no such record.
+   * Sets the applied index at which the copy began. The index is stored in the file's `writtenAnew` record
+   * (SPEC §8). Call this before `complete`, or the record is not written.
    */
   readonly begunAt: (index: LogIndex) => void
   /**
    * Adds rows in snapshot order, and returns when there is room for more. The store takes ownership of the
-   * bytes. Fails with `SpaceLow` whenever a user request would.
+   * bytes. Fails with `SpaceLow` if the disk is too full for a user request.
    */
   readonly write: (rows: ReadonlyArray<StagedRow>) => Effect.Effect<void, StagingFailure>
   /** Waits until every row is durable, and returns a reader of them. No rows may be written afterwards. */
@@ -65,7 +65,7 @@ export class StateStore extends Context.Service<
     readonly reader: StateReader
     /** Reads the state that would survive a crash at this moment, or an older state. */
     readonly durable: StateReader
-    /** Returns the size of these tables, or of all if none is named. Recent commits may not be counted. */
+    /** Returns the size of these tables, or of all if none is named. Recent commits might not be counted. */
     readonly sizeOf: (...tables: ReadonlyArray<Table>) => StateSize
     /**
      * Runs `body` and atomically commits its writes before returning. It is a plain synchronous function,
@@ -75,8 +75,8 @@ export class StateStore extends Context.Service<
      */
     readonly transact: <A>(body: (transaction: StateTransaction) => A) => A
     /**
-     * Waits until the buffer of unwritten commits has room for another. Wait for it before each `transact`:
-     * this bounds the store's memory when the disk is slow.
+     * Waits until the buffer of unwritten commits has room for another commit. Run this before each
+     * `transact`, to limit the store's memory use when the disk is slow.
      */
     readonly room: Effect.Effect<void, StateWriteFailure>
     /** Returns when everything committed before the call is durable. */
@@ -87,26 +87,35 @@ export class StateStore extends Context.Service<
      */
     readonly snapshot: Effect.Effect<StateSnapshot, never, Scope.Scope>
     /**
-     * Creates an empty state with a new generation. Unless it is installed, it is removed when the scope
-     * closes or, after a crash, at the next opening.
+     * Creates an empty state with a new generation. If the state is not installed, it is removed when the
+     * scope closes. After a crash, it is removed at the next start.
      */
     readonly stage: Effect.Effect<Staging, StagingFailure, Scope.Scope>
     /**
      * Installs a complete staged state. Runs `decide`, which records the switch in the log
      * (`RaftLogStore.install`). Readers, transactions and new snapshots then see the new state, and the old
-     * state is removed once its last snapshot is closed. If `decide` fails, the log may point to either
-     * state: both are kept until the next opening, and the node must stop.
+     * state is removed once its last snapshot is closed. If `decide` fails, the log might point to either
+     * state. In that case both states are kept until the next start, and the node must stop.
      * Uninterruptible. Must not overlap a `transact`.
      */
     readonly install: <E, R>(
       staging: Staging,
       decide: Effect.Effect<void, E, R>
     ) => Effect.Effect<void, E, R>
-    /** Calls `listener` synchronously with each commit, which it must not modify. Returns an unsubscribe. */
+    /**
+     * Calls `listener` synchronously with the changes of each commit. The listener must not modify the
+     * changes. Returns a function that unsubscribes.
+     */
     readonly watch: (listener: (changes: Changes) => void) => () => void
-    /** Returns the applied index at which this file's content began; `undefined` for the first file. */
+    /**
+     * Returns the applied index at which this file was copied or installed, or `undefined` for the first
+     * file.
+     */
     readonly writtenAnew: () => LogIndex | undefined
-    /** Fails when a commit could not be written. The fiber that drives the store races against it. */
+    /**
+     * Fails when a commit could not be written. The fiber that uses the store races its work with this
+     * effect.
+     */
     readonly failed: Effect.Effect<never, StateWriteFailure>
   }
 >()("sealog/StateStore") {}
