@@ -41,11 +41,11 @@ export class Malformed extends Schema.TaggedError<Malformed>()("Malformed", {
   override get message(): string {
     if (this.path !== undefined) {
       const subject = this.key === undefined ? this.format : `value of ${JSON.stringify(this.key)}`
-      return `the ${subject} does not match its schema at ${this.path}; use a schema that also reads what was written earlier`
+      return `the ${subject} does not match its schema at ${this.path}; use a schema that also accepts the data written earlier`
     }
     return (
-      `these bytes are not a ${this.format}: ${this.reason} at byte ${this.offset}; ` +
-      "compare the software versions of the writer and of this reader"
+      `cannot decode the ${this.format}: ${this.reason} at byte ${this.offset}; ` +
+      "check that this data was written by a compatible software version"
     )
   }
 }
@@ -94,6 +94,6 @@ export class UnknownOpcode extends Schema.TaggedError<UnknownOpcode>()("UnknownO
 }) {
   override get message() {
     const subTag = this.subTag === undefined ? "" : `, sub-tag ${this.subTag}`
-    return `a payload has opcode ${this.opcode}${subTag}, which this release does not know; upgrade this node to the release of its leader and start it again`
+    return `a payload has opcode ${this.opcode}${subTag}, which this release does not know; upgrade this node to the same release as its leader, then restart it`
   }
 }

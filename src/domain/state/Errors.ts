@@ -8,7 +8,7 @@ export class StateWriteFailure extends Schema.TaggedError<StateWriteFailure>()(
   { operation: Schema.String, cause: Schema.Defect() }
 ) {
   override get message() {
-    return `the state could not be written (${this.operation}): ${String(this.cause)}; the node stops, check the disk and restart it`
+    return `the state could not be written (${this.operation}): ${String(this.cause)}; the node is stopping, so check the disk and then restart the node`
   }
 }
 
@@ -63,7 +63,7 @@ export class DirectoryOfAnotherNode extends Schema.TaggedError<DirectoryOfAnothe
   { expected: Schema.String, found: Schema.String }
 ) {
   override get message() {
-    return `the data directory belongs to node ${this.found}, not to ${this.expected}; start it under its own name, or choose another directory; you may delete the directory if its node never served`
+    return `the data directory belongs to node ${this.found}, not to ${this.expected}; start the node with the name ${this.found}, or choose another directory (if node ${this.found} never served requests, you can delete this directory)`
   }
 }
 
@@ -73,7 +73,7 @@ export class DirectoryOfAnotherCluster extends Schema.TaggedError<DirectoryOfAno
   { expected: Schema.String, found: Schema.String }
 ) {
   override get message() {
-    return `the state in the data directory belongs to cluster ${this.found}, the log to ${this.expected}; do not mix directories, restore both from the same copy`
+    return `the state in the data directory belongs to cluster ${this.found}, but the log belongs to cluster ${this.expected}; restore the log and the state from the same copy of the data directory`
   }
 }
 
@@ -83,7 +83,7 @@ export class AppliedIndexOutsideLog extends Schema.TaggedError<AppliedIndexOutsi
   { appliedIndex: Schema.Int, firstIndex: Schema.Int, lastIndex: Schema.Int }
 ) {
   override get message() {
-    return `the state has applied index ${this.appliedIndex}, but the log holds ${this.firstIndex} to ${this.lastIndex}: they come from different copies; restore both together`
+    return `the state has applied index ${this.appliedIndex}, but the log holds entries ${this.firstIndex} to ${this.lastIndex}, so the state and the log come from different copies; restore both together`
   }
 }
 
@@ -93,7 +93,7 @@ export class NoNodeInDirectory extends Schema.TaggedError<NoNodeInDirectory>()(
   { directory: Schema.String }
 ) {
   override get message() {
-    return `there is no node's data in ${this.directory}; use the directory that you passed to \`serve --data-dir\``
+    return `${this.directory} does not contain a node's data; use the directory that you passed to \`serve --data-dir\``
   }
 }
 
@@ -119,8 +119,8 @@ export class FormatVersionUnknown extends Schema.TaggedError<FormatVersionUnknow
 ) {
   override get message() {
     if (this.found === movedFormat) {
-      return "the log of this directory was moved to a database; open it there"
+      return "the log of this directory was moved to a database; start the node on that database instead"
     }
-    return `the ${this.environment} on disk has format version ${this.found}, this release knows ${this.known}; start the release that wrote it`
+    return `the ${this.environment} on disk has format version ${this.found}, but this release supports only versions up to ${this.known}; run the release that wrote the ${this.environment}`
   }
 }

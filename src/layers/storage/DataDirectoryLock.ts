@@ -67,7 +67,7 @@ const restrictPermissions = (directory: string): Effect.Effect<void> =>
     return exposedPaths.length === 0
       ? Effect.void
       : Effect.logWarning(
-          `others can read ${exposedPaths.join(", ")}, which this node's user does not own: stop the node, then run "chown -R" with the node's user and "chmod -R go=" on ${directory}`
+          `other users can read ${exposedPaths.join(", ")}, and the node cannot fix the permissions because it is not the owner; stop the node, then run "chown -R NODE_USER ${directory}" and "chmod -R go= ${directory}"`
         )
   })
 

@@ -60,7 +60,7 @@ export const acquire = <Name extends string>(
 const flushAndClose = (environment: string, root: RootDatabase<Uint8Array, Uint8Array>) =>
   sync(root).pipe(
     Effect.catch((cause) =>
-      Effect.logError(`the ${environment} could not be flushed at close`, cause)
+      Effect.logError(`the ${environment} could not be flushed to disk before it was closed`, cause)
     ),
     Effect.andThen(Effect.promise(() => root.close()))
   )

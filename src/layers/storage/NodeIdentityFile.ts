@@ -74,14 +74,14 @@ const make = Effect.fnUntraced(function* ({ directory }: Options) {
       catch: (cause) =>
         new DataDirectoryFailure({ directory, operation: `${operation} ${fileName}`, cause })
     })
-  const content = yield* attempt("read its key,", () => {
+  const content = yield* attempt("read the key file", () => {
     if (!existsSync(path)) makePlain(path, bytes(NodeKey.seedBytes))
     return readFileSync(path)
   })
   const keys = isPlain(content)
-    ? yield* attempt("read its key,", () => new Keys([pairOf(createPrivateKey(content))]))
+    ? yield* attempt("read the key file", () => new Keys([pairOf(createPrivateKey(content))]))
     : yield* Effect.flatMap(
-        attempt("read its key,", () => Result.getOrThrow(SealedNodeKey.decode(content))),
+        attempt("read the key file", () => Result.getOrThrow(SealedNodeKey.decode(content))),
         (sealed) =>
           Effect.catchTag(openKeys(sealed, keystore, attempt), "KekMismatch", (failure) => {
             const { keyIds, nodeName } = failure
@@ -91,7 +91,7 @@ const make = Effect.fnUntraced(function* ({ directory }: Options) {
       )
 
   const write = (sealed: SealedNodeKey.SealedNodeKey, pairs: Keys["pairs"]) =>
-    attempt("write its key,", () => {
+    attempt("write the key file", () => {
       DurableFile.replace(path, SealedNodeKey.encode(sealed))
       keys.sealed = sealed
       keys.pairs = pairs
@@ -166,7 +166,7 @@ const openKeys = Effect.fnUntraced(function* (
   attempt: <A>(operation: string, work: () => A) => Effect.Effect<A, DataDirectoryFailure>
 ) {
   yield* unwrapFileKey(keystore, sealed)
-  return yield* attempt("open its key,", () => {
+  return yield* attempt("decrypt the key file", () => {
     const dek = keystore.get(sealed.id)
     const previous = dek && SealedNodeKey.previousOf(sealed, dek)
     if (dek === undefined || previous === undefined) throw new Error("the file was modified")

@@ -28,7 +28,7 @@ export const layer = ({
       try: work,
       catch: (cause) => new DataDirectoryFailure({ directory, operation, cause })
     })
-  const read = attempt(`read the keys of its peers, ${fileName}`, () =>
+  const read = attempt(`read the peer key file ${fileName}`, () =>
     existsSync(path)
       ? Result.getOrThrow(PeerKeysRecord.decode(readFileSync(path)))
       : PeerKeysRecord.empty
@@ -38,7 +38,7 @@ export const layer = ({
     Effect.map(read, (initialRecord) => {
       let record = initialRecord
       const replaceBy = (next: PeerKeysRecord.PeerKeysRecord) =>
-        attempt(`write the keys of its peers, ${fileName}`, () => {
+        attempt(`write the peer key file ${fileName}`, () => {
           DurableFile.replace(path, PeerKeysRecord.encode(next))
           record = next
         })
