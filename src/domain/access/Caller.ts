@@ -2,10 +2,12 @@
 import type { Pin } from "../Ids.ts"
 
 export type Caller =
-  /** A local user on an unencrypted connection. Accepted until the cluster has access control. */
+  /** A local user on an unencrypted connection. This caller is accepted only while access control is off. */
   | { readonly _tag: "Anybody" }
-  /** The same kind of user, in a cluster that keeps access control on even without any grant. */
+  /**
+   * A local user on an unencrypted connection, in a cluster that enforces access control even without grants.
+   */
   | { readonly _tag: "Stranger" }
-  /** A user of the socket in the data directory, which only the node's own user can open. */
+  /** A caller on the Unix socket in the data directory. Only the account that runs the node can open it. */
   | { readonly _tag: "Operator" }
   | { readonly _tag: "Client"; readonly pin: Pin }

@@ -1,8 +1,8 @@
 /**
  * Decides whether a caller may make a request (SPEC §21). `Operations` lists what each request needs.
  *
- * A client never reads, compares or writes a key outside its prefix. A client's request is never treated as
- * that of a local user. Proof: `Judgement.test.ts`.
+ * A client never reads, compares or writes a key outside its prefix. A client is never mistaken for a local
+ * user. Proof: `Judgement.test.ts`.
  */
 
 import * as Operations from "../api/Operations.ts"
@@ -22,7 +22,10 @@ interface Transaction {
   readonly onFailure: ReadonlyArray<Txn.Operation>
 }
 
-/** Returns true for a one-time read of keys. Such a request can still be refused after it has run. */
+/**
+ * Returns true if the request only reads keys and is not a watch. It is safe to deny such a request even
+ * after it has run.
+ */
 export const isRead = (tag: string, payload: unknown): boolean =>
   (Operations.roleOf(tag) === "read" && Operations.find(tag)?.repeat === "always") ||
   (tag === "KvTxn" && Txn.isReadOnly({ _tag: "Txn", ...(payload as Transaction) }))
@@ -47,7 +50,7 @@ function covers(prefix: Uint8Array, span: Span.Span): boolean {
   )
 }
 
-/** Returns why the caller may not make the request with this tag and payload, or `undefined` if it may. */
+/** Returns why this caller's request is denied, or `undefined` if it is allowed. */
 export function refusalOf(
   access: Access,
   caller: Caller,
@@ -60,7 +63,7 @@ export function refusalOf(
 /** Returns why the request with this tag and payload is denied, or `undefined` if it is allowed. */
 export type Judge = (tag: string, payload: unknown) => AccessDenied | undefined
 
-/** Returns a judge that checks many requests of one caller against the same grants. */
+/** Returns a function that authorizes any number of requests from one caller against the same grants. */
 export function judgeOf(access: Access, caller: Caller): Judge {
   if (caller._tag === "Operator") return () => undefined
   const judge = judgeOfOthers(access, caller)
@@ -90,7 +93,7 @@ function judgeOfOthers(access: Access, caller: Exclude<Caller, { _tag: "Operator
   }
 }
 
-/** Returns the existing leases that a request names. A grant request names none: its lease is new. */
+/** Returns the existing leases that a request names. `LeaseGrant` names none, because its lease is new. */
 function leasesIn(payload: unknown): ReadonlyArray<LeaseId> {
   const { lease, leaseId, onFailure, onSuccess, ttlMillis } = (payload ?? {}) as Partial<
     Transaction & {
@@ -110,7 +113,7 @@ function leasesIn(payload: unknown): ReadonlyArray<LeaseId> {
 /** Returns true for a frame of calls. Each call in a frame is authorized as if it had been sent alone. */
 export const isFrame = (tag: string): boolean => Operations.roleOf(tag) === "call"
 
-/** Returns the tag that a write in a frame would have as a request of its own. */
+/** Returns the RPC tag that a write from a frame would have if it were sent alone. */
 export const tagOf = ({ _tag }: { readonly _tag: "Put" | "Delete" | "Txn" }): string => `Kv${_tag}`
 
 function grantRefusalOf(grant: Grant, tag: string, payload: unknown): AccessDenied | undefined {

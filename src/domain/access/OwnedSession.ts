@@ -1,8 +1,8 @@
 /**
  * Maps the session id that a client sends to an id that only this client can use (SPEC §21).
  *
- * Otherwise a client that learns a session id could read the results of that session's writes. Proof:
- * `Judgement.test.ts`.
+ * Without this mapping, a client that learned another client's session id could read the results of that
+ * session's writes. Proof: `Judgement.test.ts`.
  */
 import * as Owner from "../grants/Owner.ts"
 import { SessionId } from "../log/Request.ts"

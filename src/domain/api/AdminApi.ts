@@ -46,11 +46,14 @@ export const NodeStatus = Schema.Struct({
   halted: Schema.optionalKey(Halt),
   /** Why requests should go to another node. Absent if this node is ready. */
   unready: Schema.optionalKey(Unready),
-  /** Nodes that have recently introduced themselves to this node and are not members yet. */
+  /** Nodes that recently introduced themselves to this node, and are waiting to be added as members. */
   waiting: Schema.optionalKey(
     Schema.Array(Schema.Struct({ nodeName: Ids.NodeName, address: Schema.String }))
   ),
-  /** Nodes that claim to be members but that no known member confirms. Absent if there are none. */
+  /**
+   * Nodes that claim to be members, although no known member has confirmed their membership. Absent if there
+   * are no such nodes.
+   */
   unconfirmed: Schema.optionalKey(
     Schema.Array(Schema.Struct({ nodeName: Ids.NodeName, memberId: Ids.MemberId }))
   ),
@@ -61,7 +64,8 @@ export const NodeStatus = Schema.Struct({
   /** The progress of an audit that is running on this node. */
   audit: Schema.optionalKey(Pass),
   /**
-   * The progress of a scrub that is running on this node. It covers the slowest step, the copy of the state.
+   * The progress of a scrub that is running on this node. Only the slowest step, copying the state, is
+   * measured.
    */
   scrub: Schema.optionalKey(Pass)
 })
@@ -73,22 +77,24 @@ export const KeyStatus = Schema.Struct({
   isActive: Schema.Boolean,
   createdIndex: Ids.LogIndex,
   /**
-   * The creation time by the leader's clock, in milliseconds since 1970. For a key created before the cluster
-   * recorded dates, it is the time at which the key was first seen. Absent if unknown.
+   * The creation time by the leader's clock, in milliseconds since 1970. If the key was created before the
+   * cluster recorded dates, this is the time at which the key was first seen. Absent if the time is unknown.
    */
   createdMillis: Schema.optionalKey(Schema.Finite),
-  /** The entries applied since the key was created. The replicated state has no clock. */
+  /**
+   * The key's age, as the number of entries applied since its creation. The replicated state has no clock.
+   */
   ageEntries: Schema.Int,
   /** How many items were sealed under this key. Present only for an active key whose use is counted. */
   sealCount: Schema.optionalKey(Schema.Int),
-  /** Present if a removed KEK, together with an old copy of the data, reveals this key. */
+  /** Present if someone with a removed KEK and an old copy of the data could recover this key. */
   isExposed: Schema.optionalKey(Schema.Literal(true))
 })
 
-/** The cutover that a node is running, or the last one that it ran since it was opened. */
+/** The cutover that a node is running, or else its most recent cutover since the node started. */
 export const LastCutover = Schema.Struct({
   term: Ids.Term,
-  /** The duration of each finished step. In a failed run, the last step counts up to the failure. */
+  /** The duration of each finished step. If the cutover failed, its last step is timed up to the failure. */
   stepMillis: Schema.Struct({
     gate: Schema.Finite,
     registration: Schema.Finite,
@@ -112,17 +118,17 @@ export const LastCutover = Schema.Struct({
   )
 })
 
-/** The progress of a rewrite, which seals again whatever is in plaintext or under an old key. */
+/** The progress of a rewrite, which encrypts all data that is in plaintext or under an old key. */
 export const RewriteStatus = Schema.Struct({
   /** The storage DEK under which everything is being sealed. */
   keyId: Ids.KeyId,
   begunIndex: Ids.LogIndex,
   /** The index of the entry that completed the rewrite, or 0 while it runs. */
   endedIndex: Ids.LogIndex,
-  /** The values and recorded results visited so far. `rowCount` is the approximate total. */
+  /** The number of values and session results visited so far. `rowCount` is the approximate total. */
   seenCount: Schema.Int,
   rowCount: Schema.Int,
-  /** Both estimates are absent until they are known, and after the rewrite has ended. */
+  /** This estimate and the next are absent until they can be computed, and after the rewrite has ended. */
   rowsPerSecond: Schema.optionalKey(Schema.Finite),
   secondsLeft: Schema.optionalKey(Schema.Finite)
 })
@@ -131,16 +137,19 @@ export type RewriteStatus = typeof RewriteStatus.Type
 /** The KEKs that can unwrap the data keys. */
 export const SlotsStatus = Schema.Struct({
   slots: Schema.Array(KeySlot),
-  /** The slot of the KEK that this node read last. Absent if that slot has since been removed. */
+  /** The slot of the KEK that this node loaded most recently. Absent if that slot has been removed. */
   own: Schema.optionalKey(SlotName),
   /** The index of the entry that last changed the slots, or 0 if they never changed. */
   index: Ids.LogIndex,
-  /** True if nothing older than that entry remains in this node's log, or could return after a restart. */
+  /**
+   * True if this node no longer depends on the earlier slots: its log starts after `index`, and its own key
+   * is sealed for the current KEKs.
+   */
   isPast: Schema.Boolean
 })
 export type SlotsStatus = typeof SlotsStatus.Type
 
-/** The encryption status of one node. Replicated fields are as of its applied index. */
+/** The encryption status of one node. The replicated fields show the state at the node's applied index. */
 export const EncryptionStatus = Schema.Struct({
   nodeName: Ids.NodeName,
   memberId: Ids.MemberId,
@@ -154,12 +163,17 @@ export const EncryptionStatus = Schema.Struct({
   /** 0 means that the cutover has not happened. */
   cutoverIndex: Ids.LogIndex,
   isBarrierClosed: Schema.Boolean,
-  /** How long the barrier stayed closed the last time, in this opening of the node. */
+  /**
+   * How long the barrier was closed most recently. Absent if it has not been closed since the node started.
+   */
   barrierClosedMillis: Schema.optionalKey(Schema.Finite),
   isWrapFlagSet: Schema.Boolean,
   /** The writer id of this incarnation. */
   writerId: Schema.optionalKey(Ids.WriterId),
-  /** The epoch that this opening has taken under the active raft DEK. Present once the node has led. */
+  /**
+   * The epoch that the node has taken under the active raft DEK since it started. Absent until the node has
+   * been the leader.
+   */
   localEpoch: Schema.optionalKey(Ids.LocalEpoch),
   /** This writer's newest epoch in the registry, under the active raft DEK. */
   registeredEpoch: Schema.optionalKey(Ids.LocalEpoch),
@@ -168,7 +182,10 @@ export const EncryptionStatus = Schema.Struct({
   rewrite: Schema.optionalKey(RewriteStatus),
   /** Absent without data keys. Earlier releases omit it. */
   kek: Schema.optionalKey(SlotsStatus),
-  /** The fingerprint of the cluster key, which clients verify and which signs backups. Absent like `kek`. */
+  /**
+   * The fingerprint of the cluster key, which identifies the cluster to clients and signs backups. Absent
+   * without data keys. Earlier releases omit it.
+   */
   fingerprint: Schema.optionalKey(Ids.Pin)
 })
 export type EncryptionStatus = typeof EncryptionStatus.Type
@@ -198,7 +215,7 @@ export const SurveyedNode = Schema.Struct({
 })
 export type SurveyedNode = typeof SurveyedNode.Type
 
-/** The result of a cutover dry run: every member, with the reason if it could not take part. */
+/** The result of a cutover dry run. It lists every member, with a reason if that member is not ready. */
 export const CutoverRehearsal = Schema.Struct({
   /** Present if the cutover has already happened. */
   cutoverIndex: Schema.optionalKey(Ids.LogIndex),
@@ -223,7 +240,7 @@ export const CutoverProgress = Schema.Struct({
       isAwaited: Schema.Boolean
     })
   ]),
-  /** Absent if the node has run no cutover since it was opened. */
+  /** Absent if the node has not run a cutover since it started. */
   timings: Schema.optionalKey(Schema.Struct({ ...LastCutover.fields, stepBeganAt: Schema.Finite }))
 })
 
@@ -305,7 +322,7 @@ export class AdminApi extends RpcGroup.make(
     }),
     error: CutoverFailure
   }),
-  /** Earlier releases support neither this request nor the next. */
+  /** Earlier releases do not support `SlotAdd` or `SlotsRemove`. */
   Rpc.make("SlotAdd", {
     payload: { slot: KeySlot },
     success: Schema.Struct({ index: Ids.LogIndex, wasAlreadyThere: Schema.Boolean }),

@@ -43,7 +43,7 @@ export const ClusterAudit = Schema.Struct({
 })
 export type ClusterAudit = typeof ClusterAudit.Type
 
-/** `NotLeader` means here that the request was meant for another node. */
+/** In this contract, `NotLeader` means that the request was addressed to another node. */
 const error = Schema.Union([NodeStopped, NotLeader, TooManyProposals])
 
 export class AuditApi extends RpcGroup.make(

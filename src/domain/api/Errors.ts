@@ -1,12 +1,12 @@
 /**
  * The transport errors between a client and a node, as opposed to the errors that the node returns.
  *
- * Keep "not sent" (`EndpointUnreachable`) apart from "no response" (`ConnectionLost`). Only the first
- * guarantees that a write was not applied.
+ * Keep "not sent" (`EndpointUnreachable`) apart from "no response" (`ConnectionLost`). Only
+ * `EndpointUnreachable` guarantees that a write was not applied.
  */
 import * as Schema from "effect/Schema"
 
-/** The cause reported when a node presents a key other than the one in the client's access file. */
+/** The cause that is reported when a node's key does not match the fingerprint in the access file. */
 export const otherFingerprint = "it does not have the fingerprint in this access file"
 
 /** The connection failed, or the node does not respond on it. No request that changes anything was sent. */

@@ -1,9 +1,9 @@
 /**
- * States for each failure whether the write may have been applied, and whether a retry can help. The retries
- * of nodes, clients and test harnesses all follow this table (SPEC §7, §9).
+ * A table of what each failure means: whether the write may have been applied, and whether a retry can help.
+ * Nodes, clients and test harnesses all use this table to decide when to retry (SPEC §7, §9).
  *
- * A new API failure does not compile until it has a row here. A failure after which the write may have been
- * applied must never be marked `none`. Proof: `test/layers/rpc/FailureMeaning.test.ts`.
+ * A new API failure does not compile until it has a row here. If the write may have been applied, the row
+ * must never say `write: "none"`. Proof: `test/layers/rpc/FailureMeaning.test.ts`.
  */
 import type * as Rpc from "effect/rpc/Rpc"
 import type * as RpcGroup from "effect/rpc/RpcGroup"
@@ -31,8 +31,8 @@ export interface Meaning {
    */
   readonly write: "none" | "open" | "earlier"
   /**
-   * The temporary condition behind the failure: a cutover, an election, an overload, or an unresponsive node
-   * (in which case another node may answer at once). Absent if a retry does not help.
+   * The temporary condition that caused the failure: a cutover, an election, an overload, or an unresponsive
+   * node. If a node is unresponsive, another node may answer at once. Absent if a retry does not help.
    */
   readonly passes?: "cutover" | "election" | "load" | "node"
 }
@@ -94,7 +94,7 @@ export const meanings = {
   EncryptionNotBootstrapped: refused,
   KekUnavailable: refused,
   RaftDekChanged: refused,
-  /** A retry is safe only if it names the key to replace. Otherwise it could rotate a second key. */
+  /** A retry is safe only if it names the key to replace. Without that key id, it could rotate twice. */
   RotationOutcomeUnknown: { write: "open" },
   SlotNeeded: refused,
   SlotRefused: refused,
@@ -132,7 +132,7 @@ export const meanings = {
   QuorumWouldBeLost: refused
 } as const satisfies Readonly<Record<Tag, Meaning>>
 
-/** A tag that a newer release may have added is treated as the worst case. */
+/** An unknown tag, such as a tag from a newer release, means that the write may have been applied. */
 const unknown: Meaning = { write: "open" }
 
 export const of = ({ _tag }: { readonly _tag: string }): Meaning =>

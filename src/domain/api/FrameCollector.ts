@@ -2,11 +2,11 @@
  * Collects the bytes of one connection until its next frame is complete (SPEC §7). A frame is its length as
  * LEB128, followed by that many bytes.
  *
- * The RPC parser keeps the largest buffer that it ever needed. It is therefore given only whole frames, which
- * it parses in place. No byte is lost, duplicated or reordered. Proof: `FrameCollector.test.ts`.
+ * The RPC parser never shrinks its buffer. To keep that buffer small, the parser receives only whole frames,
+ * which it parses in place. No byte is lost, duplicated or reordered. Proof: `FrameCollector.test.ts`.
  */
 
-/** A longer length prefix is not read, because such a frame would exceed every limit. */
+/** The maximum size of a length prefix. A frame with a longer prefix would exceed every limit. */
 const headerBytesMax = 6
 
 const none = new Uint8Array(0)
@@ -33,7 +33,7 @@ export class FrameCollector {
   private neededBytes: number | undefined
 
   /**
-   * The full size of the incomplete frame, header included. 0 if there is no frame or no whole header yet.
+   * The full size of the incomplete frame, including its header. It is 0 until a whole header has arrived.
    */
   get frameBytes(): number {
     return this.neededBytes ?? 0
@@ -44,7 +44,7 @@ export class FrameCollector {
     if (this.collectedBytes === 0) return this.split(chunk)
     this.pieces.push(chunk)
     this.collectedBytes += chunk.length
-    // The header has only a few bytes, so this joins only a few chunks.
+    // A header is only a few bytes long, so `join` copies only a few chunks here.
     if (this.neededBytes === undefined) this.neededBytes = frameBytesOf(this.join(), 0)
     if (this.neededBytes === undefined || this.collectedBytes < this.neededBytes) return none
     return this.split(this.takeRest())

@@ -1,10 +1,10 @@
 /**
- * Encodes the small calls that a client makes in one event-loop turn as one message: its writes, its gets, or
- * the answers to them (SPEC §9).
+ * Encodes many small calls as one message, called a frame. A frame holds the writes or the gets that a client
+ * makes in one event-loop turn, or the answers to those calls (SPEC §9).
  *
- * A write travels as the bytes that are proposed, and its answer as the bytes that the state machine returns,
- * so nothing on the way encodes them again. A frame always fits in an RPC message, and an answer always
- * reaches its own call. Proof: `KvFrame.test.ts`, and the fuzz test of every decoder.
+ * A write is sent as the exact bytes that the leader proposes. Its answer is sent as the exact bytes that the
+ * state machine returns. Neither is encoded again on the way. A frame always fits in an RPC message, and each
+ * answer is always matched to the right call. Proof: `KvFrame.test.ts`, and the fuzz test of every decoder.
  *
  * Layouts, each after `version(1)` = 1:
  * - writes: `count(2)`, then `length(4) ‖ request` for each write. The request is encoded as in a payload
@@ -28,14 +28,14 @@ import { SequenceForgotten, SequenceOutOfRange, SessionUnknown } from "../sessio
 import { RequestDied } from "./Errors.ts"
 import { proposeFailures } from "./ProposeFailures.ts"
 
-/** One write. `command` is the decoded form of `content`, the bytes that are proposed. */
+/** One write. `content` holds the bytes that are proposed, and `command` is their decoded form. */
 export interface Write extends Request.Request {
   readonly command: Command.Put | Command.Delete | Txn.Txn
 }
 
 /**
- * The failures of one call. Size errors are absent: the sender checks sizes, and the decoder rejects
- * violations.
+ * The failures of one call. The list has no size errors, because the sender checks sizes and the decoder
+ * rejects oversized calls.
  */
 export const CallFailure = Schema.Union([
   ...proposeFailures,
@@ -48,7 +48,9 @@ export const CallFailure = Schema.Union([
 ])
 export type CallFailure = typeof CallFailure.Type
 
-/** The state machine's result, or a failure. `undefined` means that the key was not read: send it again. */
+/**
+ * The state machine's result, or a failure. `undefined` means that the get did not run and must be resent.
+ */
 export type Answer = Uint8Array | CallFailure | undefined
 
 /** The maximum number of calls in one frame. */
@@ -70,13 +72,13 @@ const kinds = { result: 0, failure: 1, later: 2 } as const
 export const isSmall = (command: Write["command"]): boolean =>
   command._tag !== "Txn" || (Txn.answerBytesMax(command) === 0 && !Txn.isReadOnly(command))
 
-/** The largest `TxnDone` without gets: its header, plus a length and a result for each put or deletion. */
+/** The size of the largest `TxnDone` without gets: a header, and a length and a result for each operation. */
 const txnDoneBytes = 11 + 14 * Limits.transactionOperationsMax
 
 /**
- * Returns true if this kind of write can have this result. A repeated sequence returns the result of its
- * first write. Without this check, a client that reuses a sequence could fill messages with the large results
- * of another write.
+ * Returns true if `result` is a possible result for this kind of write. A write that reuses a sequence gets
+ * the result of the first write with that sequence. Without this check, a client could use that rule to fill
+ * messages with copies of a large result.
  */
 export function isAnswerTo({ _tag }: Write["command"], result: Uint8Array): boolean {
   const isOfLease = result[0] === resultTags.leaseUnknown || result[0] === resultTags.leaseFull

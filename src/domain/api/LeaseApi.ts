@@ -8,7 +8,9 @@ import { UpgradeUnfinished } from "../watch/Errors.ts"
 import { proposeFailures } from "./ProposeFailures.ts"
 
 export class LeaseApi extends RpcGroup.make(
-  /** The caller generates an id. The response has the id to use in later requests, which may differ. */
+  /**
+   * The caller proposes a lease id. The response may contain a different id, which later requests must use.
+   */
   Rpc.make("LeaseGrant", {
     payload: { leaseId: LeaseId, ttlMillis: Schema.Finite },
     success: Schema.Struct({ leaseId: LeaseId }),

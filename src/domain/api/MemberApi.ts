@@ -52,7 +52,7 @@ const MemberChanged = Schema.Struct({
   wasAlready: Schema.Boolean
 })
 
-/** What an invited node has proven to the member that invited it. That member passes it to the leader. */
+/** The details that an invited node has proven to its inviting member, which passes them to the leader. */
 const Introduced = Schema.Struct({
   incarnation: Ids.Incarnation,
   pin: Ids.Pin,
@@ -65,20 +65,26 @@ const MemberId = Schema.Struct({ id: Ids.MemberId })
 
 export class MemberApi extends RpcGroup.make(
   Rpc.make("MemberList", { success: Schema.Array(MemberStatus) }),
-  /** The leader asks whether this member could lead: it has disk space for writes, and may campaign. */
+  /**
+   * The leader asks whether this member could take over. A member can lead if it has disk space for writes
+   * and is allowed to campaign.
+   */
   Rpc.make("MemberRoom", {
     success: Schema.Struct({ canLead: Schema.Boolean }),
     error: Schema.Union([Engine.NotLeader, Engine.NodeStopped])
   }),
-  /** A member that was offline asks whether a node is still a member. Earlier releases do not support it. */
+  /**
+   * Reports whether a node is currently a member. A member that was offline sends this request when it meets
+   * an unknown node. Earlier releases do not support it.
+   */
   Rpc.make("MemberStanding", {
     payload: { id: Ids.MemberId, incarnation: Ids.Incarnation, pin: Ids.Pin },
     success: Schema.Struct({ standing: Schema.Literals(["member", "removed", "unknown"]) }),
     error: Schema.Union([Engine.NotLeader, Engine.NodeStopped])
   }),
   /**
-   * The operator of this node vouches for a newcomer that no known member confirms. Names are not signed, so
-   * `id` distinguishes two nodes with the same name.
+   * Lets this node's operator accept a newcomer whose membership no known member has confirmed. Names are not
+   * signed, so two nodes can claim the same name. In that case, `id` selects the node.
    */
   Rpc.make("MemberAccept", {
     payload: { ...byName, id: Schema.optionalKey(Ids.MemberId) },
@@ -104,7 +110,10 @@ export class MemberApi extends RpcGroup.make(
       ...capabilityRefusals
     ])
   }),
-  /** Creates an invitation for one node, valid at the responding member. Start that node with `join`. */
+  /**
+   * Creates an invitation for one new node. Only the responding member accepts the invitation. Pass the
+   * returned `join` string to the new node when you start it.
+   */
   Rpc.make("MemberInvite", {
     success: Schema.Struct({ join: Schema.String, validMillis: Schema.Int }),
     error: Members.InvitationRefused

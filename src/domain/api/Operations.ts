@@ -1,6 +1,7 @@
 /**
- * The table of API operations (SPEC §9, §21). Each row states the required role, where the operation runs,
- * what it waits for, whether it may be retried, and which resources its client holds meanwhile.
+ * The table of API operations (SPEC §9, §21). Each row states the role that an operation requires, where it
+ * runs, what it waits for, and whether it may be retried. The row also lists the resources that the client
+ * holds while the operation runs.
  *
  * Role checks, limits, forwarding, retries and clients read this table, so every way into a node applies the
  * same rules. An operation without a row does not compile. Proof: `Judgement.test.ts`,
@@ -28,14 +29,17 @@ export type Given<T extends Tag> = PayloadOf<T> extends void ? [] : [payload: Pa
 /**
  * Whether a client may retry a request that got no response:
  * - `always`: a retry changes nothing.
- * - `untilKnown`: a retry changes nothing either, but may report that the change had already been made.
+ * - `untilKnown`: a retry is safe too, but its response might say that the change was already made.
  * - `ifNotProposed`: only if the request was certainly not proposed.
  * - `never`: the caller decides.
  */
 export type Repeat = "always" | "untilKnown" | "ifNotProposed" | "never"
 
 export interface Operation<in Payload = never> {
-  /** `call`: each call in the frame needs its own role. `operator`: only the node's `SOCKET` accepts it. */
+  /**
+   * The required role. `call` means that each call in the frame is authorized separately. `operator` means
+   * that the request must arrive on the Unix socket in the node's data directory.
+   */
   readonly role: Role | "call" | "operator"
   /** The keys that the operation reads or writes. The client's prefix must cover them. */
   readonly keys?: (payload: Payload) => ReadonlyArray<Span.Span>
@@ -43,20 +47,23 @@ export interface Operation<in Payload = never> {
   readonly isBetweenMembers?: true
   /** The operation changes members, keys, access or the leader, so the node logs its caller. */
   readonly isReported?: true
-  /** Where the operation runs. `member` is the member that the request names. */
+  /** Where the operation runs. `member` means that it runs on the member named in the request. */
   readonly runs: "here" | "leader" | "member"
   /**
    * What the node waits for instead of returning an error:
-   * - `election`: an election.
-   * - `cutover`: a cutover or an election.
-   * - `leader`: an election. The node also retries if the leader was lost.
-   * - `outcome`: a known outcome.
+   * - `election`: the end of an election.
+   * - `cutover`: the end of a cutover or of an election.
+   * - `leader`: the end of an election. The node also retries if it lost the leader during the request.
+   * - `outcome`: a definite outcome. The node retries for as long as the outcome is unknown.
    */
   readonly waitsFor: "nothing" | "election" | "leader" | "cutover" | "outcome"
   /** How long a member waits for the leader's response. `layers/front/Routes` defines the durations. */
   readonly takes?: "proposal" | "change" | "admission" | "cutover" | "survey" | "audit"
   readonly repeat: Repeat
-  /** What the client holds until the response. A request that holds nothing is answered under any load. */
+  /**
+   * The resources that the client holds until the response is sent. A request that holds no resources is
+   * never rejected because of load.
+   */
   readonly holds: Load | ((payload: Payload) => Load)
 }
 
@@ -85,7 +92,10 @@ const write = {
   holds: request
 } as const
 const lease = { ...write, waitsFor: "outcome", repeat: "always" } as const
-/** A request of an embedding program. Bytes that its state machine does not know would halt every node. */
+/**
+ * A request from a program that embeds a node. Only members may send it, because bytes that the program's
+ * state machine cannot apply would halt every node.
+ */
 const replica = { ...write, role: "admin", isBetweenMembers: true } as const
 
 const administration = {
@@ -96,7 +106,7 @@ const administration = {
   takes: "change",
   repeat: "untilKnown"
 } as const
-/** A membership change is not retried after a lost leader, which may have made the change. */
+/** A membership change is not retried after the leader is lost, because that leader may have made it. */
 const membership = {
   ...administration,
   waitsFor: "election",
@@ -213,7 +223,7 @@ export const operations = {
   MemberRemove: membership,
   LeaderTransfer: membership,
   UpgradeFinish: administration,
-  /** This changes which members one node trusts, so no cluster-wide role allows it. */
+  /** Only the node's operator may send this request, because it changes which members that node trusts. */
   MemberAccept: { ...ofOneNode, role: "operator" },
   MemberRoom: { ...adminQuestion, isBetweenMembers: true },
   MemberStanding: { ...adminQuestion, isBetweenMembers: true },
@@ -222,7 +232,7 @@ export const operations = {
   AccessList: adminQuestion,
   AccessAdd: { ...administration, takes: "proposal" },
   AccessRemove: { ...administration, takes: "proposal" },
-  /** This removes protection, so only the operator of a node may do it. */
+  /** Only the operator of a node may send this request, because it turns access control off. */
   AccessOpen: { ...administration, role: "operator", takes: "proposal" },
   AccessRenewKey: { ...administration, takes: "proposal" },
   AccessSeen: { ...write, role: "admin", isBetweenMembers: true, waitsFor: "nothing" },
@@ -252,11 +262,11 @@ export const find = (tag: string): Operation | undefined =>
 /** The only request that arrives over HTTP instead of RPC. */
 export const metrics = "GET /metrics"
 
-/** Returns the role in the table. A request that this release does not know needs `admin`. */
+/** Returns the role that the table requires. A request that is unknown to this release requires `admin`. */
 export const roleOf = (tag: string): Operation["role"] =>
   tag === metrics ? "metrics" : (find(tag)?.role ?? "admin")
 
-/** Returns the role that a client needs. A frame that is authorized as a whole needs `admin`. */
+/** Returns the role that a client needs. The table's special roles `call` and `operator` become `admin`. */
 export function clientRoleOf(tag: string): Role {
   const role = roleOf(tag)
   return role === "call" || role === "operator" ? "admin" : role
@@ -278,7 +288,7 @@ export const repeatOf = <T extends Tag>(tag: T, payload: PayloadOf<T>): Repeat =
   return isRead ? "always" : operations[tag].repeat
 }
 
-/** Returns the resources that the client holds until the response. */
+/** Returns the resources that the client holds until the response is sent. */
 export const loadOf = (tag: string, payload: unknown): Load => {
   const holds = find(tag)?.holds ?? request
   return typeof holds === "function" ? holds(payload as never) : holds

@@ -9,7 +9,7 @@ import { ScrubHeldUp, ScrubNotDone, ScrubSpaceLow, ScrubTooEarly } from "../scru
 const again = Schema.Boolean
 
 export class ScrubApi extends RpcGroup.make(
-  /** Reports on the responding node. */
+  /** Reports whether the responding node needs a scrub, and whether it has enough disk space for one. */
   Rpc.make("ScrubReadiness", {
     success: Schema.Struct({
       isClean: Schema.Boolean,
@@ -24,7 +24,7 @@ export class ScrubApi extends RpcGroup.make(
     payload: { again },
     success: Schema.Struct({
       cutoverIndex: Ids.LogIndex,
-      /** When the most recent snapshot file that any member knows of was saved. */
+      /** When the latest snapshot file was saved, as far as any member knows. */
       savedAtMillis: Schema.optionalKey(Schema.Finite),
       members: Schema.Array(
         Schema.Struct({
@@ -44,7 +44,10 @@ export class ScrubApi extends RpcGroup.make(
       ScrubTooEarly
     ])
   }),
-  /** Scrubs one member. Any member accepts and forwards the request. A retry after a success does nothing. */
+  /**
+   * Scrubs one member. Any member accepts the request and forwards it to the named member. A retry after a
+   * success does nothing.
+   */
   Rpc.make("ScrubMember", {
     payload: { memberId: Ids.MemberId, again },
     success: Schema.Struct({

@@ -11,7 +11,10 @@ export class SnapshotApi extends RpcGroup.make(
     error: Schema.Union([...proposeFailures, KekUnavailable]),
     stream: true
   }),
-  /** Returns proofs and a signature for a file that `snapshot rewrap` writes. `begin` is the file's start. */
+  /**
+   * Returns the proofs and the signature that authenticate a file written by `sealog snapshot rewrap`.
+   * `begin` holds the first bytes of that file.
+   */
   Rpc.make("SnapshotProve", {
     payload: { begin: Schema.Uint8Array },
     success: Schema.Struct({

@@ -13,7 +13,10 @@ const KeepFailure = Schema.Union([...proposeFailures, HistoryBytesOutOfRange, Up
 const HistoryStatus = Schema.Struct({ since: Revision, bytes: Schema.Int })
 
 export class WatchApi extends RpcGroup.make(
-  /** Each response has the changes since the last. An empty change set marks the revision reached so far. */
+  /**
+   * Each response contains the changes since the previous response. An empty change set only reports the
+   * revision that the watch has reached.
+   */
   Rpc.make("Watch", {
     payload: { span: Span, from: Schema.optionalKey(Revision) },
     success: framed({ encode: ChangeFrame.encode, decode: ChangeFrame.decode }),

@@ -34,8 +34,8 @@ export interface Grant {
   /** The pin of the client's key. */
   readonly pin: Pin
   /**
-   * The cluster keys that the client relies on. Absent until first recorded, and below the level that records
-   * them.
+   * The cluster keys that the client relies on. Absent until the first key is recorded, and while the
+   * cluster's level is too low to record keys.
    */
   readonly seen?: SeenKeys
 }
@@ -60,7 +60,7 @@ export interface OpenAccess {
   readonly _tag: "OpenAccess"
 }
 
-/** `RenewClusterKey` derives the cluster key, which clients verify, from another storage DEK. */
+/** `RenewClusterKey` derives a new cluster key from another storage DEK. Clients verify the cluster by it. */
 export type AccessCommand =
   | GrantCommand
   | ClusterKeySeen
@@ -73,7 +73,7 @@ export type AccessCommand =
  * - `NameTaken`: another grant has the same name or the same key.
  * - `TooMany`: the table is full.
  * - `KeyUnknown`: the storage DEK does not exist.
- * - `Refused`: not every member could read the result, or a client still has access.
+ * - `Refused`: some member could not read the resulting state, or a client still has access.
  */
 export type AccessOutcome = {
   readonly _tag: "Applied" | "AlreadySo" | "NameTaken" | "TooMany" | "KeyUnknown" | "Refused"
@@ -117,7 +117,10 @@ export function seen(
   return { access: next, outcome: { _tag: "Applied" } }
 }
 
-/** Runs for every request, so it scans the grants (at most `Limits.grantsMax`) without copying them. */
+/**
+ * Returns the grant with this pin. This function runs for every request, so it does not copy the grants. It
+ * scans at most `Limits.grantsMax` of them.
+ */
 export function grantOf(access: Access, pin: Pin): Grant | undefined {
   for (const grant of access.values()) if (grant.pin === pin) return grant
   return undefined

@@ -1,4 +1,4 @@
-/** The errors of access control: a caller may not make a request, or a change of access was refused. */
+/** The errors of access control: a request was denied, or a change to the grants was refused. */
 import * as Schema from "effect/Schema"
 
 interface Denial {
@@ -24,7 +24,7 @@ const denials = {
     "this cluster has no key-value store: it runs the state machine of a program; send your requests to that program"
 } as const
 
-/** The caller may not make this request. Nothing was done. */
+/** The caller is not allowed to make this request. Nothing was done. */
 export class AccessDenied extends Schema.TaggedError<AccessDenied>()("AccessDenied", {
   reason: Schema.Literals([
     "notProven",

@@ -1,6 +1,6 @@
 /**
  * All session ids and lease ids of one client share a prefix (SPEC §21). The prefix lets a node find and
- * count them, and keeps other clients from using them.
+ * count a client's ids, and keeps other clients from using those ids.
  *
  * Proof: `test/domain/access/Judgement.test.ts`.
  */

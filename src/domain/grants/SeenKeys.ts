@@ -1,10 +1,11 @@
 /**
- * The cluster keys that a client relies on, stored in its grant. They prevent the retirement of a data key
- * while an access file still names the fingerprint derived from it (SPEC §21).
+ * The list of cluster keys that a client relies on, stored in the client's grant. Each cluster key is derived
+ * from a data key. The list prevents the retirement of that data key while an access file still depends on it
+ * (SPEC §21).
  *
- * The list is written only when it changes. A client that keeps its file costs one log entry. A client that
- * uses both an old and a new file costs one entry a day. The key that a client's only file names never counts
- * as unused. Proof: `SeenKeys.test.ts`.
+ * The list is written only when it changes. A client with one access file causes one log entry. A client that
+ * uses both an old and a new file causes one entry a day. If a client has only one file, the key in that file
+ * never counts as unused. Proof: `SeenKeys.test.ts`.
  */
 import type { KeyId } from "../Ids.ts"
 
@@ -23,12 +24,14 @@ export type SeenKeys = ReadonlyArray<SeenKey>
 
 export const certificate = 0 as KeyId
 
-/** A client that used an old key within this time may still need it, although it has a new one too. */
+/** A client that has a new key is assumed to need its old key for this many days after the last use. */
 const quietDaysMin = 7
 
 /** The interval at which each node notes the cluster keys that its open connections use. */
 export const notedEachMillis = 2_000
-/** After this time, every connection that is open now has been noted, and any change is in the state. */
+/**
+ * Within this time, a node has noted every open connection and recorded any change in the replicated state.
+ */
 export const notedWithinMillis = 3 * notedEachMillis
 const dayMillis = 86_400_000
 
@@ -53,9 +56,9 @@ export function withUse(seenKeys: SeenKeys | undefined, use: SeenKey, current: K
 /**
  * Returns true if the use of `usedKeyId` makes `other` obsolete.
  *
- * A client that uses the current key for the first time has a new file, which replaced the old file. If the
- * old file is used again, its key is added again. A client that trusts the certificate does not need a key
- * that it has never used.
+ * A client that uses the current key for the first time has a new access file, which is assumed to replace
+ * the old file. If the old file is used again, its key returns to the list. A client that trusts the
+ * operator's certificate does not need a key that it has never used.
  */
 const isReplaced = (other: SeenKey, usedKeyId: KeyId, current: KeyId): boolean =>
   usedKeyId === current ? other.keyId !== certificate : usedKeyId === certificate && other.day === 0

@@ -2,9 +2,9 @@
  * Limits the bytes that a node buffers for clients: in total, per client and per connection (SPEC §9).
  * Responses and incomplete requests have separate budgets.
  *
- * A reservation waits until there is room. Connections take turns, and none overtakes the connection that has
- * waited longest for the node-wide limit. The limits are never exceeded, every reservation is released, and
- * no connection waits forever. Proof: `ByteBudget.test.ts`.
+ * A reservation waits until enough bytes are free. Connections take turns. When the node-wide limit is
+ * reached, the connection that has waited longest goes first. The limits are never exceeded, every
+ * reservation is released, and no connection waits forever. Proof: `ByteBudget.test.ts`.
  */
 import type { Pin } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
@@ -38,7 +38,7 @@ export class ByteBudget {
   private readonly limits: Limits
   private readonly clientBytesMax: number
   private bytes = 0
-  /** The reserved bytes of each client. Clients without any are absent. */
+  /** The bytes that each client has reserved. A client without a reservation has no entry. */
   private readonly clientUsage = new Map<Pin, number>()
   /** The connections with pending reservations, in the order in which they are served. */
   private readonly turns: Array<ConnectionBudget> = []
@@ -55,7 +55,10 @@ export class ByteBudget {
     return this.bytes
   }
 
-  /** Reserves the bytes and returns true, or returns false and calls `granted` once they are reserved. */
+  /**
+   * Reserves the bytes. Returns true if that succeeded at once. If not, returns false and calls `granted`
+   * when the bytes have been reserved.
+   */
   take(connection: ConnectionBudget, reservation: Reservation): boolean {
     const { bytes } = reservation
     invariant(bytes <= this.limits.connection, "a reservation is within the connection limit")

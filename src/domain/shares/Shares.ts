@@ -2,8 +2,8 @@
  * Limits the resources that clients hold on a node. Each kind of resource has a total limit, and each client
  * gets a share of that limit (SPEC §9).
  *
- * One client cannot use up what the others need, and nothing stays counted after it has ended. Proof:
- * `Shares.test.ts`, `test/security/OneClient.test.ts`.
+ * One client cannot use up the resources that other clients need. A released resource never stays counted.
+ * Proof: `Shares.test.ts`, `test/security/OneClient.test.ts`.
  */
 import type { Pin } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
@@ -16,7 +16,7 @@ export type Load = Readonly<Partial<Record<Held, number>>>
 /** A client with access, identified by its pin. All clients without access count as one holder. */
 export type Holder = Pin | "strangers"
 
-/** A client may hold a quarter of a limit. Strangers together may hold a 64th. */
+/** A client may hold 1/4 of a limit. All clients without access may hold 1/64 of it together. */
 const clientParts = 4
 const strangerParts = 64
 
@@ -31,7 +31,7 @@ const partOf = (max: number, holder: Holder): number =>
 export interface Full {
   readonly held: Held
   readonly max: number
-  /** What this client holds or, if the total limit was reached, what all clients hold. */
+  /** The load of this client. If the total limit was reached, this is the load of all clients instead. */
   readonly taken: Load
 }
 
@@ -45,7 +45,10 @@ export class Shares {
     this.max = max
   }
 
-  /** Counts a load, or returns the limit that it would exceed. The first load of a kind always fits. */
+  /**
+   * Counts a load, or returns the limit that the load would exceed. A load of any size fits if none of that
+   * resource is in use.
+   */
   take(load: Load, holder: Holder | undefined): Full | undefined {
     const holderLoad = holder === undefined ? undefined : (this.holderLoads.get(holder) ?? {})
     for (const held of kinds) {

@@ -1,7 +1,7 @@
 /**
  * Implements a node's administration services for a remote client.
  *
- * The synchronous getters return the last response, and each has a matching effect that fetches a fresh one.
+ * Each synchronous getter returns the last response, and has a matching effect that fetches a new response.
  * Idempotent changes are retried until their outcome is known. Proof:
  * `test/layers/client/AdministrationClient.test.ts`.
  */
@@ -35,7 +35,7 @@ import * as ClientFailure from "./ClientFailure.ts"
 import { ClientWay } from "./ClientWay.ts"
 import * as Idempotent from "./Idempotent.ts"
 
-/** Caches a value. `last` returns it, and `now` fetches it again. */
+/** Caches a value. `last` returns the cached value, and `now` fetches a new value. */
 const cached = <A, E>(first: A, request: Effect.Effect<A, E>) => {
   let last = first
   return {
@@ -93,7 +93,7 @@ const makeEncryption = Effect.gen(function* () {
   const { call, question, untilKnown, way } = yield* makeAsk
   const request = question(call("EncryptionStatus"))
   const status = cached<EncryptionStatus, NotLeader | AccessDenied>(yield* request, request)
-  /** Reads an up-to-date status. The get makes the node wait for a read index first. */
+  /** Reads an up-to-date status. The linearizable get makes the node catch up with the leader first. */
   const latest = question(
     way.ask("always", (node) =>
       Effect.andThen(node.KvGet({ key: Uint8Array.of(0), stale: false }), node.EncryptionStatus())
@@ -136,7 +136,7 @@ interface Failure {
   readonly message: string
 }
 
-/** Keeps the failures of the read index. Any other failure of the get is reported as `NotLeader`. */
+/** Passes on the failures that a wait for the read index can have, and turns any other into `NotLeader`. */
 const toReadIndexFailure = (failure: Failure): ReadRejection | AccessDenied => {
   const isReadIndexFailure =
     failure instanceof AccessDenied ||

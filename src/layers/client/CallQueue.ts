@@ -1,8 +1,9 @@
 /**
- * The bounded queue of a client's calls that wait for a frame. It cuts them into frames of the allowed size.
+ * A bounded queue for the calls that a client has not sent yet. It groups the calls into frames of the
+ * allowed size.
  *
- * Calls leave in order of arrival, retries first. The queue does no I/O. No call is lost, and no call is in
- * two frames at once. Proof: `test/layers/client/CallQueue.test.ts`.
+ * Retries are sent first, and then the other calls in order of arrival. The queue does no I/O. No call is
+ * lost, and no call is in two frames at once. Proof: `test/layers/client/CallQueue.test.ts`.
  */
 import * as KvFrame from "../../domain/api/KvFrame.ts"
 import * as Limits from "../../domain/Limits.ts"
@@ -10,7 +11,7 @@ import * as Limits from "../../domain/Limits.ts"
 export interface QueuedCall {
   /** The size of the call's request. */
   readonly bytes: number
-  /** True if the call must be sent on its own route instead of with other calls. */
+  /** True if the call must be sent as a separate request instead of in a frame with other calls. */
   readonly isAlone: boolean
 }
 
@@ -41,7 +42,7 @@ export class CallQueue<C extends QueuedCall> {
     this.waitingBytes += call.bytes
   }
 
-  /** Queues a call for a retry. The limits do not apply to it. */
+  /** Queues a call for a retry. The queue's limits do not apply to retries. */
   addAgain(call: C): void {
     this.retries.add(call)
     this.waitingBytes += call.bytes
@@ -55,7 +56,8 @@ export class CallQueue<C extends QueuedCall> {
   }
 
   /**
-   * Removes and returns the next frame. It is empty if no call waits, or if `mayGo` rejects the first call.
+   * Removes and returns the calls for the next frame. Returns no calls if the queue is empty, or if `mayGo`
+   * rejects the first call.
    */
   takeFrame(mayGo: (call: C) => boolean = () => true): ReadonlyArray<C> {
     const frame: Array<C> = []

@@ -1,6 +1,6 @@
 /**
- * Translates transport failures into the errors that a node's own services use. A request was either not
- * sent, or sent without a response.
+ * Translates transport failures into the errors that a node's own services use. After a transport failure,
+ * the request either was not sent, or was sent and got no response.
  *
  * A write that may have been applied is never reported as `NotLeader`. Proof:
  * `test/layers/client/ClientFailure.test.ts`.
@@ -27,9 +27,7 @@ const isUnsent = (failure: Failure): failure is Unsent => failure._tag === "Endp
 
 const notLeader = (detail: string) => new NotLeader({ leader: undefined, detail })
 
-/**
- * Translates the failure of a write. `LeaderLost` has leader 0, because a client does not know the leader.
- */
+/** Translates the failure of a write. `LeaderLost.leader` is 0, because a client does not know the leader. */
 export const ofWrite = <F extends Failure>(
   failure: F
 ): Exclude<F, TransportFailure> | NotLeader | LeaderLost => {

@@ -1,4 +1,4 @@
-/** The connections of one client to its nodes, which all services of that client share. */
+/** The connections from one client to its nodes. All services of that client share these connections. */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"

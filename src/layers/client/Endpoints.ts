@@ -1,10 +1,10 @@
 /**
- * Connects a client to a cluster through a list of endpoints. The client uses one responding node. It moves
- * to the next when that node is down, is silent, is stopping, or knows no leader.
+ * Connects a client to a cluster through a list of endpoints. The client uses one node at a time. It moves to
+ * the next node if the current node is down, is silent, is stopping, or knows no leader.
  *
- * A request is sent only to a node that has already responded. A request that may have been applied is sent
- * again only if it changes nothing; the caller of a write learns that the outcome is unknown. With a single
- * endpoint nothing is retried. Proof: `test/layers/client/Endpoints.test.ts`.
+ * A request is sent only to a node that has already responded. A request that may have been applied is resent
+ * only if it changes nothing. A write is not resent in that case, and its caller learns that the outcome is
+ * unknown. With a single endpoint, nothing is retried. Proof: `test/layers/client/Endpoints.test.ts`.
  */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -41,15 +41,16 @@ interface Failure {
   readonly _tag: string
 }
 
-/** Returns true if another node may do better: it may know the leader, or at least respond. */
+/** Returns true if another node might succeed, because that node might be up or might know the leader. */
 const isNodeFailure = (failure: Failure): boolean => {
   const { passes } = FailureMeaning.of(failure)
   return passes === "election" || passes === "node"
 }
 
 /**
- * Returns true if the request should be retried. That includes a cutover, which every node would report. An
- * overload is not retried, because the caller must reduce its load.
+ * Returns true if the request should be retried. A request is retried during a cutover too, although every
+ * node would report the cutover. A request is not retried after an overload, because the caller must reduce
+ * its load.
  */
 const shouldRetry = (failure: Failure, repeat: Repeat): boolean =>
   (isNodeFailure(failure) || FailureMeaning.of(failure).passes === "cutover") &&
@@ -79,7 +80,7 @@ const wayTo = (target: Target.Target, credentials: Credentials | undefined): Soc
     : ClientTls.dialled(credentials, target)
 }
 
-/** Suggests an access file if a plaintext connection was closed, as a node on a public address does. */
+/** Suggests an access file if the node closed a plaintext connection. Nodes on public addresses do that. */
 const hintFor = (
   target: Target.Target,
   credentials: Credentials | undefined,
@@ -132,8 +133,8 @@ const makeConnections = Effect.fnUntraced(function* (
       })
     )
   /**
-   * Returns the first node that responds, starting with the current one. The next node is probed as soon as
-   * the previous probe fails, or in parallel after `patienceMillis`.
+   * Returns a connection to the first node that responds, starting with the current node. The next node is
+   * probed when the previous probe fails or has taken `patienceMillis`, so probes can overlap.
    */
   const firstToAnswer = Effect.gen(function* () {
     const failures: Array<EndpointUnreachable> = []
@@ -191,7 +192,7 @@ function combineFailures(failures: ReadonlyArray<EndpointUnreachable>): Endpoint
   })
 }
 
-/** Fails at once if none of the nodes can be reached; the connections close with the scope. */
+/** Fails at once if none of the nodes can be reached. The connections close with the scope. */
 export const make = Effect.fnUntraced(function* (
   endpoints: ReadonlyArray<Target.Target>,
   { credentials, deadlineMillis = 30_000 }: Options = {}
@@ -210,7 +211,7 @@ export const make = Effect.fnUntraced(function* (
     Effect.flatMap(connected, (connection) => {
       const answer = connection.ask(call)
       if (endpoints.length === 1) return answer
-      // A write that cannot be retried keeps waiting: a late response is better than an unknown outcome.
+      // A write that cannot be retried keeps waiting, because giving up would leave its outcome unknown.
       const response =
         repeat === "ifNotProposed" ? answer : Effect.raceFirst(answer, connection.silence)
       return Effect.tapError(response, (failure) => {
@@ -234,7 +235,7 @@ export const make = Effect.fnUntraced(function* (
 
   return {
     ask,
-    /** Returns the current node's `HOST:PORT`, or `undefined` without a connection or on a Unix socket. */
+    /** Returns the current node's `HOST:PORT`. Returns `undefined` if disconnected or using a Unix socket. */
     endpoint: () => {
       const endpoint = currentConnection()?.endpoint
       return endpoint?.includes("/") === true ? undefined : endpoint

@@ -1,5 +1,6 @@
 /**
- * Passes items from one fiber to another within the same turn, where a queue would add a turn (SPEC §22).
+ * Passes items from one fiber to another within one event-loop turn. A `Queue` would take an extra turn
+ * (SPEC §22).
  *
  * Every item is delivered exactly once, and a failure is delivered only after all earlier items. Proof:
  * `test/layers/client/Handover.test.ts`.
@@ -22,7 +23,7 @@ export class Handover<A, E> {
     this.messagesMax = messagesMax
   }
 
-  /** Adds a message, and returns when there is room for another. */
+  /** Adds a message, and returns when the buffer has room for another message. */
   give(items: ReadonlyArray<A>): Effect.Effect<void> {
     return Effect.suspend(() => {
       if (items.length === 0) return Effect.void

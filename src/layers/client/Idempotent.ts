@@ -2,8 +2,8 @@
  * Retries an idempotent request until its outcome is known or a deadline has passed. Examples are reads and
  * the two requests that enable an envelope (SPEC §12).
  *
- * Never use it for a write without a session. A definite refusal is returned at once, and never hidden by a
- * retry. Proof: `test/layers/client/Idempotent.test.ts`.
+ * Never use this module for a write without a session. A permanent refusal is returned at once, and is never
+ * hidden by a retry. Proof: `test/layers/client/Idempotent.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
@@ -19,7 +19,8 @@ interface Failure {
 }
 
 /**
- * If the retries run out, fails with the last error that left the outcome unknown, or else the last error.
+ * Runs the request with retries. If the deadline passes, fails with the last error that left the outcome
+ * unknown. If there was no such error, fails with the last error.
  */
 export const ask = Effect.fnUntraced(function* <A, E extends Failure>(
   request: Effect.Effect<A, E>,

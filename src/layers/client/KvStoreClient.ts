@@ -1,8 +1,9 @@
 /**
  * Implements a node's `KvStore` service for a remote client.
  *
- * Small calls travel in frames (`Writes`, `Gets`). Ranges and transactions that read use their own routes.
- * Proof: `test/layers/client/KvStoreClient.test.ts`, which runs the suite shared by all `KvStore` layers.
+ * Small calls are sent in frames (`Writes`, `Gets`). Range reads, and transactions with gets, are sent as
+ * separate requests. Proof: `test/layers/client/KvStoreClient.test.ts`, which runs the suite shared by all
+ * `KvStore` layers.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"

@@ -2,8 +2,8 @@
  * Batches and sends a client's calls. The calls of one event-loop turn share a frame. Only a few frames are
  * in flight at a time, so frames grow under load. A call is retried after a pause if that can help.
  *
- * Each call costs only plain bookkeeping, and each frame costs one effect. Every caller gets an answer,
- * whatever happens to its frame or to the client. Proof: `test/layers/client/Writes.test.ts`,
+ * To keep calls cheap, the outbox runs one effect per frame instead of one per call. Every caller gets an
+ * answer, whatever happens to its frame or to the client. Proof: `test/layers/client/Writes.test.ts`,
  * `test/layers/client/Gets.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -50,7 +50,7 @@ export interface Options<F, C extends Outgoing<F>> {
   readonly settle: (call: C, answer: Uint8Array | F | undefined) => number | undefined
   /** Returns true if the call may be sent now. */
   readonly mayGo?: (call: C) => boolean
-  /** Runs when calls are waiting and the first of them may not be sent. */
+  /** Runs when calls are waiting and `mayGo` rejects the first call. */
   readonly stuck?: Effect.Effect<void>
 }
 

@@ -1,5 +1,6 @@
 /**
- * A client for programs without Effect. Its promises reject with the same typed errors.
+ * A client for programs that do not use Effect. Its promises reject with the same typed errors as the Effect
+ * client.
  *
  * Every promise settles, and a closed client does not keep its process alive. Proof:
  * `test/layers/client/PromiseClient.test.ts`.
@@ -99,7 +100,7 @@ export interface Client extends AsyncDisposable {
    */
   readonly watch: (options?: WatchOptions) => AsyncIterable<ChangeSet>
   /**
-   * Runs `use` while holding the named lock, which is granted in order of arrival. If the lock is lost,
+   * Runs `use` while holding the named lock. Callers get the lock in order of arrival. If the lock is lost,
    * `signal` is aborted and the promise rejects.
    */
   readonly withLock: <A>(
@@ -113,7 +114,9 @@ export interface Client extends AsyncDisposable {
   readonly close: () => Promise<void>
 }
 
-/** This is separate from {@link Client}, so that your implementations of `Client` need no further method. */
+/**
+ * Adds `subscribe`. It is a separate interface so that existing implementations of {@link Client} stay valid.
+ */
 export interface SubscribingClient extends Client {
   /** Like `watch`, but resolves once `changes` is guaranteed to include every later write. */
   readonly subscribe: (
@@ -121,7 +124,7 @@ export interface SubscribingClient extends Client {
   ) => Promise<{ readonly firstRevision: Revision; readonly changes: AsyncIterable<ChangeSet> }>
 }
 
-/** Rejects if no node can be reached. */
+/** Connects to the cluster. Rejects if no node can be reached. */
 export async function connect({ access, ...options }: ConnectOptions): Promise<SubscribingClient> {
   const scope = Scope.makeUnsafe()
   const secret = typeof access === "string" ? Redacted.make(access) : access
@@ -163,7 +166,7 @@ export async function connect({ access, ...options }: ConnectOptions): Promise<S
     watch: (selection = {}) => Stream.toAsyncIterable(changes(watchOf(selection))),
     subscribe: async (selection = {}) => {
       const watch = watchOf(selection)
-      // The cluster keeps the changes, so the caller has nothing to close until it iterates.
+      // The watch can be closed here and reopened on iteration, because the cluster keeps the changes.
       const start = Effect.provideContext(Effect.scoped(SealogWatch.subscribe(watch)), context)
       const { firstRevision: from } = await run(start, selection)
       return { firstRevision: from, changes: Stream.toAsyncIterable(changes({ ...watch, from })) }

@@ -2,9 +2,9 @@
  * A low-level client that reaches a cluster through one or several of its nodes. Every failure is typed.
  *
  * Sizes are checked before sending, because a frame above the server's limit breaks the connection for every
- * later call. A write that may have been applied is never sent again: after `ConnectionLost`, only the caller
- * knows whether a retry is safe. Use `SealogClient` for safe retries of writes. Proof:
- * `test/layers/rpc/RpcSocket.test.ts`, `test/layers/client/Endpoints.test.ts`.
+ * later call. A write that may have been applied is never resent, because only the caller knows whether a
+ * retry is safe. Use `SealogClient` to retry writes safely. Proof: `test/layers/rpc/RpcSocket.test.ts`,
+ * `test/layers/client/Endpoints.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
@@ -26,8 +26,8 @@ import * as Endpoints from "./Endpoints.ts"
 export type { CallFailure } from "./Endpoints.ts"
 
 /**
- * Connects to the first node that responds, allowing three seconds for each, or fails. The connections close
- * with the scope. With several endpoints, the client keeps working while any of them is up.
+ * Connects to the first node that responds, or fails. Each node gets three seconds. The connections close
+ * with the scope. With several endpoints, the client keeps working while any of the nodes is up.
  */
 export const connect = Effect.fnUntraced(function* (
   endpoints: Target.Target | ReadonlyArray<Target.Target>,
@@ -46,9 +46,9 @@ export const clientOf = ({ ask, endpoint }: Way) => {
   const call = Calls.make({ ask })
   return {
     call,
-    /** Returns the current node's `HOST:PORT`, or `undefined` without a connection or on a Unix socket. */
+    /** Returns the current node's `HOST:PORT`. Returns `undefined` if disconnected or using a Unix socket. */
     endpoint,
-    /** Streams a snapshot file to `take`. The next piece follows once `take` has finished with the last. */
+    /** Streams a snapshot file to `take`, one piece at a time. Each piece waits for the previous `take`. */
     saveSnapshot: <E>(take: (piece: Uint8Array) => Effect.Effect<void, E>) =>
       ask("never", (rpc) => Stream.runForEach(rpc.SnapshotSave(), take)),
     ...keysBy(call),
@@ -57,7 +57,7 @@ export const clientOf = ({ ask, endpoint }: Way) => {
   }
 }
 
-/** Sends nothing if there is a refusal, because an oversized request would break the connection. */
+/** Fails with `refusal`, if it is set, and sends nothing. An oversized request would break the connection. */
 const unlessRefused = <Refusal, A, E, R>(
   refusal: Refusal | undefined,
   answer: Effect.Effect<A, E, R>
@@ -87,7 +87,10 @@ const keysBy = (call: Calls.Call) => ({
     const answer = unlessRefused(Txn.keyRefusalOf(key), call("KvGet", { key, stale }))
     return Effect.map(answer, ({ found }) => found)
   },
-  /** Reads one page, whose continuation leads to the next. The read is linearizable unless `stale` is set. */
+  /**
+   * Reads one page. Pass its continuation to read the next page. The read is linearizable unless `stale` is
+   * set.
+   */
   range: ({ continuation, limit, span, stale = false }: RangeOptions) => {
     const query = { span, limit, stale }
     return unlessRefused(
@@ -107,7 +110,7 @@ const keysBy = (call: Calls.Call) => ({
 const stateBy = (call: Calls.Call) => ({
   /** The status of the responding node. */
   status: call("AdminStatus"),
-  /** The status of the other members that the node can reach. The first releases do not support it. */
+  /** The status of the other members that the node can reach. The earliest releases lack this request. */
   statusSurvey: call("StatusSurvey"),
   nodeReport: call("NodeReport"),
   encryptionStatus: call("EncryptionStatus"),
@@ -133,7 +136,7 @@ const membersBy = (call: Calls.Call) => ({
     Effect.map(call("AccessRenewKey", { keyId }), ({ fingerprint }) => fingerprint),
   /** Reads all data of every member, which can take a long time. */
   clusterAudit: call("ClusterAudit"),
-  /** `begin` is the first bytes of a snapshot file. */
+  /** `begin` holds the first bytes of a snapshot file. */
   proveSnapshot: (begin: Uint8Array) => call("SnapshotProve", { begin }),
   scrubPlan: (again: boolean) => call("ScrubPlan", { again }),
   /** Returns when the member has scrubbed its files. */
@@ -141,9 +144,9 @@ const membersBy = (call: Calls.Call) => ({
   members: call("MemberList"),
   addMember: ({ address, learner, nodeName }: AddRequest) =>
     call("MemberAdd", { nodeName, learner, address: Endpoint.format(address) }),
-  /** The invitation is valid at the responding node. */
+  /** Creates an invitation that only the responding node accepts. */
   inviteMember: call("MemberInvite"),
-  /** Works only at the socket in the node's data directory. */
+  /** Works only over the Unix socket in the node's data directory. */
   acceptMember: (nodeName: NodeName, id?: MemberId) =>
     call("MemberAccept", id === undefined ? { nodeName } : { nodeName, id }),
   promoteMember: (nodeName: NodeName) => call("MemberPromote", { nodeName }),

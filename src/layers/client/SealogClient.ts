@@ -1,8 +1,8 @@
 /**
  * The client for programs without an embedded node. It provides the services of a node over the network.
  *
- * This module never loads native code, and never prints a secret with the options. Two clients never share
- * services. Proof: `test/layers/client/SealogClient.test.ts`, `test/package/Client.test.ts`.
+ * This module never loads native code, and printing the options never reveals a secret. Two clients never
+ * share services. Proof: `test/layers/client/SealogClient.test.ts`, `test/package/Client.test.ts`.
  */
 import * as Config from "effect/Config"
 import * as Data from "effect/Data"
@@ -33,11 +33,13 @@ import * as WatchClient from "./WatchClient.ts"
 
 export interface Options {
   /**
-   * The `HOST:PORT` of nodes, or the path of the file SOCKET in a node's data directory. Optional if
-   * `access` is given, because an access file lists the nodes.
+   * The nodes to connect to. Each is a `HOST:PORT`, or the path of the Unix socket `SOCKET` in a node's data
+   * directory. You can omit this option if you pass `access`, because an access file lists the nodes.
    */
   readonly endpoints?: ReadonlyArray<string> | undefined
-  /** The content of a file from `sealog access add`. Required on any machine other than a node's own. */
+  /**
+   * The content of a file from `sealog access add`. Required unless the client runs on the node's machine.
+   */
   readonly access?: Redacted.Redacted<string> | undefined
   /** How long a request is retried through elections and lost connections. Default: 30 s. */
   readonly deadline?: Duration.Input | undefined
@@ -50,7 +52,7 @@ const problems = {
   noEndpoint: "no node was named; pass `endpoints` or `access`"
 } as const
 
-/** No node was contacted. */
+/** The client's options are invalid. No node was contacted. */
 export class ClientOptionsInvalid extends Data.TaggedError("ClientOptionsInvalid")<{
   readonly reason: keyof typeof problems
 }> {
@@ -81,7 +83,7 @@ const decodeOptions = Effect.fnUntraced(function* ({
   ...others
 }: Options): Effect.fn.Return<ClientWay.Options, ClientOptionsInvalid> {
   const invalid = (reason: ClientOptionsInvalid["reason"]) => new ClientOptionsInvalid({ reason })
-  // Not an error: a program may pass an object that has options of its own too.
+  // Unknown options are only logged, because a program may pass an object that also holds its own options.
   const unknownNames = Object.keys(others).join(", ")
   if (unknownNames !== "") {
     yield* Effect.logWarning(
@@ -110,8 +112,8 @@ const decodeOptions = Effect.fnUntraced(function* ({
 const spans = Layer.merge(ServiceSpans.administration, ServiceSpans.store)
 
 /**
- * Builds every part of the client afresh. Effect builds a layer once per program, and most parts are
- * constants. If they were shared, a second client would write to the cluster of the first.
+ * Builds a client that shares no layers with other clients. By default, Effect builds each layer only once
+ * per program. With shared layers, a second client would write to the first client's cluster.
  */
 export const layerWithWay = (options: Options): Layer.Layer<Services, StartFailure> => {
   const client = spans.pipe(
@@ -129,7 +131,7 @@ export const layerWithWay = (options: Options): Layer.Layer<Services, StartFailu
   return Layer.suspend(() => Layer.fresh(client))
 }
 
-/** Connects to the first node that answers, within some seconds, or fails. */
+/** Connects to the first node that answers. Fails after a few seconds if no node answers. */
 export const layer: (options: Options) => Layer.Layer<Services, StartFailure> = layerWithWay
 
 /** Like {@link layer}, with options from the program's configuration. */

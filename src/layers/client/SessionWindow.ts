@@ -1,9 +1,9 @@
 /**
- * Tracks the open sequences of one session: those that are assigned to a write and not yet answered
- * (SPEC §7).
+ * Tracks the open sequences of one session. A sequence is open while its write waits for an answer (SPEC §7).
  *
- * A sequence is never assigned 64 or more above an open sequence. Otherwise the results in between could make
- * the node forget the result of the open one. Proof: `test/layers/client/SessionWindow.test.ts`.
+ * A new sequence is always less than 64 above the oldest open sequence. With a larger gap, newer results
+ * could make the node forget the result of the oldest open write. Proof:
+ * `test/layers/client/SessionWindow.test.ts`.
  */
 import { invariant } from "../../domain/Invariant.ts"
 import * as Limits from "../../domain/Limits.ts"
@@ -23,7 +23,7 @@ export class SessionWindow {
     this.sessionId = sessionId
   }
 
-  /** Opens and returns the next sequence, or returns `undefined` while the sequence 64 below it is open. */
+  /** Opens and returns the next sequence. Returns `undefined` if `sequence - 64` is still open. */
   next(): SessionSequence | undefined {
     const sequence = this.lastSequence + 1
     if (this.open[sequence % openMax] === true) return undefined

@@ -1,10 +1,10 @@
 /**
- * Manages the sessions of a client (SPEC §7). A session is opened when a write needs one, and another when
- * all are full, up to a limit. The sessions are closed when the client ends.
+ * Manages the sessions of a client (SPEC §7). The first write opens a session. The client opens more
+ * sessions, up to a limit, when all existing sessions are full. The sessions are closed when the client ends.
  *
- * If the response to an open request is lost, the retry uses a new id. A late request can then only open a
- * session that is never used. A write is never sent before its session is known to be open, because a late
- * open request could recreate the session and let the write apply twice. Proof:
+ * If the response to `KvOpenSession` is lost, the retry uses a new session id. If the first request arrives
+ * late, it only opens a session that is never used. A write is never sent before its session is known to be
+ * open, because a late `KvOpenSession` could recreate the session and let the write apply twice. Proof:
  * `test/layers/client/Sessions.test.ts`, `test/layers/client/Writes.test.ts`.
  */
 import { randomBytes } from "node:crypto"
@@ -18,7 +18,7 @@ import type { Failed } from "./WriteCall.ts"
 
 /** Each session allows 64 writes in flight. */
 const sessionsMax = 16
-/** After a failure to open a session, the client makes do with its existing sessions for this long. */
+/** After a session fails to open, the client uses only its existing sessions for this long. */
 const backOffMillis = 10_000
 /** How long a closing client waits for its sessions to close. */
 const closingMillisMax = 1_000
@@ -27,7 +27,7 @@ export interface Options<F extends Failed> {
   readonly open: (sessionId: SessionId) => Effect.Effect<void, F>
   readonly close: (sessionId: SessionId) => Effect.Effect<void, unknown>
   readonly deadlineMillis: number
-  /** If true, an open request is also retried after a temporary refusal that certainly changed nothing. */
+  /** If true, `open` is also retried after a temporary failure that certainly changed nothing. */
   readonly isPatient: boolean
   /** Called when a session has opened, so blocked writes can be sent. */
   readonly opened: () => void
@@ -80,7 +80,7 @@ export const make = Effect.fnUntraced(function* <F extends Failed>(options: Opti
     }).pipe(
       Effect.interruptible,
       Effect.timeoutOption(closingMillisMax),
-      // This also ignores the defect from a node of an earlier release, which does not know the request.
+      // This also ignores the defect that an earlier release returns because it lacks `KvCloseSession`.
       Effect.ignoreCause
     )
   )

@@ -2,8 +2,9 @@
  * Implements the `Watch` service for a remote client. A watch moves from node to node without missing or
  * repeating a change (SPEC §22).
  *
- * The client tracks the last revision that it received, including marks without changes, and resumes from
- * there. Proof: `test/contracts/Watch.ts`, `test/e2e/Watch.test.ts`.
+ * The client tracks the last revision that it received, including the revisions of empty change sets. On
+ * another node, the watch resumes after that revision. Proof: `test/contracts/Watch.ts`,
+ * `test/e2e/Watch.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -20,7 +21,7 @@ import { Handover } from "./Handover.ts"
 import * as Idempotent from "./Idempotent.ts"
 import * as Pauses from "./Pauses.ts"
 
-/** The maximum number of buffered messages. The node sends no more until the consumer takes them. */
+/** The maximum number of buffered messages. When the buffer is full, the node waits for the consumer. */
 const messagesMax = 2
 
 /** If `isPatient` is set, a watch that has received a response survives outages of any length. */
@@ -28,7 +29,7 @@ const make = Effect.fnUntraced(function* ({ isPatient }: { readonly isPatient: b
   const { deadlineMillis, way } = yield* ClientWay
   const call = Calls.make(way)
 
-  /** Feeds `handover` from one node after another, until the watch fails for good. */
+  /** Passes changes to `handover`, and switches nodes as needed, until the watch fails permanently. */
   const feed = ({ from, span }: WatchOptions, handover: Handover<ChangeSet, WatchFailure>) => {
     let nextRevision = from
     let hasResponse = false
@@ -46,7 +47,7 @@ const make = Effect.fnUntraced(function* ({ isPatient }: { readonly isPatient: b
         })
       )
     })
-    // The retry deadline starts again after each node that has responded.
+    // The retry deadline is reset whenever the watch loses a node that had responded.
     const watchAcrossNodes: Effect.Effect<void, WatchFailure> = Effect.suspend(() =>
       Effect.flatMap(Pauses.until(deadlineMillis), (schedule) =>
         attempt.pipe(

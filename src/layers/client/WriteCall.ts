@@ -1,10 +1,10 @@
 /**
- * The state of one client write, from the call until its caller is answered. It decides what follows each
- * failure (SPEC §7).
+ * The state of one client write, from the call until the caller gets its answer. This state decides whether a
+ * failed write is retried (SPEC §7).
  *
- * The write is retried with the same sequence until it is answered or its deadline has passed. After an
- * attempt that may have been applied, the write never gets another sequence, and its caller is never told
- * that nothing happened. Proof: `test/layers/client/Writes.test.ts`.
+ * The write is retried with the same sequence until it is answered or its deadline has passed. Once an
+ * attempt may have been applied, the write never gets another sequence, and never fails with an error that
+ * says that nothing happened. Proof: `test/layers/client/Writes.test.ts`.
  */
 import { WriteOutcomeUnknown } from "../../domain/api/Errors.ts"
 import * as FailureMeaning from "../../domain/api/FailureMeaning.ts"
@@ -20,12 +20,12 @@ export interface Failed {
   readonly message: string
 }
 
-/** The maximum number of sessions that one write tries. If each expires at once, another will not help. */
+/** The maximum number of sessions that one write tries. If each expires immediately, more would not help. */
 const sessionsMax = 3
 
 /**
- * `again` retries with the same sequence. `anew` retries in another session: the old one is gone, and the
- * write was never applied.
+ * What to do after a failure. `again` retries with the same sequence. `anew` retries in another session,
+ * because the old session is gone and the write was never applied.
  */
 export type Next<F> = "again" | "anew" | { readonly failure: F | WriteOutcomeUnknown }
 
@@ -35,7 +35,7 @@ export interface Attempts {
   readonly now: number
   /** The pause before the next attempt. */
   readonly pauseMillis: number
-  /** If true, the write is also retried after a temporary failure that certainly did not apply it. */
+  /** If true, the write is also retried after a temporary failure that guarantees it was not applied. */
   readonly isPatient: boolean
 }
 
@@ -72,7 +72,7 @@ export class WriteCall<F extends Failed> implements KvFrame.Write, QueuedCall {
     return this.content.length
   }
 
-  /** True once the caller has stopped waiting. The write is then not retried. */
+  /** True once the caller has stopped waiting. An abandoned write is not retried. */
   get isAbandoned(): boolean {
     return this.answer === undefined
   }
@@ -91,13 +91,13 @@ export class WriteCall<F extends Failed> implements KvFrame.Write, QueuedCall {
     return true
   }
 
-  /** Closes this write's sequence in its window. */
+  /** Releases this write's sequence, so that the session's window can advance. */
   leave(): void {
     if (this.session !== undefined) this.window?.close(this.session)
     this.window = undefined
   }
 
-  /** Detaches the write from an expired session, so that it waits for another. Returns the old window. */
+  /** Detaches the write from an expired session, so that it can get a new session. Returns the old window. */
   renew(): SessionWindow {
     const { window } = this
     invariant(window !== undefined, "the client replaces only a session that it manages")

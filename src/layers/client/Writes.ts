@@ -1,9 +1,9 @@
 /**
  * Sends a client's writes. No write is applied twice, whatever happens to connections and leaders (SPEC §7).
  *
- * Each write has a sequence in the caller's session or in one of the client's, and keeps it across retries. A
- * write is never sent before its session is known to be open. Proof: `test/layers/client/Writes.test.ts`,
- * `test/e2e/SessionClients.test.ts`.
+ * Each write gets a sequence number, and keeps that number across retries. The sequence belongs to the
+ * caller's session, or to a session that the client manages. A write is never sent before its session is
+ * known to be open. Proof: `test/layers/client/Writes.test.ts`, `test/e2e/SessionClients.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import { RequestDied, type WriteOutcomeUnknown } from "../../domain/api/Errors.ts"
@@ -21,7 +21,7 @@ import { WriteCall } from "./WriteCall.ts"
 export interface Options {
   /** How long one write is retried. It is tried at least once. */
   readonly deadlineMillis: number
-  /** If true, a write is also retried after a temporary failure that certainly did not apply it. */
+  /** If true, a write is also retried after a temporary failure that guarantees it was not applied. */
   readonly isPatient: boolean
 }
 

@@ -1,6 +1,6 @@
 /**
- * `AccessAdmin` on any member: changes are forwarded to the leader, and reads stay local (SPEC §9, §21).
- * Proof: `test/e2e/Access.test.ts`.
+ * Provides `AccessAdmin` on any member. Changes are forwarded to the leader, and reads run on this node
+ * (SPEC §9, §21). Proof: `test/e2e/Access.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"

@@ -1,5 +1,5 @@
 /**
- * Asks the leader for the plan of a scrub, and each member to scrub its own files (SPEC §18).
+ * Asks the leader to plan a scrub, and asks each member to scrub its own files (SPEC §18).
  *
  * A member that does not answer never counts as clean. A member that runs an earlier release is reported as
  * outdated, not as a bug. Proof: `test/layers/front/ClusterScrub.test.ts`, `test/e2e/Scrub.test.ts`.
@@ -30,7 +30,7 @@ const unansweredOf = (failure: { readonly message: string }) =>
     ? ({ reason: "outdated" } as const)
     : ({ reason: "silent", detail: failure.message } as const)
 
-/** How often the plan is retried for a lagging member. The pauses add up to one survey time-out. */
+/** How many times planning is retried if a member lags. The pauses add up to one survey time-out. */
 const catchUpRetries = 4
 
 const make = Effect.gen(function* () {
@@ -58,7 +58,10 @@ const make = Effect.gen(function* () {
       })
     )
   })
-  /** Retries while members only lag: they may catch up, and a new leader does not know their progress yet. */
+  /**
+   * Retries if lagging members are the only obstacle. They may catch up soon, or a new leader might not know
+   * their progress yet.
+   */
   const planWithRetries = (again: boolean) =>
     Effect.retry(planOnce(again), {
       while: (refusal) =>

@@ -1,10 +1,10 @@
 /**
- * `Cutover` on any member: the leader runs the whole cutover, and the call waits out an election. A second
- * cutover is rejected at once (SPEC §9, §12, §13).
+ * Provides `Cutover` on any member. The leader runs the whole cutover, and a call waits out an election.
+ * While a cutover runs, a second cutover is rejected at once (SPEC §9, §12, §13).
  *
- * If the caller goes away, only its wait ends; the leader continues by the release rule. A lost leader is
- * reported as `CutoverOutcomeUnknown`, because its marker may already be in the logs of other members.
- * Proof: `test/layers/front/Forwarding.test.ts`, `CutoverCluster.test.ts`.
+ * If the caller disconnects, the leader continues the cutover under the release rule of SPEC §12. If the
+ * leader is lost, the call fails with `CutoverOutcomeUnknown`, because the cutover marker may already be in
+ * the logs of other members. Proof: `test/layers/front/Forwarding.test.ts`, `CutoverCluster.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"

@@ -1,5 +1,5 @@
 /**
- * `EncryptionAdmin` on any member: changes are forwarded to the leader and wait out an election
+ * Provides `EncryptionAdmin` on any member. Changes are forwarded to the leader, and wait out an election
  * (SPEC §9, §13). The status comes from this node.
  *
  * An idempotent change is retried until its outcome is known. A retry never rotates a second DEK. Proof:
@@ -31,7 +31,7 @@ const make = Effect.gen(function* () {
     addSlot: (slot) => leader("SlotAdd", { slot }, admin.addSlot(slot)),
     removeSlots: (names) => leader("SlotsRemove", { names }, admin.removeSlots(names)),
     rotateDek: Effect.fnUntraced(function* ({ purpose, ...options }) {
-      // All attempts name the same key, so that a retry cannot rotate its successor.
+      // All attempts name the same key to replace, so that a retry cannot also rotate the new key.
       const replaces = options.replaces ?? (yield* activeDek(purpose))
       const request = { purpose, replaces }
       return yield* leader("RotateDek", request, admin.rotateDek(request)).pipe(

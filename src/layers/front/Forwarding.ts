@@ -1,9 +1,9 @@
 /**
  * Forwards a request to the leader if this node is not the leader (SPEC §9).
  *
- * The leader admits, counts, seals and proposes the request; this node only relays it. A forwarded request is
- * never forwarded again. This module never retries either: after `LeaderLost`, the caller decides.
- * Proof: `test/layers/front/Forwarding.test.ts`.
+ * The leader admits, counts, seals and proposes the request. This node only relays it. A forwarded request is
+ * never forwarded again. This module never retries, so after `LeaderLost` the caller decides whether to
+ * retry. Proof: `test/layers/front/Forwarding.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import type { RpcClientError } from "effect/rpc/RpcClientError"
@@ -38,10 +38,13 @@ export const makeUnlessRemoved = Effect.map(
 
 /** How often a pending request checks that the leader has not changed. */
 const pollMillis = 250
-/** How long a deposed leader that is still reachable gets to report the outcome of its requests. */
+/** How long to keep waiting for an answer from the old leader after a new leader has been elected. */
 const deposedMillisMax = 500
 
-/** Fails at the time limit, or once another member leads: the only sign that the leader was cut off. */
+/**
+ * Fails at the time limit, or when another member has become the leader. A new leader is the only sign that
+ * the old leader was cut off.
+ */
 const failWhenLost = Effect.fnUntraced(function* (
   node: NodeStatus["Service"],
   leader: MemberId,

@@ -1,9 +1,9 @@
 /**
- * Adds invited nodes to the cluster, with the same request to the leader that an operator sends (SPEC §15).
+ * Adds invited nodes to the cluster. It sends the leader the same request as `sealog member add` (SPEC §15).
  *
- * If that fails, the node introduces itself again, which starts a new attempt. A node that dies while joining
- * does not block the others. A node is not added if its inviter has lost the right to add members. Proof:
- * `test/e2e/Invited.test.ts`, `test/e2e/Access.test.ts`.
+ * If the request fails, the invited node introduces itself again, which starts a new attempt. A node that
+ * dies while joining does not block other nodes. A node is not added if the caller that invited it has lost
+ * the permission to add members. Proof: `test/e2e/Invited.test.ts`, `test/e2e/Access.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -15,7 +15,7 @@ import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 import { judge, refusalFails, whileAllowed } from "../rpc/OnBehalf.ts"
 
-/** Retries while the learner catches up. Each attempt waits half a minute by default. */
+/** The maximum number of retries while the learner catches up. Each attempt waits 30 s by default. */
 const catchUpRetriesMax = 120
 
 const make = Effect.gen(function* () {
@@ -23,7 +23,7 @@ const make = Effect.gen(function* () {
   const { current } = yield* AccessAdmin
   const { next } = yield* Invitations
   const { report } = yield* Telemetry
-  /** Bounded by the number of open invitations. */
+  /** The nodes that are being added. The number of open invitations bounds this set. */
   const inProgress = new Set<Incarnation>()
   let lastReportedDetail = ""
   const admit = ({ introduction, invitedBy, isIn, isNotIn }: Guest) => {

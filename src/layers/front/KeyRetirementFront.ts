@@ -1,6 +1,6 @@
 /**
- * `KeyRetirement` on any member. The leader retires a DEK only after every member has audited its own files
- * and found nothing sealed under that key (SPEC §18).
+ * Provides `KeyRetirement` on any member. The leader retires a DEK only after every member has audited its
+ * own files and found nothing sealed under that key (SPEC §18).
  *
  * A key is never retired while data needs it, so a member that does not answer blocks the retirement.
  * Proof: `test/e2e/RetireDek.test.ts`.
@@ -23,7 +23,7 @@ import * as Routes from "./Routes.ts"
 const countOf = ({ sealed }: SealCount, keyId: KeyId): number =>
   sealed.find((key) => key.keyId === keyId)?.count ?? 0
 
-/** Returns every place where the key is still needed, or may be. */
+/** Returns every place that still needs the key, or that could not be checked. */
 export const placesOf = (
   { isConfirmed, members }: ClusterAudit,
   keyId: KeyId
@@ -48,7 +48,7 @@ const make = Effect.gen(function* () {
   const retireHere = Effect.fnUntraced(function* (keyId: KeyId, options: RetireOptions) {
     const { leader, role } = node.read()
     if (role !== "Leader") return yield* new NotLeader({ leader })
-    // Checked first: the survey is slow, and an active key cannot be retired whatever the survey finds.
+    // Check this first, because the survey is slow and an active key can never be retired.
     yield* own.requireReplaced(keyId)
     const places = placesOf(yield* survey.read, keyId)
     if (places.length > 0) return yield* new DekNeeded({ keyId, places })

@@ -1,10 +1,10 @@
 /**
- * `KvStore` on any member: writes and sessions are forwarded to the leader, and temporary rejections are
- * retried (SPEC §9, §13).
+ * Provides `KvStore` on any member. Writes and sessions are forwarded to the leader, and temporary rejections
+ * are retried (SPEC §9, §13).
  *
- * Reads stay local; the read index makes them linearizable on a follower. {@link Patience} never retries a
- * write that could then be applied twice.
- * Proof: `test/layers/front/Forwarding.test.ts`, `test/layers/node/Sealog.test.ts`.
+ * Reads run on this node. The read index makes them linearizable even on a follower. {@link Patience} never
+ * retries a write if the retry could apply the write twice. Proof: `test/layers/front/Forwarding.test.ts`,
+ * `test/layers/node/Sealog.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -59,7 +59,7 @@ const make = Effect.gen(function* () {
 
 type WriteAll = Together["writeAll"]
 
-/** Makes one attempt: tries the writes locally, then sends those that need the leader to it in one frame. */
+/** Tries the writes once on this node, and forwards those that need the leader in one frame. */
 const makeWriteAll =
   (writeHere: WriteAll, orAtLeader: Effect.Success<ReturnType<typeof Forwarding.make>>): WriteAll =>
   (writes, judge) =>
@@ -78,7 +78,7 @@ const makeWriteAll =
       return Effect.andThen(
         fill(allowed, writeHere),
         Effect.suspend(() => {
-          // This includes `NotLeader` without a leader, to which a removed member adds its explanation.
+          // Include `NotLeader` errors that name no leader, so that a removed member can add its explanation.
           const elsewhere = placesOf((answer) => answer instanceof NotLeader)
           const refusals = elsewhere.map((place) => answers[place])
           const refusal = refusals.find(Forwarding.isElsewhere) ?? refusals[0]

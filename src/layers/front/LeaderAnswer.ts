@@ -1,9 +1,10 @@
 /**
  * Translates the outcome of a forwarded request for the original caller.
  *
- * The leader's rejection of the request passes through unchanged. A failure of the connection or of the
- * leader itself becomes `LeaderLost` or `NotLeader`, because the caller did not address that node. Proof:
- * `test/contracts/MemberConnection.ts`, `test/layers/front/FramesForwarded.test.ts`.
+ * If the leader rejects the request, the rejection passes through unchanged. If the connection or the leader
+ * itself fails, the error becomes `LeaderLost` or `NotLeader`, because the caller did not send its request to
+ * the leader's node. Proof: `test/contracts/MemberConnection.ts`,
+ * `test/layers/front/FramesForwarded.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import type { RpcClientError } from "effect/rpc/RpcClientError"
@@ -20,7 +21,7 @@ import type { AccessDenied } from "../../domain/grants/Errors.ts"
 import type { MemberId } from "../../domain/Ids.ts"
 import type { Ask, AskFailure, MemberConnection } from "../../services/front/MemberConnection.ts"
 
-/** Means that nothing was sent, or that the addressee is not the leader. A retry is safe. */
+/** This error means that nothing was sent, or that the addressee is not the leader. A retry is safe. */
 const noLeader = new NotLeader({ leader: undefined })
 
 type ForwardingFailure = AskFailure | NodeStopped | NotLeader
@@ -28,8 +29,8 @@ type ForwardingFailure = AskFailure | NodeStopped | NotLeader
 /**
  * Sends a request to the leader, once. Interrupting this effect interrupts the request at the leader.
  *
- * Fails with a `NotLeader` that names no leader if nothing was sent, or if that member does not lead either.
- * Fails with `LeaderLost` if the request was sent and no answer came.
+ * If nothing was sent, or if the addressee is not the leader, fails with a `NotLeader` that names no leader.
+ * If the request was sent and no answer came, fails with `LeaderLost`.
  */
 export const ask = <A, E>(
   connection: MemberConnection["Service"],
@@ -42,7 +43,7 @@ export const ask = <A, E>(
 
 type Rejection<E> = Exclude<E, RpcClientError | AccessDenied>
 
-/** Translates the answer to one call of a frame in the same way. */
+/** Translates the answer to one call of a frame, as {@link ask} does for a whole request. */
 export const ofCall = (leader: MemberId, answer: KvFrame.Answer): KvFrame.Answer =>
   isForwardingFailure(answer) ? translate(leader, answer) : answer
 

@@ -1,5 +1,6 @@
 /**
- * `Leases` on any member: every call is forwarded to the leader, and is safe to repeat (SPEC §9, §23).
+ * Provides `Leases` on any member. Every call is forwarded to the leader, and is safe to repeat (SPEC §9,
+ * §23).
  *
  * Proof: `test/e2e/Leases.test.ts`.
  */

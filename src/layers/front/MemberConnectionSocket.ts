@@ -1,9 +1,10 @@
 /**
  * `MemberConnection` over RPC, with one connection per member that all requests share.
  *
- * The connection goes to the member's peer port, where both nodes authenticate with their keys. Without pins
- * it goes to the client endpoint that the member last announced. Another node may have that endpoint by now,
- * so each request names its addressee, and any other node rejects it.
+ * The connection goes to the member's peer port, where both nodes authenticate with their keys. If the
+ * members have no pinned keys, it goes to the client endpoint that the member last announced. Another node
+ * may have taken over that endpoint, so each request names its addressee, and any other node rejects the
+ * request.
  *
  * A request is never resent after its answer was lost, and never sent to an unresponsive node. The number of
  * connections is bounded, and a connection to a node that is gone is dropped. Proof:
@@ -25,11 +26,14 @@ import * as SocketDial from "../socket/Dial.ts"
 import * as PeerRequests from "../socket/PeerRequests.ts"
 import * as RpcConnection from "../wire/Connection.ts"
 
-/** Far more than a cluster has members, so reaching this limit points to another problem. */
+/** This limit is far above the size of any cluster, so reaching it indicates another problem. */
 const connectionsMax = 64
-/** A member that does not answer a ping within this time is not sent the request. */
+/** A request is sent only if the member answers a ping within this time. */
 const answerMillisMax = 1_000
-/** Four unanswered pings take longer than an election, so the cluster has a new leader by then. */
+/**
+ * The ping interval. A member counts as silent after four unanswered pings, which is long enough for the
+ * cluster to elect a new leader.
+ */
 const pingMillis = 1_000
 /** How long an unused connection stays open. */
 const idleMillis = 60_000
@@ -54,7 +58,7 @@ const make = Effect.gen(function* () {
   })
 })
 
-/** Fails unless the member is known to be responsive, or proves it within `answerMillisMax`. */
+/** Fails unless the member has responded recently or responds within `answerMillisMax`. */
 const requireResponsive = ({ answers, endpoint }: RpcConnection.RpcConnection) =>
   RunningClock.timeoutOrElse(answers, {
     duration: answerMillisMax,
@@ -125,8 +129,9 @@ const makeConnections = Effect.fnUntraced(function* (
       })
     )
   /**
-   * Whether the connection is open and still matches the member's address and both keys. If it does not, the
-   * next request opens a new connection, while requests in flight finish on the old connection.
+   * Returns true if the connection is open, and the member's address and the keys of both nodes are
+   * unchanged. If not, the next request opens a new connection. Requests in flight finish on the old
+   * connection.
    */
   const isCurrent = (member: MemberId, { connection, way }: Link) => {
     const currentWay = wayOf(member)

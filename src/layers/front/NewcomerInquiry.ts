@@ -1,9 +1,9 @@
 /**
- * Asks other members about a newcomer, over their authenticated peer ports (SPEC §9).
+ * Asks other members whether an unknown node is a member, over their authenticated peer ports (SPEC §9).
  *
- * A member of an earlier release lacks this RPC, so its list of members is used instead. That list can
- * confirm a member but cannot prove a removal, because the newcomer may be newer than the list.
- * Proof: `test/layers/front/NewcomerInquiry.test.ts`.
+ * A member that runs an earlier release lacks `MemberStanding`, so its member list is used instead. That list
+ * can confirm a membership but cannot prove a removal, because the node may have joined after the list last
+ * changed. Proof: `test/layers/front/NewcomerInquiry.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"

@@ -60,12 +60,12 @@ const administrationOver = Layer.mergeAll(
   KeyRetirementFront.layer
 ).pipe(Layer.provideMerge(AuditSurveyLive.layer), Layer.merge(EncryptionSurveyLive.layer))
 
-/** Wraps a node's services, and reaches the other members by `connection`. `More` is wrapped as well. */
+/** Wraps a node's services, including those in `More`. `connection` is used to reach the other members. */
 export type FrontOver<More> = <R>(
   connection: Layer.Layer<MemberConnection, never, R>
 ) => Layer.Layer<Front | More | Replica, never, Administration | More | Needs | R | Replica>
 
-/** The front of a node with any state machine. */
+/** Adds retries and forwarding to a node with any state machine. */
 export const replicaOver: FrontOver<never> = (connection) =>
   Layer.provide(Layer.merge(administrationOver, ReplicaFront.layerOver), connection)
 
@@ -74,9 +74,9 @@ export type Store = KvStore | Leases | Watch
 
 const storeOver = Layer.mergeAll(KvStoreFront.layer, WatchFront.layer, LeasesFront.layer)
 
-/** The front of a node with the key-value store. */
+/** Adds retries and forwarding to a node with the key-value store. */
 export const layerOver: FrontOver<Store> = (connection) =>
   Layer.merge(replicaOver(connection), Layer.provide(storeOver, connection))
 
-/** {@link layerOver} with sockets. */
+/** Like {@link layerOver}, and reaches the other members over sockets. */
 export const layer = layerOver(MemberConnectionSocket.layer)

@@ -3,10 +3,11 @@
  * (SPEC §9, §10, §13).
  *
  * A request is retried only if `domain/api/FailureMeaning` says that nothing was applied, so no write is
- * applied twice. `untilKnown` and `acrossLeaders` also retry unknown outcomes, and are only for idempotent
- * requests. A later rejection never hides that an earlier attempt may have been applied: the caller would
- * conclude that nothing happened, and send a new request.
- * Proof: `test/layers/front/Patience.test.ts`.
+ * applied twice. The exceptions are `untilKnown` and `acrossLeaders`. They also retry unknown outcomes, so
+ * use them only for idempotent requests.
+ *
+ * A later rejection never hides that an earlier attempt may have been applied. If it did, the caller would
+ * conclude that nothing happened, and would send a new request. Proof: `test/layers/front/Patience.test.ts`.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -36,7 +37,7 @@ interface Failure {
 const isFailure = (answer: unknown): answer is Failure => answer instanceof Error
 
 const pauseMillisMax = 50
-/** The first attempts only yield to other fibers, because an in-memory node gets ready in zero time. */
+/** The first retries yield instead of sleeping, because an in-memory node gets ready without time passing. */
 const yieldsMax = 32
 
 const pause = (attempt: number): Effect.Effect<void> =>
@@ -45,8 +46,9 @@ const pause = (attempt: number): Effect.Effect<void> =>
     : Effect.sleep(Math.min(2 ** (attempt - yieldsMax), pauseMillisMax))
 
 /**
- * Retries until `NodeConfig.proposalTimeoutMillis` have passed or a rejection is permanent, and then returns
- * that rejection. If an earlier attempt may have been applied, returns its error unless a later one succeeds.
+ * Returns the retry policies. Each policy retries until `NodeConfig.proposalTimeoutMillis` have passed or a
+ * rejection is permanent, and then returns the last rejection. If an earlier attempt may have been applied
+ * and no retry succeeds, the policy returns that attempt's error instead.
  */
 export const make = Effect.gen(function* () {
   const clock = yield* Clock.Clock
@@ -54,7 +56,9 @@ export const make = Effect.gen(function* () {
   const { proposalTimeoutMillis } = yield* NodeConfig
   const now = () => RunningClock.nowMillisUnsafe(clock)
 
-  /** Waits until a retry may succeed: for the barrier to open if it is closed, and otherwise for a pause. */
+  /**
+   * Waits before a retry. If a cutover has closed the barrier, waits until it opens. If not, pauses briefly.
+   */
   const awaitRetry = (refusal: unknown, attempt: number) => {
     const isHeldOff = refusal instanceof CutoverInFlight && barrier.state().isClosed
     return isHeldOff ? barrier.opened : pause(attempt)

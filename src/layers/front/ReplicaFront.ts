@@ -1,8 +1,8 @@
 /**
- * `Replica` on any member, for an embedding program: proposals are forwarded to the leader, and temporary
- * rejections are retried (SPEC §9, §13).
+ * Provides `Replica` to an embedding program on any member. Proposals are forwarded to the leader, and
+ * temporary rejections are retried (SPEC §9, §13).
  *
- * Reads stay local; the read index makes them linearizable on a follower. Proof:
+ * Reads run on this node. The read index makes them linearizable even on a follower. Proof:
  * `test/layers/requests/Replica.test.ts`, `test/layers/node/MemberMemory.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -45,7 +45,7 @@ export const layerOver: Layer.Layer<Replica, never, MemberConnection | Needs> = 
   make
 )
 
-/** {@link layerOver} with sockets. */
+/** Like {@link layerOver}, and reaches the other members over sockets. */
 export const layer: Layer.Layer<Replica, never, Needs | Transport> = Layer.provide(
   layerOver,
   MemberConnectionSocket.layer

@@ -33,10 +33,13 @@ const send = <T extends LeaderTag>(leader: Member, tag: T, payload: PayloadOf<T>
   (leader[tag] as unknown as (payload: PayloadOf<T>) => Sent<T>)(payload)
 type Sent<T extends Tag> = Effect.Effect<SuccessOf<T>, FailureOf<T> | RpcClientError>
 
-/** For each kind of operation, the sum of the time-outs that the leader may go through before it answers. */
+/**
+ * The longest wait for the leader's answer, by kind of operation. Each is the sum of the leader's time-outs.
+ */
 const answerMillisMax = (settings: NodeSettings): Readonly<Record<Takes, number>> => {
   const { capabilityTimeoutMillis, proposalTimeoutMillis, surveyTimeoutMillis } = settings
-  // The leader waits for its turn, the latest configuration, the gate, a registration and the change.
+  // The leader waits for its turn, the latest configuration, the capability check, a writer registration, and
+  // the change itself.
   const change = 5 * proposalTimeoutMillis + capabilityTimeoutMillis
   return {
     // The leader waits for its turn, and then for the proposal.
@@ -81,10 +84,10 @@ export const make = Effect.gen(function* () {
 
   return {
     orAtLeader,
-    /** Runs an operation at this node. A removed member rejects it instead of waiting. */
+    /** Runs an operation on this node. A removed member rejects the operation instead of waiting. */
     here: <A, E, R>(tag: Exclude<Tag, LeaderTag>, request: Effect.Effect<A, E, R>) =>
       waits[operations[tag].waitsFor](unlessRemoved(request)),
-    /** Runs `here` if this node is the leader, and otherwise sends the operation to the leader. */
+    /** Runs the effect `here` if this node is the leader, and otherwise sends the operation to the leader. */
     leader: <T extends LeaderTag, A, E>(
       tag: T,
       payload: PayloadOf<T>,

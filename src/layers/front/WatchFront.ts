@@ -1,6 +1,7 @@
 /**
- * `Watch` on any member. Before a watch starts, this layer waits out an election and asks the leader to keep
- * the history. It renews that request for as long as this node has watchers (SPEC §9, §22).
+ * Provides `Watch` on any member. Before a watch starts, this layer waits out an election and asks the leader
+ * to keep the history of changes. The layer renews that request for as long as this node has watchers
+ * (SPEC §9, §22).
  *
  * Proof: `test/contracts/Watch.ts`, `test/e2e/Watch.test.ts`.
  */
@@ -15,7 +16,9 @@ import { Replica } from "../../services/requests/Replica.ts"
 import { Watch } from "../../services/requests/Watch.ts"
 import * as Routes from "./Routes.ts"
 
-/** How often the request is renewed within `historyIdleMillis`, after which the history is dropped. */
+/**
+ * The number of renewals per `historyIdleMillis`. The history is dropped after that long without a renewal.
+ */
 const renewals = 4
 
 const make = Effect.gen(function* () {
@@ -53,7 +56,8 @@ const make = Effect.gen(function* () {
       Stream.unwrap(
         Effect.gen(function* () {
           yield* Effect.catchTag(keep({}), "HistoryBytesOutOfRange", Effect.die)
-          // This node must have applied that request, and writes acknowledged earlier must not appear as new.
+          // Catch up, so that this node has applied the `keep` request and does not deliver earlier writes as
+          // new changes.
           yield* caughtUp
           yield* countWatcher
           return watch.changes(options)

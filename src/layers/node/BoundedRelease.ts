@@ -1,5 +1,5 @@
 /**
- * Builds a layer that is abandoned if it does not close in time (SPEC §9).
+ * Builds a layer whose release has a time limit. After the limit, the shutdown moves on (SPEC §9).
  *
  * A shutdown releases one layer after another and waits for each. A connection that never closes must not
  * keep the stores from closing. Proof: `test/layers/node/BoundedRelease.test.ts`.

@@ -73,8 +73,9 @@ export interface Options {
   /** Limits and time-outs, such as `{ proposalTimeout: "2 seconds" }`. Omitted settings use the default. */
   readonly settings?: NodeSettingsInput | undefined
   /**
-   * Encrypts a new cluster before its first write, if the program provides a KEK; every later start needs
-   * that KEK. Otherwise the cluster stays in plaintext until `EncryptionAdmin` and `Cutover` encrypt it.
+   * If true, and if the program provides a KEK, a new cluster is encrypted before its first write. Every
+   * later start needs that KEK. Without this option, the cluster stays in plaintext until you encrypt it with
+   * `EncryptionAdmin` and `Cutover`.
    */
   readonly beginSealed?: boolean | undefined
 }
@@ -87,8 +88,8 @@ export interface LmdbOptions extends Options {
 
 /** A node in memory. */
 export interface MemoryOptions extends Options {
-  /** The disk outlives the layer: build another layer on it to reopen the node. */
+  /** The disk outlives the layer. To reopen the node, build another layer on the same disk. */
   readonly disk: MemoryDisk
-  /** The source of key ids, keys and identities. The default is the operating system. */
+  /** The source of randomness for key ids, keys and identities. The default is the operating system. */
   readonly csprng?: Layer.Layer<Csprng> | undefined
 }

@@ -1,6 +1,6 @@
 /**
- * The option that every assembly of a node takes: whether the node runs the program's own state machine or
- * the key-value store. This file has all the layers in which the two kinds differ.
+ * Selects whether a node runs the program's own state machine or the key-value store. Every assembly of a
+ * node takes this option. This file contains all the layers that differ between the two kinds.
  *
  * Proof: `test/layers/node/Sealog.test.ts`, `test/layers/ServiceSpans.test.ts`.
  */
@@ -17,15 +17,17 @@ import * as KvStoreNone from "../requests/KvStoreNone.ts"
 import * as StateMachineKv from "../requests/StateMachineKv.ts"
 import * as ServiceSpans from "../ServiceSpans.ts"
 
-/** `Machine` and `Store` are the services that the kind adds below and above the replica. */
+/**
+ * `Machine` is the service that the kind provides to the replica. `Store` is what it builds on the replica.
+ */
 export interface MachineKind<Machine, Store> {
   readonly machine: Layer.Layer<Machine>
   readonly store: Layer.Layer<Store, never, Layer.Services<typeof KvServices.layer>>
-  /** Rejects the RPCs of the services that `store` lacks. Only a node that serves RPCs needs it. */
+  /** Rejects the RPCs for services that `store` lacks. Only a node that serves RPCs needs this layer. */
   readonly missingStore: Layer.Layer<Exclude<NodeFront.Store, Store>>
   /** Wraps the node's services with forwarding and retries. */
   readonly frontOver: NodeFront.FrontOver<Store>
-  /** Wraps the services that the embedding program calls with spans, and adds `Leadership`. */
+  /** Adds tracing spans to the services that the embedding program calls, and provides `Leadership`. */
   readonly program: Layer.Layer<
     Layer.Success<typeof program> | Exclude<Store, Leases>,
     never,

@@ -51,26 +51,39 @@ export type StartFailure =
   | PeerListenRefused
   | WayIn.Refusal
 
-/** Addresses are `HOST:PORT`. A directory that is already in a cluster needs no `bootstrap` or `join`. */
+/**
+ * Addresses are `HOST:PORT`. `bootstrap` and `join` are not needed once the directory belongs to a cluster.
+ */
 export interface Options extends Sealog.LmdbOptions {
   /** The names and peer addresses of the nodes that found the cluster. Give each node the same list. */
   readonly bootstrap?: Readonly<Record<string, string>> | undefined
-  /** The path of a file with a secret that all founding nodes share. Required across several machines. */
+  /**
+   * The path of a file with a secret that all founding nodes share. Required if they run on several machines.
+   */
   readonly bootstrapSecret?: string | undefined
-  /** The line that `sealog member invite` printed for this node. On one machine, a peer address works too. */
+  /**
+   * The line that `sealog member invite` printed for this node. If the whole cluster runs on one machine, you
+   * can pass a member's peer address instead.
+   */
   readonly join?: string | Redacted.Redacted | undefined
-  /** The address at which to listen for other members, if it differs from the one in `bootstrap`. */
+  /**
+   * The address on which to listen for other members, if it differs from this node's address in `bootstrap`.
+   */
   readonly peerListen?: string | undefined
-  /** The address at which other members reach this node, if it differs from the one that it listens at. */
+  /** The address at which other members reach this node, if it differs from the listening address. */
   readonly peerAdvertise?: string | undefined
   /**
-   * The address at which to serve clients. Without it, the node serves only other members and its operator,
-   * and a member with a loopback peer address listens on any free loopback port.
+   * The address on which to serve clients. If you omit it and the peer address is a loopback address, the
+   * node picks a free loopback port. With any other peer address, the node serves only other members and its
+   * operator.
    */
   readonly listen?: string | undefined
   /** The address at which clients reach this node, if it differs from `listen`. */
   readonly advertise?: string | undefined
-  /** PEM files for clients that do not pin the cluster key. They are reloaded when they change. */
+  /**
+   * The PEM files of a certificate, for clients that do not verify the cluster by its fingerprint. The files
+   * are reloaded when they change.
+   */
   readonly tls?: CertificateFile.Paths | undefined
 }
 
@@ -86,7 +99,9 @@ export const layerKv = (
 ): Layer.Layer<Services | Sealog.Store, StartFailure, KekProvider> =>
   openMember(options, (member) => onLmdb(MachineKind.kv, member))
 
-/** {@link layer}, with options that are read from the configuration: `Config.String("DATA")`. */
+/**
+ * Like {@link layer}, but reads the options from the configuration, for example with `Config.String("DATA")`.
+ */
 export const layerConfig = (
   options: Config.Wrap<Options>
 ): Layer.Layer<Services, StartFailure | Config.ConfigError, StateMachine | KekProvider> =>
@@ -101,20 +116,20 @@ export const layerKvConfig = (
 /** A member in memory. */
 export interface MemoryOptions extends Sealog.Options {
   readonly cluster: MemoryCluster
-  /** The source of key ids, keys and identities. The default is the operating system. */
+  /** The source of randomness for key ids, keys and identities. The default is the operating system. */
   readonly csprng?: Layer.Layer<Csprng> | undefined
 }
 
 /**
- * The memory twin of {@link layer}: the same guards and failures, no files, no sockets and no real time. An
- * election needs time to pass, so a test must advance its clock.
+ * The in-memory version of {@link layer}. It has the same guards and failures, but uses no files, sockets or
+ * real time. A test must advance its clock for an election to happen.
  */
 export const layerMemory = (
   options: MemoryOptions
 ): Layer.Layer<Services, Sealog.StartFailure, StateMachine | KekProvider> =>
   MemberMemory.layer(MachineKind.custom, options)
 
-/** The memory twin of {@link layerKv}. */
+/** The in-memory version of {@link layerKv}. */
 export const layerKvMemory = (
   options: MemoryOptions
 ): Layer.Layer<Services | Sealog.Store, Sealog.StartFailure, KekProvider> =>
@@ -131,7 +146,7 @@ const onLmdb = <Machine, Store>(
     Layer.provideMerge(Node.layerMember(kind, member))
   )
 
-/** Builds a member together with its front. */
+/** Builds a member together with its retries and forwarding (`NodeFront`). */
 type Assembly<A, E, R> = (member: Node.MemberOptions<WayInError>) => Layer.Layer<A, E, R>
 
 type WayInError = Layer.Error<Effect.Success<ReturnType<typeof WayIn.peersOf>>["admission"]>
@@ -163,9 +178,12 @@ const openMember = <A, E, R>(options: Options, assembly: Assembly<A, E, R>) =>
     })
   ).pipe(Node.isolatedAs(options))
 
-/** Members on one machine may have no keys. They then forward requests to client endpoints, and need one. */
-const defaultListenOf = ({ given, listed }: PeerAddressLive.Options) => {
-  const address = given ?? listed
+/**
+ * Returns a default client address for a member with a loopback peer address. Such members might have no
+ * keys, and members without keys forward requests to each other's client addresses.
+ */
+const defaultListenOf = (peerAddress: PeerAddressLive.Options) => {
+  const address = peerAddress.given ?? peerAddress.listed
   const isLocal = address !== undefined && Endpoint.isLoopback(address)
   return isLocal ? { host: "127.0.0.1", port: 0 } : undefined
 }

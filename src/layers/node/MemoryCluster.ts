@@ -1,9 +1,8 @@
 /**
  * A cluster in one process, for tests. The members communicate through this object, which holds their disks.
  *
- * It outlives the members: build a member's layer again, and the member resumes from its disk. It has no
- * clock of its own. Proof:
- * `test/layers/node/MemberMemory.test.ts`.
+ * The cluster object outlives its members. If you build a member's layer again, the member resumes from its
+ * disk. The cluster has no clock of its own. Proof: `test/layers/node/MemberMemory.test.ts`.
  */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -129,7 +128,7 @@ export class MemoryCluster {
           const newcomer = { ...node, hasKek, pin, address: this.addressOf(node.nodeName) }
           this.introduced.set(node.nodeName, newcomer)
           const admission = this.founders.includes(node.nodeName)
-            ? this.found(newcomer, csprng)
+            ? this.foundCluster(newcomer, csprng)
             : this.join(newcomer)
           // While it waits, the node answers capability checks, as a joining node does on its peer port.
           const answering = this.network.answers(node.nodeName, capabilityOf(node))
@@ -145,7 +144,7 @@ export class MemoryCluster {
     })
   )
 
-  /** Logs at once, since a test clock may never advance. */
+  /** Logs what the node is waiting for. It logs at once, because a test clock might never advance. */
   private logWait(nodeName: NodeName): Effect.Effect<void> {
     const isFounder = this.founders.includes(nodeName)
     const missing = this.founders.filter((name) => !this.introduced.has(name))
@@ -159,7 +158,7 @@ export class MemoryCluster {
   }
 
   /** Founds the cluster when the last founder has arrived. The first founder writes the first entries. */
-  private found({ nodeName }: Newcomer, csprng: Csprng["Service"]): Effect.Effect<Admitted> {
+  private foundCluster({ nodeName }: Newcomer, csprng: Csprng["Service"]): Effect.Effect<Admitted> {
     const all = this.founders.flatMap((name) => this.introduced.get(name) ?? [])
     if (all.length === this.founders.length) {
       const clusterId = csprng.bytes(16).toString("hex") as ClusterId

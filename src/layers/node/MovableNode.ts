@@ -28,7 +28,7 @@ import * as SharedNode from "./SharedNode.ts"
 
 const { groupId } = Node
 
-/** With `sealing`, a directory in plaintext opens, but its log moves only after the cutover. */
+/** If `sealing` is set, a plaintext directory still opens, but its log can move only after the cutover. */
 export interface Options extends Sealog.LmdbOptions, Pick<SharedNode.Options, "sealing"> {}
 
 const inDirectory = ({ sealing, ...options }: Options) =>

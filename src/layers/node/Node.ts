@@ -1,5 +1,5 @@
 /**
- * The assemblies of a node: the layers that `sealog serve` runs and that an embedding program composes.
+ * Assembles the layers of a node. `sealog serve` and programs that embed a node both use these assemblies.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -75,18 +75,18 @@ import * as NodeStatusLive from "./NodeStatusLive.ts"
 
 export const groupId = 0 as GroupId
 
-/** Reserves address space, not disk space: the files grow as they are written. */
+/** The map size reserves address space, not disk space. The files grow as they are written. */
 export const mapSizeBytes = 64 * 1024 * Limits.mebibyte
 
 /**
  * Keeps a node from sharing its layers with another node. Effect memoizes layers by identity, and most layers
- * of a node are constants, so a second node would otherwise get the first node's engine and log. The node as
- * a whole is still built only once, however often the same layer is provided.
+ * of a node are constants. Without this wrapper, a second node would get the first node's engine and log. The
+ * node as a whole is still built only once, even if its layer is provided several times.
  */
 export const isolated = <A, E, R>(node: Layer.Layer<A, E, R>): Layer.Layer<A, E, R> =>
   Layer.suspend(() => Layer.fresh(node))
 
-/** Like {@link isolated}, and also provides the node's name and whether a new cluster begins sealed. */
+/** Like {@link isolated}, and also provides the options `nodeName` and `beginSealed` as services. */
 export const isolatedAs =
   ({ beginSealed = false, nodeName }: Named) =>
   <A, E, R>(node: Layer.Layer<A, E, R>): Layer.Layer<A, E, R> =>
@@ -109,7 +109,7 @@ const openingOf = (options: Named) =>
 type Engine = typeof RaftEngineLive.layer
 type Compaction = ReturnType<typeof LogCompactionLive.layer>
 
-/** The engine and the compaction for one kind of log. `Need` is what that kind requires in addition. */
+/** The engine and the compaction for one kind of log. `Need` lists the extra services that they require. */
 export interface LogParts<Need> {
   readonly engine: Layer.Layer<RaftEngine, Layer.Error<Engine>, Layer.Services<Engine> | Need>
   readonly compaction: Layer.Layer<
@@ -119,18 +119,18 @@ export interface LogParts<Need> {
   >
 }
 
-/** For a log on the node's own disk. */
+/** The engine and the compaction for a log on the node's own disk. */
 export const ownLog: LogParts<never> = {
   engine: RaftEngineLive.layer,
   compaction: LogCompactionLive.layer({ groupId })
 }
 
 /**
- * The layers start from the last line to the first, and shut down in the opposite order.
+ * Assembles a node. The layer on the last line starts first and shuts down last.
  *
- * Requires a state machine, the stores, the settings, a CSPRNG and the {@link NodeParts}. Every guard of
- * SPEC §17 is in a layer below the peers, so all guards pass before a port is opened. The exception is a new
- * directory that founds a cluster: it listens first, when there is nothing to guard yet.
+ * Requires a state machine, the stores, the settings, a CSPRNG and the {@link NodeParts}. Every start-up
+ * guard of SPEC §17 runs before the `peers` layer, so all guards pass before a port is opened. The exception
+ * is a new directory that founds a cluster. Its node listens first, because it has no data to check yet.
  */
 const assemble = <Peers, PeersError, PeersNeed, OpeningError, OpeningNeed, LogNeed>({
   log,
@@ -177,8 +177,8 @@ const assemble = <Peers, PeersError, PeersNeed, OpeningError, OpeningNeed, LogNe
 type Peers = Transport | MemberChallenge
 
 /**
- * Everything above the stores and the transport, for any state machine and any kind of log. Requires the
- * stores, a transport, an admission, the state machine and the {@link NodeParts}.
+ * All layers of a node except the stores and the transport, for any state machine and any kind of log.
+ * Requires the stores, a transport, an admission, the state machine and the {@link NodeParts}.
  */
 export const replicaOn = <Need>(options: Named, log: LogParts<Need>) =>
   assemble({ ...options, log, opening: openingOf(options), peers: MemberChallengeNone.layer })
@@ -187,7 +187,7 @@ export const replicaOn = <Need>(options: Named, log: LogParts<Need>) =>
 export const replica = (options: Named) =>
   replicaOn(options, ownLog).pipe(Layer.provideMerge(NodeParts.layer))
 
-/** A replica whose state machine is the key-value store, with that store as a service. */
+/** A replica that runs the key-value store as its state machine, and provides the store's services. */
 export const replicaKv = (options: Named) => MachineKind.around(MachineKind.kv, replica(options))
 
 /** {@link replica} with a `peers` layer that depends on this node's identity and applied state. */
@@ -206,7 +206,7 @@ export const replayed = Layer.effectDiscard(Effect.flatMap(RaftEngine, (engine) 
 
 type LogOptions = Pick<LogEnvironmentLmdb.Options, "mayBeMoved" | "over">
 
-/** The log opens first, because it records which generation of the state belongs to it. */
+/** The log opens first, because it records which generation of the state to open. */
 const environments = (space?: StateStoreLmdb.Space, logOptions: LogOptions = {}) => {
   const options = { groupId, mapSizeBytes }
   const log = { ...options, ...logOptions, shortage: space?.shortage }
@@ -226,7 +226,7 @@ export const stores = (options: { readonly directory: string } & LogOptions) =>
     Layer.provideMerge(DataDirectoryLock.layer(options))
   )
 
-/** Only the environments and the lock, for callers that only read. This also works on a full disk. */
+/** Opens only the LMDB environments and the lock, for read-only callers. This works even on a full disk. */
 export const storesOffline = (options: { readonly directory: string }) =>
   environments().pipe(Layer.provide(DataDirectoryLock.layer(options)))
 
@@ -236,7 +236,10 @@ export interface Peering<E> {
   readonly admission: Layer.Layer<Admission, E, Csprng | Keystore | NodeConfig | Telemetry>
   /** The peer address options from the command line. */
   readonly address: PeerAddressLive.Options
-  /** Derived from the bootstrap secret. Another founding node may still present it after the founding. */
+  /**
+   * The key derived from the bootstrap secret. Another founding node may still present this key after the
+   * cluster has been founded.
+   */
   readonly joinKey?: JoinKey | undefined
   /** The `HOST:PORT` at which the node serves clients. The node contacts no peer until this is known. */
   readonly clientEndpoint: Effect.Effect<string | undefined>
@@ -287,7 +290,7 @@ const member = <E>(options: MemberOptions<E>) =>
         opening: openingOf(options).pipe(Layer.provide(options.admission))
       })
     ),
-    // Above the parts, because a sealed node key is opened with the keystore.
+    // This layer depends on the `NodeParts`, because it needs the keystore to decrypt a sealed node key.
     Layer.provideMerge(NodeIdentityFile.layer(options))
   )
 
@@ -302,7 +305,7 @@ const foundation = <E>(options: MemberOptions<E>) =>
     Layer.provideMerge(Layer.mergeAll(CsprngNode.layer, NodeConfigLive.layerOf(options.settings)))
   )
 
-/** A member of a cluster, on LMDB in one directory; requires a state machine and the {@link NodeParts}. */
+/** A member of a cluster, on LMDB in one directory. Requires a state machine and the {@link NodeParts}. */
 export const layerMemberWithParts = <E>(options: MemberOptions<E>) =>
   member(options).pipe(Layer.provideMerge(foundation(options)), isolatedAs(options))
 
@@ -335,6 +338,8 @@ const withoutPeers = (
 export const layer = (options: Named & { readonly directory: string }) =>
   withoutPeers(options, TransportNone.layer)
 
-/** A member whose peers are gone: it applies the entries that it has, and never leads. */
+/**
+ * A member that is cut off from its peers. It applies the entries in its log, and never becomes the leader.
+ */
 export const layerCutOff = (options: Named & { readonly directory: string }) =>
   withoutPeers(options, TransportNone.cutOff)

@@ -1,8 +1,8 @@
 /**
- * The settings of a node: the defaults, some of which an embedder or a test replaces.
+ * The default settings of a node, and the layers with which an embedding program or a test overrides them.
  *
- * A duration is never read as a different time than it says, and is never infinite.
- * Proof: `test/layers/node/NodeConfigLive.test.ts`.
+ * A duration is never misread as a different length of time, and an infinite duration is rejected. Proof:
+ * `test/layers/node/NodeConfigLive.test.ts`.
  */
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
@@ -85,7 +85,7 @@ export const layerOf = (
     })
   )
 
-/** Returns the settings with every duration in milliseconds, and without those that are `undefined`. */
+/** Converts every duration in the settings to milliseconds, and drops the settings that are `undefined`. */
 export function inMillis(
   settings: NodeSettingsInput
 ): Result.Result<Partial<NodeSettings>, SettingRefused> {

@@ -12,7 +12,9 @@ import { exitCode } from "../../domain/engine/Halt.ts"
 import { unwrapFenced } from "../../domain/log/Errors.ts"
 import type { EngineFailure } from "../../services/engine/EngineFailure.ts"
 
-/** A cause that is not a known failure: a bug in the node, or in a layer that the program has provided. */
+/**
+ * A halt that no known failure explains. It is a bug in the node, or in a layer that the program provides.
+ */
 export class NodeBug extends Schema.TaggedError<NodeBug>()("NodeBug", {
   cause: Schema.Defect()
 }) {
@@ -25,7 +27,8 @@ export class NodeBug extends Schema.TaggedError<NodeBug>()("NodeBug", {
 export type HaltReason = EngineFailure | NodeBug | SharedLogFenced
 
 /**
- * The node has stopped permanently; `reason` says why. After you fix the cause, a restart resumes the work.
+ * The node has stopped, and will not recover by itself. `reason` says why. Fix the cause and restart the
+ * node.
  *
  * `Effect.catchReason("NodeHalted", "RaftUnwrapFailed", …)` catches one reason and lets the others propagate.
  * `Effect.unwrapReason("NodeHalted")` replaces this error with its reason, for use with `Effect.catchTag`.
@@ -49,7 +52,7 @@ export class NodeHalted extends Schema.TaggedError<NodeHalted>()("NodeHalted", {
 const sentenceOf = (cause: unknown): string =>
   cause instanceof Error ? cause.message : String(cause)
 
-/** A record, so that the compiler reports a missing tag. */
+/** This is a record instead of a list, so that the compiler reports a missing tag. */
 const engineFailures: Readonly<Record<EngineFailure["_tag"], true>> = {
   ApplyFailed: true,
   EncryptionApplyFailed: true,

@@ -18,20 +18,23 @@ interface Options {
   readonly beginSealed?: boolean | undefined
 }
 
-/** The options of all kinds of node. */
+/** The option names that any kind of node accepts. */
 const names = new Set([
   ...["nodeName", "settings", "beginSealed", "directory", "disk", "cluster", "csprng"],
   ...["bootstrap", "bootstrapSecret", "join", "peerListen", "peerAdvertise"],
   ...["listen", "advertise", "tls"]
 ])
 
-/** For assemblies in which a part uses the name before {@link layer} is built. */
+/** Checks only the node name. Use it if a layer needs the name before {@link layer} is built. */
 export const checkName = ({ nodeName }: Options): Effect.Effect<void, SettingRefused> =>
   Schema.is(NodeName)(nodeName)
     ? Effect.void
     : Effect.fail(invalid("nodeName", "1 to 64 letters, digits, dots, hyphens or underscores"))
 
-/** An unknown option is only logged: a program may pass an object that has options of its own too. */
+/**
+ * Checks the options. Unknown options are only logged, because a program may pass an object that also holds
+ * its own options.
+ */
 export const check = Effect.fnUntraced(function* (options: Options) {
   yield* checkName(options)
   if (typeof (options.beginSealed ?? false) !== "boolean") {

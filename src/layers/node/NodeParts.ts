@@ -2,9 +2,9 @@
  * The four parts of a node that a program can replace: the keystore, the quiescence barrier, the wrap flag
  * and the sidecar. A node either uses the defaults of {@link layer}, or requires the parts from the program.
  *
- * Two nodes, or two openings of one node, must never share a part. One node's flag would make the other
- * node's log reject every write, and one node's barrier would count the other node's writes.
- * Proof: `test/layers/node/NodeParts.test.ts`.
+ * Two nodes must never share a part, and a reopened node needs new parts too. With a shared wrap flag, one
+ * node could make the other node's log reject every write. A shared barrier would count the writes of both
+ * nodes. Proof: `test/layers/node/NodeParts.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -31,7 +31,10 @@ export const layer: Layer.Layer<NodeParts, KekUnavailable, Csprng | KekProvider>
   WrapFlagLive.layer
 )
 
-/** The parts that some node has used. They stay here after it closes, because they hold its state. */
+/**
+ * The parts that any node has used. A part stays here after its node closes, because it holds that node's
+ * state.
+ */
 const usedParts = new WeakSet<object>()
 
 const claimParts = Effect.gen(function* () {
@@ -45,7 +48,7 @@ const claimParts = Effect.gen(function* () {
   for (const part of parts) usedParts.add(part)
 })
 
-/** In the same order as `parts`. */
+/** The names of the parts, in the same order as `parts` in `claimParts`. */
 const names = ["keystore", "quiescence barrier", "sidecar", "wrap flag"] as const
 
 /** Each node builds this layer first, so that it cannot start with a part of another node. */

@@ -100,14 +100,15 @@ const makeUnready = Effect.gen(function* () {
   const transport = yield* Transport
   const { memberId } = yield* Opening
   const { proposalTimeoutMillis: patienceMillis } = yield* NodeConfig
-  /** Returns the rejections of this node by its peers, but not its own rejections of them. */
+  /** Returns the rejections that this node has received from its peers, not those that it has sent. */
   const refusals = () =>
     transport
       .connections()
       .flatMap(({ refusal }) => (refusal?.memberId === memberId ? [refusal] : []))
   /**
-   * A node that was offline during its removal has not applied it, and learns of it from a peer's rejection.
-   * That is reliable, because a peer does not answer `notAMember` to a node newer than its own configuration.
+   * A node that was offline when it was removed has not applied its removal. It learns of the removal when a
+   * peer rejects it with `notAMember`. That rejection is reliable, because a peer never sends it to a node
+   * that joined after the peer's latest configuration.
    */
   const wasRemoved = () =>
     engine.isRemoved() || refusals().some(({ reason }) => reason === "notAMember")

@@ -1,10 +1,10 @@
 /**
- * The layers of `Sealog` for a program that brings its own inner parts. They require the keystore, the
- * barrier, the wrap flag and the sidecar, which the layers of `Sealog` provide themselves.
+ * Variants of the `Sealog` layers for a program that provides its own keystore, barrier, wrap flag and
+ * sidecar. The `Sealog` layers create these four parts themselves.
  *
- * The assembly, its guards and its failures are otherwise the same. The node always uses the parts that you
- * provide, and never a default instead.
- * Proof: `test/layers/node/NodeParts.test.ts`, `test/examples/OwnParts.test.ts`.
+ * Everything else is the same as in `Sealog`, including the start-up guards and the failures. The node always
+ * uses the parts that you provide, and never falls back to a default. Proof:
+ * `test/layers/node/NodeParts.test.ts`, `test/examples/OwnParts.test.ts`.
  */
 import * as Layer from "effect/Layer"
 import type { StateMachine } from "../../services/requests/StateMachine.ts"
@@ -40,13 +40,15 @@ export const layerKv = (
 ): Layer.Layer<Services | Store, StartFailure, NodeParts> =>
   ownKv(options, Node.ownLog).pipe(Layer.provide(onLmdb(options)), Node.isolatedAs(options))
 
-/** The memory twin of {@link layer}. `csprng` does not affect the keystore, which you build beforehand. */
+/**
+ * The in-memory version of {@link layer}. `csprng` does not affect the keystore, which you build yourself.
+ */
 export const layerMemory = (
   options: MemoryOptions
 ): Layer.Layer<Services, StartFailure, NodeParts | StateMachine> =>
   own(options, Node.ownLog).pipe(Layer.provide(inMemory(options)), Node.isolatedAs(options))
 
-/** The memory twin of {@link layerKv}. */
+/** The in-memory version of {@link layerKv}. */
 export const layerKvMemory = (
   options: MemoryOptions
 ): Layer.Layer<Services | Store, StartFailure, NodeParts> =>
@@ -60,7 +62,7 @@ export const own = <Need>(options: Pick<Options, "nodeName">, log: Node.LogParts
 export const ownKv = <Need>(options: Pick<Options, "nodeName">, log: Node.LogParts<Need>) =>
   assemble(MachineKind.kv, options, log)
 
-/** The program's calls pass through the same front as RPC requests, so they are retried in the same way. */
+/** The program's calls pass through `NodeFront`, so they are retried in the same way as RPC requests. */
 const assemble = <Machine, Store, Need>(
   kind: MachineKind.MachineKind<Machine, Store>,
   options: Pick<Options, "nodeName">,

@@ -2,8 +2,8 @@
  * A node to embed in a program: the same assembly as `sealog serve`, with a narrower type.
  *
  * A program that uses {@link Services} runs unchanged on LMDB and in memory, because both layers require only
- * a state machine and a KEK provider. Two nodes in one program never share a part. These types expose only
- * services that stay stable. Proof: `test/layers/node/Sealog.test.ts`, `test/examples/Embedded.test.ts`.
+ * a state machine and a KEK provider. Two nodes in one program never share a part. The layers expose only the
+ * services whose API is stable. Proof: `test/layers/node/Sealog.test.ts`, `test/examples/Embedded.test.ts`.
  */
 import * as Cause from "effect/Cause"
 import * as Config from "effect/Config"
@@ -41,7 +41,9 @@ export const layerKv = (
 ): Layer.Layer<Services | Store, StartFailure, KekProvider> =>
   withOwnParts(options, NodeWithParts.layerKv(options))
 
-/** {@link layer}, with options that are read from the configuration: `Config.String("DATA")`. */
+/**
+ * Like {@link layer}, but reads the options from the configuration, for example with `Config.String("DATA")`.
+ */
 export const layerConfig = (
   options: Config.Wrap<LmdbOptions>
 ): Layer.Layer<Services, StartFailure | Config.ConfigError, StateMachine | KekProvider> =>
@@ -53,13 +55,16 @@ export const layerKvConfig = (
 ): Layer.Layer<Services | Store, StartFailure | Config.ConfigError, KekProvider> =>
   Layer.unwrap(Effect.map(Config.unwrap(options), layerKv))
 
-/** The memory twin of {@link layer}: the same guards and failures, no files and no real time. */
+/**
+ * The in-memory version of {@link layer}. It has the same guards and failures, but uses no files or real
+ * time.
+ */
 export const layerMemory = (
   options: MemoryOptions
 ): Layer.Layer<Services, StartFailure, StateMachine | KekProvider> =>
   withOwnParts(options, NodeWithParts.layerMemory(options))
 
-/** The memory twin of {@link layerKv}. */
+/** The in-memory version of {@link layerKv}. */
 export const layerKvMemory = (
   options: MemoryOptions
 ): Layer.Layer<Services | Store, StartFailure, KekProvider> =>
@@ -78,8 +83,8 @@ const withOwnParts = <A, E, R>(
   )
 
 /**
- * Fails when the node halts, for any reason, and never succeeds. Race it against a program that ends by
- * itself.
+ * Fails when the node halts for any reason, and never succeeds. Race this effect against a program that ends
+ * by itself.
  */
 export const halted: Effect.Effect<never, NodeHalted, Replica> = Effect.flatMap(
   Replica,
@@ -92,9 +97,10 @@ export const halted: Effect.Effect<never, NodeHalted, Replica> = Effect.flatMap(
 )
 
 /**
- * `Layer.launch` for an application that embeds a node. A halted node rejects every write, so on a halt this
- * releases the application and fails. `NodeRuntime.runMain` then exits with code 70. Provide the node to the
- * application with `Layer.provideMerge`, so that this function can see it.
+ * Like `Layer.launch`, for an application that embeds a node. If the node halts, this function releases the
+ * application and fails, because a halted node rejects every write. `NodeRuntime.runMain` then exits with
+ * code 70. Provide the node to the application with `Layer.provideMerge`, so that this function can access
+ * the node.
  */
 export const launch = <E, R>(
   application: Layer.Layer<Replica, E, R>

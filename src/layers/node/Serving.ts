@@ -1,6 +1,7 @@
 /**
- * Starts the RPC server of an open member, for its operator, the other members and, if it has a client
- * address, clients. The member hands over the leadership before the server stops (SPEC §9, §15, §17).
+ * Starts the RPC server of a member. The server serves the operator and the other members. It also serves
+ * clients if the member has a client address. A leader hands over its leadership before the server stops
+ * (SPEC §9, §15, §17).
  *
  * A store never closes before the requests that use it are answered. Callers on other machines are never
  * served in plaintext. Proof: `test/e2e/Serve.test.ts`, `test/e2e/ServeStopping.test.ts`,
@@ -28,7 +29,10 @@ import * as RpcServerSocket from "../rpc/ServerSocket.ts"
 import * as LocalSocket from "../socket/LocalSocket.ts"
 import * as BoundedRelease from "./BoundedRelease.ts"
 
-/** Requests get 10 s to finish, and connections get the rest. After that, the stores close regardless. */
+/**
+ * The time limit for stopping the server. Requests get 10 s to finish, and connections get the remaining time
+ * to close. After the limit, the stores close even if the server has not stopped.
+ */
 const socketStopMillisMax = 15_000
 
 export interface Options {
@@ -41,7 +45,9 @@ export interface Options {
   readonly hasKek: boolean
 }
 
-/** Checks the client address. Remote callers need encryption, so any address but loopback requires a KEK. */
+/**
+ * Checks the client address. A non-loopback address requires a KEK, because remote callers need encryption.
+ */
 export const listenOf = ({
   advertise,
   hasKek,
@@ -70,7 +76,8 @@ export const start = Effect.fnUntraced(function* (options: Omit<Options, "hasKek
   const { advertise, directory, listen } = options
   const engine = yield* RaftEngine
   const { proposalTimeoutMillis } = yield* NodeConfig
-  // Answers are stale until the log is replayed. The wait is limited, as other members may need this node.
+  // Answers are stale until the log is replayed, so wait for the replay. The wait is limited because other
+  // members may need this node.
   yield* Effect.timeoutOption(engine.replayed, proposalTimeoutMillis)
   const { byId, level } = (yield* AppliedState).members
   const isRemote = listen !== undefined && !Endpoint.isLoopback(listen)
@@ -92,7 +99,7 @@ export const start = Effect.fnUntraced(function* (options: Omit<Options, "hasKek
   return served
 })
 
-/** Hands over on shutdown, so that requests that arrive in the meantime go to the new leader. */
+/** Hands over the leadership on shutdown, so that requests that arrive meanwhile go to the new leader. */
 const handOverAtEnd = Effect.gen(function* () {
   const { report } = yield* Telemetry
   const context = yield* Effect.context<RaftEngine>()

@@ -1,5 +1,5 @@
 /**
- * The values that the settings of a node may have, alone and together.
+ * Validates the settings of a node, both individually and in combination.
  *
  * Settings that are accepted here must not break an invariant of the node later. Proof:
  * `test/layers/node/SettingRules.test.ts`.
@@ -10,7 +10,7 @@ import * as Limits from "../../domain/Limits.ts"
 import { SettingRefused } from "../../domain/SettingRefused.ts"
 import type { NodeSettings } from "../../services/node/NodeConfig.ts"
 
-/** The minimum of every other setting is 1. */
+/** The minimum values of settings. A setting that is not listed here has a minimum of 1. */
 const minima: Readonly<Record<string, number>> = {
   "answerBytesMax.connection": Limits.answerBytesMax,
   compactionBytes: 0,
@@ -22,15 +22,15 @@ const minima: Readonly<Record<string, number>> = {
   "writtenAnswerBytesMax.connection": Limits.answerBytesMax
 }
 
-/** Upper bound of what a batch adds to each request: its length and its session. */
+/** The maximum number of bytes that a batch adds to each request, for the request's length and session. */
 const requestOverheadBytes = 32
 
-/** What `SpaceBudget` requires between its two marks. */
+/** The minimum gap that `SpaceBudget` requires between `freeBytesHalt` and `freeBytesMin`. */
 const marksApartBytesMin =
   2 * (Limits.stateWaitingBytesMax + Limits.stateRunBytesMax) +
   SpaceBudget.costBytes(Limits.entryDataBytesMax)
 
-/** Returns the refusal of the first unusable setting. `defaults` gives the shape of each setting. */
+/** Returns the error for the first invalid setting. `defaults` shows which shape each setting must have. */
 export function refusalOf(
   settings: NodeSettings,
   defaults: NodeSettings
@@ -56,7 +56,7 @@ function valueRefusalOf(name: string, value: unknown, model: unknown): SettingRe
 }
 
 function numberRefusalOf(name: string, value: unknown): SettingRefused | undefined {
-  // An upper limit can be turned off; a wait must end.
+  // `Infinity` turns an upper limit off. It is not allowed for a time-out, because every wait must end.
   if (value === Number.POSITIVE_INFINITY && /Max\b|^compaction/.test(name)) return undefined
   const minimum = minima[name] ?? 1
   return Number.isInteger(value) && Number(value) >= minimum

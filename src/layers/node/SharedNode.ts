@@ -42,8 +42,8 @@ import type * as Sealog from "./Sealog.ts"
 
 export interface Options {
   /**
-   * A directory for the state, so that the next opening on this machine has less to read. Without it, the
-   * state is kept in memory. Each log needs its own directory.
+   * A directory in which to keep the state, so that the next start on this machine reads less from the
+   * database. Without a directory, the state is kept in memory. Each log needs its own directory.
    */
   readonly directory?: string | undefined
   /** Limits and time-outs. Omitted settings use the default. */
@@ -51,10 +51,12 @@ export interface Options {
   /** Encrypts a new log from its first entry, like the option of the same name in `Sealog`. */
   readonly beginSealed?: boolean | undefined
   /**
-   * Keeps all keys and values in the database encrypted: a new log begins sealed, and snapshots are sealed.
-   * `"required"` rejects a log that has plaintext there. `"convert"` is for one opening of a log that was
-   * encrypted without this option, and replaces its plaintext. Releases that lack the option cannot read
-   * sealed snapshots.
+   * Keeps all keys and values in the database encrypted. A new log is sealed from its first entry, and
+   * snapshots are sealed too.
+   *
+   * `"required"` refuses to open a log that has plaintext in the database. `"convert"` replaces that
+   * plaintext. Use it once, for a log that was encrypted without this option. Releases that lack this option
+   * cannot read sealed snapshots.
    */
   readonly sealing?: Mode | undefined
 }
@@ -84,7 +86,7 @@ const settingsOf = ({ settings = {} }: Options): NodeSettingsInput =>
     ? { tickMillis: 1_000, ...settings }
     : settings
 
-/** The keystore comes before the stores, because it opens their snapshot. */
+/** The keystore is built before the stores, because the stores need it to decrypt their snapshot. */
 const foundation = ({ sealing, ...options }: Options) => {
   const common = { nodeName: newName, ...options, settings: settingsOf(options) }
   return SharedStores.layer({ groupId }).pipe(

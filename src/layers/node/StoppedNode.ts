@@ -1,8 +1,8 @@
 /**
  * The stores of a node that is not running, for the offline commands.
  *
- * The layer takes the directory's lock, so it fails if the node is running, and the node cannot start while
- * it is open. A directory that does not hold a node is rejected instead of being initialized.
+ * The layer takes the directory's lock. It therefore fails if the node is running, and the node cannot start
+ * while the layer is open. A directory that does not hold a node is rejected instead of being initialized.
  */
 import { existsSync } from "node:fs"
 import { join } from "node:path"

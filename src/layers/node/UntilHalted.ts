@@ -1,9 +1,9 @@
 /**
  * Runs a program's work on its embedded node, and fails with the reason if the node halts.
  *
- * A halted node rejects requests with `NodeStopped`, which has the reason only as text. Work that is merely
- * raced against `Sealog.halted` may end with that rejection first. With this function, the program always
- * sees a halt as `NodeHalted`. Proof: `test/layers/node/NodeHalted.test.ts`.
+ * A halted node rejects requests with `NodeStopped`, which gives the reason only as text. If you only race
+ * your work against `Sealog.halted`, the work may fail with `NodeStopped` first. With this function, the
+ * program always sees a halt as `NodeHalted`. Proof: `test/layers/node/NodeHalted.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import { NodeStatus } from "../../services/node/NodeStatus.ts"
@@ -12,8 +12,8 @@ import type { NodeHalted } from "./NodeHalted.ts"
 import * as Sealog from "./Sealog.ts"
 
 /**
- * Returns the result of `work` while the node runs. If the node halts, even before the work has begun,
- * interrupts the work and fails with `NodeHalted` instead of the work's own error.
+ * Runs `work` and returns its result. If the node halts, this function interrupts the work and fails with
+ * `NodeHalted` instead of the work's own error. It also fails if the node halted before the work began.
  */
 export const untilHalted = <A, E, R>(
   work: Effect.Effect<A, E, R>

@@ -14,7 +14,8 @@ const isRecord = (value: unknown): value is Readonly<Record<string, unknown>> =>
 const subjects = ["nodeName", "name", "names", "purpose", "keyId"] as const
 
 /**
- * Returns the member, client, KEK slots or data key, or `undefined` for a request about the whole cluster.
+ * Returns the name or id of what the request changes: a member, a client, KEK slots or a data key. Returns
+ * `undefined` for a request about the whole cluster.
  */
 export function subjectOf(payload: unknown): string | undefined {
   if (!isRecord(payload)) return undefined

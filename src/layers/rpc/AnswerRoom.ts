@@ -1,6 +1,6 @@
 /**
- * Reserves memory for responses to clients. A request reserves it before building its response, and releases
- * it when the response has been sent or the connection has closed (SPEC §9).
+ * Reserves memory for responses to clients. A request reserves the memory before it builds its response. The
+ * memory is released when the response has been sent or the connection has closed (SPEC §9).
  *
  * Every response in memory counts against a budget, and every reservation is released. Proof:
  * `test/layers/rpc/AnswerRoom.test.ts`.
@@ -45,14 +45,16 @@ class RequestRoom implements Room {
 
 /** The reservations of one request. */
 export interface RequestRooms {
-  /** The reservation for a read, which runs only once there is room. */
+  /** The reservation for the result of a read. The read starts only after the memory is reserved. */
   readonly read: Room
   /** The reservation for the result of a write. It is made before the result's size is known. */
   readonly written: Room
 }
 
 const unlimited: Room = { take: () => Effect.void, settle: () => {} }
-/** The default, for a fiber that serves no request or whose request has no reservations yet. */
+/**
+ * The default, which has no limit. It applies outside requests, and before a request gets its reservations.
+ */
 export const endlessRooms: RequestRooms = { read: unlimited, written: unlimited }
 
 /** The reservations of the request that the current fiber serves. */
@@ -60,7 +62,7 @@ export const AnswerRoom = Context.Reference<RequestRooms>("sealog/AnswerRoom", {
   defaultValue: () => endlessRooms
 })
 
-/** Wraps a request and the sending of its response, and then releases whatever the request reserved. */
+/** Runs a request and sends its response, and then releases all memory that the request reserved. */
 type Answering = <A, E, R>(request: Effect.Effect<A, E, R>) => Effect.Effect<A, E, R>
 
 /** The wrapper for requests on the connection that the current fiber serves. */
@@ -71,7 +73,7 @@ const ConnectionRoom = Context.Reference<Answering>("sealog/ConnectionRoom", {
 export const answering: Answering = (request) =>
   Effect.flatMap(ConnectionRoom, (inRoom) => inRoom(request))
 
-/** Creates the budgets of a node. Returns a wrapper that gives each connection its own share of them. */
+/** Creates the budgets of a node. Returns a wrapper that gives each connection a share of those budgets. */
 export const make = Effect.gen(function* () {
   const { answerBytesMax, writtenAnswerBytesMax } = yield* NodeConfig
   const { depths } = yield* Telemetry

@@ -1,9 +1,9 @@
 /**
  * Lets a stream send several small responses before the client has acknowledged them.
  *
- * The RPC server waits for an acknowledgement of each response, which would delay live changes by a round
- * trip. A client that reads nothing costs at most {@link aheadMax} small responses and one other. Proof:
- * `test/layers/rpc/AnswersAhead.test.ts`.
+ * By default, the RPC server waits for the acknowledgement of each response, which delays live changes by a
+ * round trip. If a client reads nothing, the node buffers at most {@link aheadMax} small responses and one
+ * response of any size. Proof: `test/layers/rpc/AnswersAhead.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -21,7 +21,7 @@ type Message = RpcMessage.FromClientEncoded
 /** The unacknowledged responses of one stream. */
 interface InFlight {
   count: number
-  /** While the server is blocked, the count at or below which it may send the next response. */
+  /** Set while the server is blocked. The server may send again when `count` has dropped to this value. */
   resumeAt: number | undefined
 }
 
@@ -30,7 +30,9 @@ class Ahead {
   private readonly streams = new Map<number, Map<string | number, InFlight>>()
   private lastDisconnected: number | undefined
 
-  /** Records a sent response. Returns true if the next one may follow without an acknowledgement. */
+  /**
+   * Records a sent response. Returns true if the next response may be sent without waiting for the client.
+   */
   recordResponse(
     clientId: number,
     { requestId, values }: RpcMessage.ResponseChunkEncoded

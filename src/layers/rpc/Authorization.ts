@@ -2,9 +2,9 @@
  * Authorizes every request before its handler runs, and logs the caller of each administrative change
  * (SPEC §21).
  *
- * A forwarded request carries its original caller, and this node authorizes it again against its own state. A
- * lagging member therefore cannot let a removed client write. The caller header is trusted only on a
- * connection from a member. Proof: `test/layers/wire/ClientTls.test.ts`,
+ * A forwarded request names its original caller, and this node authorizes the request again against its own
+ * grants. A lagging member therefore cannot let a removed client write. The caller header is trusted only on
+ * a connection from a member. Proof: `test/layers/wire/ClientTls.test.ts`,
  * `test/layers/rpc/Authorization.test.ts`, `test/e2e/Access.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -48,7 +48,10 @@ const makeReporter =
       })
     )
 
-/** A waiting request retains every effect that wraps it, so this middleware adds as few as possible. */
+/**
+ * This middleware wraps a request in as few effects as possible, because a waiting request keeps them in
+ * memory.
+ */
 const make = Effect.gen(function* () {
   const { confirmed, current, isClosed } = yield* AccessAdmin
   const { report } = yield* Telemetry
@@ -56,7 +59,10 @@ const make = Effect.gen(function* () {
   const logDenial = yield* DeniedRequests.make
   const serveFrame = yield* makeServeFrame(logDenial)
 
-  /** Runs the handler if the request is allowed. A later check that fails dies with the refusal. */
+  /**
+   * Runs the handler if the request is allowed. If a later check denies the request, `AccessDenied` is a
+   * defect.
+   */
   const runIfAllowed = <E>(
     handler: Handler<E>,
     incoming: Asked,
@@ -67,7 +73,7 @@ const make = Effect.gen(function* () {
       const refusal = Judgement.refusalOf(current(), caller, request, payload)
       if (refusal !== undefined) return onRefusal(refusal)
       const recheck = Effect.orDie(judge(current, incoming))
-      // A read may see state that was applied while it waited. One more check at its end is enough.
+      // A read may see state that was applied while the read waited, so authorize it again at its end.
       return Judgement.isRead(request, payload)
         ? Effect.tap(handler, () => recheck)
         : whileAllowed(recheck)(handler)
@@ -101,8 +107,8 @@ const make = Effect.gen(function* () {
         return isFromMember ? Effect.provideService(frame, RequestCaller, caller) : frame
       }
       const access = current()
-      // The forwarding member logs refusals. This node also logs the requests that it allows, because a
-      // stolen member key can act for any client.
+      // The forwarding member logs denials, so this node does not. This node does log administrative requests
+      // that it allows, because an attacker with a stolen member key can act as any client.
       if (isFromMember) {
         const response = refusalFails(authorize(handler, incoming))
         const reportedResponse = Operations.isReported(request)
@@ -127,7 +133,10 @@ const make = Effect.gen(function* () {
 
 type LogDenial = Effect.Success<typeof DeniedRequests.make>
 
-/** Gives a frame's handler a judge, with which it checks each call as often as if it were sent alone. */
+/**
+ * Provides `CallJudge` to the handler of a frame. The handler uses it to authorize each call as often as a
+ * call that is sent alone.
+ */
 const makeServeFrame = Effect.fnUntraced(function* (logDenial: LogDenial) {
   const { confirmed, current } = yield* AccessAdmin
   return <E>(handler: Handler<E>, { caller }: Asked, isFromMember: boolean) =>

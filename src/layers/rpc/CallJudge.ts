@@ -1,20 +1,22 @@
 /**
  * Authorizes the individual calls of the frame that the current fiber serves (SPEC §21).
  *
- * A frame from a remote caller is never served without a judge. Proof: `test/layers/rpc/KvFrames.test.ts`.
+ * Every call in a frame from a remote caller is authorized. Proof: `test/layers/rpc/KvFrames.test.ts`.
  */
 import * as Context from "effect/Context"
 import type * as Judgement from "../../domain/access/Judgement.ts"
 import type { AccessDenied } from "../../domain/grants/Errors.ts"
 
 export interface CallJudging {
-  /** Returns a judge for the grants that this node has applied at this moment. */
+  /** Returns a function that authorizes calls against the grants that this node has applied so far. */
   readonly now: () => Judgement.Judge
   /** Logs that a call was refused. */
   readonly refused: (request: string, refusal: AccessDenied) => void
 }
 
-/** A missing judge is a bug. The default throws, so that no call is allowed. */
+/**
+ * Serving a frame without providing this reference is a bug. The default throws, so that no call is allowed.
+ */
 export const CallJudge = Context.Reference<CallJudging>("sealog/CallJudge", {
   defaultValue: () => {
     throw new Error("every frame has a judge")

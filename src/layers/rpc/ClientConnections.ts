@@ -19,7 +19,10 @@ import { SocketWriter } from "../socket/Writer.ts"
 import { ClientPlaces } from "./ClientPlaces.ts"
 import { ClientShares } from "./ClientShares.ts"
 
-/** The listener that accepted a connection. Each has its own limit, so that none can block another. */
+/**
+ * The listener that accepted a connection. Each listener has its own connection limit, so a full listener
+ * does not block the others.
+ */
 export type Door = "client" | "member" | "operator"
 
 /** A connection and the time of its last activity. Mutable. */
@@ -36,7 +39,9 @@ class ClientConnection {
     this.activeAt = nowMillis()
   }
 
-  /** Creates the writer, once it is known whether to write to the raw socket or to a TLS socket. */
+  /**
+   * Creates the writer. Call this after the handshake, which decides between the raw socket and a TLS socket.
+   */
   readonly writes = (to: NetSocket): SocketWriter => {
     this.writer = new SocketWriter(to, this.nowMillis)
     return this.writer
@@ -57,8 +62,8 @@ class ClientConnection {
   }
 
   /**
-   * Returns how long the client has sent nothing. Time with a pending response does not count, because the
-   * node may not be reading then.
+   * Returns how long the client has been silent. Time during which a response is pending does not count,
+   * because the node might not read from the socket during that time.
    */
   silentMillis(now: number): number {
     const { bytesRead } = this.socket
@@ -72,8 +77,8 @@ export class ClientConnections extends Context.Service<
   ClientConnections,
   {
     /**
-     * Runs `serve`, then closes the connection. `serve` passes its output socket to `writes`, and calls
-     * {@link identified} once it knows the client.
+     * Runs `serve`, then closes the connection. `serve` must pass its output socket to `writes`, and must
+     * call {@link identified} once it has identified the client.
      */
     readonly accept: <A, E, R>(
       socket: NetSocket,
@@ -120,7 +125,7 @@ const make = Effect.gen(function* () {
       else if (connection.silentMillis(now) >= clientSilenceMillis) hangUp(socket, "silent")
     }
   }
-  // At this interval, a time-out is exceeded by a quarter at most.
+  // With this interval, a time-out is noticed at most 25% late.
   const checkMillis = Math.min(clientSilenceMillis, clientStallMillis) / 4
   yield* Effect.forkScoped(
     Effect.forever(Effect.andThen(Effect.sleep(checkMillis), Effect.sync(closeInactive)))

@@ -1,9 +1,10 @@
 /**
- * Assigns a place to each connection on the client port (SPEC §9).
+ * Assigns each connection on the client port one of a limited number of places (SPEC §9).
  *
- * Each client with access has a share of the places. Unidentified connections and clients without access have
- * only a few places, in which a new connection evicts the oldest. Holding connections open therefore cannot
- * lock a client out. Proof: `test/layers/rpc/ClientConnections.test.ts`, `test/security/Strangers.test.ts`.
+ * Each client with access has its own share of the places. Unidentified connections and clients without
+ * access get only a few places. When those places are full, a new connection evicts the oldest connection. An
+ * attacker therefore cannot lock a client out by holding connections open. Proof:
+ * `test/layers/rpc/ClientConnections.test.ts`, `test/security/Strangers.test.ts`.
  */
 import type { Socket } from "node:net"
 import type { Caller } from "../../domain/access/Judgement.ts"
@@ -65,7 +66,7 @@ export class ClientPlaces {
     return full === undefined
   }
 
-  /** Moves strangers that were granted access after they connected to the clients' places. */
+  /** Gives a regular client place to each stranger that was granted access after it connected. */
   private promoteStrangers(): void {
     for (const [socket, caller] of this.strangers) {
       const holder = this.options.holderOf(caller)

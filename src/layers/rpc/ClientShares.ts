@@ -12,7 +12,10 @@ import { type Holder, Shares } from "../../domain/shares/Shares.ts"
 import { AccessAdmin } from "../../services/administration/AccessAdmin.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 
-/** An audit reads all data of a node. A running snapshot keeps replaced data from being freed on disk. */
+/**
+ * Audits and snapshots are limited because they are costly. An audit reads all data of a node. While a
+ * snapshot is being saved, the disk space of overwritten data cannot be reused.
+ */
 const auditsMax = 8
 const snapshotsMax = 8
 
@@ -21,7 +24,8 @@ export class ClientShares extends Context.Service<
   {
     readonly shares: Shares
     /**
-     * Returns `undefined` for the node's operator, and for local users of a cluster without access control.
+     * Returns the holder whose share the caller uses. Returns `undefined` for callers that are not limited to
+     * a share: the node's operator, and local users of a cluster without access control.
      */
     readonly holderOf: (caller: Caller) => Holder | undefined
   }

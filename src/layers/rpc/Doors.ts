@@ -1,6 +1,7 @@
 /**
- * Opens the three ways into a node and identifies the caller on each (SPEC §9, §21): the client port, the
- * operator's socket in the data directory, and the peer port for forwarding members.
+ * Accepts connections to a node and identifies the caller on each connection (SPEC §9, §21). Connections
+ * arrive on the client port, on the operator's socket in the data directory, and on the peer port, which
+ * members use to forward requests.
  *
  * A connection is served only under the identity that it has proven. Proof:
  * `test/layers/wire/ClientTls.test.ts`, `test/e2e/Access.test.ts`.
@@ -101,7 +102,7 @@ export const make = Effect.fnUntraced(function* ({ listen, socketPath }: Options
       }
       return { socket, caller: callerOf(pin), reading: isPlaintext ? reading : undefined }
     })
-  /** Serves a connection once it is identified. If it closes before that, nothing is served. */
+  /** Serves a connection once its caller is identified. A connection that closes earlier is not served. */
   const makeTake =
     <E, R>(serve: Serve<E, R>) =>
     (door: Door, netSocket: NetSocket, identification: Effect.Effect<Visitor, void>) =>
@@ -138,7 +139,7 @@ export const make = Effect.fnUntraced(function* ({ listen, socketPath }: Options
   }
 })
 
-/** Waits for the node to catch up, but for only half of the handshake's time-out. */
+/** Waits for the node to catch up with the leader, for at most half of the handshake's time-out. */
 const makeCaughtUp = Effect.map(Replica, ({ caughtUp }) =>
   Effect.ignore(Effect.timeout(caughtUp, handshakeMillisMax / 2))
 )
@@ -161,12 +162,13 @@ const makeReportOldKey = Effect.gen(function* () {
   }
 })
 
-/** A connection without a key is an anonymous local user. */
+/** A connection that presents no key belongs to an anonymous local user. */
 const callerOf = (pin: Pin | undefined): Caller =>
   pin === undefined ? { _tag: "Anybody" } : { _tag: "Client", pin }
 
 /**
- * Opens the operator's socket. If that fails, as on a file system without sockets, the node runs without it.
+ * Opens the operator's socket. If that fails, the node runs without the socket. For example, some file
+ * systems do not support sockets.
  */
 const openLocalServer = Effect.fnUntraced(function* (path: string) {
   const { report } = yield* Telemetry
@@ -199,7 +201,7 @@ const netSocketOf = Effect.map(Effect.serviceOption(NodeSocket.NetSocket), (netS
 const duplexOf = (netSocket: NetSocket) =>
   NodeSocket.fromDuplex(Effect.succeed(netSocket), { disableReconnects: true })
 
-/** Serves members' connections from the peer port. Each of their requests names its caller in a header. */
+/** Serves the connections of other members on the peer port. Each request names its caller in a header. */
 const serveMembers = Effect.fnUntraced(function* <E, R>(
   requests: PeerRequests["Service"],
   take: (

@@ -23,7 +23,7 @@ export class RpcDrain extends Context.Service<
     ) => Effect.Effect<A, E | NodeStopped, R>
     /** Returns true once draining has begun. */
     readonly isDraining: () => boolean
-    /** Fails when draining begins. Race it against requests that never end by themselves. */
+    /** Fails when draining begins. Race this effect against requests that never end by themselves. */
     readonly draining: Effect.Effect<never, NodeStopped>
     /** Begins draining. Returns when the running requests are answered, or after the time-out. */
     readonly drain: Effect.Effect<void>
@@ -45,8 +45,8 @@ const make = Effect.gen(function* () {
   return RpcDrain.of({
     count: (exchange) =>
       Effect.suspend(() => {
-        // This request will be refused, so it is not counted. A client that keeps sending must not delay the
-        // stop.
+        // This request will be refused, so do not count it. A client that keeps sending must not delay the
+        // shutdown.
         if (isDraining) return exchange
         count += 1
         idle.closeUnsafe()

@@ -1,9 +1,9 @@
 /**
  * Reads requests from clients, and bounds the memory that incomplete requests use (SPEC §9).
  *
- * A large request is read only after memory is reserved for all of it. A client without access cannot reserve
- * any. Clients therefore cannot fill the memory with unfinished requests, and a slow client cannot keep
- * others waiting. Proof: `test/layers/rpc/FrameRoom.test.ts`, `test/security/Strangers.test.ts`.
+ * A large request is read only after memory is reserved for the whole request. A client without access cannot
+ * reserve memory. Clients therefore cannot fill the memory with unfinished requests, and a slow client cannot
+ * keep other clients waiting. Proof: `test/layers/rpc/FrameRoom.test.ts`, `test/security/Strangers.test.ts`.
  */
 import type { Socket as NetSocket } from "node:net"
 import * as Effect from "effect/Effect"
@@ -42,7 +42,7 @@ interface Arriving {
 export const make = Effect.gen(function* () {
   const { confirmed } = yield* AccessAdmin
   const { holderOf } = yield* ClientShares
-  /** While others wait for room, a request has this long to arrive. */
+  /** While other connections wait for memory, a large request must arrive completely within this time. */
   const { clientStallMillis } = yield* NodeConfig
   const nowMillis = yield* RunningClock.now
   const budget = new ByteBudget({ connection: largestBytes, node: nodeBytesMax })
@@ -110,7 +110,7 @@ export const make = Effect.gen(function* () {
         if (isTooLarge) return pull
         if (bytes <= smallBytesMax || current !== undefined) return receive
         if (bytes <= largestBytes) return Effect.andThen(roomFor(bytes), receive)
-        // The parser rejects the request.
+        // The request is too large. Pass its bytes on to the parser, which rejects it.
         isTooLarge = true
         return Effect.succeed([collector.takeRest()])
       })

@@ -1,5 +1,5 @@
 /**
- * Serves the calls of a frame. Each call is authorized by the rules of its own route, and all answers are
+ * Serves the calls of a frame. Each call is authorized as if it had been sent alone, and all answers are
  * returned in one message (SPEC §9, §21).
  *
  * A call that would be refused alone is refused in a frame too, and one refusal never blocks the other calls.
@@ -23,7 +23,7 @@ type Served = Effect.Effect<{ readonly answers: Answers }>
 /** Responds as a node of an earlier release would, so that the caller continues without frames. */
 const unknownRequest = (tag: string): Served => Effect.die(`Unknown request tag: ${tag}`)
 
-/** Logs each refused call under the name of its own route, and returns the answers. */
+/** Logs each denied call under the RPC tag that it would have if sent alone, and returns the answers. */
 const reportRefusals = (
   { refused }: CallJudging,
   answers: Answers,
@@ -54,7 +54,9 @@ export const write = (
     )
   })
 
-/** Maps the caller's session ids to the ids that it owns. A forwarding member has already done so. */
+/**
+ * Maps the caller's session ids to ids that the caller owns. In a forwarded frame, they are already mapped.
+ */
 function ownedBy(
   caller: Judgement.Caller,
   writes: ReadonlyArray<KvFrame.Write>

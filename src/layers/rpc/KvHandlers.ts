@@ -1,7 +1,7 @@
 /**
  * The RPC handlers of the KV store. Each calls one method of `KvStore`, and reserves memory for its response.
  *
- * The handlers make no decisions, and the source of a proposal never comes from the request. Proof:
+ * The handlers make no decisions. In particular, a request can never choose its own proposal source. Proof:
  * `test/layers/rpc/RpcSocket.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -34,8 +34,8 @@ export const layer = KvApi.toLayer(
         ),
       KvGet: ({ key, stale }, request) =>
         Effect.flatMap(AnswerRoom, ({ read: room }) =>
-          Effect.map(serve(request, store.get(key, { stale, room })), (found) =>
-            found === undefined ? {} : { found }
+          Effect.map(serve(request, store.get(key, { stale, room })), (stored) =>
+            stored === undefined ? {} : { found: stored }
           )
         ),
       KvRange: (range, request) =>
@@ -70,7 +70,7 @@ const withoutSessionLimit = <A, E>(write: Effect.Effect<A, E>) =>
     return failure as Exclude<E, TooManySessions>
   })
 
-/** Maps a session id to the id that the caller owns. A forwarding member has already done so. */
+/** Maps a session id to the id that the caller owns. In a forwarded request, the id is already mapped. */
 const ownSessionId = (sessionId: SessionId) =>
   Effect.gen(function* () {
     const isFromMember = (yield* ConnectionKind) === "member"

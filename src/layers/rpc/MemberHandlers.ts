@@ -67,13 +67,15 @@ export const layer = MemberApi.toLayer(
       MemberAdd: ({ address, introduced, learner, nodeName }, request) =>
         Effect.flatMap(ConnectionKind, (kind) => {
           const endpoint = Endpoint.parse(address)
-          // Only the member that invited the node has seen its proof, so a client's claim is ignored.
+          // Only the inviting member has verified the node's introduction, so ignore `introduced` from a
+          // client.
           const isProven = kind === "member" && introduced !== undefined
           const introduction =
             isProven && endpoint !== undefined
               ? { ...introduced, nodeName, address: endpoint, listDigest: undefined }
               : undefined
-          // Clients validate the address. No node can have introduced itself from an invalid one.
+          // Clients validate the address first. If it is invalid anyway, no node has introduced itself from
+          // it.
           return endpoint === undefined
             ? Effect.fail(new NodeNotIntroduced({ nodeName, address }))
             : serve(request, admin.add({ nodeName, learner, address: endpoint, introduction }))
@@ -86,8 +88,8 @@ export const layer = MemberApi.toLayer(
 )
 
 /**
- * Looks up whether a node is a member. This node first catches up with the leader, if there is one. A removal
- * is final, so it is reported without catching up.
+ * Looks up whether a node is a member. This node first catches up with the leader, if there is a leader. It
+ * skips that step if the other node was removed, because a removal is final.
  */
 const makeStandingOf = Effect.gen(function* () {
   const applied = Option.getOrUndefined(yield* Effect.serviceOption(AppliedState))

@@ -1,7 +1,7 @@
 /**
- * Runs work on behalf of a caller, for as long as the caller is allowed to request it (SPEC §21).
+ * Runs work on behalf of a caller, for as long as the caller has permission for that work (SPEC §21).
  *
- * Work that has waited never continues for a caller whose access ended in the meantime. Proof:
+ * If the caller loses access while the work is waiting, the work does not continue. Proof:
  * `test/layers/rpc/Authorization.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -27,15 +27,17 @@ export const judge = (
     return refusal === undefined ? Effect.void : Effect.fail(refusal)
   })
 
-/** Makes `work` run `check` again after each wait. A refusal is a defect: see {@link refusalFails}. */
+/**
+ * Makes `work` run `check` again after each wait. A failed check becomes a defect; see {@link refusalFails}.
+ */
 export const whileAllowed =
   (check: Effect.Effect<void, AccessDenied>) =>
   <A, E, R>(work: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
     Effect.provideService(work, stillAllowed, Effect.orDie(check))
 
 /**
- * Turns an `AccessDenied` defect into a failure, and passes it to `onRefusal`. The defect comes from this
- * node, or from a leader with newer grants.
+ * Turns an `AccessDenied` defect into a failure, and passes the error to `onRefusal`. The defect comes from
+ * this node, or from a leader that has applied newer grants.
  */
 export const refusalFails = <A, E, R>(
   work: Effect.Effect<A, E, R>,

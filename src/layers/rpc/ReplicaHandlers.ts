@@ -1,11 +1,12 @@
 /**
  * The RPC handlers through which other members reach an embedding program's state machine (SPEC §9).
  *
- * Members with pins use their own authenticated connections. Members without pins use the client port, where
- * any local user can send a request. Such a request is tried out before it is proposed.
+ * Members whose keys are pinned use authenticated connections. Members without pinned keys use the client
+ * port, where any local user can send a request. The leader therefore tests each request from the client port
+ * against the state machine before proposing it.
  *
- * A client's request that the machine cannot apply is never proposed, because it would halt every node.
- * Proof: `test/security/ForgedMember.test.ts`, `test/layers/node/MemberMemory.test.ts`,
+ * If the state machine cannot apply a client's request, the request is never proposed, because it would halt
+ * every node. Proof: `test/security/ForgedMember.test.ts`, `test/layers/node/MemberMemory.test.ts`,
  * `test/e2e/EmbeddedCluster.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -23,10 +24,13 @@ import * as Requests from "./Requests.ts"
 
 /** `Authorization` turns this defect into a failure. */
 const clientsRefused = Effect.die(new AccessDenied({ reason: "members" }))
-/** A member that has not applied the pins yet retries after this failure, and has them by then. */
+/**
+ * A member uses the client port by mistake if it has not applied the pinned keys yet. This failure makes the
+ * member retry, which gives it time to apply them.
+ */
 const onlyBetweenMembers = Effect.fail(new NotLeader({ leader: undefined }))
 
-/** An oversized frame would break the connection for every other request. */
+/** Rejects an oversized result, which would break the connection for every other request. */
 const unlessTooLarge = (result: Uint8Array): Effect.Effect<Uint8Array> =>
   result.length > Limits.answerBytesMax
     ? Effect.die(

@@ -1,8 +1,8 @@
 /**
- * The steps that every handler takes before it calls a service: it refuses new requests during a shutdown,
- * and recognizes forwarded requests (SPEC §9).
+ * The checks that run before a handler calls a service. They refuse new requests during a shutdown, and
+ * recognize forwarded requests (SPEC §9).
  *
- * A node never starts a request that was forwarded to another member or to another cluster. Proof:
+ * A node never starts a forwarded request that is addressed to another member or to another cluster. Proof:
  * `test/layers/front/ForwardingAddressee.test.ts`, `test/layers/front/Forwarding.test.ts`,
  * `test/layers/rpc/RpcSocket.test.ts`.
  */
@@ -26,8 +26,8 @@ interface RequestMetadata {
 const cacheMillis = 250
 
 /**
- * Rejects clients on a node that was removed, because the node no longer learns of revoked access. Its
- * operator can still read its data.
+ * Rejects clients if this node was removed from the cluster, because a removed node does not learn when
+ * access is revoked. The node's operator can still read the node's data.
  */
 const makeUnlessRemoved = Effect.gen(function* () {
   const { read } = yield* NodeStatus
@@ -52,9 +52,9 @@ const makeUnlessRemoved = Effect.gen(function* () {
 })
 
 /**
- * Keeps a member's request from being forwarded, since members contact the leader themselves. The member may
- * have been removed in an entry that this node has not applied yet. Forwarding would let it act under this
- * node's identity.
+ * Prevents this node from forwarding a member's request. Members contact the leader themselves. The sender
+ * may have been removed in an entry that this node has not applied yet. Forwarding would let a removed member
+ * act under this node's identity.
  */
 const keepLocalIfFromMember = <A, E, R>(request: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Effect.flatMap(ConnectionKind, (kind) =>
@@ -68,8 +68,8 @@ export const make = Effect.gen(function* () {
   const self = (yield* NodeStatus).read()
   const ownMark = ForwardedHeader.valueFor(self)
   /**
-   * Adds this node's name to `NodeStopped`: the cause may be its disk, and the caller may be connected to
-   * another node. `AccessDenied` becomes a defect, which `Authorization` catches.
+   * Adds this node's name to `NodeStopped`, because the caller may be connected to another node and needs to
+   * know which node failed. Also turns `AccessDenied` into a defect, which `Authorization` catches.
    */
   const withNodeName = <A, E, R>(response: Effect.Effect<A, E, R>) =>
     Effect.catch(
@@ -92,7 +92,7 @@ export const make = Effect.gen(function* () {
       if (mark === undefined)
         return withNodeName(drain.serve(unlessRemoved(keepLocalIfFromMember(request))))
       if (mark !== ownMark) return notLeader
-      // A stopping leader starts no forwarded request.
+      // A leader that is shutting down does not start forwarded requests.
       return Effect.suspend(
         (): Effect.Effect<A, Exclude<E, AccessDenied> | NodeStopped | NotLeader, R> =>
           drain.isDraining()

@@ -1,6 +1,6 @@
 /**
- * Rejects requests beyond the limits of `Shares` (SPEC §9). Unanswered requests pile up without a leader,
- * during a cutover, and while another node handles them.
+ * Rejects requests that exceed the limits of `Shares` (SPEC §9). The limits are needed because unanswered
+ * requests pile up while there is no leader, during a cutover, and while they are being forwarded.
  *
  * Proof: `test/layers/rpc/WaitingRequests.test.ts`.
  */
@@ -28,7 +28,7 @@ export const make = Effect.gen(function* () {
   }
 })
 
-const refusalOf = ({ held, max, taken }: Full): TooManyProposals =>
+const refusalOf = ({ held, max, taken: load }: Full): TooManyProposals =>
   held === "watches" || held === "audits" || held === "snapshots"
     ? new TooManyProposals({ pendingCount: max, pendingBytes: 0, held })
-    : new TooManyProposals({ pendingCount: taken.requests ?? 0, pendingBytes: taken.bytes ?? 0 })
+    : new TooManyProposals({ pendingCount: load.requests ?? 0, pendingBytes: load.bytes ?? 0 })

@@ -1,9 +1,9 @@
 /**
  * Notes which cluster key each connected client uses, and asks the leader to record any change (SPEC §21).
  *
- * A connection is noted when it opens and periodically afterwards, because a client that never reconnects
- * still needs its old key. A partitioned node keeps its notes until a leader answers. Proof:
- * `SeenClients.test.ts`, `test/e2e/YearlyKeyChange.test.ts`.
+ * The node notes a connection's key when the connection opens, and periodically afterwards, because a client
+ * that never reconnects still needs its old key. A partitioned node keeps its notes until a leader answers.
+ * Proof: `SeenClients.test.ts`, `test/e2e/YearlyKeyChange.test.ts`.
  */
 import type { Socket } from "node:net"
 import * as Effect from "effect/Effect"
@@ -13,12 +13,15 @@ import { AccessAdmin } from "../../services/administration/AccessAdmin.ts"
 
 const recordMillis = 1_000
 /**
- * Open connections are noted again after this many rounds. The interval is short because several programs may
- * share an access file. Once one of them uses the new file, only these notes show that the others still need
- * the old key.
+ * The keys of open connections are noted again after this many rounds. The interval is short because several
+ * programs may share an access file. After one program switches to a new file, only these notes show that the
+ * other programs still need the old key.
  */
 const roundsPerNote = SeenKeys.notedEachMillis / recordMillis
-/** The maximum entries per round, so that a key renewal with many clients does not delay users. */
+/**
+ * The maximum number of log entries per round, so that renewing the key of many clients does not delay
+ * writes.
+ */
 const entriesMax = 32
 
 interface Client {

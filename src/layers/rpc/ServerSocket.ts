@@ -1,9 +1,10 @@
 /**
  * Serves `SealogApi` on the connections that `Doors` accepts.
  *
- * `disableFatalDefects` keeps a bug in one handler from failing the client's other calls. This layer is
- * released first: it refuses new requests, lets running requests finish, then closes the connections. Only
- * then may the stores below it close. Proof: `test/layers/rpc/RpcSocket.test.ts`, `test/e2e/Serve.test.ts`.
+ * `disableFatalDefects` keeps a bug in one handler from failing the client's other calls. On shutdown, this
+ * layer is released first. It refuses new requests, lets running requests finish, and closes the connections.
+ * The stores must stay open until it has finished. Proof: `test/layers/rpc/RpcSocket.test.ts`,
+ * `test/e2e/Serve.test.ts`.
  */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
@@ -75,7 +76,10 @@ const listening = (options: Doors.Options) =>
     })
   )
 
-/** Returns a wrapper that counts a request, and holds its reservations, until its response has been sent. */
+/**
+ * Returns a wrapper that tracks a request. The request stays counted, and keeps its reserved memory, until
+ * its response has been sent.
+ */
 const makeTrackRequest = Effect.map(
   RpcDrain.RpcDrain,
   (drain) =>
@@ -84,8 +88,8 @@ const makeTrackRequest = Effect.map(
 )
 
 /**
- * `effect` supports `onRequest` from 4.1.4 on. With an earlier version, this middleware counts the request
- * instead, until its handler returns.
+ * The authorization middleware. It also tracks requests if `effect` is older than 4.1.4, because those
+ * versions lack `onRequest`. In that case, a request is tracked only until its handler returns.
  */
 const authorization = Layer.effect(
   Judged,
@@ -127,7 +131,7 @@ const server = Layer.effectDiscard(
   ])
 )
 
-/** A stopping node gives its requests this long, even if it knows no leader. */
+/** A stopping node gives its requests at least this long to finish, even if it knows no leader. */
 const leaderWaitMillis = 500
 
 /** Drains the requests on release. This layer depends on the server, so it is released first. */
@@ -136,7 +140,7 @@ const drainFirst = Layer.effectDiscard(
     const { drain } = yield* RpcDrain.RpcDrain
     const { leaveStalled } = yield* ClientConnections.ClientConnections
     const { read } = yield* NodeStatus
-    // Without a leader the requests would only wait for their time-outs.
+    // Stop waiting if there is no leader, because the requests could only time out.
     const leaderless = Effect.repeat(Effect.sync(read), {
       schedule: Schedule.spaced(leaderWaitMillis / 10),
       until: ({ leader, role }) => role !== "Leader" && leader === undefined

@@ -1,8 +1,8 @@
 /**
  * The RPC handlers for snapshot files. A file is produced as fast as the client reads it (SPEC §16).
  *
- * A request whose client stops reading is ended, because an open snapshot keeps replaced data from being
- * freed on disk. Proof: `test/layers/rpc/SnapshotTaken.test.ts`, `test/e2e/Snapshot.test.ts`.
+ * If a client stops reading, the node ends its request, because an open snapshot prevents the reuse of disk
+ * space from overwritten data. Proof: `test/layers/rpc/SnapshotTaken.test.ts`, `test/e2e/Snapshot.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"

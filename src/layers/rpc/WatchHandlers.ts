@@ -54,14 +54,15 @@ const checkMillis = 250
 type WatchEnd = Effect.Effect<never, NodeStopped | NotLeader>
 
 /**
- * Returns an effect that fails once this node stops or is not ready, since another node may have newer
- * changes. Whenever the grants change, it also authorizes every waiting watch again.
+ * Returns an effect that fails once this node is stopping or is not ready. The watch must end because another
+ * node may have newer changes. Whenever the grants change, the effect also authorizes each waiting watch
+ * again.
  */
 const makeWatchEnd = Effect.gen(function* () {
   const { current } = yield* AccessAdmin
   const status = yield* NodeStatus
   const { draining } = yield* RpcDrain
-  /** This is a set because thousands of watchers join and leave it with each change. */
+  /** A `Set` keeps updates cheap, because each change can add and remove thousands of watchers. */
   const watchers = new Set<(failure: WatchEnd) => void>()
   let failure: WatchEnd | undefined
   let isStopping = false

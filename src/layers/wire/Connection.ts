@@ -1,9 +1,10 @@
 /**
  * One connection to a node's client endpoint, used by clients and by nodes that forward requests.
  *
- * The connection never reconnects and never sends anything twice. Once it has ended, open a new one. An open
- * connection does not prove that the node responds, so a caller that could use another node waits for {@link
- * RpcConnection.answers} before it sends a request. Proof: `test/layers/rpc/RpcSocket.test.ts`.
+ * The connection never reconnects and never sends anything twice. After it has ended, open a new connection.
+ * An open connection does not prove that the node is responsive. A caller that could use another node should
+ * therefore wait for {@link RpcConnection.answers} before it sends a request. Proof:
+ * `test/layers/rpc/RpcSocket.test.ts`.
  */
 import * as Cause from "effect/Cause"
 import * as Clock from "effect/Clock"
@@ -33,8 +34,9 @@ const connectMillisMax = 3_000
 /** The ping interval. The server receives something from a live client at least this often. */
 const pingMillisDefault = 5_000
 /**
- * The connection is closed when the node has sent no byte, not even a pong, for this long. The ping time-out
- * of the RPC client is not used: it counts whole responses, so a large, slow response would trigger it.
+ * The connection is closed if the node sends no bytes, not even a pong, for this long. The RPC client's own
+ * ping time-out is not used, because it counts only whole responses. A large, slow response would trigger
+ * that time-out.
  */
 const silenceMillisMax = 10_000
 
@@ -57,11 +59,13 @@ export interface RpcConnection {
   ) => Effect.Effect<A, Exclude<E, RpcClientError> | CallFailure, R>
   /** Returns true if the node has responded within the last second. */
   readonly isAnswering: () => boolean
-  /** Succeeds once the node is known to respond. If it fails, the caller's request has not been sent. */
+  /**
+   * Succeeds once the node is known to be responsive. After a failure, the caller's request is still unsent.
+   */
   readonly answers: Effect.Effect<void, EndpointUnreachable>
   /**
-   * Fails once no byte has arrived for four ping intervals. Race it against requests that can be retried on
-   * another node. The connection stays open, because the node may still answer the other requests.
+   * Fails once no bytes have arrived for four ping intervals. Race this effect against requests that can be
+   * retried on another node. The connection stays open, because the node may still answer other requests.
    */
   readonly silence: Effect.Effect<never, ConnectionLost>
   /** Returns false once the connection has ended. It never reopens. */
@@ -70,7 +74,7 @@ export interface RpcConnection {
   readonly ended: Effect.Effect<void>
 }
 
-/** Connects within three seconds or fails; the connection closes with the scope. */
+/** Connects within three seconds, or fails. The connection closes with the scope. */
 export const open = Effect.fnUntraced(function* (
   endpoint: string,
   connect: SocketDial.Connect,
@@ -92,7 +96,7 @@ export const open = Effect.fnUntraced(function* (
     onDisconnect: Effect.asVoid(Deferred.succeed(ended, undefined))
   })
   const protocol = RpcClient.layerProtocolSocket({
-    // The client reports the cause of a failed connection attempt only in this mode.
+    // The RPC client reports why a connection attempt failed only if this option is set.
     retryTransientErrors: true,
     pingInterval: pingMillis,
     pingTimeout: Duration.infinity,
@@ -188,8 +192,9 @@ export const answered = <A, E, R>(
   )
 
 /**
- * Returns true if the node runs an earlier release that does not know the request, and so has not started it.
- * The RPC server has no error tag for this case, so the text is compared.
+ * Returns true if the node runs an earlier release that does not know the request. Such a node has not
+ * started the request. The RPC server has no error tag for this case, so this function checks the error's
+ * text.
  */
 export const isUnknownRequest = ({ cause }: RequestDied): boolean => saysUnknownRequest(cause)
 

@@ -2,8 +2,9 @@
  * Sends many small calls to a node in one message. If the node runs an earlier release that does not support
  * such frames, the calls are sent one by one.
  *
- * Such a node responds with `Unknown request tag` and has started nothing. A write that a node has accepted
- * in a frame is never sent again on its own. Proof: `test/layers/wire/FramedCalls.test.ts`.
+ * A node without frames responds with `Unknown request tag` and starts none of the calls. Once a node has
+ * accepted a frame, this module never resends the frame's writes one by one. Proof:
+ * `test/layers/wire/FramedCalls.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import type { RpcClientError } from "effect/rpc/RpcClientError"
@@ -86,8 +87,8 @@ const sendEach = <A>(
 ) => Effect.forEach(calls, ask, { concurrency: "unbounded" })
 
 /**
- * Sends the writes. Fails only if no write has a known outcome. Pass a write with a possibly large result
- * alone.
+ * Sends the writes. Fails only if none of the writes has a known outcome. If a write can have a large result,
+ * pass it in a list of its own.
  */
 export const writeAll = (node: RpcConnection.Rpc, writes: ReadonlyArray<KvFrame.Write>) => {
   const oneByOne = sendEach(writes, (write) => writeOne(node, write))

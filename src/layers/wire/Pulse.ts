@@ -1,8 +1,9 @@
 /**
- * Tracks whether the node at the other end of a connection responds. Once the node has answered one probe,
- * any recent bytes from it count as proof. Without recent bytes, it is probed again.
+ * Tracks whether the node at the other end of a connection is responsive. After the node has answered one
+ * probe, any recently received bytes show that it is still responsive. If no bytes have arrived recently, the
+ * node is probed again.
  *
- * An open connection never counts as proof, because the kernel accepts connections and bytes for a suspended
+ * An open connection is not enough, because the kernel accepts connections and bytes even for a suspended
  * process. Proof: `test/layers/client/Endpoints.test.ts`.
  */
 import type * as Clock from "effect/Clock"
@@ -11,7 +12,7 @@ import * as Semaphore from "effect/Semaphore"
 import * as Socket from "effect/socket/Socket"
 import * as MonotonicClock from "../MonotonicClock.ts"
 
-/** How long received bytes count as proof that the node responds. */
+/** How long the node counts as responsive after bytes have arrived from it. */
 const freshMillis = 1_000
 
 /** The liveness state of one connection. Mutable. */

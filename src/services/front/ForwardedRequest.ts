@@ -1,9 +1,9 @@
 /**
  * Whether the current request was forwarded by another node (SPEC §9).
  *
- * The server sets it for requests with the forwarding header, and `Forwarding` reads it. Such a request is
- * never forwarded again, so it cannot loop between two nodes that each take the other for the leader.
- * Proof: `test/layers/front/Forwarding.test.ts`.
+ * The server sets this flag for requests with the forwarding header, and `Forwarding` reads the flag. Such a
+ * request is never forwarded again, so it cannot loop between two nodes that each believe the other is the
+ * leader. Proof: `test/layers/front/Forwarding.test.ts`.
  */
 import * as Context from "effect/Context"
 

@@ -34,8 +34,8 @@ export class MemberConnection extends Context.Service<
   {
     /**
      * Sends the request once, and returns the member's rejection unchanged. Interrupting this effect
-     * interrupts the request at the member. The member may know sooner than this node that the caller has
-     * lost access. Its `AccessDenied` arrives as a defect, which the authorization layer catches.
+     * interrupts the request at the member. The member may learn before this node that the caller has lost
+     * access. In that case, `AccessDenied` arrives as a defect, which the authorization middleware catches.
      */
     readonly ask: <A, E>(member: MemberId, request: Ask<A, E>) => Asked<A, E>
   }

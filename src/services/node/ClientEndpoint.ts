@@ -1,4 +1,7 @@
-/** Returns the `HOST:PORT` at which clients reach this node, once it listens. Lists of members show it. */
+/**
+ * Returns the `HOST:PORT` at which clients reach this node, or `undefined` until the node listens. The member
+ * list shows this address.
+ */
 import * as Context from "effect/Context"
 
 export const ClientEndpoint: Context.Reference<() => string | undefined> = Context.Reference<

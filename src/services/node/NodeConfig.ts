@@ -5,101 +5,116 @@ import type * as Duration from "effect/Duration"
 export interface NodeSettings {
   /** Length of one tick of the Raft clock, in milliseconds. */
   readonly tickMillis: number
-  /** Ticks without a leader before a follower campaigns, plus a random jitter of up to as many again. */
+  /** The number of ticks without a leader before a follower campaigns. Random jitter can double the wait. */
   readonly electionTicks: number
   readonly heartbeatTicks: number
   /** How long a caller waits for its proposal to be applied. */
   readonly proposalTimeoutMillis: number
   /** How long a linearizable read waits for its index to be confirmed and applied. */
   readonly readTimeoutMillis: number
-  /** A write that takes longer on the leader is reported as `RequestSlow`. */
+  /** The leader logs `RequestSlow` for a write that takes longer than this. */
   readonly slowRequestMillis: number
-  /** How long the cutover waits for user proposals in flight. After that it gives up without a change. */
+  /**
+   * How long the cutover waits for user proposals in flight. After this time, it fails and changes nothing.
+   */
   readonly drainTimeoutMillis: number
-  /** How long the caller of the cutover waits once its marker may be in the log. */
+  /** How long the caller waits for a cutover to finish, once the cutover marker may be in the log. */
   readonly cutoverTimeoutMillis: number
-  /** How long the cutover waits for the leader's registration before it gives up. */
+  /**
+   * How long the cutover waits for the leader to register as a writer. After this time, the cutover fails.
+   */
   readonly registrationTimeoutMillis: number
-  /** How long the capability gate waits for the answer of a member: one election time-out. */
+  /** How long the capability check waits for a member's answer. The default is one election time-out. */
   readonly capabilityTimeoutMillis: number
   /** How long a member may take to answer a request for its status. */
   readonly surveyTimeoutMillis: number
-  /** Inputs waiting for the driver; more are refused. */
+  /** The maximum number of inputs that wait for the Raft driver. Further inputs are refused. */
   readonly inboxCountMax: number
-  /** Bytes of peers' messages waiting for the driver; more are dropped. */
+  /** The maximum bytes of peer messages that wait for the Raft driver. Further messages are dropped. */
   readonly receivedBytesMax: number
-  /** User requests waiting to be appended; more are refused. */
+  /** The maximum number of user requests that wait to be appended. Further requests are refused. */
   readonly pendingCountMax: number
   readonly pendingBytesMax: number
-  /** Requests in one entry. */
+  /** The maximum number of requests in one entry. */
   readonly batchCountMax: number
-  /** Request bytes in one entry, unless a single request is larger. */
+  /** The maximum bytes of requests in one entry. A single larger request gets its own entry. */
   readonly batchBytesMax: number
-  /** Entry bytes a leader may have appended and not yet applied. */
+  /** The maximum bytes of entries that a leader has appended but not yet applied. */
   readonly uncommittedBytesMax: number
-  /** Free disk space, in bytes, that users' requests must leave. Otherwise they fail with `SpaceLow`. */
+  /** A user request fails with `SpaceLow` if it would leave fewer than this many bytes free on the disk. */
   readonly freeBytesMin: number
-  /** Free disk space that every commit must leave. The node stops rather than go below it. */
+  /** The node halts if a commit would leave fewer than this many bytes free on the disk. */
   readonly freeBytesHalt: number
-  /** How long a client session may be idle before it may be ended, and how often the leader checks. */
+  /**
+   * A client session expires after `sessionIdleMillis` without use. The leader checks every
+   * `sessionScanMillis`.
+   */
   readonly sessionIdleMillis: number
   readonly sessionScanMillis: number
   /** The history of changes is deleted after no client has watched for this long. */
   readonly historyIdleMillis: number
-  /** The leader rotates a DEK after this many seals. */
+  /** The leader rotates a DEK after the key has been used for this many encryptions. */
   readonly keySealsMax: number
   /** The leader rotates a DEK at this age; 0 means never. */
   readonly keyAgeMaxMillis: number
-  /** Committed entries that a learner may lack when it is promoted. */
+  /** A learner can be promoted only if it lags by at most this many committed entries. */
   readonly learnerLagMax: number
-  /** How long adding a voter waits for the node to catch up. After that the node stays a learner. */
+  /** How long a new node gets to catch up before it becomes a voter. A slower node stays a learner. */
   readonly learnerCatchUpTimeoutMillis: number
   /** How long connecting to a peer may take, including the handshake. */
   readonly peerConnectTimeoutMillis: number
   /** The pause before a peer is dialled again. It doubles from `min` to `max`, with jitter. */
   readonly peerBackoffMillis: { readonly min: number; readonly max: number }
   /**
-   * How long a peer may be silent before it is dialled again. Each member sends something five times in this
-   * period, so all nodes of a cluster need the same value.
+   * How long a peer may be silent before it is dialled again. Each member sends five keep-alive messages in
+   * this period, so all nodes of a cluster need the same value.
    */
   readonly peerStallMillis: number
-  /** Messages waiting for one peer; more are dropped. */
+  /** The maximum number of messages that are queued for one peer. Further messages are dropped. */
   readonly peerQueueCountMax: number
   readonly peerQueueBytesMax: number
-  /** Client connections to this node; further connections are closed. */
+  /** The maximum number of client connections to this node. Further connections are closed. */
   readonly clientConnectionsMax: number
   /** How long a client may send nothing before it is disconnected. Clients ping every 5 s. */
   readonly clientSilenceMillis: number
   /** How long a client may leave an answer unread before it is disconnected. */
   readonly clientStallMillis: number
   /**
-   * Bytes of values that clients have requested and not read yet; further reads wait. At least
-   * `Limits.answerBytesMax`.
+   * The maximum bytes of values that clients have requested but not yet received. Further reads wait. Both
+   * limits must be at least `Limits.answerBytesMax`.
    */
   readonly answerBytesMax: { readonly connection: number; readonly node: number }
-  /** The same limit for transactions that may write. Each counts with its largest possible answer. */
+  /**
+   * Like `answerBytesMax`, for transactions that may write. Each reserves the size of its largest possible
+   * answer.
+   */
   readonly writtenAnswerBytesMax: { readonly connection: number; readonly node: number }
   /**
-   * Bytes of clients' unanswered writes, whether they are queued, being appended or waiting for a leader;
-   * more are refused.
+   * The maximum bytes of unanswered client writes, including writes that are queued, being appended, or
+   * waiting for a leader. Further writes are refused.
    */
   readonly clientWriteBytesMax: number
-  /** Unanswered requests of clients; more are refused. */
+  /** The maximum number of unanswered client requests. Further requests are refused. */
   readonly clientRequestsMax: number
-  /** Connections that peers may have opened to this node. */
+  /** The maximum number of incoming peer connections. */
   readonly peerConnectionsMax: number
-  /** Snapshots sent at a time. As many may be received at a time. */
+  /**
+   * The maximum number of snapshots that are sent at a time. The same limit applies to receiving snapshots.
+   */
   readonly snapshotTransfersMax: number
-  /** A log with more entries or more bytes is compacted, as far as the state is durable. */
+  /**
+   * The log is compacted when it exceeds `compactionEntries` or `compactionBytes`. Compaction removes only
+   * entries whose effects are durable in the state.
+   */
   readonly compactionEntries: number
   readonly compactionBytes: number
-  /** Entries that a compaction keeps for lagging members; fewer if the entries are large. */
+  /** The number of entries that a compaction keeps for lagging members. It keeps fewer if they are large. */
   readonly compactionTailEntries: number
-  /** Entry bytes applied in one commit of the state. */
+  /** The maximum bytes of entries that are applied in one commit of the state. */
   readonly applyBytesMax: number
 }
 
-/** Each time of {@link NodeSettings} as a duration: `proposalTimeout` for `proposalTimeoutMillis`. */
+/** The `…Millis` settings of {@link NodeSettings} as durations, such as `proposalTimeout`. */
 export type NodeDurations = {
   readonly [Setting in keyof NodeSettings as Setting extends `${infer Name}Millis`
     ? Name

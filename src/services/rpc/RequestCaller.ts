@@ -1,9 +1,9 @@
 /**
  * The caller on whose behalf the current fiber works (SPEC §21).
  *
- * The server sets it for each connection, and a forwarded request carries it to the leader. The default is
- * the operator, which covers the work that a node does on its own. A connection must therefore never be
- * served without setting it.
+ * The server sets the caller for each connection, and a forwarded request carries the caller to the leader.
+ * The default is the operator, so that a node's own background work is always allowed. A connection must
+ * therefore never be served with the default.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -15,8 +15,8 @@ export const RequestCaller: Context.Reference<Caller> = Context.Reference<Caller
 )
 
 /**
- * Dies with `AccessDenied` if the caller has lost the permission for the current request. Run it before
- * starting work after a wait, during which the node may have applied a revocation. The authorization
+ * Dies with `AccessDenied` if the caller has lost the permission for the current request. Run this check
+ * after every wait, because the node may have applied a revocation in the meantime. The authorization
  * middleware catches the defect.
  */
 export const stillAllowed: Context.Reference<Effect.Effect<void>> = Context.Reference<
