@@ -16,7 +16,7 @@ export class EndpointUnreachable extends Schema.TaggedError<EndpointUnreachable>
 ) {
   override get message() {
     if (this.cause === otherFingerprint) {
-      return `the cluster at ${this.endpoint} does not have the fingerprint in this access file. If the cluster key was renewed, copy the new fingerprint from \`sealog access list\` into the file. Otherwise the file is for another cluster`
+      return `the cluster at ${this.endpoint} does not have the fingerprint in this access file. If the cluster key was renewed, copy the new fingerprint from \`sealog access list\` into the file. If the key was not renewed, the file belongs to another cluster`
     }
     return `no node can be reached at ${this.endpoint} (${this.cause}); check that the node is running, and that this is the address it printed as "listen"`
   }
@@ -25,7 +25,7 @@ export class EndpointUnreachable extends Schema.TaggedError<EndpointUnreachable>
 /** The member's client address is not known yet. Nothing was sent. */
 export class EndpointUnknown extends Schema.TaggedError<EndpointUnknown>()("EndpointUnknown", {}) {
   override get message() {
-    return "the member's client address is unknown, because the responding node has not been connected to it since starting; send the request to that member directly"
+    return "the member's client address is unknown, because the responding node has not connected to that member since the node started; send the request to that member directly"
   }
 }
 
@@ -45,7 +45,7 @@ export class RequestDied extends Schema.TaggedError<RequestDied>()("RequestDied"
   cause: Schema.String
 }) {
   override get message() {
-    return `the node at ${this.endpoint} could not process the request (${this.cause}); see its log`
+    return `the node at ${this.endpoint} could not process the request (${this.cause}); see the node's log`
   }
 }
 
@@ -63,9 +63,9 @@ const listenRefusals = {
   local:
     "without keys, anyone who can connect has full access, so only loopback addresses are allowed (127.0.0.1, [::1], localhost)",
   noKek:
-    "remote clients verify the cluster with a key derived from its data keys, which requires a KEK; start the node with --kek-file, or listen on a loopback address",
+    "this node has no KEK, so it cannot serve remote clients securely; start the node with --kek-file, or listen on a loopback address",
   noKeys:
-    "the members have no keys yet and talk to each other in plaintext; start the node with its old address, run `sealog upgrade finish`, then restart it with the new address",
+    "the members have no keys yet, so their traffic is not encrypted; start the node with its old address, run `sealog upgrade finish`, then restart it with the new address",
   everywhere:
     "this is a wildcard address; pass --advertise HOST:PORT with the address that clients should use"
 } as const

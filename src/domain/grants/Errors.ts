@@ -8,20 +8,21 @@ interface Denial {
 
 const denials = {
   notProven: () =>
-    "access denied: this cluster requires an access file; pass it with --access or SEALOG_ACCESS. On a node's machine, you can instead connect to SOCKET in its data directory (--endpoint DIRECTORY/SOCKET)",
+    "access denied: this cluster requires an access file; pass it with --access or SEALOG_ACCESS. On a node's machine, you can instead connect to the Unix socket in the node's data directory (--endpoint DIRECTORY/SOCKET)",
   unknown: () =>
     "the cluster does not know the key in this access file, or its access was removed; ask an administrator for a new file (sealog access add)",
-  role: ({ missing, name }: Denial) => `${name} may not do that: it requires the role ${missing}`,
+  role: ({ missing, name }: Denial) =>
+    `access denied for ${name}: this request requires the role ${missing}`,
   prefix: ({ missing, name }: Denial) =>
     `${name} may use only keys that begin with ${JSON.stringify(missing)}`,
   lease: ({ name }: Denial) =>
-    `the lease does not belong to ${name}; grant a new lease with this access file and use that`,
+    `the lease does not belong to ${name}; create a new lease with this access file, and use the new lease instead`,
   members: () =>
     "only members of the cluster may send this request; send it through a program that embeds a member",
   operator: () =>
-    "only the operator of this node may do that; connect to SOCKET in its data directory (--endpoint DIRECTORY/SOCKET)",
+    "only the operator of this node may do that; connect to the Unix socket in the node's data directory (--endpoint DIRECTORY/SOCKET)",
   noStore: () =>
-    "this cluster has no key-value store: it runs the state machine of a program; send your requests to that program"
+    "this cluster has no key-value store, because it runs the state machine of a program; send your requests to that program"
 } as const
 
 /** The caller is not allowed to make this request. Nothing was done. */
@@ -52,9 +53,10 @@ const sentences = {
   nameTaken: "a client with that name already has access; remove it first, or choose another name",
   clientsLeft:
     "clients still have access (see `sealog access list`); remove them first, or keep access control on",
-  tooMany: "the limit of 1,024 clients is reached; remove some first",
+  tooMany:
+    "the cluster has reached its limit of 1,024 clients; remove a client first (sealog access remove)",
   noKeys:
-    "remote clients verify the cluster with a key derived from its data keys, and it has none yet; run `sealog encryption enable-storage-envelope` first"
+    "the cluster has no data keys yet, and remote clients need them to verify the cluster; run `sealog encryption enable-storage-envelope` first"
 } as const
 
 /** The cluster refused a change of access, and nothing changed. */

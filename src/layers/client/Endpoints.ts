@@ -88,7 +88,7 @@ const hintFor = (
 ): string =>
   Target.isLocalSocket(target) || credentials !== undefined || !cause.includes(RpcConnection.closed)
     ? ""
-    : "; the node may require an access file (--access), or a connection to SOCKET in its data directory"
+    : "; the node may require an access file (--access), or a connection to the Unix socket in its data directory (--endpoint DIRECTORY/SOCKET)"
 
 /** Keeps one connection per endpoint and opens it on demand. An ended connection is released and replaced. */
 const makeConnections = Effect.fnUntraced(function* (

@@ -48,8 +48,9 @@ export interface Options {
 const problems = {
   access: "`access` must be a Redacted string with the content of a file from `sealog access add`",
   deadline: "`deadline` must be a finite duration that is not negative, such as 30 seconds",
-  endpoint: "`endpoints` must be an array; an endpoint is HOST:PORT, or the path of a socket",
-  noEndpoint: "no node was named; pass `endpoints` or `access`"
+  endpoint:
+    "`endpoints` must be an array of strings, each either HOST:PORT or the path of a socket",
+  noEndpoint: "the client has no node to connect to; pass `endpoints` or `access`"
 } as const
 
 /** The client's options are invalid. No node was contacted. */
@@ -87,7 +88,7 @@ const decodeOptions = Effect.fnUntraced(function* ({
   const unknownNames = Object.keys(others).join(", ")
   if (unknownNames !== "") {
     yield* Effect.logWarning(
-      `the client ignores unknown options: ${unknownNames}; it has endpoints, access and deadline`
+      `the client ignores unknown options: ${unknownNames}; the valid options are endpoints, access and deadline`
     )
   }
   if (access !== undefined && !Redacted.isRedacted(access)) return yield* invalid("access")

@@ -34,7 +34,8 @@ const unansweredOf = (failure: Failure): Unanswered => {
   if (failure instanceof RequestDied && RpcConnection.isUnknownRequest(failure)) {
     return {
       reason: "EarlierRelease",
-      message: "it runs an earlier release, which has no audit; upgrade it and ask again"
+      message:
+        "it runs an earlier release that does not support audits; upgrade the node and run the audit again"
     }
   }
   return { reason, message }

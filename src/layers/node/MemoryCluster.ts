@@ -151,7 +151,7 @@ export class MemoryCluster {
     if (isFounder && missing.length === 0) return Effect.void
     const detail = isFounder
       ? `waiting for ${missing.join(", ")}; build the layers of all founders concurrently`
-      : "waiting to be added; call ClusterAdmin.add at a member"
+      : "waiting to be added; call ClusterAdmin.add on an existing member"
     return Effect.annotateLogs(TelemetryLive.log({ _tag: "AdmissionWaiting", detail }), {
       node: nodeName
     })

@@ -42,7 +42,7 @@ const claimParts = Effect.gen(function* () {
   for (const [at, part] of parts.entries()) {
     invariant(
       !usedParts.has(part),
-      `each opening of a node needs a ${names[at]} of its own: build its layer again, and use Layer.fresh for a second node in one program`
+      `each node needs a ${names[at]} of its own, but this ${names[at]} has been used before; build a new ${names[at]} whenever you open a node, with Layer.fresh if the program has several nodes`
     )
   }
   for (const part of parts) usedParts.add(part)

@@ -70,17 +70,20 @@ function conflictOf(settings: NodeSettings): SettingRefused | undefined {
     return invalid("electionTicks", `greater than heartbeatTicks (${heartbeatTicks})`)
   }
   if (peerBackoffMillis.max < peerBackoffMillis.min) {
-    return invalid("peerBackoffMillis.max", `at least its min (${peerBackoffMillis.min})`)
+    return invalid(
+      "peerBackoffMillis.max",
+      `at least peerBackoffMillis.min (${peerBackoffMillis.min})`
+    )
   }
   for (const name of ["answerBytesMax", "writtenAnswerBytesMax"] as const) {
     const { connection, node } = settings[name]
     if (node < connection)
-      return invalid(`${name}.node`, `at least that of a connection (${connection})`)
+      return invalid(`${name}.node`, `at least ${name}.connection (${connection})`)
   }
   if (settings.freeBytesMin < freeBytesHalt + marksApartBytesMin) {
     return invalid(
       "freeBytesMin",
-      `at least ${marksApartBytesMin} above freeBytesHalt (${freeBytesHalt})`
+      `at least ${marksApartBytesMin} bytes above freeBytesHalt (${freeBytesHalt})`
     )
   }
   const requestCount = Math.min(settings.batchCountMax, settings.pendingCountMax)

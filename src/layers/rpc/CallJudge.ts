@@ -19,6 +19,6 @@ export interface CallJudging {
  */
 export const CallJudge = Context.Reference<CallJudging>("sealog/CallJudge", {
   defaultValue: () => {
-    throw new Error("every frame has a judge")
+    throw new Error("a frame was served without CallJudge, so its calls cannot be authorized")
   }
 })
