@@ -1,13 +1,13 @@
 /**
  * Sealog for programs that use a cluster over the network. Nothing here loads LMDB or other native code.
  *
- * `SealogClient.layer` provides the same services as an embedded node. {@link connect} offers them to
- * programs without Effect. Proof: `test/package/Client.test.ts`.
+ * `SealogClient.layer` provides the same services as an embedded node. Programs that do not use Effect can
+ * call {@link connect} instead. Proof: `test/package/Client.test.ts`.
  */
 
 // ── The client ───────────────────────────────────────────────────────────────────────────────────
 
-/** For programs without Effect. */
+/** The client for programs that do not use Effect. */
 export {
   type Bytes,
   type CallOptions,
@@ -21,7 +21,7 @@ export {
 } from "./layers/client/PromiseClient.ts"
 /** `layer` and `layerConfig`, with their options and errors. */
 export * as SealogClient from "./layers/client/SealogClient.ts"
-/** The `layer` that provides `Locks`, and `elections`. */
+/** `layer` provides `Locks`, and `elections` provides `Elections`. */
 export * as SealogLocks from "./layers/locks/LocksLive.ts"
 /** Stores values of a schema in `KvStore`. */
 export * as KvValues from "./layers/program/KvValues.ts"
@@ -38,7 +38,7 @@ export type { Compare as KvCompare, Operation as KvOperation } from "./domain/kv
 export type { StoredValue } from "./domain/machine/ValueStore.ts"
 export type { Change as KvChange, ChangeSet as KvChangeSet } from "./domain/watch/Change.ts"
 export { ClusterAdmin, type MemberStatus } from "./services/administration/ClusterAdmin.ts"
-/** Every other operation: access, members, audits, scrubs, backups. */
+/** The remaining operations: access, members, audits, scrubs and backups. */
 export { ClusterOperations } from "./services/client/ClusterOperations.ts"
 export { Cutover } from "./services/cutover/Cutover.ts"
 export { EncryptionAdmin, type EncryptionStatus } from "./services/encryption/EncryptionAdmin.ts"
@@ -104,13 +104,13 @@ export {
 // ── Identifiers ──────────────────────────────────────────────────────────────────────────────────
 
 export { KeyId, LeaseId, LogIndex, MemberId, NodeName, Revision } from "./domain/Ids.ts"
-/** Identifies your own session (32 random hex digits) and numbers its writes. */
+/** A session id (32 random hex digits) and the sequence numbers of the session's writes. */
 export { SessionId, type SessionSequence } from "./domain/log/Request.ts"
 
 // ── Errors ───────────────────────────────────────────────────────────────────────────────────────
 
 export { ConnectionLost, EndpointUnreachable, RequestDied } from "./domain/api/Errors.ts"
-/** Classifies errors by whether the outcome is unknown or a retry is safe: `Failure.isOpen` and others. */
+/** Predicates such as `Failure.isOpen` that say whether an outcome is unknown or a retry is safe. */
 export * as Failure from "./domain/api/Failure.ts"
 export { TextUnreadable } from "./domain/bytes/Errors.ts"
 export { CapabilityCheckFailed, SlotNeeded } from "./domain/capability/Errors.ts"
@@ -128,8 +128,8 @@ export {
 } from "./domain/encryption/Errors.ts"
 export { SlotRefused } from "./domain/encryption/SlotErrors.ts"
 /**
- * After `NotLeader` nothing happened. After `LeaderLost`, `ProposalTimedOut` or `NodeStopped` the outcome
- * is unknown.
+ * `NotLeader` means that the request was not applied. `LeaderLost`, `ProposalTimedOut` and `NodeStopped` mean
+ * that the outcome is unknown.
  */
 export {
   LeaderLost,

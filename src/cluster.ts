@@ -1,13 +1,13 @@
 /**
- * The entry point for an Effect cluster: stores its runners, messages, workflows and queues in Sealog instead
- * of a separate database.
+ * The entry point for running an Effect cluster on Sealog. These layers store the cluster's runners,
+ * messages, workflows and queues, so you need no separate database.
  *
- * Each layer requires `KvStore`, and two of them also require `Leases` or `Watch`. Provide these from an
- * embedded member (`sealog`) or from a client (`sealog/client`). Proof: `test/layers/effect-cluster/`,
- * `test/examples/Programs.test.ts`.
+ * Each layer requires `KvStore`. The runner storage also requires `Leases`, and the queue store requires
+ * `Leases` and `Watch`. Provide these services from an embedded member (`sealog`) or from a client
+ * (`sealog/client`). Proof: `test/layers/effect-cluster/`, `test/examples/Programs.test.ts`.
  */
 
-/** `MessageStorage`: keeps messages to entities, including those of workflows, until they are answered. */
+/** `MessageStorage`: stores the messages sent to entities and workflows, and the replies. */
 export * as SealogMessageStorage from "./layers/effect-cluster/SealogMessageStorage.ts"
 /** The store of `PersistedQueue`. */
 export * as SealogPersistedQueue from "./layers/effect-cluster/SealogPersistedQueue.ts"

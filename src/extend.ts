@@ -1,10 +1,12 @@
 /**
- * The entry point for changing how a node works: a node that requires its four inner parts, and the default
- * implementation of each part. You can replace one part and keep the other three.
+ * The entry point for replacing the internals of a node. It exports a node that takes its four inner parts as
+ * requirements, and the default implementation of each part. You can replace one part and keep the others.
  *
- * **Stability**: unlike `sealog` and `sealog/client`, this entry point follows the internals of a node. It
- * may change in a minor version, which shows as a type error, but never in a patch. Each service documents
- * the rules that a replacement must follow. A replacement that breaks them blocks writes or halts the node.
+ * **Stability**: unlike `sealog` and `sealog/client`, this entry point changes with the node's internals. It
+ * can change in a minor version, but never in a patch version. Such a change shows up as a type error.
+ *
+ * Each service documents the rules that a replacement must follow. A replacement that breaks these rules
+ * blocks writes or halts the node.
  * Proof: `test/examples/OwnParts.test.ts`, `test/package/Package.test.ts`.
  */
 
@@ -12,7 +14,7 @@
 
 /** The union of the four parts. */
 export type { NodeParts } from "./layers/node/NodeParts.ts"
-/** `layer`, `layerKv` and their memory twins, as in `Sealog`; each requires the four parts. */
+/** `layer`, `layerKv` and their in-memory versions, as in `Sealog`. Each layer requires the four parts. */
 export * as NodeWithParts from "./layers/node/NodeWithParts.ts"
 
 // ── The keystore: the data keys (DEKs) of a node, in memory ──────────────────────────────────────
@@ -23,7 +25,7 @@ export * as CapabilityProof from "./domain/capability/Proof.ts"
 export { DataKey, type DataKeyIdentity, keyBytes } from "./domain/encryption/DataKey.ts"
 /** A DEK wrapped under a `KeyEncryptionKey`, in the format of `KeystoreLive`. */
 export * as WrappedDek from "./domain/encryption/WrappedDek.ts"
-/** Unwraps the DEKs under the key of your `KekProvider`. */
+/** Unwraps the DEKs with the KEK from your `KekProvider`. */
 export * as KeystoreLive from "./layers/encryption/KeystoreLive.ts"
 /** Random bytes from the operating system, which `KeystoreLive` requires. */
 export * as CsprngNode from "./layers/node/CsprngNode.ts"
@@ -43,7 +45,7 @@ export { WrapFlag, type WrapFlagCause } from "./services/cutover/WrapFlag.ts"
 
 // ── The sidecar: the replicated encryption state, as this node has applied it ────────────────────
 
-/** The state in the sidecar; `phase` returns how far encryption has progressed. */
+/** The state that the sidecar holds. `phase` returns the current encryption phase. */
 export * as SidecarState from "./domain/encryption/SidecarState.ts"
 export * as SidecarLive from "./layers/engine/SidecarLive.ts"
 export { type AppliedEncryption, Sidecar } from "./services/engine/Sidecar.ts"

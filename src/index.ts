@@ -1,5 +1,5 @@
 /**
- * Sealog for programs that embed a node. Only what the package's entries export is public.
+ * Sealog for programs that embed a node. Only the exports of the package's entry points are public.
  *
  * Provide a {@link StateMachine} and a {@link KekProvider} to `Sealog.layer`, and build your service on
  * {@link Replica}. `Sealog.layerMemory` is the same node for your tests. For a key-value store, use
@@ -9,13 +9,13 @@
 
 // ── The node ─────────────────────────────────────────────────────────────────────────────────────
 
-/** The same layers for a member of a cluster, whose peers run on other machines or in memory. */
+/** The layers for a member of a cluster. The member's peers run on other machines, or in memory. */
 export * as Member from "./layers/node/Member.ts"
 /** A cluster in one process, for tests. You can disconnect a member, read its disk and restart it. */
 export { MemoryCluster } from "./layers/node/MemoryCluster.ts"
 /** The default limits and time-outs of a node. */
 export { defaults as defaultSettings } from "./layers/node/NodeConfigLive.ts"
-/** The services and start errors of every node. A project's declaration files refer to these names. */
+/** The services and startup errors of every node. Your project's `.d.ts` files refer to these names. */
 export type {
   Services as NodeServices,
   StartFailure as NodeStartFailure,
@@ -26,7 +26,7 @@ export type {
  * runs an application until its node halts.
  */
 export * as Sealog from "./layers/node/Sealog.ts"
-/** Runs your work on a node, and ends it when the node halts. */
+/** Runs your effect on a node, and stops the effect if the node halts. */
 export { untilHalted } from "./layers/node/UntilHalted.ts"
 /** An in-memory disk for tests. You can crash it, inject faults and reopen it. */
 export { type JournalRecord, MemoryDisk } from "./layers/storage/MemoryDisk.ts"
@@ -42,16 +42,16 @@ export type { CutoverState } from "./domain/cutover/CutoverMachine.ts"
 export type { CutoverTimings } from "./domain/cutover/CutoverTimings.ts"
 export type { Halt } from "./domain/engine/Halt.ts"
 export type { Unready } from "./domain/engine/Readiness.ts"
-/** Types of the key-value store, which the layers with `Kv` in their name provide. */
+/** Types of the key-value store. The layers with `Kv` in their name provide that store. */
 export type { KeyResult as KvKeyResult, TxnDone as KvTxnDone } from "./domain/kv/Result.ts"
 export type { Span as KvSpan } from "./domain/kv/Span.ts"
 export type { Compare as KvCompare, Operation as KvOperation } from "./domain/kv/Txn.ts"
 export type { Change as KvChange, ChangeSet as KvChangeSet } from "./domain/watch/Change.ts"
-/** The `layer` that provides {@link Locks}, and `elections`. */
+/** `layer` provides {@link Locks}, and `elections` provides {@link Elections}. */
 export * as SealogLocks from "./layers/locks/LocksLive.ts"
 /** Stores values of a schema under a prefix of {@link KvStore}. */
 export * as KvValues from "./layers/program/KvValues.ts"
-/** Effect's `KeyValueStore`, and with it `Persistence` and `PersistedCache`, on {@link KvStore}. */
+/** Effect's `KeyValueStore` on {@link KvStore}. It also supports `Persistence` and `PersistedCache`. */
 export * as SealogKeyValueStore from "./layers/program/SealogKeyValueStore.ts"
 /** `subscribe` returns a watch that is already established. */
 export * as SealogWatch from "./layers/program/SealogWatch.ts"
@@ -64,7 +64,7 @@ export {
 } from "./services/administration/ClusterAdmin.ts"
 /** The current leader, and each change of leader. */
 export { type Leader, Leadership } from "./services/administration/Leadership.ts"
-/** The answer when a rewrite of all stored data under the active key begins. */
+/** The result of starting a rewrite, which seals all stored data under the active key. */
 export type { RewriteBegun } from "./services/cleanup/Resealing.ts"
 /** Moves a running cluster from phase 1 to phase 2, at one exact log index. */
 export {
@@ -86,12 +86,12 @@ export {
   type SlotsRemoved,
   type StorageEnvelopeEnabled
 } from "./services/encryption/EncryptionAdmin.ts"
-/** Elects one leader among many processes. Every process can see which it is. */
+/** Elects one leader among many processes. Every process can see the current leader. */
 export { Elections, type Leading } from "./services/locks/Elections.ts"
 /** Mutual exclusion across any number of processes. */
 export { type Held, type LockFailure, Locks } from "./services/locks/Locks.ts"
 export { NodeStatus } from "./services/node/NodeStatus.ts"
-/** Names for the answers of these services. */
+/** The result types of the services in this section. */
 export type {
   KeyStatus,
   KvDeleted,
@@ -113,7 +113,7 @@ export {
 } from "./services/requests/KvStore.ts"
 /** A lease deletes its keys when its holder stops renewing it. */
 export { type LeaseStatus, Leases } from "./services/requests/Leases.ts"
-/** Proposes requests to your state machine, and reads it. */
+/** Proposes requests to your state machine, and runs queries against it. */
 export {
   Replica,
   type ReplicaReadFailure,
@@ -130,7 +130,7 @@ export {
   SnapshotVersionUnknown
 } from "./domain/snapshot/Errors.ts"
 export type { Head as SnapshotHead } from "./domain/snapshot/SnapshotFile.ts"
-/** A procedure is a stream of progress events that ends with the result. `sealog/client` has the others. */
+/** A procedure is a stream of progress events that ends with the result. See `sealog/client` for more. */
 export {
   type Done as ProcedureDone,
   type Procedure,
@@ -177,9 +177,9 @@ export * as KekProviderMemory from "./layers/encryption/KekProviderMemory.ts"
 export * as KekProviderNone from "./layers/encryption/KekProviderNone.ts"
 /** Uses a key that never leaves its PKCS#11 token. */
 export * as KekProviderPkcs11 from "./layers/encryption/KekProviderPkcs11.ts"
-/** A schema whose values can be kept as bytes. */
+/** A schema whose values can be stored as bytes. */
 export type { StorableSchema } from "./layers/program/SchemaBytes.ts"
-/** Encodes requests, results and stored values by schemas, so that a state machine handles no bytes. */
+/** Uses schemas to encode requests, results and stored values, so your state machine never handles bytes. */
 export * as SchemaMachine from "./layers/program/SchemaMachine.ts"
 export * as SchemaValues from "./layers/program/SchemaValues.ts"
 /** The source of the key-encryption key. Implement it for your KMS, with {@link KeyEncryptionKey}. */
@@ -206,12 +206,12 @@ export {
   Term,
   WriterId
 } from "./domain/Ids.ts"
-/** Identifies a client session (32 random hex digits) and numbers its writes. */
+/** A client session id (32 random hex digits) and the sequence numbers of the session's writes. */
 export { SessionId, type SessionSequence } from "./domain/log/Request.ts"
 
 // ── Rejections: errors that the caller can act on ────────────────────────────────────────────────
 
-/** Classifies errors by whether the outcome is unknown or a retry is safe: `Failure.isOpen` and others. */
+/** Predicates such as `Failure.isOpen` that say whether an outcome is unknown or a retry is safe. */
 export * as Failure from "./domain/api/Failure.ts"
 export { CapabilityCheckFailed, SlotNeeded } from "./domain/capability/Errors.ts"
 /** Errors of encryption and of keys. */
@@ -230,7 +230,7 @@ export {
 } from "./domain/encryption/Errors.ts"
 export { SlotRefused } from "./domain/encryption/SlotErrors.ts"
 /**
- * Errors of proposals and reads. After `ProposalTimedOut`, `NodeStopped` or `LeaderLost` the outcome is
+ * Errors of proposals and reads. `ProposalTimedOut`, `NodeStopped` and `LeaderLost` mean that the outcome is
  * unknown.
  */
 export {
@@ -244,7 +244,7 @@ export {
   SpaceLow,
   TooManyProposals
 } from "./domain/engine/Errors.ts"
-/** Errors of sessions, which ensure that a repeated write is applied once. */
+/** Errors of sessions. A session ensures that a repeated write is applied only once. */
 export type { SessionRefusal } from "./domain/engine/Outcome.ts"
 /** A member does not allow the request. The reason says why. */
 export { AccessDenied } from "./domain/grants/Errors.ts"
@@ -306,8 +306,8 @@ export type { ProposeFailure } from "./services/requests/Coordinator.ts"
 export { ListenFailure, ListenRefused } from "./domain/api/Errors.ts"
 export { ApplyFailed, type ApplyFailure } from "./domain/apply/Errors.ts"
 /**
- * Errors for your own decoders. If a state machine throws one, the node halts at that entry with that
- * error.
+ * Errors that your own decoders can throw. If a state machine throws one of these errors, the node halts at
+ * the current entry and reports the error.
  */
 export { Malformed, RecordCorrupted } from "./domain/bytes/Errors.ts"
 export { SharedLogFenced } from "./domain/database-log/Errors.ts"
@@ -354,5 +354,5 @@ export {
 export { CertificateUnusable } from "./layers/encryption/CertificateFile.ts"
 export { type HaltReason, NodeBug, NodeHalted } from "./layers/node/NodeHalted.ts"
 export { OptionInvalid } from "./layers/node/OptionInvalid.ts"
-/** Every error that halts a node. `Replica.stopped` fails with it. */
+/** The union of all errors that halt a node. `Replica.stopped` fails with one of these errors. */
 export type { EngineFailure } from "./services/engine/EngineFailure.ts"

@@ -2,7 +2,7 @@
 /**
  * The entry point of the `sealog` command. It has no logic; the commands are in `layers/command/`.
  *
- * `serve` prints one line of JSON when it is ready; logs and errors go to stderr.
+ * `serve` prints one line of JSON when it is ready. Logs and errors go to stderr.
  */
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import * as NodeServices from "@effect/platform-node/NodeServices"

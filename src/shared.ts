@@ -2,7 +2,7 @@
  * The entry point for a node whose log is in PostgreSQL. Use it if you have many logs, or prefer to rely on a
  * managed database.
  *
- * The node has the same services as in `sealog`, and runs in whichever process opens the log. Proof:
+ * The node has the same services as a node from `sealog`. It runs in the process that opens the log. Proof:
  * `test/layers/node/SharedNode.test.ts`, `test/layers/node/MovableNode.test.ts`,
  * `test/layers/database-log/SharedLogSql.test.ts`.
  */
@@ -18,7 +18,7 @@ export {
   SharedLogUnavailable
 } from "./domain/database-log/Errors.ts"
 export { SharedLogNotSealed } from "./domain/database-log/SharedLogNotSealed.ts"
-/** The in-memory database behind `SharedLogMemory`, which the nodes of a test share. */
+/** The in-memory database behind `SharedLogMemory`. The nodes of a test share this database. */
 export { MemoryDatabase } from "./layers/database-log/MemoryDatabase.ts"
 export * as SharedLogMemory from "./layers/database-log/SharedLogMemory.ts"
 /** A `SharedLog` on your program's `SqlClient`. */

@@ -1,20 +1,23 @@
 /**
  * Chooses the machine number that a runner uses in its message ids (SPEC §24).
  *
- * A runner still generates ids after its number is freed: while it stops, and until it registers again. So
- * the number that has been free longest is reused first.
+ * A runner can keep generating ids after its number is freed, either while it stops or until it registers
+ * again. To avoid duplicate ids, the number that has been free the longest is reused first.
  * Proof: `test/layers/effect-cluster/RunnerTable.test.ts`.
  */
 
-/** A `Snowflake` has ten bits for the number. */
+/** A `Snowflake` has ten bits for the machine number. */
 export const countMax = 1_024
 
-/** Earlier releases take the lowest free number and record no use, so unused numbers start at the top. */
+/**
+ * Unused numbers are assigned from the highest down. This avoids earlier releases, which take the lowest free
+ * number and do not record it in the history.
+ */
 const descending = Array.from({ length: countMax }, (_, at) => countMax - 1 - at)
 
 /**
  * Returns the next number and the new history, or `undefined` if all numbers are taken. `history` lists the
- * numbers by when they were last seen in use, oldest first, so freeing a number needs no write.
+ * numbers from least to most recently seen in use. Freeing a number does not need to update the history.
  */
 export function next(history: ReadonlyArray<number>, takenNumbers: ReadonlySet<number>) {
   const usedNumbers = new Set([...history, ...takenNumbers])

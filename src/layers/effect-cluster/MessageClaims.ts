@@ -1,9 +1,9 @@
 /**
- * Tracks which pending messages were delivered to this program, so that none is delivered twice.
+ * Records a claim for each pending message delivered to this program, so that no message is delivered twice.
  *
- * Only a shard's owner polls for its messages, so claims are kept in memory. A new owner starts without
- * claims, as does this program after a reset. A request that is answered during a poll is not delivered
- * again, and a failed poll releases its claims.
+ * Claims are kept in memory, because only a shard's owner polls for the shard's messages. A new owner starts
+ * without claims, and a reset drops the affected claims. If a request is answered during a poll, the poll
+ * does not deliver the request again. A failed poll releases its claims.
  * Proof: `test/layers/effect-cluster/SealogMessageStorage.test.ts`.
  */
 import type * as Envelope from "effect/cluster/Envelope"
@@ -27,13 +27,13 @@ export const idOf = (envelope: Envelope.Encoded): string =>
 /** Each program has one mutable instance. */
 export class MessageClaims {
   private readonly claims = new Map<string, Claim>()
-  /** Requests that were answered or removed while a poll was running. That poll may still see them. */
+  /** Requests that were answered or removed during a poll. That poll might still read them as pending. */
   private readonly finishedIds = new Set<string>()
   private activePolls = 0
   private forgottenAtMillis = 0
   private readonly onForgotten: () => void
 
-  /** `onForgotten` is called when claims are dropped, which makes their messages deliverable again. */
+  /** `onForgotten` is called when claims are dropped. The unclaimed messages can then be delivered again. */
   constructor(onForgotten: () => void) {
     this.onForgotten = onForgotten
   }
@@ -54,7 +54,7 @@ export class MessageClaims {
     this.claims.set(requestId, claim)
   }
 
-  /** Releases a claim whose poll failed before it could deliver the message. */
+  /** Releases the claim on a message. Call this if the poll failed before delivering the message. */
   takeBack(envelope: Envelope.Encoded): void {
     this.claims.get(envelope.requestId)?.givenAt.delete(idOf(envelope))
     this.onForgotten()

@@ -1,11 +1,12 @@
 /**
- * Splits a reply that is larger than a value into pieces, and joins them again.
+ * Splits a reply into pieces if it exceeds the value size limit, and joins the pieces again when reading.
  *
- * The pieces are written first. The reply exists once its head is written, which requires that no piece has
- * changed. Every attempt at a reply uses the same keys, so crashes do not pile up pieces.
+ * The pieces are written first. A small head record is written last, and only if no piece has changed. The
+ * reply exists once its head is written. Every attempt to store a reply uses the same keys, so crashes do not
+ * accumulate pieces.
  *
- * Pieces are stored among the chunks of their request, as JSON with an `id` and without a `requestId`.
- * Releases that do not know pieces therefore skip them, and remove them with the request. Proof:
+ * Pieces are stored among the chunks of their request, as JSON with an `id` but no `requestId`. Releases that
+ * do not support pieces therefore skip the pieces when reading, and remove them with the request. Proof:
  * `test/layers/effect-cluster/MessageReplies.test.ts`.
  */
 import { createHash } from "node:crypto"
@@ -25,10 +26,10 @@ export const replyBytesMax = 15 * Limits.mebibyte
 const pieceBytes = 750 * Limits.kibibyte
 export const piecesMax = Math.ceil(replyBytesMax / pieceBytes)
 
-/** Stored instead of a large reply. */
+/** The record that is stored under the reply's key when the reply is split into pieces. */
 interface Head {
   readonly id: string
-  /** Set only for a chunk, so that a release that cannot read the chunk fails the stream, not skips it. */
+  /** Set only for a chunk. It makes an earlier release fail the stream instead of skipping the chunk. */
   readonly requestId?: string
   readonly sequence?: number
   readonly pieces: { readonly count: number; readonly digest: string }
@@ -41,7 +42,7 @@ interface Piece {
 
 /** A reply, ready to be written. */
 export interface Split {
-  /** The reply itself if there are no pieces, otherwise its head. */
+  /** The whole reply if there are no pieces, or the head if there are pieces. */
   readonly value: Uint8Array
   readonly pieces: ReadonlyArray<Uint8Array>
 }
@@ -73,8 +74,8 @@ export function split(reply: Reply.Encoded, json: Uint8Array): Split {
 }
 
 /**
- * Writes the pieces while `guards` hold. They bypass any open transaction, because they would not fit in it.
- * Returns the compares for writing the head, or `undefined` if a guard failed.
+ * Writes the pieces, provided that `guards` hold. The writes bypass any open transaction, because the pieces
+ * would not fit in one. Returns the compares for writing the head, or `undefined` if a compare failed.
  */
 export const makeWrite = Effect.fnUntraced(function* (keys: Keys) {
   const store = yield* KvStore
@@ -88,7 +89,7 @@ export const makeWrite = Effect.fnUntraced(function* (keys: Keys) {
     for (const [index, bytes] of pieces.entries()) {
       const key = keys.piece(reply.requestId, { sequence, index })
       const piece: Piece = { id: reply.id, base64: Buffer.from(bytes).toString("base64") }
-      // Of two concurrent writers, the one whose pieces were overwritten stops here.
+      // If a concurrent writer has overwritten one of the earlier pieces, the compares fail here.
       const { revision, succeeded } = yield* store.txn({
         compares: [...compares],
         onSuccess: [putJson(key, piece)],
@@ -101,7 +102,7 @@ export const makeWrite = Effect.fnUntraced(function* (keys: Keys) {
   })
 })
 
-/** Decodes a stored reply of any size. Returns `undefined` if it was removed during the read. */
+/** Decodes a stored reply of any size. Returns `undefined` if the reply was removed during the read. */
 export const makeRead = Effect.fnUntraced(function* (keys: Keys) {
   const { get } = yield* Writes.make
   return Effect.fnUntraced(function* (requestId: string, stored: StoredReply) {

@@ -27,13 +27,13 @@ type Value = Writes.Found | undefined
 
 /** How many pending records are read per page. */
 const pageRows = 1_024
-/** The most reads in flight at once. */
+/** The maximum number of concurrent reads. */
 const concurrency = 64
 
 const isAfter = (replyId: string, ackEntry: Value): boolean =>
   ackEntry === undefined || BigInt(replyId) > BigInt(textOf(ackEntry.value))
 
-/** Builds the readers for the replies to requests. */
+/** Builds the functions that read stored replies. */
 export const makeReplies = Effect.fnUntraced(function* (keys: Keys) {
   const { get } = yield* Writes.make
   const entries = yield* makeEntries
@@ -48,18 +48,21 @@ export const makeReplies = Effect.fnUntraced(function* (keys: Keys) {
   const chunksOf = Effect.fnUntraced(function* (id: string, isNew: boolean) {
     const ackEntry = isNew ? yield* get(keys.acked(id)) : undefined
     const next = ackEntry ? BigInt(textOf(ackEntry.value)) + 1n : 0n
-    // The keys of negative ids are not in order.
+    // The keys of negative ids do not sort in order, so for a negative id read all chunks.
     const from = next > 0n ? keys.chunk(id, String(next)) : keys.chunks(id)
     const chunks = (yield* entries({ _tag: "Between", from, until: keys.chunksEnd(id) })).entries
     return MessageRecords.sortById(
       chunks.filter(({ key }) => isAfter(MessageRecords.idIn(key), ackEntry))
     )
   })
-  /** The first key wins, because a release without large exits can store a late exit next to a large one. */
+  /**
+   * The large exit takes precedence. Both keys can exist, because a release that does not know about large
+   * exits can store a second exit later.
+   */
   const exitKeys = (id: string) => [keys.largeExit(id), keys.exit(id)]
   const exitsIn = (id: string, values: ReadonlyArray<Value>) =>
     exitKeys(id).flatMap((key, at) => (values[at] ? [{ ...values[at], key }] : []))
-  /** Returns the stored exits, and compares that hold until they change. */
+  /** Returns the stored exits, and compares that fail if those exits change. */
   const exitsOf = Effect.fnUntraced(function* (id: string) {
     const values = yield* Effect.forEach(exitKeys(id), get, { concurrency })
     const compares = exitKeys(id).flatMap((key, at) => Writes.unchanged(key, values[at]))
@@ -111,7 +114,7 @@ export const makeRequestOf = (keys: Keys) =>
   )
 type RequestOf = Effect.Success<ReturnType<typeof makeRequestOf>>
 
-/** Returns the key under which a request is pending, or would be. Reads only for a negative id. */
+/** Returns the key for a request's pending record. Reads the store only if the request id is negative. */
 export const makePendingKeyOf = (keys: Keys) =>
   Effect.map(Writes.make, ({ get }) =>
     Effect.fnUntraced(function* ({ deliverAt, envelope: { requestId } }: Request) {
@@ -153,7 +156,7 @@ const makeLoadMessages = Effect.fnUntraced(function* (keys: Keys, { replies }: P
   })
 })
 
-/** Polls this program's shards for messages that have not been delivered to it yet. */
+/** Polls this program's shards for messages that this program has not yet received. */
 const makeUnprocessed = Effect.fnUntraced(function* (keys: Keys, parts: Parts) {
   const { claims, scan } = parts
   const store = yield* KvStore
@@ -169,7 +172,7 @@ const makeUnprocessed = Effect.fnUntraced(function* (keys: Keys, parts: Parts) {
     const shards = new Set(shardIds)
     const addresses =
       options?.addresses && new Set(options.addresses.map(MessageRecords.addressText))
-    /** Decodes a pending record, and keeps it only if it matches the filters and has undelivered messages. */
+    /** Decodes a pending record. Drops the record unless it matches the filters and has new messages. */
     const selectPending = (entry: KeyedValue): ReadonlyArray<PendingRequest> => {
       const { key } = entry
       const id = MessageRecords.idIn(key)
@@ -182,7 +185,7 @@ const makeUnprocessed = Effect.fnUntraced(function* (keys: Keys, parts: Parts) {
       return isWanted ? [{ id, key, pending }] : []
     }
     const messages: Array<Unprocessed> = []
-    /** Claims and collects messages. Returns the key at which the limit was reached, if it was. */
+    /** Claims and collects messages. If the limit is reached, returns the key at which to resume. */
     const collect = (batch: Effect.Success<ReturnType<typeof loadMessages>>) => {
       for (const { envelope, lastSentReply, ...request } of batch) {
         if (messages.length >= limit) return request.key
@@ -192,7 +195,7 @@ const makeUnprocessed = Effect.fnUntraced(function* (keys: Keys, parts: Parts) {
       }
       return undefined
     }
-    // A poll for specific entities uses its own scan, so that the shared scan does not skip the others.
+    // A poll for specific entities uses its own scan. Advancing the shared scan would skip other entities.
     const ownScan = addresses === undefined ? scan : new MessageScan(keys, clock)
     const { isPass, spans } = ownScan.begin(now)
     const poll = Effect.gen(function* () {

@@ -1,8 +1,8 @@
 /**
  * The key layout and JSON records of an Effect cluster's messages in `KvStore`.
  *
- * Each request has its own record, a pending record until its final reply is stored, and its replies. Ids
- * start with a timestamp, so keys sort by when the requests were made.
+ * Each request is stored as a request record and its replies. Until the final reply is stored, the request
+ * also has a pending record. Ids start with a timestamp, so keys sort by the requests' creation time.
  * Proof: `test/layers/effect-cluster/SealogMessageStorage.test.ts`.
  */
 import type * as Envelope from "effect/cluster/Envelope"
@@ -39,8 +39,8 @@ type Address = Envelope.PartialRequestEncoded["address"]
 const idText = (id: string): string => id.padStart(20, "0")
 
 /**
- * For keys that are scanned in order. Ids made before 2025, as under `TestClock`, are negative and would sort
- * backwards, so a part that sorts correctly precedes them.
+ * Formats an id for keys that are scanned in order. Ids from before 2025 (for example under `TestClock`) are
+ * negative and would sort in reverse. Such an id gets an extra leading segment that sorts correctly.
  */
 const orderedIdText = (id: string): string =>
   id.startsWith("-") ? `-${10n ** 20n + BigInt(id)}/${idText(id)}` : idText(id)
@@ -66,7 +66,7 @@ export interface Place {
   readonly pending: Pick<Pending, "address">
 }
 
-/** Returns the id in the last segment of a key, or `before` segments earlier. */
+/** Returns the id in a key. `before` counts segments from the end, and 0 selects the last segment. */
 export const idIn = (key: Uint8Array, before = 0): string =>
   textOf(key)
     .split("/")
@@ -76,8 +76,7 @@ export const idIn = (key: Uint8Array, before = 0): string =>
 /** Sorts entries by the id at the end of their keys. */
 export const sortById = <A extends { readonly key: Uint8Array }>(
   entries: ReadonlyArray<A>
-): ReadonlyArray<A> =>
-  entries.toSorted((left, right) => Number(BigInt(idIn(left.key)) - BigInt(idIn(right.key))))
+): ReadonlyArray<A> => entries.toSorted((a, b) => Number(BigInt(idIn(a.key)) - BigInt(idIn(b.key))))
 
 export const keysUnder = (prefix: string) => {
   const key = (...parts: ReadonlyArray<string>) => bytesOf(prefix + parts.join("/"))
@@ -88,13 +87,13 @@ export const keysUnder = (prefix: string) => {
     /** Sorts by delivery time. A request without a delivery time is due immediately. */
     pending: (id: string, deliverAt: number | null) =>
       key("todo", timeText(deliverAt ?? 0), orderedIdText(id)),
-    /** The same key, and for a negative id also the key that earlier releases wrote. */
+    /** Returns the `pending` key. For a negative id, also returns the key that earlier releases used. */
     everyPending: (id: string, deliverAt: number | null) =>
       [...new Set([orderedIdText(id), idText(id)])].map((text) =>
         key("todo", timeText(deliverAt ?? 0), text)
       ),
     allPending: key("todo", ""),
-    /** The first key that an immediate request created at `millis` can have. */
+    /** The lowest possible key of a request that was created at `millis` and has no delivery time. */
     pendingMadeAt: (millis: number) => {
       const timestamp = Math.floor(millis)
       const first = Snowflake.make({ timestamp, machineId: MachineId.make(0), sequence: 0 })
@@ -106,13 +105,15 @@ export const keysUnder = (prefix: string) => {
     lastChunk: (id: string) => key("sent", idText(id)),
     acked: (id: string) => key("acked", idText(id)),
     chunk: (id: string, replyId: string) => key("chunk", idText(id), idText(replyId)),
-    /** The prefix of the chunks, the pieces and the large exit of a request. */
+    /** The key prefix shared by a request's chunks, pieces and large exit. */
     chunks: (id: string) => key("chunk", idText(id), ""),
     /** Sorts after all chunks of a request, and before its pieces and its large exit. */
     chunksEnd: (id: string) => key("chunk", idText(id), ":"),
     /**
-     * The head of an exit that is split into pieces, and the prefix of those pieces. An earlier release finds
-     * no exit and waits. If the head were stored under `exit`, that release would fail the workflow for good.
+     * The key for the head of an exit that is split into pieces. It is also the prefix of those pieces.
+     *
+     * An earlier release does not read this key, so it finds no exit and waits. If the head were stored under
+     * `exit` instead, that release would fail the workflow permanently.
      */
     largeExit: (id: string) => key("chunk", idText(id), "exit"),
     /** A piece of the chunk with this sequence number, or of the exit if `sequence` is omitted. */

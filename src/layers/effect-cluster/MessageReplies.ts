@@ -1,8 +1,8 @@
 /**
  * Stores the replies of an Effect cluster.
  *
- * Effect delivers a reply when its save succeeds, so the save fails if another reply was stored first. A
- * reply to a removed request is dropped without an error, as in Effect's own storages. Proof:
+ * Effect delivers a reply as soon as the reply is saved. A save must therefore fail if another reply was
+ * stored first. A reply to a removed request is dropped without an error, as in Effect's own storages. Proof:
  * `test/layers/effect-cluster/MessageReplies.test.ts`.
  */
 import * as Reply from "effect/cluster/Reply"
@@ -36,7 +36,7 @@ export class AlreadyAnswered extends Data.TaggedError("AlreadyAnswered")<{
   }
 }
 
-/** Returns the exit that is stored instead of a reply that exceeds the size limit. */
+/** Returns the exit to store when the real reply exceeds the size limit. */
 export const defectFor = (
   { id, requestId }: { readonly id: string | bigint; readonly requestId: string | bigint },
   defect: TooLarge
@@ -47,7 +47,7 @@ export const defectFor = (
     defect
   })
 
-/** A save fails with `TooLarge` after it has stored {@link defectFor}. */
+/** Saves a reply. If the reply is too large, stores {@link defectFor} instead and fails with `TooLarge`. */
 export const makeSave = Effect.fnUntraced(function* (keys: Keys, parts: Parts) {
   const saveExit = yield* makeSaveExit(keys, parts)
   const saveChunk = yield* makeSaveChunk(keys, parts)
@@ -70,7 +70,7 @@ export const makeSave = Effect.fnUntraced(function* (keys: Keys, parts: Parts) {
 
 const finished = { done: undefined }
 
-/** Equal bytes mean that an earlier attempt was applied and its response was lost. */
+/** Succeeds if the stored reply has the same bytes, which means that an earlier attempt was applied. */
 const acceptIfEqual = (requestId: string, storedReply: Writes.Found, split: MessagePieces.Split) =>
   Buffer.compare(storedReply.value, split.value) === 0
     ? Effect.succeed(finished)
@@ -119,7 +119,7 @@ const makeSaveExit = Effect.fnUntraced(function* (keys: Keys, parts: Parts) {
   })
 })
 
-/** Each position of a stream is stored once. */
+/** Saves one chunk of a stream. Each sequence number is stored only once. */
 const makeSaveChunk = Effect.fnUntraced(function* (keys: Keys, { requestOf }: Parts) {
   const { get, write } = yield* Writes.make
   const writePieces = yield* MessagePieces.makeWrite(keys)

@@ -1,9 +1,10 @@
 /**
  * Stores the requests of an Effect cluster, and finds them by their primary keys.
  *
- * Effect joins entity type, entity id, tag and key with slashes, so different requests can have the same
- * primary key. The first is indexed by that key, which every release reads. The others are indexed by an
- * unambiguous key. Proof: `test/layers/effect-cluster/MessageRequests.test.ts`.
+ * Effect builds a primary key by joining the entity type, entity id, tag and key with slashes. Different
+ * requests can therefore have the same primary key. The first such request is indexed by the primary key,
+ * which every release reads. Later requests are indexed by `unambiguousKey`. Proof:
+ * `test/layers/effect-cluster/MessageRequests.test.ts`.
  */
 import { type SaveResult, SaveResultEncoded } from "effect/cluster/MessageStorage"
 import * as Snowflake from "effect/cluster/Snowflake"
@@ -32,7 +33,7 @@ export class RequestIdTaken extends Data.TaggedError("RequestIdTaken")<{
   }
 }
 
-/** Returns a key without a slash, which therefore differs from every primary key that Effect builds. */
+/** Returns a key that contains no slash, so it cannot equal any primary key that Effect builds. */
 const unambiguousKey = ({ address, tag }: Target, primaryKey: string): string =>
   digestOf(address.entityType, address.entityId, tag, primaryKey)
 
@@ -41,7 +42,7 @@ export const makeLookup = Effect.fnUntraced(function* (keys: Keys) {
   const textAt = (key: Uint8Array) => Effect.map(get(key), (entry) => entry && textOf(entry.value))
   const isFor = (id: string, { address, tag }: Target) =>
     Effect.map(textAt(keys.ofEntity(address, id)), (storedTag) => storedTag === tag)
-  /** In the result, `takenBy` is the id of a request for another target that has the same primary key. */
+  /** If a request for a different target already uses this primary key, `takenBy` is that request's id. */
   const find = Effect.fnUntraced(function* (target: Target, primaryKey: string) {
     const first = yield* textAt(keys.primary(primaryKey))
     if (first !== undefined && (yield* isFor(first, target)))

@@ -2,17 +2,17 @@
  * Tracks a program's position in the list of pending requests, so that polling a long list stays cheap.
  *
  * A poll resumes where the previous poll reached its limit. After a full pass over a long list, polls read
- * only recent requests for a while. That is a range read, because requests sort by id and ids sort by
+ * only recent requests for a while. A range read finds the recent requests, because request ids sort by
  * creation time. Proof: `test/layers/effect-cluster/MessageScan.test.ts`.
  */
 import type { Span } from "../../domain/kv/Span.ts"
 import type { Keys } from "./MessageRecords.ts"
 
-/** A list of up to this many rows is read in full, with no rest between passes. */
+/** A list with at most this many rows is always read in full, with no pause between passes. */
 const longRows = 2_048
-/** The rest after a full pass, per row. It is about ten times the time needed to read a row. */
+/** The pause after a full pass, per row. It is about ten times the time needed to read a row. */
 const restMillisPerRow = 0.1
-/** How far back a request counts as recent. Covers the sender's clock skew and the time to store it. */
+/** The maximum age of a recent request. It allows for the sender's clock skew and for the write's latency. */
 const recentMillis = 10_000
 
 /** Each program has one mutable instance. */
@@ -31,7 +31,7 @@ export class MessageScan {
     this.nowMillis = nowMillis
   }
 
-  /** Returns the spans to read, in order. With `isPass`, the first span is part of a full pass. */
+  /** Returns the spans to read, in order. If `isPass` is true, the first span is part of a full pass. */
   begin(wallMillis: number): { readonly isPass: boolean; readonly spans: ReadonlyArray<Span> } {
     const { keys } = this
     this.isRestarted = false

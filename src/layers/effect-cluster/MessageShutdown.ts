@@ -1,10 +1,11 @@
 /**
- * Limits how long a stopping runner waits for its message storage. Effect stores replies uninterruptibly and
- * retries them, which would hold a stop for more than a minute if the store is gone.
+ * Limits how long a stopping runner waits for its message storage. Effect retries the save of a reply and
+ * cannot be interrupted meanwhile. Without a limit, an unreachable store would delay a stop by over a minute.
  *
- * Once one call is abandoned, all later calls must fail too. Otherwise Effect could turn the failure into a
- * defect and store it as the result of a workflow. To the store, this looks like a crash, and the shard's
- * next owner runs the request again. Proof: `test/layers/effect-cluster/MessageShutdown.test.ts`.
+ * Once one call is abandoned, all later calls must fail too. If a later call succeeded, Effect could store
+ * the first failure as a workflow's result, in the form of a defect. To the store, a runner that gives up
+ * looks like a crashed runner, so the shard's next owner runs the request again. Proof:
+ * `test/layers/effect-cluster/MessageShutdown.test.ts`.
  */
 import { PersistenceError } from "effect/cluster/ClusterError"
 import { Sharding } from "effect/cluster/Sharding"
@@ -12,7 +13,7 @@ import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 
-/** Long enough for an election. */
+/** Long enough for a leader election. */
 const waitMillisMax = 2_000
 const stepMillis = 250
 
@@ -22,7 +23,7 @@ class StoreAbandoned extends Data.TaggedError("StoreAbandoned") {
   }
 }
 
-/** Wraps one call of the storage. */
+/** Applies the shutdown time limit to one storage call. */
 export type Limit = <A, E>(call: Effect.Effect<A, E>) => Effect.Effect<A, E | PersistenceError>
 
 export function make(): Limit {
@@ -35,7 +36,7 @@ export function make(): Limit {
     abandonedRunners.add(runner)
     return yield* new PersistenceError({ cause: new StoreAbandoned() })
   })
-  // The storage is built before the runner, so it finds the runner in the context of each call.
+  // The runner does not exist yet when the storage is built, so each call looks it up in its own context.
   return (call) =>
     Effect.flatMap(Effect.serviceOption(Sharding), (runner) => {
       if (Option.isNone(runner)) return call

@@ -42,7 +42,7 @@ export const untilDone = <A, E>(attempt: Effect.Effect<{ readonly done: A } | un
     return yield* new Contended({ what: "a message" })
   })
 
-/** Looks up the place of a request's pending record. Returns `undefined` if the request does not exist. */
+/** Finds the pending record of a request. Returns `undefined` if the request does not exist. */
 export const makePlaceOf = (keys: Keys, { claims, requestOf }: Parts) =>
   Effect.map(makePendingKeyOf(keys), (pendingKeyOf) =>
     Effect.fnUntraced(function* (id: string) {
@@ -55,7 +55,7 @@ export const makePlaceOf = (keys: Keys, { claims, requestOf }: Parts) =>
     })
   )
 
-/** Stores an interrupt or an acknowledgement. It is not queued if the request is answered or removed. */
+/** Stores an interrupt or an acknowledgement. The message is queued only if its request is still pending. */
 export const makeSaveControl = Effect.fnUntraced(function* (keys: Keys, parts: Parts) {
   const { get, write } = yield* Writes.make
   const placeOf = yield* makePlaceOf(keys, parts)
@@ -77,7 +77,7 @@ export const makeSaveControl = Effect.fnUntraced(function* (keys: Keys, parts: P
             : undefined
         }
         const pending = decodeJson<Pending>(entry)
-        // A new acknowledgement replaces older ones. A retried save may also find its own message stored.
+        // A new acknowledgement replaces older acknowledgements. A retried save replaces its earlier copy.
         const otherControls = pending.controls.filter(
           ({ _tag, id }) =>
             id !== control.id && (_tag !== "AckChunk" || control._tag !== "AckChunk")
@@ -97,7 +97,7 @@ type Exits = Effect.Success<ReturnType<Parts["replies"]["exitsOf"]>>
 const makeReplyRemoval = Effect.fnUntraced(function* (keys: Keys) {
   const { write } = yield* Writes.make
   const store = yield* KvStore
-  /** Removes chunks and pieces page by page while `compares` hold. Returns the keys that it spared. */
+  /** Removes chunks and pieces page by page, until `compares` fail. Returns the keys that `isSpared` kept. */
   const removeChunks = Effect.fnUntraced(function* (
     id: string,
     compares: ReadonlyArray<Compare>,
@@ -116,7 +116,7 @@ const makeReplyRemoval = Effect.fnUntraced(function* (keys: Keys) {
     } while (continuation !== undefined)
     return sparedKeys
   })
-  /** Removes the chunks, and returns the operations that remove the exit with all its pieces. */
+  /** Removes the chunks now. Returns the operations that will remove the exit and the exit's pieces. */
   const prepareReplyRemoval = Effect.fnUntraced(function* (
     { envelope }: Request,
     { compares, exits }: Exits
@@ -174,7 +174,10 @@ export const makeReopening = Effect.fnUntraced(function* (keys: Keys, parts: Par
 const repliedAt = (key: Uint8Array): number =>
   Snowflake.timestamp(Snowflake.Snowflake(MessageRecords.idIn(key, 1)))
 
-/** Removes a request with its replies. With `doneKey`, only if it still has the exit that this key names. */
+/**
+ * Removes a request and its replies. If `doneKey` is passed, removes the request only if the request still
+ * has the exit that `doneKey` refers to.
+ */
 const makeRemoveRequest = Effect.fnUntraced(function* (keys: Keys, parts: Parts) {
   const { write } = yield* Writes.make
   const { claims, replies, requestOf } = parts
@@ -185,7 +188,7 @@ const makeRemoveRequest = Effect.fnUntraced(function* (keys: Keys, parts: Parts)
     const { compares, exits } = storedExits
     const replyIds = exits.map((exit) => decodeJson<Exit>(exit).id)
     if (doneKey !== undefined && !replyIds.includes(MessageRecords.idIn(doneKey, 1))) {
-      // A release without support for large exits leaves this key behind.
+      // The key is stale. Releases that do not support large exits can leave such a key behind.
       return (yield* write({ compares, operations: [remove(doneKey)] }))
         ? { done: false }
         : undefined
@@ -202,14 +205,14 @@ const makeRemoveRequest = Effect.fnUntraced(function* (keys: Keys, parts: Parts)
     if (!(yield* write({ compares: [exists(keys.request(id)), ...compares], operations })))
       return undefined
     claims.end(id)
-    // The handler was still running, and may have written more in the meantime.
+    // Without an exit, the handler might still be running and might have written more chunks.
     if (exits.length === 0) yield* removeChunks(id, [exists(keys.request(id), false)])
     return { done: true }
   })
   return (id: string, doneKey?: Uint8Array) => untilDone(attempt(id, doneKey))
 })
 
-/** Removes the requests of an entity, or those that were answered long ago. */
+/** Removes all requests of one entity, or the requests that were answered before a given time. */
 export const makeRemovals = Effect.fnUntraced(function* (keys: Keys, parts: Parts) {
   const entries = yield* makeEntries
   const store = yield* KvStore
@@ -256,6 +259,6 @@ export const makeRemovals = Effect.fnUntraced(function* (keys: Keys, parts: Part
   }
 })
 
-/** The most chunks to remove in one transaction. */
+/** The maximum number of chunks to remove in one transaction. */
 const removalsMax = 100
 const removalsAtOnce = 16

@@ -1,9 +1,9 @@
 /**
  * The key layout of Effect's persisted queues in `KvStore`.
  *
- * Each item has a record. A pending item also has a place, and places sort by due time. While a worker
- * processes an item, it holds a `taken` key under its lease. If that lease expires, the item becomes
- * available again. Proof: `test/layers/effect-cluster/SealogPersistedQueue.test.ts`.
+ * Each item has a record. A pending item also has a "place", a key that sorts by the item's due time. While a
+ * worker processes an item, the worker holds a `taken` key under its lease. If that lease expires, the item
+ * becomes available again. Proof: `test/layers/effect-cluster/SealogPersistedQueue.test.ts`.
  */
 import { bytesOf, digestOf, textOf, timeText } from "./Records.ts"
 
@@ -19,7 +19,7 @@ export interface Item {
 export interface Place {
   readonly itemName: string
   readonly attempts: number
-  /** When an item without a delay was queued. It only ranks the item against delayed items that are due. */
+  /** The time of queueing, for an item without a delay. Used only to order it against delayed items. */
   readonly queuedAtMillis?: number
 }
 
@@ -38,8 +38,8 @@ export const keysUnder = (prefix: string) => {
       at: { readonly millis: number; readonly count: number }
     ) => key("place", digestOf(queue), timeText(at.millis), countText(at.count), itemName),
     /**
-     * The place of an item without a delay. Its time is 0, so it is due by every clock. A recent revision of
-     * the store orders these items.
+     * The place of an item without a delay. The due time is 0, so the item is due regardless of clock skew.
+     * These items are ordered by a recent revision of the store.
      */
     readyPlace: (
       queue: string,
@@ -53,7 +53,7 @@ export const keysUnder = (prefix: string) => {
         timeText(at.revision) + countText(at.count),
         itemName
       ),
-    /** Sorts after the places without a delay, and before all others. */
+    /** Sorts after the places of items without a delay, and before the places of delayed items. */
     readyPlacesEnd: (queue: string) => key("place", digestOf(queue), timeText(1)),
     placesEnd: (queue: string) => key("place", digestOf(queue), ":"),
     places: (queue: string) => key("place", digestOf(queue), ""),

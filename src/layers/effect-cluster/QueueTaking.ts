@@ -1,7 +1,7 @@
 /**
  * Takes items from a persisted queue in batches, one item for each waiting consumer.
  *
- * No other program can take an item while the lease of the program that took it is alive.
+ * A program holds its items under a lease. While that lease is alive, no other program can take those items.
  * Proof: `test/layers/effect-cluster/SealogPersistedQueue.test.ts`.
  */
 import * as Clock from "effect/Clock"
@@ -33,13 +33,13 @@ interface FreeItem {
   readonly placeKey: Uint8Array
 }
 
-/** The most items to take in one transaction. Each item needs three operations. */
+/** The maximum number of items to take in one transaction. Each item needs three operations. */
 const batchItemsMax = 40
-/** This many items of any size fit in the answer to a transaction. */
+/** The number of maximum-size items that fit in the response to one transaction. */
 const largeBatchItemsMax = Math.floor(
   Limits.answerBytesMax / (Limits.keyBytesMax + Limits.valueBytesMax)
 )
-/** The most places to read in one page. */
+/** The maximum number of places to read in one page. */
 const pageRows = 1_024
 
 /** Returns the operations that finish an item and remove its place. A failed item keeps its element. */
@@ -53,7 +53,7 @@ export const ended = (
   }: Omit<Taken, "lease" | "revision">,
   over: NonNullable<Item["over"]>
 ): ReadonlyArray<Operation> => {
-  // Earlier releases accepted items that leave no room for `over`. Such an item must not block its queue.
+  // Earlier releases accepted items with no room for `over`. Drop such an element, or it blocks the queue.
   const keepsElement =
     over.isFailed && encodeJson({ id, element, over }).length <= Limits.valueBytesMax
   return [
@@ -63,7 +63,7 @@ export const ended = (
   ]
 }
 
-/** Merges items without a delay and delayed items that are due, so that neither kind starves the other. */
+/** Merges the ready items with the delayed items that are due, so that neither kind starves the other. */
 function merge(
   keys: Keys,
   { delayed, ready }: Record<"delayed" | "ready", ReadonlyArray<FreeItem>>
@@ -85,7 +85,7 @@ const makeFindFree = Effect.fnUntraced(function* (keys: Keys) {
   const store = yield* KvStore
   const clock = yield* Clock.Clock
   const entries = yield* makeEntries
-  /** Marks an item as failed because the consumer of its last attempt never reported a result. */
+  /** Marks an item as failed. Used when the item's last attempt ended without reporting a result. */
   const giveUp = Effect.fnUntraced(function* (queue: string, { place, placeKey }: FreeItem) {
     const entry = yield* store.get(keys.item(queue, place.itemName))
     if (entry === undefined) return
@@ -97,7 +97,7 @@ const makeFindFree = Effect.fnUntraced(function* (keys: Keys) {
     })
   })
 
-  /** The result's `millis` is the time until the next delayed item is due, if the scan reached one. */
+  /** If the scan reaches an item that is not yet due, the result's `millis` is the time until it is due. */
   return Effect.fnUntraced(function* (queue: string, timesMax: number, count: number) {
     const marks = yield* entries({ _tag: "Prefix", prefix: keys.allTaken(queue) })
     const takenKeys = new Set(marks.entries.map(({ key }) => keyText(key)))
@@ -135,13 +135,13 @@ const makeFindFree = Effect.fnUntraced(function* (keys: Keys) {
   })
 })
 
-/** Takes up to `count` items. Taking them and passing them to `onTaken` is one uninterruptible step. */
+/** Takes up to `count` items and passes them to `onTaken`. No interruption can separate these two steps. */
 export const make = Effect.fnUntraced(function* (keys: Keys, lockMillis: number) {
   const store = yield* KvStore
   const currentLease = yield* HeldLease.makeRenewed({ ttlMillis: lockMillis })
   const findFree = yield* makeFindFree(keys)
 
-  /** Takes all of the items, or none if another program has taken one of them first. */
+  /** Takes all of the items atomically. Takes nothing if another program has already taken any of them. */
   const take = Effect.fnUntraced(function* (queue: string, free: ReadonlyArray<FreeItem>) {
     const lease = yield* currentLease
     const places = free.map(({ place }) => ({ ...place, attempts: place.attempts + 1 }))
@@ -155,7 +155,7 @@ export const make = Effect.fnUntraced(function* (keys: Keys, lockMillis: number)
       ]),
       onFailure: []
     })
-    // If the transaction may still be applied later, give up the lease, or the items would stay locked.
+    // If the transaction might still be applied, give up the lease so that the items cannot stay locked.
     const { results, revision, succeeded } = yield* Effect.tapError(transaction, (failure) =>
       FailureMeaning.isOpen(failure) || failure instanceof LeaseUnknown ? lease.giveUp : Effect.void
     )
@@ -171,7 +171,7 @@ export const make = Effect.fnUntraced(function* (keys: Keys, lockMillis: number)
   return Effect.fnUntraced(function* (
     queue: string,
     { count, timesMax }: { readonly count: number; readonly timesMax: number },
-    onTaken: (taken: ReadonlyArray<Taken>) => void
+    onTaken: (items: ReadonlyArray<Taken>) => void
   ) {
     const scan = yield* findFree(queue, timesMax, Math.min(count, batchItemsMax))
     if (scan.free.length === 0) return scan

@@ -104,10 +104,13 @@ export class TooLarge extends Data.TaggedError("TooLarge")<{
   }
 }
 
-/** The store retries refusals itself, so they are retried here only this long after the first attempt. */
+/**
+ * A refused call is retried only for this long after the first attempt. The limit is short because the store
+ * already retries refused calls itself.
+ */
 const refusalsMillisMax = 10_000
 
-/** Retries an idempotent call whose outcome is unknown, or that was temporarily refused. */
+/** Retries an idempotent call after an unknown outcome or a temporary refusal. */
 export const repeated = <A, E extends { readonly _tag: string }>(
   effect: Effect.Effect<A, E>
 ): Effect.Effect<A, E> =>

@@ -1,15 +1,15 @@
 /**
- * Limits how long a runner that has unregistered waits for the store.
+ * Limits how long a runner waits for the store once the runner has begun to unregister.
  *
- * When Effect stops a runner, it unregisters it and then retries each release until it succeeds. The record
- * and the locks expire anyway, so they must not delay the stop. Proof:
+ * To stop a runner, Effect unregisters the runner and then retries each shard release until it
+ * succeeds. These calls must not delay the stop, because the runner's record and locks expire anyway. Proof:
  * `test/layers/effect-cluster/RunnerDeparture.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 
 const waitMillisMax = 1_000
-/** The shorter wait after one call has timed out, so that the waits of a shutdown do not add up. */
+/** Once a call has timed out, later calls wait only this long. This keeps the whole shutdown short. */
 const furtherWaitMillisMax = 100
 
 export class RunnerDeparture {
@@ -17,10 +17,13 @@ export class RunnerDeparture {
   private waitMillis = waitMillisMax
 
   readonly begin = this.isLeaving.open
-  /** Effect also unregisters a runner in a long outage, and registers it again afterwards. */
+  /** Needed because Effect also unregisters a runner during a long outage, and then registers it again. */
   readonly cancel = this.isLeaving.close
 
-  /** Runs `fallback` instead if the runner is leaving and `call` times out, even if it began earlier. */
+  /**
+   * Runs `call`. If the runner is leaving and `call` times out, runs `fallback` instead. The time-out also
+   * applies to a call that began before the runner started to leave.
+   */
   limit<A, E>(call: Effect.Effect<A, E>, fallback: Effect.Effect<A, E>): Effect.Effect<A, E> {
     const waitNext = (millis: number) =>
       Effect.sync(() => {
@@ -34,7 +37,7 @@ export class RunnerDeparture {
     return Effect.raceFirst(Effect.tap(call, waitNext(waitMillisMax)), timeout)
   }
 
-  /** Like `limit`, and also runs `fallback` if the call of a leaving runner fails. */
+  /** Like `limit`, but also runs `fallback` if `call` fails while the runner is leaving. */
   attempt<A, E>(call: Effect.Effect<A, E>, fallback: Effect.Effect<A>): Effect.Effect<A, E> {
     return Effect.catch(this.limit(call, fallback), (failure) =>
       this.isLeaving.isOpen() ? fallback : Effect.fail(failure)

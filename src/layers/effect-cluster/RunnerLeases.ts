@@ -1,6 +1,6 @@
 /**
- * Manages the leases of the runners in this process. They last for `shardLockExpiration`, and only the
- * runner's own calls renew them, so a runner that hangs loses them too.
+ * Manages the leases of the runners in this process. A lease lasts for `shardLockExpiration`. Only the
+ * runner's own calls renew a lease, so a runner that hangs loses its leases just as a crashed runner does.
  *
  * Proof: `test/layers/effect-cluster/RunnerTable.test.ts`.
  */
@@ -15,11 +15,11 @@ import * as MonotonicClock from "../MonotonicClock.ts"
 
 export interface Lease {
   readonly leaseId: LeaseId
-  /** When the last successful request was sent. */
+  /** The time at which the last successful grant or renewal was sent. */
   renewedAtMillis: number
 }
 
-/** Effect refreshes before each reply. At most this many refreshes per TTL reach the store. */
+/** The maximum number of renewals per TTL. A limit is needed because Effect refreshes before each reply. */
 const renewalsPerLife = 6
 
 export const make = Effect.gen(function* () {

@@ -1,8 +1,9 @@
 /**
  * The stored records of runners and of their machine numbers (SPEC §24).
  *
- * Both keys are written under the runner's lease. A client cannot use another client's lease, so a change
- * of health detaches the record. The machine key stays attached and shows whether the runner is alive.
+ * Each runner has a record key and a machine key, both attached to the runner's lease. A health update
+ * detaches the record from the lease, because one client cannot use another client's lease. The machine key
+ * stays attached, so it shows whether the runner is alive.
  * Proof: `test/layers/effect-cluster/RunnerTable.test.ts`.
  */
 import * as Data from "effect/Data"
@@ -30,7 +31,7 @@ interface RunnerRecord {
   readonly runner: string
   readonly isHealthy: boolean
   readonly machineId: number
-  /** Absent if an earlier release registered the runner. Such a record does not expire. */
+  /** Absent if an earlier release registered the runner. A record without this field does not expire. */
   readonly lease?: LeaseId
 }
 
@@ -49,7 +50,7 @@ export const make = Effect.fnUntraced(function* (prefix: string) {
   const { allocate, list } = yield* makeListing(keys)
   const update = yield* makeUpdate(keys)
 
-  /** The number of an expired record may belong to another runner by now. */
+  /** Frees the record's machine number, unless the record has expired and another runner has the number. */
   const freeNumber = Effect.fnUntraced(function* (address: string, record?: RunnerRecord) {
     if (record === undefined) return emptyWrite
     const key = keys.machine(record.machineId)
@@ -60,7 +61,7 @@ export const make = Effect.fnUntraced(function* (prefix: string) {
 
   return {
     list,
-    /** Returns the machine number, which stays the same only under the same lease. */
+    /** Returns the machine number. The runner keeps its number only if it registers with the same lease. */
     put: (address: string, fields: Required<Omit<RunnerRecord, "machineId">>) =>
       update(
         address,
@@ -106,7 +107,7 @@ export const make = Effect.fnUntraced(function* (prefix: string) {
   }
 })
 
-/** Changes a record, and starts again if another process has written first. */
+/** Updates a record, and retries if another process writes the record first. */
 const makeUpdate = (keys: Keys) =>
   Effect.map(KvStore, (store) =>
     Effect.fnUntraced(function* <A, E>(
@@ -153,7 +154,7 @@ const makeListing = Effect.fnUntraced(function* (keys: Keys) {
       if (record.lease === undefined || holders[at] === record.address) liveRunners.push(record)
       else {
         const removal = { compares: unchanged(entry.key, entry), onSuccess: [remove(entry.key)] }
-        // The list is correct without the removal, and the next call tries again.
+        // Ignore a failed removal: the list is still correct, and the next call tries again.
         yield* Effect.ignore(store.txn({ ...removal, onFailure: [] }))
       }
     }
@@ -166,7 +167,7 @@ const makeListing = Effect.fnUntraced(function* (keys: Keys) {
       [store.get(keys.history), scan(keys.machine("")), scan(keys.runner(""))],
       { concurrency: 3 }
     )
-    // An earlier release that restarts at an address keeps its number, even after the machine key expires.
+    // Count the records too. An earlier release reuses its recorded number after the machine key expires.
     const takenNumbers = new Set([
       ...machines.map(({ name }) => Number(name)),
       ...runners.map(({ entry }) => recordOf(entry).machineId)

@@ -58,8 +58,8 @@ export const make = Effect.fnUntraced(function* (prefix: string) {
   }, failing)
 
   /**
-   * Effect registers a runner and sets its number only while the runner is missing from the list. So a
-   * process does not list its own runner until `register` has returned the stored number.
+   * Hides a runner of this process until `register` has returned the runner's stored machine number. This is
+   * needed because Effect registers a runner, and sets its number, only if the list lacks that runner.
    */
   const getRunners = Effect.map(failing(records.list), (liveRunners) =>
     liveRunners.flatMap(({ address, isHealthy, machineId, runner }) => {

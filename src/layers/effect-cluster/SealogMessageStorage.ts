@@ -34,7 +34,7 @@ export interface Options {
 
 const keysOf = ({ prefix = "cluster/" }: Options) => MessageRecords.keysUnder(`${prefix}message/`)
 
-/** Runs one call of the storage, with a time limit during shutdown, and logs its failure. */
+/** Runs one storage call and logs any failure. During shutdown, the call has a time limit. */
 const makeRun = Effect.map(FailureLog.make, (logFailures) => {
   const limit = MessageShutdown.make()
   return <A, E>(operation: string, call: Effect.Effect<A, E>) => logFailures(operation, limit(call))
@@ -105,14 +105,17 @@ const makeMethods = Effect.fnUntraced(function* (
   return encoded
 })
 
-/** Adds what the encoded interface cannot express: a final refusal, a replaced reply, a lookup by address. */
+/**
+ * Adds three behaviours that the encoded interface cannot express: permanently refusing an oversized request,
+ * replacing an oversized reply, and finding a request by its address.
+ */
 const make = Effect.fnUntraced(function* (options: Options) {
   const run = yield* makeRun
   const storage = yield* MessageStorage.makeEncoded(yield* makeMethods(options, run))
   const { find } = yield* MessageRequests.makeLookup(keysOf(options))
   return MessageStorage.MessageStorage.of({
     ...storage,
-    // The workflow engine retries a `PersistenceError` without end, and this request will never fit.
+    // An oversized request can never succeed, but the workflow engine retries a `PersistenceError` forever.
     saveRequest: (request) =>
       Effect.mapError(storage.saveRequest(request), (error) =>
         error.cause instanceof TooLarge &&
@@ -124,10 +127,10 @@ const make = Effect.fnUntraced(function* (options: Options) {
       Effect.catchTag(storage.saveReply(original), "PersistenceError", (error) => {
         if (!(error.cause instanceof TooLarge)) return Effect.fail(error)
         const { reply, rpc } = original
-        // The defect is already stored. Saving it again delivers it to the callers that wait here.
+        // The defect is already stored. Save it again to deliver it to the callers waiting in this process.
         const deliver = storage.saveReply(MessageReplies.defectFor(reply, error.cause))
-        // The handler of a stream would wait for an acknowledgement for ever, and block its entity.
-        // Effect would restart an uninterruptible handler without end.
+        // Interrupt a stream's handler, or it would wait forever for an acknowledgement and block its entity.
+        // Do not interrupt an uninterruptible handler, because Effect would restart it endlessly.
         const mustStop =
           reply._tag === "Chunk" && !ClusterSchema.isUninterruptibleForServer(rpc.annotations)
         return mustStop ? Effect.andThen(deliver, Effect.interrupt) : deliver

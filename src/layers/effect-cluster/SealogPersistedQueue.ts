@@ -1,9 +1,10 @@
 /**
- * The store of Effect's `PersistedQueue` on Sealog. A consumer holds its items under a lease, and loses them
- * if it stops renewing the lease.
+ * The store of Effect's `PersistedQueue` on Sealog. A consumer holds its items under a lease. If the consumer
+ * stops renewing the lease, the items are delivered again.
  *
- * It requires `KvStore`, `Leases` and `Watch`, from an embedded node or a client. No item is lost, and no two
- * consumers hold the same item at once. Proof: `test/layers/effect-cluster/SealogPersistedQueue.test.ts`.
+ * The layer requires `KvStore`, `Leases` and `Watch`, from an embedded node or a client. No item is lost, and
+ * no two consumers hold the same item at once. Proof:
+ * `test/layers/effect-cluster/SealogPersistedQueue.test.ts`.
  */
 import * as Cause from "effect/Cause"
 import * as Clock from "effect/Clock"
@@ -59,7 +60,7 @@ const itemBytesMax = Limits.valueBytesMax - 64
 const removalsMax = 100
 const waitMillisMax = 3_000
 
-/** These types add members that the oldest supported `effect` does not have. */
+/** These types add the properties that are missing from the oldest supported version of `effect`. */
 type OfferOptions = Parameters<Store["offer"]>[0] & { readonly deduplicate?: string | undefined }
 type DeadLetterSupport = Pick<typeof PersistedQueue, "make"> & {
   readonly isDeadLetterCause?: (cause: Cause.Cause<unknown>) => boolean
@@ -157,7 +158,7 @@ const makeGiveBack = Effect.fnUntraced(function* (keys: Keys) {
     })
     const operations = yield* planOperations
     const transaction = store.txn({
-      // The compare fails if the lease has expired and the item may belong to another consumer.
+      // The compare fails if the lease has expired, because another consumer might now hold the item.
       compares: [{ _tag: "Revision", key: takenKey, operator: "equal", revision }],
       onSuccess: [remove(takenKey), ...operations],
       onFailure: []
@@ -172,7 +173,7 @@ const makeGiveBack = Effect.fnUntraced(function* (keys: Keys) {
       ({ succeeded }) => succeeded,
       () => "its lock has ended, so the item may be delivered again"
     )
-    // Wait long enough to outlast an election. After that, the write continues in the background.
+    // Wait long enough for a leader election. If the wait times out, the write continues in the background.
     const fiber = yield* Effect.forkIn(Effect.ignore(logFailures(operation, confirmedWrite)), scope)
     yield* Effect.timeoutOption(Effect.interruptible(Fiber.join(fiber)), waitMillisMax)
   })
@@ -221,12 +222,12 @@ const makeAwaitChange = Effect.fnUntraced(function* (keys: Keys) {
   }
 })
 
-/** This program's consumers that wait on one queue. One of them at a time fetches items for all. */
+/** The local consumers that wait on one queue. They take turns to fetch items for the whole group. */
 interface Line {
   readonly turn: Semaphore.Semaphore
   waiting: number
   /** Items taken from the store that no consumer has received yet. */
-  readonly taken: Array<Taken>
+  readonly items: Array<Taken>
 }
 
 const makeTake = Effect.fnUntraced(function* (keys: Keys, lockMillis: number) {
@@ -236,15 +237,15 @@ const makeTake = Effect.fnUntraced(function* (keys: Keys, lockMillis: number) {
   const awaitChange = yield* makeAwaitChange(keys)
   const lines = new Map<string, Line>()
   const lineOf = (queue: string) => {
-    const line = lines.get(queue) ?? { turn: Semaphore.makeUnsafe(1), waiting: 0, taken: [] }
+    const line = lines.get(queue) ?? { turn: Semaphore.makeUnsafe(1), waiting: 0, items: [] }
     lines.set(queue, line)
     return line
   }
   /** Fetches items until at least one is available. */
   const fill = Effect.fnUntraced(function* (line: Line, { maxAttempts, name }: TakeOptions) {
-    while (line.taken.length === 0) {
+    while (line.items.length === 0) {
       const demand = { count: line.waiting, timesMax: maxAttempts }
-      const scan = yield* takeSome(name, demand, (taken) => line.taken.push(...taken))
+      const scan = yield* takeSome(name, demand, (items) => line.items.push(...items))
       if (scan.free.length === 0) yield* awaitChange(name, scan.revision, scan.millis)
     }
   })
@@ -253,23 +254,23 @@ const makeTake = Effect.fnUntraced(function* (keys: Keys, lockMillis: number) {
     const line = lineOf(options.name)
     const leave = Effect.suspend(() => {
       line.waiting -= 1
-      const surplusItems = line.taken.splice(line.waiting)
+      const surplusItems = line.items.splice(line.waiting)
       const interrupted = Exit.interrupt()
       return Effect.forEach(
         surplusItems,
-        (taken) => Effect.forkIn(giveBack(taken, interrupted, options), scope),
+        (item) => Effect.forkIn(giveBack(item, interrupted, options), scope),
         { discard: true }
       )
     })
     const takeFirst = Effect.uninterruptibleMask((restore) =>
       Effect.gen(function* () {
         line.waiting += 1
-        let taken: Taken | undefined
-        while (taken === undefined || taken.lease.isLost()) {
+        let candidate: Taken | undefined
+        while (candidate === undefined || candidate.lease.isLost()) {
           yield* restore(line.turn.withPermit(fill(line, options)))
-          taken = line.taken.shift()
+          candidate = line.items.shift()
         }
-        const item = taken
+        const item = candidate
         yield* Effect.addFinalizer((exit) => giveBack(item, exit, options))
         return item
       }).pipe(Effect.ensuring(leave))

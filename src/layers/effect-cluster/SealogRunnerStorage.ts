@@ -22,8 +22,8 @@ export interface Options {
 }
 
 /**
- * The record and the locks of a runner expire when it has been silent for `shardLockExpiration`. A runner
- * that restarts after a crash also waits that long for its locks.
+ * If a runner makes no calls for `shardLockExpiration`, its record and its locks expire. A runner that
+ * restarts after a crash must also wait for its old locks to expire.
  */
 export const layer = ({
   prefix = "cluster/"

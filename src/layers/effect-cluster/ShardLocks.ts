@@ -46,8 +46,8 @@ export const make = Effect.fnUntraced(function* (prefix: string) {
   })
   const release = yield* makeRelease(leases, keyOf)
   /**
-   * Renews the leases, and releases each shard that the runner has not named for a whole TTL. The runner may
-   * hold such a shard without knowing, and the shared lease would keep that lock alive for ever.
+   * Renews the leases, and releases each shard that the runner has not requested for a whole TTL. The runner
+   * might not know that it holds such a shard. Renewing the shared lease would then keep the lock forever.
    */
   const keepNamed = Effect.fnUntraced(function* (address: string, shardIds: ReadonlyArray<string>) {
     yield* leases.keepAlive(address)
@@ -65,7 +65,7 @@ export const make = Effect.fnUntraced(function* (prefix: string) {
       failing(
         Effect.gen(function* () {
           yield* leases.revokeRetired
-          // A delayed release must not remove a lock after this call has returned it.
+          // Finish pending releases first, so that a late release cannot remove a lock returned by this call.
           yield* release(address, [...leases.memoryOf(address).pendingReleases])
           yield* keepNamed(address, shardIds)
           const { free, held } = yield* readLocks(address, shardIds)
@@ -90,7 +90,7 @@ export const make = Effect.fnUntraced(function* (prefix: string) {
         )
       ),
     release: (address: string, shardId: string) => failing(release(address, [shardId])),
-    /** Leaves an unfinished release to the next `acquire`, or to the expiry of the lock. */
+    /** Defers a release. The next `acquire` completes the release, unless the lock expires first. */
     releaseLater: (address: string, shardId: string) =>
       Effect.sync(() => {
         leases.memoryOf(address).pendingReleases.add(shardId)
@@ -129,7 +129,7 @@ const makeRelease = Effect.fnUntraced(function* (
       for (let attempt = 1; !(yield* tryBatch(address, batch.map(keyOf))); attempt++) {
         if (attempt === attemptsMax) return yield* new Contended({ what: `a shard of ${address}` })
       }
-      // This comes last, so that a failed release is tried again.
+      // Forget the shards only after the release succeeds, so that a failed release is retried.
       for (const shardId of batch) memory.released(shardId)
     }
   })
@@ -154,7 +154,7 @@ const makeLocking = Effect.fnUntraced(function* (
       })
       const outcome = yield* Effect.catch(transaction, (failure) => {
         if (failure instanceof LeaseUnknown) leases.ended(address, lease)
-        // The lease holds keys that this process does not know about.
+        // The lease is full because it holds keys that this process has not counted.
         else if (failure instanceof LeaseFull) lease.shardCount = Limits.leaseKeysMax
         else return Effect.fail(failure)
         return Effect.undefined
@@ -174,7 +174,7 @@ const makeLocking = Effect.fnUntraced(function* (
 /** Tracks the leases that hold this program's shard locks. A lease holds at most `leaseKeysMax` locks. */
 const makeShardLeases = Effect.gen(function* () {
   const { freshMillis, grant, nowMillis, renew, revoke, ttlMillis } = yield* RunnerLeases.make
-  /** Leases that are no longer used or renewed, and that may still hold locks. */
+  /** Leases that are no longer used or renewed, but might still hold locks. */
   const retired = new Set<ShardLease>()
   const byAddress = new Map<string, ReadonlyArray<ShardLease>>()
   const memories = new Map<string, ShardMemory>()
@@ -216,7 +216,10 @@ const makeShardLeases = Effect.gen(function* () {
       byAddress.set(address, [...of(address), lease])
       return lease
     }),
-    /** Frees all locks of a runner. Retires its leases first: a failed revocation may still be applied. */
+    /**
+     * Frees all locks of a runner by revoking its leases. The leases are retired first, because a revocation
+     * that reports a failure might still be applied.
+     */
     revoke: Effect.fnUntraced(function* (address: string) {
       for (const lease of of(address)) {
         retired.add(lease)
@@ -228,14 +231,14 @@ const makeShardLeases = Effect.gen(function* () {
 })
 
 /**
- * Records when one runner last named each shard in a call, and when the store last confirmed its lock. A
- * confirmation carries the time at which the read was sent.
+ * Records two times for each shard of one runner: when the runner last requested the shard, and when the
+ * store last confirmed the lock. The time of a confirmation is the time at which the read was sent.
  */
 class ShardMemory {
   private readonly seenAt = new Map<string, number>()
   /** Includes shards whose lock attempt has an unknown outcome. */
   private readonly namedAt = new Map<string, number>()
-  /** Releases that were reported as done and that the store may still apply. */
+  /** Shards whose release was reported to Effect as done, but has not been confirmed by the store. */
   readonly pendingReleases = new Set<string>()
 
   seen(shardIds: ReadonlyArray<string>, atMillis: number): void {

@@ -1,9 +1,9 @@
 /**
  * Writes to `KvStore` for the Effect cluster stores, and implements Effect's `withTransaction`.
  *
- * A transaction covers only the writes of this storage. They are buffered, and committed as one log entry
- * when the effect succeeds, so a transaction is never stored in part. Single-key reads see buffered writes;
- * range reads do not. Proof: `test/layers/effect-cluster/SealogMessageStorage.test.ts`.
+ * A transaction covers only the writes to this storage. The writes are buffered, and are committed as one log
+ * entry when the effect succeeds, so a transaction is atomic. Single-key reads see buffered writes, but range
+ * reads do not. Proof: `test/layers/effect-cluster/SealogMessageStorage.test.ts`.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -37,7 +37,7 @@ const OpenTransaction = Context.Reference<TransactionBuffer | undefined>(
   }
 )
 
-/** Returns compares that hold until another writer changes the key. */
+/** Returns compares that fail if another writer has changed the key since `entry` was read. */
 export const unchanged = (key: Uint8Array, entry: Found | undefined): ReadonlyArray<Compare> => {
   if (entry === undefined) return [{ _tag: "Exists", key, exists: false }]
   const { revision } = entry
@@ -85,13 +85,14 @@ export const make = Effect.gen(function* () {
           return Effect.succeed(value && { value, revision: undefined })
         }
       ) as Effect.Effect<Found | undefined, Effect.Error<ReturnType<typeof store.get>>>,
-    /** Returns whether the compares held. In a transaction, they are checked again at commit. */
+    /** Returns whether the compares passed. In a transaction, the compares are checked again at commit. */
     write: (write: Write) =>
       Effect.flatMap(OpenTransaction, (buffer) =>
         buffer === undefined ? tryCommit(write) : addToBuffer(buffer, write)
       ),
     /**
-     * A nested transaction joins the outer one. On a conflict at commit, it dies and stores nothing.
+     * Runs `effect` in a transaction. A nested transaction joins the outer transaction. If the commit
+     * conflicts with another writer, the effect dies and nothing is stored.
      */
     transaction: <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
       Effect.flatMap(OpenTransaction, (outer) => {

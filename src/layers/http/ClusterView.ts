@@ -16,9 +16,9 @@ export interface Answers {
   readonly members: ReadonlyArray<MemberStatus>
   readonly statuses: ReadonlyArray<NodeStatus>
   readonly encryption: ReadonlyArray<SurveyedNode>
-  /** By node name: the free bytes, and the threshold below which the node rejects writes. */
+  /** Each node's free bytes, and the threshold below which the node rejects writes. Keyed by node name. */
   readonly space: ReadonlyMap<string, { readonly freeBytes: number; readonly refuseBytes: number }>
-  /** The members whose files are known to need a scrub, because they may still hold old data. */
+  /** The members that are known to need a scrub, because their files might still hold old data. */
   readonly unscrubbed: ReadonlyArray<string>
 }
 
@@ -28,7 +28,7 @@ export interface NodeView {
   readonly isReachable: boolean
   readonly role?: string
   readonly term?: number
-  /** Committed entries that are not in the node's log. */
+  /** The number of committed entries that are missing from the node's log. */
   readonly lag?: number
   readonly appliedIndex?: number
   readonly phase?: number
@@ -48,7 +48,7 @@ export interface Attention {
 
 export interface ClusterView {
   readonly clusterId: string | undefined
-  /** The lowest phase of the members that answered. */
+  /** The lowest phase among the members that answered. */
   readonly phase: number | undefined
   /** New values are sealed, but some older values are still in plaintext. */
   readonly hasOldInClear: boolean
@@ -112,7 +112,7 @@ const ofStatus = ({ candidacyRenounced, halted, nodeName, unready }: NodeStatus)
   return problems
 }
 
-/** "Below" refers to the steps that the page offers to an administrator. */
+/** The word "below" points to the buttons that the page shows to an administrator. */
 const encryptionAdvice = "encrypt step by step below, or all at once: sealog encryption enable"
 
 const ofPhases = (statuses: ReadonlyArray<NodeStatus>): ReadonlyArray<Attention> => {
@@ -127,14 +127,14 @@ const ofPhases = (statuses: ReadonlyArray<NodeStatus>): ReadonlyArray<Attention>
   return []
 }
 
-/** This state is replicated, so the answer of any member is enough. */
+/** The fields checked here are replicated, so an answer from any one member is enough. */
 const hasOldInClear = ({ encryption }: Answers): boolean =>
   encryption.some(
     ({ status }) =>
       status !== undefined && status.storageEnvelopeIndex !== 0 && status.rewrite === undefined
   )
 
-/** Predicts what `encryption audit` would find, from the answers that the members have already given. */
+/** Predicts the findings of `encryption audit` from the poll's answers, without running an audit. */
 const ofRemains = (answers: Answers): ReadonlyArray<Attention> => {
   const isUrgent = false
   if (hasOldInClear(answers)) {

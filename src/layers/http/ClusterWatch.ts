@@ -20,7 +20,7 @@ const pauseMillis = 1_000
 /** The pause between two polls while an action is in progress. */
 const hurryMillis = 100
 const answerMillisMax = 5_000
-/** A read blocks while there is no leader, and must not delay the other answers for long. */
+/** The time-out of the latency probe. It is short because a read blocks the poll while there is no leader. */
 const readMillisMax = 2_000
 /** Node reports are fetched less often, because they are large and disk space changes slowly. */
 const pollsPerReport = 10
@@ -38,13 +38,13 @@ export interface Sample {
 
 export interface State extends ClusterView.ClusterView {
   readonly mayAdminister: boolean
-  /** Why the last poll failed, if it did. The other fields are then from an earlier poll. */
+  /** The reason, if the last poll failed. In that case the other fields come from an earlier poll. */
   readonly unanswered?: string
   readonly samples: ReadonlyArray<Sample>
 }
 
 export interface Options {
-  /** A client of the whole cluster, which uses any node that answers. */
+  /** A client of the whole cluster. It sends requests to any node that answers. */
   readonly client: RpcClientSocket.Client
   /** Connects to one specific node. */
   readonly connectTo: (
@@ -55,7 +55,7 @@ export interface Options {
 const seriesOf = (metrics: string, name: string, label = ""): number =>
   Number(new RegExp(`^${name}\\{[^}]*${label}[^}]*\\} (\\S+)$`, "m").exec(metrics)?.[1] ?? 0)
 
-/** The key that measures read latency. A read of a missing key costs as much as any other read. */
+/** The key that is read to measure latency. Reading a missing key costs as much as any other read. */
 const probeKey = new TextEncoder().encode("\u0000sealog ui")
 
 const inTime = <A, E, R>(effect: Effect.Effect<A, E, R>) =>
@@ -78,7 +78,10 @@ const spaceOf = Effect.fnUntraced(function* (
   return new Map(Survey.answersOf(yield* Survey.run(endpoints, ask, answerMillisMax)))
 })
 
-/** Returns the members that need a scrub: none before the cutover, or while a member blocks the scrub. */
+/**
+ * Returns the members that need a scrub. The list is empty before the cutover, and while a member blocks the
+ * scrub.
+ */
 const unscrubbedOf = ({ scrubPlan }: Options["client"]) =>
   inTime(scrubPlan(false)).pipe(
     Effect.map(({ members }) =>
@@ -185,7 +188,10 @@ export const make = Effect.fnUntraced(function* (options: Options) {
   yield* Effect.forkScoped(Effect.forever(step))
 
   return {
-    /** Emits the state with all samples after the first poll, then each new state with its latest sample. */
+    /**
+     * Waits for the first poll, then emits the current state with all samples. Each later state carries only
+     * its newest sample.
+     */
     states: Stream.concat(
       Stream.fromEffect(Effect.map(Deferred.await(firstPollDone), () => state)),
       Stream.map(Stream.fromPubSub(states), (next) => ({

@@ -43,11 +43,11 @@ export class NotFound extends Schema.Error<NotFound>("NotFound")(errorFields, {
 }) {}
 /** Another client holds the lock. A caller that retries keeps its place in the queue. */
 export class Taken extends Schema.Error<Taken>("Taken")(errorFields, { httpApiStatus: 409 }) {}
-/** The requested changes have been compacted. Repeating the same request fails again. */
+/** The requested changes have been compacted, so a retry of the same request will also fail. */
 export class Gone extends Schema.Error<Gone>("Gone")(errorFields, { httpApiStatus: 410 }) {}
-/** The failure is temporary. The request was not applied, and will not be. */
+/** The failure is temporary. The request was not applied and will not be applied later. */
 export class NotNow extends Schema.Error<NotNow>("NotNow")(errorFields, { httpApiStatus: 503 }) {}
-/** The write may have been applied, or may still be. */
+/** The write might already have been applied, or might be applied later. */
 export class OutcomeUnknown extends Schema.Error<OutcomeUnknown>("OutcomeUnknown")(errorFields, {
   httpApiStatus: 504
 }) {}
@@ -59,8 +59,8 @@ export type Failure = InstanceType<(typeof failures)[number]>
 export class CallerToken extends Context.Service<CallerToken, Token>()("sealog/http/CallerToken") {}
 
 /**
- * Authenticates the caller by its token, which allows writing or only reading, and has a share of the
- * concurrent requests. A browser cannot send a token with `EventSource`, so a watch also accepts a ticket.
+ * Authenticates the caller by its token. A token is either read-write or read-only, and is limited to a share
+ * of the concurrent requests. A watch also accepts a ticket, because `EventSource` cannot send a token.
  */
 export class Caller extends HttpApiMiddleware.Service<Caller, { provides: CallerToken }>()(
   "sealog/http/Caller",
@@ -73,7 +73,7 @@ export class Caller extends HttpApiMiddleware.Service<Caller, { provides: Caller
   }
 ) {}
 
-/** Reports what is wrong with an invalid request, without echoing its content. */
+/** Reports what is wrong with an invalid request, without echoing the request's content. */
 export class Checked extends HttpApiMiddleware.Service<Checked>()("sealog/http/Checked", {
   error: Refused
 }) {}
@@ -82,7 +82,7 @@ const { keyFields, valueFields } = DescribedBytes
 const storedFields = { ...valueFields, revision: Revision, createRevision: Revision }
 const isTrue = Schema.optionalKey(Schema.Literals(["true", "false"]))
 const inPath = { key: Schema.String }
-/** If true, the key in the path, or the keys in the query, are base64. */
+/** `base64=true` means that the keys in the path and in the query are encoded as base64. */
 const base64 = { base64: isTrue }
 const span = {
   prefix: Schema.optionalKey(Schema.String),
@@ -99,8 +99,9 @@ const Page = Schema.Struct({
   continuation: Schema.optionalKey(Schema.String)
 })
 /**
- * The data of a `message` event. A `mark` event has no changes, and means that everything up to its revision
- * has been delivered. To resume, send the `id` of the last event received, as browsers do automatically.
+ * The data of a `message` event. A `mark` event carries no changes. It means that all changes up to its
+ * revision have been delivered. To resume a watch, send the `id` of the last event that you received.
+ * Browsers do this automatically.
  */
 const ChangeEvent = Schema.Struct({
   revision: Revision,
@@ -220,7 +221,7 @@ const leases = HttpApiGroup.make("leases").add(
 const byName = { name: Schema.NonEmptyString }
 const byLease = { lease: LeaseId }
 const Fencing = { fencing: Revision }
-/** A lock also serves as an election: `value` is what other clients see about the leader. */
+/** A lock also serves as an election. The holder is the leader, and other clients can read its `value`. */
 const locks = HttpApiGroup.make("locks").add(
   HttpApiEndpoint.post("take", "/v1/locks/:name", {
     params: byName,
@@ -262,7 +263,7 @@ export const api = HttpApi.make("Sealog")
     "A replicated, encrypted key-value store. Keys and values are given as text, or as base64 for arbitrary bytes."
   )
 
-/** The cluster operation behind each endpoint. Its row in `Operations` gives the required role. */
+/** Maps each endpoint to its cluster operation. The table in `Operations` gives the role that is required. */
 export const operations: Readonly<Record<string, Tag>> = {
   get: "KvGet",
   put: "KvPut",

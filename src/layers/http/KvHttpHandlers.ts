@@ -1,8 +1,8 @@
 /**
  * The handlers of the HTTP API. They call the services of an ordinary cluster client.
  *
- * Writes are retried as that client retries them, so a successful write was applied exactly once. A write
- * that may have been applied is never reported as not applied. Proof: `test/e2e/HttpGateway.test.ts`.
+ * The client retries writes safely, so a successful write was applied exactly once. If a write might have
+ * been applied, the response never says that it was not. Proof: `test/e2e/HttpGateway.test.ts`.
  */
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
@@ -35,7 +35,7 @@ interface Failure {
 
 const errorBodyOf = ({ _tag: error, message }: Failure) => ({ error, message })
 
-/** Maps a failure to an HTTP error by its meaning. Only a write can have an unknown outcome. */
+/** Maps a failure to an HTTP error, based on `FailureMeaning`. Only a write can have an unknown outcome. */
 const failureOf = (failure: Failure, isWrite: boolean): KvHttpApi.Failure => {
   if (failure._tag === "AccessDenied") return new KvHttpApi.NotAllowed(errorBodyOf(failure))
   const { passes, write } = FailureMeaning.of(failure)
@@ -172,7 +172,7 @@ const keys = HttpApiBuilder.group(KvHttpApi.api, "keys", (handlers) =>
           const from = last === undefined ? revision : ((last + 1) as Revision)
           const span =
             key === undefined ? yield* spanOf(query) : Span.only(yield* bytesOf(key, query))
-          // The first response arrives at once. Waiting for it lets a refusal set the HTTP status.
+          // Wait for the first change set, which arrives at once, so that a refusal can set the HTTP status.
           const [first, others] = yield* changes({ span, from, marks: true }).pipe(
             Stream.peel(Sink.take<ChangeSet>(1)),
             Effect.mapError((failure) =>

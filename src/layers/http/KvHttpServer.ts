@@ -1,7 +1,7 @@
 /**
  * `sealog http`: a gateway to the key-value store for programs that do not speak the RPC protocol.
  *
- * The gateway is an ordinary client of the cluster, so nodes need no further listener. Proof:
+ * The gateway is an ordinary client of the cluster, so the nodes need no HTTP listener for it. Proof:
  * `test/layers/http/KvHttpServer.test.ts`, `test/e2e/HttpGateway.test.ts`.
  */
 import * as NodeHttpServerRequest from "@effect/platform-node/NodeHttpServerRequest"
@@ -26,7 +26,7 @@ import * as LoopbackServer from "./LoopbackServer.ts"
 import * as HttpTickets from "./Tickets.ts"
 import * as Tokens from "./Tokens.ts"
 
-/** The limit of concurrent requests per token. A watch counts until its client disconnects. */
+/** The maximum number of concurrent requests per token. A watch counts until its client disconnects. */
 const requestsMax = shareOf(LoopbackServer.connectionsMax)
 
 type Handler<A, E, R> = Effect.Effect<A, E | KvHttpApi.NotNow, R>
@@ -42,7 +42,7 @@ const makeShares = () => {
         return Effect.fail(new KvHttpApi.NotNow({ error: "TooManyProposals", message }))
       }
       const response = NodeHttpServerRequest.toServerResponse(request)
-      // The client has already disconnected, so no `close` event would decrement the count.
+      // Do not count a client that has already disconnected: no `close` event would decrement the count.
       if (response.destroyed) return handler
       counts.set(token, countOf(token) + 1)
       response.once("close", () => counts.set(token, countOf(token) - 1))
@@ -50,7 +50,10 @@ const makeShares = () => {
     })
 }
 
-/** Checks the role of the endpoint's operation. An unlisted endpoint needs `admin`, which no token has. */
+/**
+ * Returns whether the token has the role that the endpoint requires. An endpoint that is missing from
+ * `KvHttpApi.operations` requires `admin`, and no token has that role.
+ */
 const mayAsk = ({ mayWrite }: Tokens.Token, endpoint: string): boolean =>
   Access.includes(
     mayWrite ? "write" : "read",
@@ -73,7 +76,7 @@ const callers = (tokens: ReadonlyArray<Tokens.Token>) =>
           const token = isWatch ? tickets.find(Redacted.value(credential)) : undefined
           return token === undefined ? noToken("the ticket is not valid") : handleAs(token, handler)
         },
-        // This scheme is tried last, so the caller receives its error.
+        // The token is checked after the ticket, so the caller sees this error if both checks fail.
         token: (handler, { credential, endpoint }) => {
           const token = Tokens.find(tokens, Redacted.value(credential))
           if (token === undefined) {
@@ -121,7 +124,7 @@ const validation = HttpApiMiddleware.layerSchemaErrorTransform(
   }
 )
 
-/** Matches the name of a key or a lock, which may contain slashes, escaped or not. */
+/** Matches a key or lock name in the path. The name can contain both escaped and unescaped slashes. */
 const nameInPath = /^(\/v1\/(?:keys|locks)\/)([^?]*)/
 const withWholeNames = HttpMiddleware.make((handler) =>
   Effect.updateService(handler, HttpServerRequest.HttpServerRequest, (request) =>
@@ -134,7 +137,7 @@ const withWholeNames = HttpMiddleware.make((handler) =>
 export interface Options {
   readonly listen: Endpoint.Endpoint
   readonly tokens: ReadonlyArray<Tokens.Token>
-  /** The host names that a proxy may send, in addition to this machine's own. */
+  /** Extra host names to accept in the `Host` header, for use behind a proxy. */
   readonly hostNames: ReadonlyArray<string>
 }
 

@@ -1,8 +1,8 @@
 /**
  * An HTTP server for programs and browsers on this machine. It has no TLS, so it listens only on loopback.
  *
- * A foreign web page never gets a response by pointing its own domain at this machine (DNS rebinding). Proof:
- * `test/e2e/HttpGateway.test.ts`.
+ * The server checks the `Host` header, so a foreign web page cannot reach it by pointing its own domain at
+ * this machine (DNS rebinding). Proof: `test/e2e/HttpGateway.test.ts`.
  */
 import { createServer } from "node:http"
 import * as NodeHttpServer from "@effect/platform-node/NodeHttpServer"
@@ -51,7 +51,7 @@ const hostCheck = (hostNames: ReadonlyArray<string>) =>
 
 export interface Options {
   readonly bodyBytesMax: number
-  /** The host names that a proxy may send, in addition to this machine's own. The default is none. */
+  /** Extra host names to accept in the `Host` header, for use behind a proxy. The default is none. */
   readonly hostNames?: ReadonlyArray<string>
   /** Runs on each request before routing. */
   readonly middleware?: HttpMiddleware.HttpMiddleware

@@ -1,9 +1,9 @@
 /**
- * Short-lived tickets with which a browser opens a watch. `EventSource` cannot send a token in a header, and
- * a token must not appear in a URL.
+ * Short-lived tickets that let a browser open a watch. Browsers need tickets because `EventSource` cannot
+ * send a token in a header, and a token must not appear in a URL.
  *
- * A ticket allows only watching, with the rights of the token that requested it. It cannot start a watch
- * after one minute, and the number of tickets per token is bounded. Proof:
+ * A ticket allows only watching, with the rights of the token that requested the ticket. After one minute a
+ * ticket can no longer start a watch. The number of tickets per token is limited. Proof:
  * `test/layers/http/Tickets.test.ts`, `test/e2e/HttpGateway.test.ts`.
  */
 import * as Context from "effect/Context"
@@ -13,7 +13,7 @@ import * as MonotonicClock from "../MonotonicClock.ts"
 import * as Tokens from "./Tokens.ts"
 
 export const lifeSeconds = 60
-/** The limit of tickets per token. Beyond it, the oldest ticket is dropped. */
+/** The maximum number of tickets per token. At the limit, a new ticket replaces the token's oldest ticket. */
 export const countMax = 64
 
 interface Ticket {
@@ -31,7 +31,7 @@ export class HttpTickets extends Context.Service<
 >()("sealog/http/HttpTickets") {}
 
 const make = Effect.map(MonotonicClock.now, (nowMillis) => {
-  /** The tickets by their hashes, oldest first. */
+  /** Maps the hash of each ticket to its entry, oldest first. */
   const tickets = new Map<string, Ticket>()
   const keyOf = (ticket: string) => Tokens.hashOf(ticket).toString("hex")
   const evict = (token: Tokens.Token) => {

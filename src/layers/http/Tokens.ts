@@ -1,6 +1,6 @@
 /**
- * The tokens that authenticate programs to `sealog http`. The token file has one `NAME TOKEN` line for each,
- * followed by `read` for a read-only token.
+ * The tokens that authenticate programs to `sealog http`. Each line of the token file is `NAME TOKEN`, or
+ * `NAME TOKEN read` for a read-only token.
  *
  * Tokens are kept as hashes and compared in constant time. A partial token is never accepted, and an invalid
  * line is never silently skipped. Proof: `test/layers/http/Tokens.test.ts`.
@@ -42,7 +42,7 @@ export const make = (name: string, token: string, mayWrite = true): Token => ({
   hash: hashOf(token)
 })
 
-/** Parses a token file. An error names the line but never includes its token. */
+/** Parses a token file. An error includes the line number, but never the token. */
 export function parse(text: string): Result.Result<ReadonlyArray<Token>, string> {
   const tokens: Array<Token> = []
   for (const [at, line] of text.split("\n").entries()) {

@@ -1,8 +1,8 @@
 /**
- * The actions that an administrator can take on the page of `sealog ui`, and their answers.
+ * The actions that an administrator can take on the page of `sealog ui`, and the result of each action.
  *
- * The actions use the same calls as the commands. Each is safe to repeat; for example, a rotation names the
- * key that it replaces. Proof: `test/e2e/Ui.test.ts`.
+ * The actions make the same calls as the `sealog` commands. Every action is safe to repeat. For example, a
+ * rotation names the key to replace, so a repeat does not rotate again. Proof: `test/e2e/Ui.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
@@ -27,7 +27,7 @@ export type Action = typeof Action.Type
 
 export interface Told {
   readonly text: string
-  /** For a dry run: each node's answer. `isPossible` says whether the cutover would succeed. */
+  /** Each node's answer in a dry run. `isPossible` says whether the cutover would succeed. */
   readonly nodes?: ReadonlyArray<{ readonly name: string; readonly answer: string }>
   readonly isPossible?: boolean
 }

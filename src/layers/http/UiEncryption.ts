@@ -1,9 +1,9 @@
 /**
  * Runs `EncryptEverything` for the page of `sealog ui`, and publishes its progress to every browser.
  *
- * At most one run is active. A run belongs to the server, so closing the browser does not stop it. Its result
- * never claims more than the audit has found. Proof: `test/layers/http/UiEncryption.test.ts`,
- * `test/e2e/Ui.test.ts`.
+ * At most one encryption run is active at a time. The run continues on the server if the browser is closed.
+ * The reported result never claims more than the audit has shown. Proof:
+ * `test/layers/http/UiEncryption.test.ts`, `test/e2e/Ui.test.ts`.
  */
 import * as Cause from "effect/Cause"
 import * as Data from "effect/Data"
@@ -18,7 +18,7 @@ import type { Client } from "../operations/ProcedureClient.ts"
 export interface Step {
   readonly name: EncryptEverything.StepName
   readonly state: "waiting" | "running" | "done" | "failed"
-  /** How far a running step is. */
+  /** The progress of a running step. */
   readonly detail?: string
 }
 
@@ -61,7 +61,7 @@ export const make = Effect.fnUntraced(function* (client: Client) {
   const start = Effect.gen(function* () {
     if (current !== undefined && current.result === undefined)
       return yield* new EncryptionInProgress()
-    // Set in the same turn as the check, so that two requests cannot both pass it.
+    // No yield separates the check from this assignment, so two requests cannot both pass the check.
     current = initial
     yield* PubSub.publish(runs, initial)
     yield* Effect.forkIn(encrypt, scope)
@@ -69,7 +69,7 @@ export const make = Effect.fnUntraced(function* (client: Client) {
   return {
     /** Returns as soon as the run has started. */
     start: Effect.uninterruptible(start),
-    /** The latest run, if there is one, and then every change. */
+    /** Emits the state of the latest run, if any, followed by every update. */
     runs: Stream.fromPubSub(runs)
   }
 })
@@ -83,7 +83,7 @@ const withStep = ({ steps }: Run, step: Step): Run => ({
 const afterEvent = (run: Run, event: EncryptEverything.Event): Run => {
   switch (event._tag) {
     case "Step": {
-      // The audit is repeated after a repeated scrub.
+      // A scrub can be repeated after the audit. The audit then runs again, so reset its state.
       const reset = withStep(run, { name: "audit", state: "waiting" })
       return withStep(reset, { name: event.step, state: "running" })
     }

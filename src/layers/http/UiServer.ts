@@ -1,11 +1,11 @@
 /**
  * Serves the operator's page of `sealog ui`, on this machine only.
  *
- * The page exchanges the single-use token in its address for a secret, which it sends in a header. A cookie
- * would be unsafe, because browsers send cookies to every port of the machine. The page's files are public.
- * The cluster sees an ordinary client.
+ * The page's URL contains a single-use token. The page exchanges the token for a secret, and sends the secret
+ * in a header. A cookie would be unsafe, because browsers send cookies to every port of the machine. The
+ * page's files need no authentication. To the cluster, this server is an ordinary client.
  *
- * An action is accepted only from this page, in a browser that has presented a token. Proof:
+ * The server accepts an action only from this page, and only if the browser has presented a token. Proof:
  * `test/layers/http/UiServer.test.ts`, `test/e2e/Ui.test.ts`.
  */
 import { readFileSync } from "node:fs"
@@ -70,14 +70,14 @@ export interface Options<E> {
   readonly listen: Endpoint.Endpoint
   readonly client: RpcClientSocket.Client
   readonly watch: Watch
-  /** Publishes the address for the next browser. Each address works once. */
+  /** Publishes the URL that the next browser must open. Each URL works only once. */
   readonly tell: (url: string) => Effect.Effect<void, E>
 }
 
 const json = (body: unknown, status = 200): Answer =>
   HttpServerResponse.jsonUnsafe(body, { status, headers })
 
-/** One line of JSON for each state of the cluster, and for each change of an encryption run. */
+/** Streams one line of JSON for each cluster state, and for each progress update of an encryption run. */
 const statesOf = (
   { states }: Watch,
   { runs }: UiEncryption.UiEncryption,

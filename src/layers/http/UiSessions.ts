@@ -1,8 +1,8 @@
 /**
- * The browsers that may use the page of `sealog ui`. Each has presented a single-use token.
+ * Tracks the browsers that may use the page of `sealog ui`. Each browser has presented a single-use token.
  *
- * At the limit, a new browser evicts the least recently used browser. A browser with an open stream is
- * evicted only if all browsers have one. Proof: `test/layers/http/UiServer.test.ts`.
+ * At `browsersMax` browsers, a new browser evicts the least recently used browser. Browsers without an open
+ * stream are evicted first. Proof: `test/layers/http/UiServer.test.ts`.
  */
 import { createHash, randomBytes, timingSafeEqual } from "node:crypto"
 import * as Deferred from "effect/Deferred"
@@ -14,7 +14,7 @@ export const browsersMax = 32
 export const draw = (): string => randomBytes(24).toString("base64url")
 const hashOf = (secret: string): Buffer => createHash("sha256").update(secret).digest()
 
-/** Mutable. */
+/** The mutable state of one signed-in browser. */
 export interface Browser {
   readonly hash: Buffer
   /** The number of streams that the browser has open. */
@@ -22,7 +22,7 @@ export interface Browser {
   readonly gone: Deferred.Deferred<void>
 }
 
-/** Mutable. */
+/** The mutable list of signed-in browsers. */
 export class UiSessions {
   /** Ordered from the least to the most recently used. */
   private browsers: ReadonlyArray<Browser> = []
@@ -33,7 +33,7 @@ export class UiSessions {
     return this.token
   }
 
-  /** Exchanges the token for a secret, and replaces the token. Returns `undefined` for a wrong token. */
+  /** Exchanges the token for a secret and generates the next token. Returns `undefined` for a wrong token. */
   begin(token: string): string | undefined {
     if (!timingSafeEqual(hashOf(token), hashOf(this.token))) return undefined
     this.token = draw()
@@ -63,7 +63,7 @@ export class UiSessions {
   }
 }
 
-/** Counts the stream as open, and ends it when the browser is evicted. */
+/** Includes the stream in the browser's `streamCount`, and ends the stream if the browser is evicted. */
 export const shownTo = <A, E, R>(browser: Browser, stream: Stream.Stream<A, E, R>) =>
   Stream.unwrap(
     Effect.as(

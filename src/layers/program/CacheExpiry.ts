@@ -1,11 +1,13 @@
 /**
- * Removes the expired entries of Effect's `Persistence`, which only removes an entry when it reads it.
+ * Sweeps away the expired entries of Effect's `Persistence`. On its own, `Persistence` removes an expired
+ * entry only when that entry is read.
  *
- * `Persistence` passes no expiry to a `KeyValueStore`: it sets `STORE_ID:KEY` to `[exit, expiresAtMillis]`.
- * Other data must never be mistaken for that. A store id is therefore swept only after this process has set
- * such an entry in it with an expiry in the future, and only entries of exactly this form are removed.
+ * `Persistence` does not pass an expiry to the `KeyValueStore`. Instead it sets `STORE_ID:KEY` to
+ * `[exit, expiresAtMillis]`. Two rules keep the sweep from removing other data. First, a store id is swept
+ * only after this process has written an unexpired entry of that form under the id. Second, the sweep removes
+ * only entries of exactly that form.
  *
- * A sweep needs no leases, so a large cache cannot use up the leases that locks depend on. Proof:
+ * Sweeping uses no leases, so a large cache cannot exhaust the leases that locks need. Proof:
  * `test/layers/program/CacheExpiry.test.ts`.
  */
 import * as Clock from "effect/Clock"
@@ -25,14 +27,14 @@ const pauseMillisPerEntry = 100
 const retryMillis = 60_000
 const operation = "remove expired cache entries"
 
-/** The entries of one store id. */
+/** The sweep schedule of one store id. */
 interface Cache {
-  /** The earliest known expiry; infinite if there is none. */
+  /** The earliest known expiry time, or infinity if no entry is known to expire. */
   dueMillis: number
   readonly dueChanged: Latch.Latch
 }
 
-/** Returns a function to call with each text that is set. Sweeps end with the scope. */
+/** Returns a function to call after each `set` of a string. Sweeping stops when the scope closes. */
 export const make = Effect.fnUntraced(function* (prefix: string) {
   const scope = yield* Effect.scope
   const context = yield* Effect.context<never>()
@@ -126,7 +128,7 @@ const makeSweep = Effect.map(KvStore, (store) => {
       }
       continuation = page.continuation
     } while (continuation !== undefined)
-    // Reading live entries is wasted work, so a large cache pauses for their mean remaining life.
+    // Rereading unexpired entries is wasted work, so a large cache waits for their mean remaining lifetime.
     const pauseMillis = Math.min(
       lifeMillisSum / Math.max(1, liveCount),
       liveCount * pauseMillisPerEntry

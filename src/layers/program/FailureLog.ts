@@ -1,8 +1,8 @@
 /**
- * Logs the failures of a storage. Effect drops many of them, or logs them only at debug level.
+ * Logs failed storage calls, because Effect drops many of these failures or logs them only at debug level.
  *
- * An outage fails every call, so each kind of failure is logged once per operation and interval. Proof:
- * `test/layers/effect-cluster/MessageReplies.test.ts`.
+ * During an outage every call fails. To avoid a flood, each combination of operation and error is logged at
+ * most once per interval. Proof: `test/layers/effect-cluster/MessageReplies.test.ts`.
  */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
@@ -11,7 +11,10 @@ import * as MonotonicClock from "../MonotonicClock.ts"
 
 const intervalMillis = 10_000
 
-/** `operation` completes the message "cannot …". It must be a constant, because every value is kept. */
+/**
+ * `operation` completes the message "cannot …". Pass a constant, because each distinct `operation` stays in
+ * memory.
+ */
 export const make = Effect.map(MonotonicClock.now, (nowMillis) => {
   const quietUntilMillis = new Map<string, number>()
   return <A, E, R>(operation: string, effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
@@ -27,7 +30,7 @@ export const make = Effect.map(MonotonicClock.now, (nowMillis) => {
 
 function errorOf(failure: unknown): Error {
   if (!(failure instanceof Error)) return new Error(String(failure))
-  // The message of `JSON.parse` quotes stored data.
+  // Replace the message from `JSON.parse`, because it quotes stored data.
   if (failure instanceof SyntaxError) return new SyntaxError("a stored record is not valid JSON")
   return Predicate.isTagged(failure, "PersistenceError") ? errorOf(failure.cause) : failure
 }

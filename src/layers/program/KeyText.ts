@@ -1,4 +1,4 @@
-/** Encodes text keys as UTF-8 after a prefix. Proof: `test/layers/program/KeyText.test.ts`. */
+/** Encodes a text key as a prefix followed by UTF-8. Proof: `test/layers/program/KeyText.test.ts`. */
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import type { Malformed } from "../../domain/bytes/Errors.ts"
@@ -7,7 +7,7 @@ import * as Text from "./Text.ts"
 
 export interface KeyText {
   readonly prefix: Uint8Array
-  /** Fails with `SchemaError` on a lone surrogate, which would make two texts share one key. */
+  /** Fails with `SchemaError` on a lone surrogate, because two strings could then encode to the same key. */
   readonly encode: (key: string) => Result.Result<Uint8Array, Schema.SchemaError>
   /** Returns the key without its prefix. Fails with `Malformed` if another program wrote a non-UTF-8 key. */
   readonly decode: (key: Uint8Array) => Result.Result<string, Malformed>

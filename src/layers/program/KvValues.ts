@@ -1,9 +1,9 @@
 /**
  * A typed view of `KvStore`: values of one schema under one prefix, with text keys.
  *
- * Values are stored as UTF-8 JSON (`SchemaBytes`), so any client of the store can read them. It works with
- * any `KvStore` layer. A value is decoded before it is written, so every acknowledged value can be read
- * back. Proof: `test/layers/program/KvValues.test.ts`.
+ * Values are stored as UTF-8 JSON (`SchemaBytes`), so any client of the store can read them. The view works
+ * with any `KvStore` layer. `put` first checks that the encoded value can be decoded, so every acknowledged
+ * value can be read back. Proof: `test/layers/program/KvValues.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -29,8 +29,8 @@ export interface Options<A> {
 }
 
 /**
- * `SchemaError` means that the value does not match the schema or that the key contains a lone surrogate;
- * nothing was proposed. `Malformed` means that the stored bytes do not match the schema.
+ * `SchemaError` means that the value does not match the schema, or that the key contains a lone surrogate. In
+ * both cases nothing was proposed. `Malformed` means that the stored bytes do not match the schema.
  */
 export interface KvValues<A> {
   readonly get: (

@@ -1,12 +1,12 @@
 /**
  * Encodes values as UTF-8 JSON, using the JSON codec of their schema.
  *
- * JSON that a program wrote by hand can therefore be decoded too. Types that JSON lacks, such as bytes, dates
- * and maps, take the form that `Schema.toCodecJson` defines. Equal values with the same key order have equal
- * bytes on every replica.
+ * The format is plain JSON, so JSON written without this module can be decoded too. `Schema.toCodecJson`
+ * defines the form of types that JSON lacks, such as bytes, dates and maps. Equal values with the same key
+ * order encode to the same bytes on every replica.
  *
- * Checked bytes can always be decoded by their schema, texts round-trip unchanged, and decoding errors never
- * contain any part of a value. Proof: `test/layers/program/SchemaBytes.test.ts`.
+ * The output of `encodeChecked` can always be decoded by the same schema. Strings round-trip unchanged. A
+ * decoding error never contains any part of a value. Proof: `test/layers/program/SchemaBytes.test.ts`.
  */
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
@@ -21,15 +21,15 @@ export type StorableSchema<A> = Schema.Codec<A, unknown>
 export interface SchemaBytes<A> {
   /** Throws `SchemaError` if the schema rejects the value. */
   readonly encode: (value: A) => Uint8Array
-  /** Also rejects a value whose bytes could not be decoded again. Use it for external input. */
+  /** Encodes the value, and checks that the bytes can be decoded again. Use it for external input. */
   readonly encodeChecked: (value: A) => Result.Result<Uint8Array, Schema.SchemaError>
-  /** `key` is the key that the bytes are stored under. It only appears in the error. */
+  /** `key` is the storage key of the bytes. It is used only in the error. */
   readonly decode: (bytes: Uint8Array, key?: string) => Result.Result<A, Malformed>
   /** Like `decode`, but throws {@link Malformed}. Use it in a state machine. */
   readonly decodeOrThrow: (bytes: Uint8Array, key?: string) => A
 }
 
-/** `format` names the bytes in errors, for example "ledger request". */
+/** `format` is the name that errors use for these bytes, for example "ledger request". */
 export function make<A>(schema: StorableSchema<A>, format: string): SchemaBytes<A> {
   const json = Schema.fromJsonString(Schema.toCodecJson(schema))
   const encodeText = Schema.encodeResult(json)
@@ -57,8 +57,8 @@ export function make<A>(schema: StorableSchema<A>, format: string): SchemaBytes<
 }
 
 /**
- * Formats the position of the first issue, for example `$.lines[2].amount`. The path never contains any part
- * of the value: the keys of a record are data, so they appear as `*`.
+ * Formats the path to the first issue, for example `$.lines[2].amount`. The path never contains any part of
+ * the value. The keys of a record are part of the value, so they appear as `*`.
  */
 function pathOf(root: SchemaIssue.Issue): string {
   let path = "$"

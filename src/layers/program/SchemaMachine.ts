@@ -30,8 +30,8 @@ export interface Schemas<Request, Result, Query, Answer, Refusal extends Tagged>
   readonly query: SchemaBytes.StorableSchema<Query>
   readonly answer: SchemaBytes.StorableSchema<Answer>
   /**
-   * The errors that a request or query can return, typically tagged errors. The caller's effect fails with
-   * them. No result or answer may use one of their tags.
+   * The errors that a request or query can return, typically tagged errors. A returned refusal fails the
+   * caller's effect. Results and answers must not use the `_tag` of a refusal.
    */
   readonly refusal?: SchemaBytes.StorableSchema<Refusal>
 }
@@ -40,7 +40,7 @@ interface Tagged {
   readonly _tag: string
 }
 
-/** The machine's logic. As with `StateMachine`, it must be deterministic, and a throw halts the node. */
+/** The machine's logic. As with `StateMachine`, it must be deterministic. An exception halts the node. */
 export interface Meaning<Request, Result, Query, Answer, Refusal> {
   /** Returning a refusal does not roll back the writes that `apply` has already made. */
   readonly apply: (request: Request, store: ValueStore) => Result | Refusal
@@ -48,8 +48,8 @@ export interface Meaning<Request, Result, Query, Answer, Refusal> {
 }
 
 /**
- * A typed `Replica`. `SchemaError` means that the request or query does not match its schema, and nothing was
- * proposed. A result that cannot be decoded is a `Malformed` defect; the request was still applied.
+ * A typed `Replica`. `SchemaError` means that the request or query does not match its schema, so nothing was
+ * proposed. If a request is applied but its result cannot be decoded, the call dies with `Malformed`.
  */
 export interface SchemaReplica<Request, Result, Query, Answer, Refusal> {
   readonly propose: (

@@ -1,8 +1,8 @@
 /**
  * Typed access to the values of a state machine under one prefix, as in `accounts.get(store, "ada")`.
  *
- * Values are encoded by `SchemaBytes`, and keys are UTF-8 after the prefix. Within one state machine, no
- * prefix may start with another prefix.
+ * Values are encoded by `SchemaBytes`. A stored key is the prefix followed by the key in UTF-8. Within one
+ * state machine, a prefix must not start with another prefix.
  *
  * Distinct keys never collide, every stored value can be read back, and {@link SchemaValues.entries} yields
  * each value exactly once. Proof: `test/layers/program/SchemaValues.test.ts`.
@@ -21,7 +21,7 @@ export interface Options<A> {
   readonly value: SchemaBytes.StorableSchema<A>
 }
 
-/** The methods throw on an invalid {@link SchemaValues.key} or value, and a throw halts the node. */
+/** The methods throw if a value or a {@link SchemaValues.key} is invalid. The exception halts the node. */
 export interface SchemaValues<A> {
   /** The schema of valid keys. Use it in the schema of any request whose key comes from a user. */
   readonly key: Schema.Codec<string>

@@ -1,13 +1,14 @@
 /**
- * Effect's `KeyValueStore` on Sealog: replicated, durable, and sealed once encryption is on. What Effect
- * builds on it works unchanged: `toSchemaStore`, `Persistence`, `PersistedCache`.
+ * Effect's `KeyValueStore` on Sealog. Entries are replicated and durable, and are sealed once encryption is
+ * enabled. Effect's `toSchemaStore`, `Persistence` and `PersistedCache` work on this store unchanged.
  *
- * Entries live under a prefix of `KvStore`, with keys and texts in UTF-8. Entries outside the prefix are
- * never changed or counted, and a text always reads back unchanged. `modify` is a compare-and-swap, so it
+ * Entries are stored under a prefix in `KvStore`, with keys and strings in UTF-8. Entries outside the prefix
+ * are never changed or counted. A string always reads back unchanged. `modify` is a compare-and-swap, so it
  * never loses a concurrent write.
  *
- * A failure is a `KeyValueStoreError` that does not name the key. Its cause is the `KvStore` failure, which
- * you can pass to `Failure.isOpen`. Proof: `test/layers/program/SealogKeyValueStore.test.ts`.
+ * Methods fail with a `KeyValueStoreError`, which does not include the key. The error's `cause` is the
+ * `KvStore` failure, which you can pass to `Failure.isOpen`. Proof:
+ * `test/layers/program/SealogKeyValueStore.test.ts`.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -24,13 +25,13 @@ import * as Text from "./Text.ts"
 export interface Options {
   /** The key prefix in `KvStore`, such as "cache/". `clear` removes every key with this prefix. */
   readonly prefix: string
-  /** Whether the expired entries of Effect's `Persistence` are removed in the background; true by default. */
+  /** Whether to remove expired entries of Effect's `Persistence` in the background. Defaults to true. */
   readonly removeExpired?: boolean | undefined
 }
 
 /**
- * The layer is built afresh for each use. If it were memoized, a program with two nodes would get the first
- * node's store for both.
+ * The layer is not memoized. If it were, a program with two nodes would get the first node's store for both
+ * nodes.
  */
 export const layer = (options: Options): Layer.Layer<KeyValueStore.KeyValueStore, never, KvStore> =>
   Layer.fresh(Layer.effect(KeyValueStore.KeyValueStore, make(options)))
@@ -128,7 +129,7 @@ function makeStore(store: Store, prefix: string): KeyValueStore.KeyValueStore {
   })
 }
 
-/** Writes only if the value is unchanged since it was read. Otherwise calls `change` with the newer value. */
+/** Updates a value by compare-and-swap. After a conflict, calls `change` again with the newer value. */
 const modify = Effect.fnUntraced(function* <A extends string | Bytes, E>(
   store: Store,
   key: Bytes,
@@ -151,7 +152,7 @@ const modify = Effect.fnUntraced(function* <A extends string | Bytes, E>(
   return undefined
 })
 
-/** Visits the keys with this prefix, page by page. Concurrent writes may or may not be included. */
+/** Visits the keys with this prefix, page by page. Keys written during the scan might be missed. */
 const forEachPage = Effect.fnUntraced(function* <E>(
   store: Store,
   prefix: Bytes,

@@ -1,7 +1,7 @@
 /**
  * Starts a watch and waits until it is established. Works with the `Watch` of a node or a client (SPEC §22).
  *
- * Every matching write that begins after `subscribe` returns is delivered.
+ * If a matching write begins after `subscribe` returns, the watch delivers that write.
  * Proof: `test/contracts/Watch.ts`.
  */
 import * as Cause from "effect/Cause"
@@ -21,12 +21,12 @@ export interface Subscription {
   readonly changes: Stream.Stream<ChangeSet, WatchFailure>
 }
 
-/** Returns once the watch is established. Fails with the same errors as starting `Watch.changes`. */
+/** Returns once the watch is established. Fails with the errors that `Watch.changes` can raise at startup. */
 export const subscribe = Effect.fnUntraced(function* (
   options: WatchOptions
 ): Effect.fn.Return<Subscription, WatchFailure, Watch | Scope.Scope> {
   const watch = yield* Watch
-  // Pull one change set at a time, so that a consumer that stops early does not drop the rest of a chunk.
+  // Pull one change set at a time. With larger chunks, a consumer that stops early would lose change sets.
   const pull = yield* Stream.toPull(Stream.rechunk(watch.changes({ ...options, marks: true }), 1))
   const closed = yield* Deferred.make<never, Cause.Done>()
   yield* Effect.addFinalizer(() => Deferred.fail(closed, Cause.Done()))

@@ -1,8 +1,8 @@
 /**
  * Converts between text and UTF-8 without loss.
  *
- * Different texts must have different bytes. Encoding turns every lone surrogate into the same three bytes,
- * so a text that contains one is rejected. Proof: `test/layers/program/KeyText.test.ts`.
+ * Different strings must encode to different bytes. A string with a lone surrogate is rejected, because all
+ * lone surrogates encode to the same three bytes. Proof: `test/layers/program/KeyText.test.ts`.
  */
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
@@ -21,7 +21,7 @@ const checkWellFormed = Schema.decodeResult(
 export const encode = (text: string): Result.Result<Uint8Array, Schema.SchemaError> =>
   Result.map(checkWellFormed(text), (validText) => Buffer.from(validText))
 
-/** Fails with `Malformed` on invalid UTF-8. `format` names the bytes in that error. */
+/** Fails with `Malformed` on invalid UTF-8. `format` is the name that the error uses for these bytes. */
 export const decode = (bytes: Uint8Array, format: string): Result.Result<string, Malformed> =>
   Result.mapError(
     Result.try(() => utf8.decode(bytes)),

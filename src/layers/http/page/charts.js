@@ -1,9 +1,9 @@
-/** Draws the rates on the page, one line chart each. */
+/** Draws the page's line charts of write rate and read latency. */
 import { at } from "./elements.js"
 
 /** @typedef {import("../ClusterWatch.ts").Sample} Sample */
 
-/** The width of a chart covers at least this time. */
+/** The minimum time span that a chart shows. */
 const spanMillisMin = 60_000
 
 /** @param {number} value */

@@ -1,4 +1,4 @@
-/** The dialog that asks an administrator to confirm an action, and shows its result. */
+/** The dialog that asks an administrator to confirm an action, and then shows the action's result. */
 import { at, focusAgain, made } from "./elements.js"
 import * as session from "./session.js"
 
@@ -34,7 +34,7 @@ const go = async (plan) => {
   start.disabled = true
   result.textContent = "Working…"
   const reply = await ask(plan.action)
-  // A dialog that was closed meanwhile opens again with the result, unless it shows another plan by now.
+  // If the user closed the dialog while waiting, reopen it to show the result, unless the plan has changed.
   if (current !== plan) return
   if (plan.closesOnSuccess === true && reply.error === undefined) return dialog.close()
   if (!dialog.open) dialog.showModal()
@@ -57,7 +57,7 @@ const rehearse = async (plan) => {
   start.disabled = reply.isPossible !== true
 }
 
-/** Describes the action, runs it after the confirmation, and shows the result. @param {Plan} plan */
+/** Opens the dialog. If the user confirms, runs the action and shows the result. @param {Plan} plan */
 const propose = (plan) => {
   current = plan
   at("dialog-title").textContent = plan.title

@@ -5,7 +5,7 @@ export const at = (id) => /** @type {HTMLElement} */ (document.getElementById(id
 
 /**
  * @param {string} name
- * @param {Partial<{ className: string, text: string, children: Array<Node> }>} [given]
+ * @param {Partial<{ className: string, text: string, children: Array<Node> }>} [options]
  */
 export const made = (name, { children = [], className = "", text } = {}) => {
   const element = document.createElement(name)
@@ -20,8 +20,8 @@ const buttonOf = (id) =>
   /** @type {HTMLElement | null} */ (document.querySelector(`[data-id="${CSS.escape(id)}"]`))
 
 /**
- * Returns the focus to the button with this id, which may have been recreated. If the button is gone, focuses
- * the heading of its section.
+ * Moves the focus back to the button with this id. The button might have been recreated. If the button no
+ * longer exists, focuses the section's heading instead.
  *
  * @param {string} id
  * @param {Element | null} section
@@ -34,7 +34,8 @@ export const focusAgain = (id, section) => {
 }
 
 /**
- * Recreates the children of an element only if `key` has changed, so that a click does not miss its button.
+ * Recreates the children of an element, but only if `key` has changed. Recreating them on every update would
+ * lose clicks, because a button could be replaced in the middle of a click.
  *
  * @param {string} id
  * @param {unknown} key

@@ -1,4 +1,4 @@
-/** The button that encrypts everything, and the steps and the result of its run. */
+/** The "Encrypt everything" button, and the display of the encryption's steps and result. */
 import { proposal } from "./dialog.js"
 import { at, made, shown } from "./elements.js"
 

@@ -13,9 +13,9 @@ import * as session from "./session.js"
 /** @typedef {import("../ClusterView.ts").NodeView} NodeView */
 
 const samplesMax = 3_600
-/** Further keys are shown only on request. */
+/** The number of data keys that are listed until the user asks to see all keys. */
 const keysMax = 8
-/** A state arrives about every second. After this time the page is marked as stale. */
+/** A state arrives about every second. If no state arrives for this long, the page is marked as stale. */
 const newsMillisMax = 4_000
 const retryMillis = 1_000
 const steps = /** @type {const} */ (["gate", "registration", "drain", "append", "apply"])
@@ -103,7 +103,7 @@ const showPhase = ({ hasOldInClear, mayAdminister, phase }) => {
     if (!mayAdminister) {
       return phase > 1 ? [] : [made("p", { text: "An administrator can seal it here." })]
     }
-    // In phase 2 the rewrite, the scrub and the audit may still be left.
+    // In phase 2, the rewrite, the scrub and the audit might still need to run.
     if (phase > 1) return [encryptButton(hasOldInClear)]
     const nextStep =
       phase === 0 ? proposal("Seal values…", sealValues) : proposal("Seal the log…", sealLog)
@@ -142,7 +142,7 @@ const showCutover = ({ cutover }) => {
 }
 
 /**
- * Returns the figures that change with every state.
+ * Returns the label and value of each figure on a member's card. The values change with every poll.
  *
  * @param {NodeView} node
  * @returns {Array<[string, string]>}
@@ -290,7 +290,8 @@ const receive = (message) => {
 }
 
 /**
- * Shows each line of `/state` until the stream ends. Returns the reason if the server refuses this browser.
+ * Renders each line of `/state` until the stream ends. If the server refuses this browser, returns the
+ * server's reason.
  */
 const follow = async () => {
   const answer = await session.get("/state")

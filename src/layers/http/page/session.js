@@ -1,8 +1,8 @@
 /**
- * Authenticates this browser to `sealog ui`, with a secret that it receives for the printed address.
+ * Authenticates this browser to `sealog ui`. The browser exchanges the token in the printed URL for a secret.
  *
- * The secret is kept in this origin's storage, which other ports of the machine cannot read. It is sent in
- * a header, because a cookie would go to every port. The secret expires when `sealog ui` ends.
+ * The secret is kept in this origin's `localStorage`, which pages on other ports cannot read. The secret is
+ * sent in a header, because a cookie would go to every port. It expires when `sealog ui` exits.
  */
 
 const name = "sealog"
@@ -16,7 +16,7 @@ const ask = (path, init = {}) => {
 /** @param {string} path @param {object} body */
 export const post = (path, body) => ask(path, { method: "POST", body: JSON.stringify(body) })
 
-/** Exchanges the token for a secret. If the token is spent, this browser may already have the secret. */
+/** Exchanges the token for a secret. If the token was already used, keeps any secret stored earlier. */
 const begin = async () => {
   const [, token] = /^\/open\/(.+)$/.exec(location.pathname) ?? []
   if (token === undefined) return
