@@ -53,7 +53,7 @@ export interface StoredReply extends Writes.Found {
 
 export class ReplyDamaged extends Data.TaggedError("ReplyDamaged")<{ readonly requestId: string }> {
   override get message(): string {
-    return `a piece of the reply to request ${this.requestId} is missing or was changed; restore it from a backup, or reset the request`
+    return `a piece of the reply to request ${this.requestId} is missing or was changed; restore the data from a backup, or reset the request`
   }
 }
 

@@ -29,7 +29,7 @@ export class RequestIdTaken extends Data.TaggedError("RequestIdTaken")<{
   readonly requestId: string
 }> {
   override get message(): string {
-    return `another request has the id ${this.requestId}; this request was not stored, send it again`
+    return `the request was not stored, because another request already has the id ${this.requestId}; send the request again`
   }
 }
 

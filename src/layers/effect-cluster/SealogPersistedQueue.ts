@@ -171,7 +171,7 @@ const makeGiveBack = Effect.fnUntraced(function* (keys: Keys) {
     const confirmedWrite = Effect.filterOrFail(
       retryingWrite,
       ({ succeeded }) => succeeded,
-      () => "its lock has ended, so the item may be delivered again"
+      () => "the consumer lost its lock, so the item may be delivered again"
     )
     // Wait long enough for a leader election. If the wait times out, the write continues in the background.
     const fiber = yield* Effect.forkIn(Effect.ignore(logFailures(operation, confirmedWrite)), scope)

@@ -68,7 +68,7 @@ const timedOut = failing(
   Effect.failSync(
     () =>
       new Cause.TimeoutError(
-        "the runner may still be registered: the store did not answer in time; try again, or let the record expire"
+        "the runner may still be registered, because the store did not answer in time; try again, or wait for the registration to expire"
       )
   )
 )

@@ -90,14 +90,14 @@ const ofStatus = ({ candidacyRenounced, halted, nodeName, unready }: NodeStatus)
     problems.push({
       isUrgent: true,
       what,
-      do: "read its log, and look up the halt in docs/OPERATIONS.md"
+      do: "read the node's log, and look up the reason in docs/OPERATIONS.md"
     })
   } else if (unready !== undefined) {
     const isUrgent = false
     problems.push({
       isUrgent,
       what: `${nodeName} is not ready: ${unready.detail}`,
-      do: "wait, or look at its log"
+      do: "wait, or check the node's log"
     })
   }
   if (candidacyRenounced !== undefined) {
@@ -106,14 +106,14 @@ const ofStatus = ({ candidacyRenounced, halted, nodeName, unready }: NodeStatus)
     problems.push({
       isUrgent: false,
       what,
-      do: isExhausted ? "rotate the raft key" : "restart it"
+      do: isExhausted ? "rotate the raft key" : "restart the node"
     })
   }
   return problems
 }
 
 /** The word "below" points to the buttons that the page shows to an administrator. */
-const encryptionAdvice = "encrypt step by step below, or all at once: sealog encryption enable"
+const encryptionAdvice = "use the buttons below, or run: sealog encryption enable"
 
 const ofPhases = (statuses: ReadonlyArray<NodeStatus>): ReadonlyArray<Attention> => {
   const phases = new Set(statuses.map(({ phase }) => phase))
@@ -165,7 +165,11 @@ const ofAbsence = (
     const what = `The cluster has no quorum: ${unreachableCount} of ${voters.length} voters do not answer`
     const start = `start ${unreachable.map(({ name }) => name).join(", ")}`
     return [
-      { isUrgent: true, what, do: `${start}; if they are lost for good: sealog recover --help` }
+      {
+        isUrgent: true,
+        what,
+        do: `${start}; if the nodes are permanently lost, see: sealog recover --help`
+      }
     ]
   }
   const leaderless: Attention = {
@@ -183,7 +187,7 @@ const ofAbsence = (
       return {
         isUrgent,
         what,
-        do: `start it, or: ${ShellCommand.of("sealog", "member", "replace", name)}`
+        do: `start the node, or replace it with: ${ShellCommand.of("sealog", "member", "replace", name)}`
       }
     })
   ]
@@ -209,7 +213,7 @@ const attentionTo = (
     statuses.flatMap((status) => status.waiting ?? []).map((node) => [node.nodeName, node.address])
   )
   for (const [name, address] of waiting) {
-    const what = `${name} waits to be let in`
+    const what = `${name} is waiting to join`
     const add = ShellCommand.of("sealog", "member", "add", `${name}=${address}`)
     problems.push({ isUrgent: false, what, do: add })
   }

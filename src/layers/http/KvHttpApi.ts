@@ -183,10 +183,10 @@ const keys = HttpApiGroup.make("keys").add(
     success: Schema.Struct({ ticket: Schema.String, seconds: Schema.Finite }),
     error: failures
   })
-    .annotate(OpenApi.Summary, "Issues a ticket with which a browser can watch")
+    .annotate(OpenApi.Summary, "Issues a ticket that lets a browser open a watch")
     .annotate(
       OpenApi.Description,
-      "A ticket is valid only for `/v1/watch?ticket=…`. It exists because `EventSource` cannot send a token, and a token must not appear in a URL."
+      "A ticket is valid only for `/v1/watch?ticket=…`. Browsers need a ticket because `EventSource` cannot send a token, and a token must not appear in a URL."
     ),
   HttpApiEndpoint.post("txn", "/v1/txn", {
     payload: TxnDescription.Description,
@@ -194,7 +194,7 @@ const keys = HttpApiGroup.make("keys").add(
     error: failures
   }).annotate(
     OpenApi.Summary,
-    "Evaluates compares, then runs one of two lists of operations, atomically"
+    "Runs a transaction: checks the conditions, then atomically runs one of two lists of operations"
   )
 )
 
@@ -205,7 +205,10 @@ const leases = HttpApiGroup.make("leases").add(
     payload: Time,
     success: Schema.Struct({ id: LeaseId }),
     error: failures
-  }).annotate(OpenApi.Summary, "Grants a lease, whose keys expire unless it is renewed"),
+  }).annotate(
+    OpenApi.Summary,
+    "Grants a lease. Keys attached to the lease expire unless you renew the lease"
+  ),
   HttpApiEndpoint.post("keep", "/v1/leases/:id/keep", {
     params: onLease,
     success: Time,
@@ -229,10 +232,13 @@ const locks = HttpApiGroup.make("locks").add(
     success: Schema.Struct(Fencing),
     error: [...failures, NotFound, Taken]
   })
-    .annotate(OpenApi.Summary, "Takes a lock, in order of arrival")
+    .annotate(
+      OpenApi.Summary,
+      "Acquires a lock. Callers get the lock in the order in which they asked"
+    )
     .annotate(
       OpenApi.Description,
-      "Renews the lease, then waits for the lock for half of the lease's time, at most 30 seconds. After a 409, retry with the same lease. You hold the lock until the lease ends, so keep the lease alive. Pass `fencing` to any other system that you change, and have that system reject smaller numbers."
+      "Renews the lease, then waits for the lock. The wait lasts up to half of the lease's TTL, and at most 30 seconds. If the response is 409, retry with the same lease. You lose the lock when the lease ends, so keep renewing the lease. Send the `fencing` number with each write to another system. That system should reject a number lower than the highest it has seen."
     ),
   HttpApiEndpoint.get("holder", "/v1/locks/:name", {
     params: byName,
@@ -240,7 +246,7 @@ const locks = HttpApiGroup.make("locks").add(
     error: [...failures, NotFound]
   }).annotate(
     OpenApi.Summary,
-    "Reads the value of the lock's holder, which is the leader in an election"
+    "Reads the value that the lock's holder has set. In an election, the holder is the leader"
   ),
   HttpApiEndpoint.delete("leave", "/v1/locks/:name", {
     params: byName,

@@ -38,7 +38,7 @@ const makeShares = () => {
   return <A, E, R>(token: Tokens.Token, handler: Effect.Effect<A, E, R>) =>
     Effect.flatMap(HttpServerRequest.HttpServerRequest, (request): Handler<A, E, R> => {
       if (countOf(token) >= requestsMax) {
-        const message = `${token.name} has ${requestsMax} requests in flight, which is the limit: wait for some to finish, or give each program its own token`
+        const message = `the token ${token.name} has reached its limit of ${requestsMax} concurrent requests: wait for a request to finish, or give each program its own token`
         return Effect.fail(new KvHttpApi.NotNow({ error: "TooManyProposals", message }))
       }
       const response = NodeHttpServerRequest.toServerResponse(request)
@@ -82,12 +82,12 @@ const callers = (tokens: ReadonlyArray<Tokens.Token>) =>
           if (token === undefined) {
             return noToken(
               endpoint.identifier === "watch"
-                ? "send a token: -H 'Authorization: Bearer TOKEN'; or watch with a ticket that is less than a minute old: POST /v1/tickets"
-                : "send a token: -H 'Authorization: Bearer TOKEN'"
+                ? "the request has no valid token or ticket. Send a token with -H 'Authorization: Bearer TOKEN', or get a ticket from POST /v1/tickets and use it within a minute"
+                : "the request has no valid token. Send a token with -H 'Authorization: Bearer TOKEN'"
             )
           }
           if (mayAsk(token, endpoint.identifier)) return handleAs(token, handler)
-          const message = `${token.name} may only read`
+          const message = `the token ${token.name} is read-only`
           return Effect.fail(new KvHttpApi.NotAllowed({ error: "AccessDenied", message }))
         }
       }
@@ -119,7 +119,7 @@ const validation = HttpApiMiddleware.layerSchemaErrorTransform(
   KvHttpApi.Checked,
   ({ cause, kind }) => {
     const { path, reason = "it cannot be read" } = DescribedBytes.problemOf(cause.issue)
-    const message = `${kind.toLowerCase()}, at ${path}: ${reason}`
+    const message = `invalid ${kind.toLowerCase()} at ${path}: ${reason}`
     return Effect.fail(new KvHttpApi.Refused({ error: "RequestInvalid", message }))
   }
 )

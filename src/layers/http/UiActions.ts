@@ -42,7 +42,7 @@ const rehearse = (client: RpcClientSocket.Client) =>
           ? isPossible
             ? "Every node can take part"
             : "Not every node can take part"
-          : `The log is sealed already, above index ${cutoverIndex}`,
+          : `The log is already sealed above index ${cutoverIndex}`,
       nodes: nodes.map(({ nodeName, reason }) => ({
         name: nodeName,
         answer: reason === undefined ? "can take part" : sentenceOf(reason)
@@ -60,7 +60,7 @@ export const run = (client: RpcClientSocket.Client, encryption: UiEncryption, ac
     case "SealValues":
       return Effect.map(
         RpcIdempotent.ask(client.enableStorageEnvelope),
-        ({ index }): Told => ({ text: `Values are sealed from index ${index} on` })
+        ({ index }): Told => ({ text: `Values written after index ${index} are sealed` })
       )
     case "SealLog":
       return Effect.map(
@@ -73,13 +73,13 @@ export const run = (client: RpcClientSocket.Client, encryption: UiEncryption, ac
       return Effect.map(
         client.rotateDek({ purpose: action.purpose, replaces: action.replaces }),
         ({ keyId, replacedKeyId }): Told => ({
-          text: `Key ${keyId} is active and replaces ${replacedKeyId}`
+          text: `Key ${keyId} is active and replaces key ${replacedKeyId}`
         })
       )
     case "HandOver":
       return Effect.map(
         client.transferLeadership(action.to),
-        (): Told => ({ text: `${action.to} leads now` })
+        (): Told => ({ text: `${action.to} is now the leader` })
       )
   }
 }

@@ -104,10 +104,10 @@ const afterFailure = ({ steps }: Run, error: unknown): Run => ({
   steps: steps.map((step) => (step.state === "running" ? { ...step, state: "failed" } : step)),
   result: {
     isClean: false,
-    text: "Encryption stopped before the end.",
+    text: "Encryption did not finish.",
     notes: [
       error instanceof Error ? error.message : String(error),
-      "Fix the cause and start again. Completed steps are skipped."
+      "Fix the cause and start again. Completed steps will be skipped."
     ]
   }
 })

@@ -59,7 +59,7 @@ const routes: ReadonlyArray<HttpMethods.Route> = [
   { method: "POST", path: "/do" }
 ]
 
-const openHint = "Open the address that `sealog ui` has printed last.\n"
+const openHint = "Open the most recent URL that `sealog ui` printed.\n"
 const evictionNote = "This browser was signed out, because too many browsers opened the page. "
 
 type Answer = HttpServerResponse.HttpServerResponse

@@ -19,7 +19,7 @@ const draw = (id, unit, points) => {
   const most = points.reduce((highest, { value = 0 }) => Math.max(highest, value), 0)
   const last = points.at(-1)?.value
   at(`${id}-now`).textContent = last === undefined ? "–" : `${rounded(last)}${unit}`
-  at(`${id}-most`).textContent = most === 0 ? "" : `, at most ${rounded(most)}${unit}`
+  at(`${id}-most`).textContent = most === 0 ? "" : `, peak ${rounded(most)}${unit}`
   let path = ""
   let isDrawing = false
   for (const { value, x } of points) {

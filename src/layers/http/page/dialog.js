@@ -24,7 +24,7 @@ const ask = async (action) => {
     return isJson ? JSON.parse(text) : { text, error: "Refused" }
   } catch {
     const text =
-      "`sealog ui` does not answer. The action may or may not have been done; check when it answers again."
+      "`sealog ui` does not answer. The action may or may not have been done. Check the page once `sealog ui` is back."
     return { text, error: "NoAnswer" }
   }
 }

@@ -24,8 +24,8 @@ const stepNames = {
   gate: "gate: can every node take part?",
   registration: "gate: the leader registers",
   drain: "drain: pending writes finish",
-  append: "marker: written, and at a majority",
-  apply: "apply: sealed from here on"
+  append: "marker: replicated to a majority",
+  apply: "apply: sealing begins"
 }
 /** What is sealed, indexed by phase. */
 const sealed = ["nothing", "values", "values, log"]
@@ -70,20 +70,20 @@ const showHealth = ({ attention, clusterId, unanswered }) => {
 
 const sealValues = {
   title: "Seal values",
-  text: "Every value that is written from now on is sealed in the state of each member. Writes do not pause. There is no way back.",
+  text: "Every member will seal new values before storing them. Writes do not pause. This cannot be undone.",
   go: "Seal values",
   action: { _tag: "SealValues" }
 }
 const sealLog = {
   title: "Seal the log",
-  text: "The log switches from plaintext to ciphertext at one exact index. Writes pause for a few milliseconds, and none is lost. There is no way back.",
+  text: "The log switches from plaintext to ciphertext at one exact index. Writes pause for a few milliseconds, but no write is lost. This cannot be undone.",
   go: "Seal the log",
   action: { _tag: "SealLog" },
   rehearse: true
 }
 
 /** @param {boolean} isPartly */
-const sealedTextOf = (isPartly) => (isPartly ? "sealed from now on" : "sealed ✓")
+const sealedTextOf = (isPartly) => (isPartly ? "sealed (new writes only)" : "sealed ✓")
 
 /** @param {State} state */
 const showPhase = ({ hasOldInClear, mayAdminister, phase }) => {
@@ -101,7 +101,7 @@ const showPhase = ({ hasOldInClear, mayAdminister, phase }) => {
   shown("steps", [hasOldInClear, isRunning, mayAdminister, phase], () => {
     if (phase === undefined || isRunning) return []
     if (!mayAdminister) {
-      return phase > 1 ? [] : [made("p", { text: "An administrator can seal it here." })]
+      return phase > 1 ? [] : [made("p", { text: "An administrator can enable encryption here." })]
     }
     // In phase 2, the rewrite, the scrub and the audit might still need to run.
     if (phase > 1) return [encryptButton(hasOldInClear)]
@@ -122,10 +122,10 @@ const showCutover = ({ cutover }) => {
   })
   at("cutover-text").textContent =
     ended === undefined
-      ? `${by} is switching the log over…`
+      ? `${by} is running the cutover…`
       : ended.end === "CutOver"
-        ? `${by} has switched the log over; writes waited ${rounded(ended.barrierClosedMillis)} ms`
-        : `The last attempt, by ${by}, changed nothing (${ended.end})`
+        ? `${by} completed the cutover; writes waited ${rounded(ended.barrierClosedMillis)} ms`
+        : `The last cutover attempt by ${by} changed nothing (${ended.end})`
   shown("timeline", durations, () =>
     durations.map(({ millis, step }) => {
       const part = made("i", { className: step })
@@ -155,7 +155,7 @@ const rowsOf = ({ freeBytes, isReachable, keyCount, lag = 0, phase = 0, term }) 
     ["entries behind", lag.toLocaleString("en")],
     ["sealed", sealed[phase]],
     ["term", String(term)],
-    ["free on its disk", freeBytes === undefined ? undefined : gibibytes(freeBytes)]
+    ["free disk space", freeBytes === undefined ? undefined : gibibytes(freeBytes)]
   ]
   return rows.flatMap(([name, value]) => (value === undefined ? [] : [[name, value]]))
 }
@@ -163,10 +163,16 @@ const rowsOf = ({ freeBytes, isReachable, keyCount, lag = 0, phase = 0, term }) 
 /** @param {NodeView} node @param {boolean} mayAdminister */
 const memberOf = ({ isReachable, name, role, votes }, mayAdminister) => {
   const isLeader = isReachable && role === "Leader"
-  const roleText = isReachable ? (isLeader ? "leads" : votes ? "follows" : "learns") : "no answer"
+  const roleText = isReachable
+    ? isLeader
+      ? "leader"
+      : votes
+        ? "follower"
+        : "learner"
+    : "no answer"
   const plan = {
     title: `Hand over to ${name}`,
-    text: `${name} becomes the leader. Writes wait for a moment, and none is lost.`,
+    text: `${name} becomes the leader. Writes pause briefly, but no write is lost.`,
     go: "Hand over",
     action: { _tag: "HandOver", to: name }
   }
@@ -176,7 +182,7 @@ const memberOf = ({ isReachable, name, role, votes }, mayAdminister) => {
     children: [
       made("h3", { children: [made("b", { text: name }), made("span", { text: roleText })] }),
       made("dl"),
-      ...(canLead ? [proposal("Let it lead…", plan)] : [])
+      ...(canLead ? [proposal("Make leader…", plan)] : [])
     ]
   })
 }
@@ -230,7 +236,7 @@ const showKeys = (state) => {
       const seals = purpose === "raft" ? "the log" : "values"
       const plan = {
         title: `Rotate the key for ${seals}`,
-        text: "New data is sealed with a new key. The old key stays, so that existing data can be read.",
+        text: "New data is sealed with a new key. The old key is kept, so that existing data can be read.",
         go: "Rotate",
         action: { _tag: "Rotate", purpose, replaces: id }
       }
@@ -322,5 +328,5 @@ setInterval(() => {
   const millis = performance.now() - newsAt
   if (latest === undefined || millis < newsMillisMax) return
   at("main").classList.add("old")
-  at("age").textContent = `as it was ${Math.round(millis / 1_000)} s ago`
+  at("age").textContent = `last updated ${Math.round(millis / 1_000)} s ago`
 }, 1_000)
