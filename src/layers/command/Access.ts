@@ -113,7 +113,7 @@ const add = Command.make(
 ).pipe(Command.withDescription("Grant a client access and write its access file"))
 
 const scopeOf = ({ prefix }: Grant): string =>
-  prefix.length === 0 ? "all keys" : `keys from ${Output.printable(prefix)}`
+  prefix.length === 0 ? "all keys" : `keys with prefix ${Output.printable(prefix)}`
 
 const fileTexts: Readonly<Record<FileState, string>> = {
   current: "up to date",
@@ -132,7 +132,7 @@ const list = Command.make(
     const isRenewed = clients.some(({ accessFile = "current" }) => accessFile !== "current")
     const isUnknown = clients.some(({ accessFile }) => accessFile === "unknown")
     const hint = isUnknown
-      ? '; for a client that is not known, compare it with "fingerprint" in its access file'
+      ? '; where the table says "not known", compare it with "fingerprint" in that client\'s access file'
       : ""
     const table = Output.columns([
       ["client", "role", "for", "access file"],
@@ -160,12 +160,12 @@ const list = Command.make(
 
 const openAgain = "every local user of a node's machine has full access there again"
 const staysClosed =
-  "local users stay rejected; to let them in again, use `sealog access open` at a node's SOCKET"
+  "local users are still denied access; to allow them, run `sealog access open` with --endpoint set to a node's SOCKET file"
 
 const leasesOf = ({ leaseCount = 0, leasedKeyCount = 0 }): string =>
   leaseCount === 0
     ? ""
-    : `; its leases (${leaseCount}) end within a minute, and their keys (${leasedKeyCount}) with them`
+    : `; its leases (${leaseCount}) end within a minute, which deletes their keys (${leasedKeyCount})`
 
 const remove = Command.make(
   "remove",
@@ -204,7 +204,7 @@ const open = Command.make(
   }, Effect.scoped)
 ).pipe(
   Command.withDescription(
-    "Give local users full access again; requires a node's SOCKET, and that no client has access"
+    "Give local users full access again; remove all clients first, and set --endpoint to a node's SOCKET file"
   )
 )
 

@@ -19,7 +19,7 @@ export const isGiven = Flag.Boolean("yes").pipe(
 /** The operator could not be asked. Nothing was done. */
 export class ConfirmationMissing extends Data.TaggedError("ConfirmationMissing") {
   override get message() {
-    return "this cannot be undone and needs a confirmation, which cannot be asked for without a terminal or with --json, so nothing was done; pass --yes if you are sure"
+    return "this command is irreversible and cannot ask for a confirmation without a terminal or with --json, so nothing was done; pass --yes if you are sure"
   }
 }
 

@@ -112,7 +112,7 @@ export const bootstrap = textFlag("bootstrap").pipe(
     () => "Expected NAME=HOST:PORT, or a comma-separated list of them"
   ),
   Flag.withDescription(
-    "Names and peer addresses of the nodes that found a new cluster; must be the same on each node"
+    "Names and peer addresses of the founding members of a new cluster; must be the same on each node"
   ),
   Flag.optional
 )
@@ -218,7 +218,7 @@ export const ballastBytes = Flag.Int("ballast-bytes").pipe(
 export const beginInPlaintext = Flag.Boolean("begin-in-plaintext").pipe(
   Flag.withFallbackConfig(Config.Boolean(variableOf("begin-in-plaintext"))),
   Flag.withDescription(
-    "Found a new cluster without encryption even though this node has a KEK; see `encryption enable`"
+    "Create a new cluster without encryption even though this node has a KEK; see `encryption enable`"
   ),
   Flag.withDefault(false)
 )

@@ -95,7 +95,7 @@ const generateInFile = Effect.fnUntraced(function* (path: string) {
   })
   yield* Output.answer({
     json: { out: path, bytes: keyBytes },
-    text: `wrote a new KEK to ${path}; keep a backup separate from the data, which cannot be read without it`
+    text: `wrote a new KEK to ${path}; the data cannot be read without this key, so back it up separately from the data`
   })
 })
 

@@ -82,7 +82,9 @@ const revoke = Command.make(
   Effect.fnUntraced(function* ({ leaseId, ...options }) {
     const leases = yield* Client.service(options, Leases)
     const { wasThere } = yield* leases.revoke(leaseId)
-    const text = wasThere ? "ended, and its keys are removed" : "no such lease, nothing was changed"
+    const text = wasThere
+      ? "lease ended, and its keys were deleted"
+      : "no such lease, nothing was changed"
     yield* Output.answer({ json: { wasThere }, text })
   }, Effect.scoped)
 ).pipe(Command.withDescription("Revoke a lease and delete its keys"))

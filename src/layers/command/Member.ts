@@ -37,7 +37,7 @@ const newcomer = Argument.String("NAME=HOST:PORT").pipe(
         ? Option.map(nameOf(text.slice(0, at)), (nodeName) => ({ nodeName, address }))
         : Option.none()
     },
-    () => "Expected NAME=HOST:PORT, the name of a node and the address for its peers"
+    () => "Expected NAME=HOST:PORT, the name of a node and its peer address"
   )
 )
 
@@ -75,7 +75,7 @@ const list = Command.make(
     )
     yield* Output.answer({ json: { members }, text: textOf(members) })
   }, Effect.scoped)
-).pipe(Command.withDescription("List the members, as the node that answers sees them"))
+).pipe(Command.withDescription("List the members, as reported by the connected node"))
 
 const add = Command.make(
   "add",
@@ -141,7 +141,7 @@ const accept = Command.make(
   }, Effect.scoped)
 ).pipe(
   Command.withDescription(
-    "Let a node that was away follow a member that joined since, if no other member can confirm it"
+    "Make a node trust a member that joined while the node was offline; needed only if no other member can confirm the new member"
   )
 )
 
@@ -191,7 +191,7 @@ const remove = Command.make(
     ...Client.flags,
     isCompromised: Flag.Boolean("compromised").pipe(
       Flag.withDescription(
-        "The member's directory and the KEK have leaked: also replace the keys that it knew"
+        "Also replace the keys that the member knew; use this if its directory and the KEK have leaked"
       ),
       Flag.withDefault(false)
     )

@@ -38,7 +38,7 @@ export const command = Command.make(
     // Operators compare survivors by these two fields, so they describe what the new cluster has.
     const { index: lastIndex, term: lastTerm } = position
     const missing =
-      "if this member lagged, the last writes that only the lost members had are missing"
+      "if this member lagged behind the lost members, the most recent writes are missing"
     const open =
       lastIndex > commitIndex
         ? `; entries ${commitIndex + 1} to ${lastIndex} are kept too, although it is unknown whether they were acknowledged`
@@ -49,7 +49,7 @@ export const command = Command.make(
         ...{ nodeName, lastTerm, lastIndex, commitIndex },
         ...(incomplete && { ...jsonOf(incomplete), missingTo: incomplete.missingTo })
       },
-      text: `${into} has ${keyCount} keys, complete up to entry ${lastIndex} of ${nodeName}${open}\n${missing}\nit is a new cluster: start ${nodeName} on it, then let other nodes join with empty directories; never start the old members again${Snapshot.accessNote(keepsAccess)}`
+      text: `${into} has ${keyCount} keys, complete up to entry ${lastIndex} of ${nodeName}${open}\n${missing}\nthis is a new cluster: start ${nodeName} on this directory, then let other nodes join with empty directories; never start the old members again${Snapshot.accessNote(keepsAccess)}`
     })
     if (incomplete !== undefined) return yield* new AnswerTellsFailure({ cause: incomplete })
   })

@@ -26,10 +26,10 @@ export const textOf = ({
   readonly clients: ReadonlyArray<string>
   readonly fingerprint: string
 }): string =>
-  `clients know the cluster by ${fingerprint} from now on; ${
+  `the cluster's new fingerprint is ${fingerprint}; ${
     clients.length === 0
-      ? "nobody has an access file"
-      : `put that as "fingerprint" into the access files of ${clients.join(", ")}`
+      ? "there are no access files to update"
+      : `set "fingerprint" to this value in the access files of ${clients.join(", ")}`
   }`
 
 export const command = Command.make(

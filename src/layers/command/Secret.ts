@@ -38,7 +38,7 @@ const generate = Command.make(
       text: `wrote a new secret to ${path}; copy it to every founding node and pass it with --bootstrap-secret`
     })
   })
-).pipe(Command.withDescription("Create the secret that nodes share to found a cluster"))
+).pipe(Command.withDescription("Create the secret that the founding members of a cluster share"))
 
 export const command = Command.make("secret").pipe(
   Command.withDescription("Manage bootstrap secrets"),

@@ -144,14 +144,14 @@ const authenticationFlags = {
   fingerprint
 }
 
-export const unauthenticatedNote = "nothing shows who made that snapshot"
+export const unauthenticatedNote = "the origin of the snapshot is not verified"
 
 const inspect = Command.make(
   "inspect",
   { file },
   Effect.fnUntraced(function* ({ file: path }) {
     const head = yield* Progress.metered(SnapshotReading.headOf(path))
-    const protection = head.slot === undefined ? "in clear" : "sealed; its KEK opens it"
+    const protection = head.slot === undefined ? "plaintext" : "sealed; opening it requires the KEK"
     yield* Output.answer({ json: jsonOf(head), text: `${textOf(head)}; ${protection}` })
   })
 ).pipe(
@@ -169,10 +169,12 @@ const verify = Command.make(
       Progress.metered(verify(path, flags)),
       yield* KekSource.layerOf(flags)
     )
-    const origin = report.authenticated ? "; its cluster made it" : `; ${unauthenticatedNote}`
+    const origin = report.authenticated
+      ? "; the origin of the snapshot is verified"
+      : `; ${unauthenticatedNote}`
     yield* Output.answer({
       json: report,
-      text: `${path} is whole: ${report.keyCount} keys, ${report.sealedCount} values sealed, all open${origin}`
+      text: `${path} is intact: ${report.keyCount} keys, ${report.sealedCount} values sealed, all readable${origin}`
     })
   })
 ).pipe(Command.withDescription("Decrypt everything in a snapshot, and count its keys"))
@@ -188,7 +190,7 @@ export const keepsAccess: Flag.Flag<boolean> = Flag.Boolean("keep-access").pipe(
 export const accessNote = (keepsAccess: boolean): string =>
   keepsAccess
     ? ""
-    : "\nnobody has an access file for it: until you give one, whoever uses the machine of a node is served there"
+    : "\nthe new cluster has no access files; until you create one, every local user of a node's machine has full access"
 
 const restore = Command.make(
   "restore",
@@ -214,7 +216,7 @@ const restore = Command.make(
     const kek = head.slot === undefined ? "" : " and the KEK"
     yield* Output.answer({
       json: { directory, keyCount, clusterId, authenticated, from: jsonOf(head) },
-      text: `${directory} has ${keyCount} keys, ${textOf(head)}${authenticated ? "" : `; ${unauthenticatedNote}`}\nit is a cluster of its own now: start ${nodeName} on it with serve${kek}, then let the other nodes join, empty${accessNote(keepsAccess)}`
+      text: `${directory} has ${keyCount} keys, ${textOf(head)}${authenticated ? "" : `; ${unauthenticatedNote}`}\nthis is a new cluster: start ${nodeName} on this directory with \`sealog serve\`${kek}, then let the other nodes join with empty directories${accessNote(keepsAccess)}`
     })
   })
 ).pipe(Command.withDescription("Create the data directory of a new cluster from a snapshot"))
@@ -224,7 +226,7 @@ const requestProof = (client: RpcClientSocket.Client) => (begin: Uint8Array) =>
   Effect.catch(client.proveSnapshot(begin), (failure) => {
     const isEarlier = failure._tag === "RequestDied" && RpcConnection.isUnknownRequest(failure)
     const reason = isEarlier ? "the node runs an earlier release" : failure.message
-    const text = `the cluster has not proven the new file, and may refuse it later: ${reason}`
+    const text = `the cluster did not authenticate the new file, so a restore might refuse it: ${reason}`
     return Effect.as(Output.complain(text), SnapshotProof.unknown)
   })
 
@@ -255,10 +257,14 @@ const rewrap = Command.make(
         ...{ out, slots: names, revision: result.revision },
         ...{ authenticated: result.wasAuthenticated, proven: result.isProven }
       },
-      text: `${out} is the same snapshot for the KEKs in the slots ${names.join(", ")}; you can delete the old file${result.wasAuthenticated ? "" : `\n${unauthenticatedNote}: ${out} is only as trustworthy as the place where the old file was kept`}`
+      text: `${out} holds the same snapshot and opens with the KEKs in the slots ${names.join(", ")}; you can delete the old file${result.wasAuthenticated ? "" : `\n${unauthenticatedNote}: ${out} is only as trustworthy as the place where the old file was kept`}`
     })
   }, Effect.scoped)
-).pipe(Command.withDescription("Copy a snapshot into a file that the cluster's current KEKs open"))
+).pipe(
+  Command.withDescription(
+    "Copy a snapshot to a new file that opens with the cluster's current KEKs"
+  )
+)
 
 export const command = Command.make("snapshot").pipe(
   Command.withDescription("Save snapshots, and create a new cluster from a snapshot"),

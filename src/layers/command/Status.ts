@@ -47,7 +47,7 @@ const invitationOf = ({ address, nodeName }: MemberSurvey.WaitingNode) =>
 const unconfirmedOf = ({ unconfirmed = [] }: NodeStatus): ReadonlyArray<string> =>
   unconfirmed.map(
     ({ memberId, nodeName }) =>
-      `${nodeName} (member ${memberId}) joined while this node was away, and none of the members that this node knows confirms it. Start one of those members. Or, if ${nodeName} was never removed, run: sealog member accept ${nodeName}`
+      `${nodeName} (member ${memberId}) joined while this node was away, and no known member has confirmed its membership. Start a member that this node knows. Or, if you are sure that ${nodeName} was never removed, run: sealog member accept ${nodeName}`
   )
 
 export const command = Command.make(

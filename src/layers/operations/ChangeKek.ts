@@ -52,7 +52,7 @@ export class KekNotTakenIn extends Data.TaggedError("KekNotTakenIn")<{
   readonly nodes: ReadonlyArray<string>
 }> {
   override get message() {
-    return `the new KEK is in its slot, but ${this.nodes.join(", ")} may not have applied that change, so the old KEK stays; start or remove these nodes, then run the command again`
+    return `the old KEK was not removed, because ${this.nodes.join(", ")} might not have applied the new slot yet; start or remove these nodes, then run the command again`
   }
 }
 

@@ -38,23 +38,25 @@ export const run = (client: Client) =>
 export const reasonsOf = ({ isConfirmed, members }: ClusterAudit): ReadonlyArray<string> => {
   const unconfirmed = isConfirmed
     ? []
-    : ["no leader has confirmed that these are all members: ask again once there is one"]
+    : [
+        "no leader has confirmed that the list of members is complete; run the audit again once the cluster has a leader"
+      ]
   return [...memberReasonsOf(members), ...unconfirmed]
 }
 
 const whyFile: Record<FileHistory.Reason, string> = {
-  notEncrypted: "what is written into it now is in clear",
-  holdsClear: "it holds something that is not sealed",
+  notEncrypted: "new data is still written to it in plaintext",
+  holdsClear: "it still holds data that is not sealed",
   notWrittenAnew:
-    "it was never written anew, and a free page does not tell whether its old bytes are sealed; so too if the cluster was encrypted before anything was written",
-  lastClearUnknown: "nobody has recorded when the last value in clear was gone",
-  writtenAnewTooEarly: "it was written anew while something was in clear still"
+    "it has never been scrubbed, and the audit cannot check free pages; run `encryption scrub`",
+  lastClearUnknown: "no rewrite has recorded when the last plaintext value was removed",
+  writtenAnewTooEarly: "it was scrubbed while it still held plaintext"
 }
 
 const whyRemain: Record<MemberAudit.Remain["kind"], string> = {
-  otherState: "is a state that does not count: an old one, or one that is being received",
-  unfinished: "was being made when the node was stopped",
-  unknown: "is no file of the node"
+  otherState: "is an unused copy of the state, either old or still being received",
+  unfinished: "was left unfinished when the node stopped",
+  unknown: "does not belong to the node"
 }
 
 /** Explains one finding in one sentence. */
@@ -62,19 +64,19 @@ const whyOf = (left: MemberAudit.Left, audit: MemberAudit.MemberAudit): string =
   switch (left.what) {
     case "entries":
       return audit.cutoverIndex === 0
-        ? "log entries are in clear: enable-raft-envelope has not been run"
-        : `log entries up to the cutover at index ${audit.cutoverIndex} are in clear until the log forgets them`
+        ? "log entries are plaintext, because `encryption enable-raft-envelope` has not been run"
+        : `log entries up to the cutover at index ${audit.cutoverIndex} stay plaintext until the log is compacted`
     case "values":
     case "results":
       return audit.storageEnvelopeIndex === 0
-        ? "values and recorded results are in clear: enable-storage-envelope has not been run"
-        : `what was written up to index ${audit.storageEnvelopeIndex} is in clear until it is written again; a recorded result until its session ends or has forgotten it`
+        ? "values and recorded results are plaintext, because `encryption enable-storage-envelope` has not been run"
+        : `values and recorded results written up to index ${audit.storageEnvelopeIndex} are still plaintext; run \`encryption rewrite\` to seal them`
     case "unreadable":
-      return "something is damaged, or under a key that the cluster does not have: nobody can say whether it is sealed"
+      return "some data cannot be checked, because it is damaged or needs a key that the cluster does not have"
     case "logFile":
-      return `the log's file may keep old bytes: ${whyFile[left.reason]}`
+      return `the log file might hold old plaintext: ${whyFile[left.reason]}`
     case "stateFile":
-      return `the state's file may keep old bytes: ${whyFile[left.reason]}`
+      return `the state file might hold old plaintext: ${whyFile[left.reason]}`
     default:
       return `${PrintableText.quotedIfNeeded(left.path)} ${whyRemain[left.what]}`
   }
@@ -86,7 +88,7 @@ const memberReasonsOf = (members: ReadonlyArray<AuditedMember>): ReadonlyArray<s
   for (const { audit, nodeName, unanswered } of members) {
     const sentences =
       audit === undefined
-        ? [`not proven, it did not answer: ${unanswered?.message ?? "no reason given"}`]
+        ? [`not audited, because it did not answer: ${unanswered?.message ?? "no reason given"}`]
         : MemberAudit.leftOf(audit).map((left) => whyOf(left, audit))
     for (const sentence of sentences) {
       names.set(sentence, (names.get(sentence) ?? new Set()).add(nodeName))
@@ -98,7 +100,7 @@ const memberReasonsOf = (members: ReadonlyArray<AuditedMember>): ReadonlyArray<s
 /** What an audit accepts in plaintext, and what it cannot see. */
 export const notes = {
   clearByDesign:
-    "names of keys, lengths and revisions, and names and addresses of nodes and clients",
+    "key names, value lengths, revisions, and the names and addresses of nodes and clients",
   outOfReach:
-    "backups, snapshots and exports, copies of a directory, directories of members that were removed, and blocks that a file system or an SSD has put aside"
+    "backups, snapshots, exports, copies of a data directory, directories of removed members, and old blocks that a file system or an SSD retains"
 }

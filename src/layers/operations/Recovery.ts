@@ -63,7 +63,7 @@ export class RecoveryIncomplete extends Data.TaggedError("RecoveryIncomplete")<{
 }> {
   override get message() {
     const { cause, directory, missingFrom, missingTo, nodeName } = this
-    return `${directory} lacks entries ${missingFrom} to ${missingTo} of ${nodeName}: ${cause.message}; try to recover from the other surviving members, and use this directory only if none has more`
+    return `${directory} lacks entries ${missingFrom} to ${missingTo} of ${nodeName}: ${cause.message}; try to recover from the other surviving members, and use this directory only if no other member has more entries`
   }
 }
 

@@ -25,7 +25,7 @@ export class SnapshotValuesUnreadable extends Data.TaggedError("SnapshotValuesUn
   readonly keyCount: number
 }> {
   override get message() {
-    return `${this.unreadable} of ${this.keyCount} values do not open: they were damaged before they were saved; keep older snapshots, and look for sealog_open_failures_total on the nodes`
+    return `${this.unreadable} of ${this.keyCount} values cannot be read, because they were damaged before the snapshot was saved; keep your older snapshots, and check the metric sealog_open_failures_total on the nodes`
   }
 }
 

@@ -21,13 +21,13 @@ const proofCell = (reason: FileHistory.Reason | undefined) =>
   reason === undefined ? "clean" : "not proven"
 
 const rows: ReadonlyArray<Row> = [
-  ["looked at, as of index", ({ appliedIndex }) => appliedIndex],
-  ["log entries in clear", ({ entries }) => plaintextCell(entries)],
-  ["values in clear", ({ values }) => plaintextCell(values)],
-  ["recorded results in clear", ({ results }) => plaintextCell(results)],
-  ["old bytes in the log's file", ({ logMayKeep }) => proofCell(logMayKeep)],
-  ["old bytes in the state's file", ({ stateMayKeep }) => proofCell(stateMayKeep)],
-  ["other files beside them", ({ remains }) => remains.length]
+  ["audited at index", ({ appliedIndex }) => appliedIndex],
+  ["plaintext log entries", ({ entries }) => plaintextCell(entries)],
+  ["plaintext values", ({ values }) => plaintextCell(values)],
+  ["plaintext recorded results", ({ results }) => plaintextCell(results)],
+  ["free pages of the log file", ({ logMayKeep }) => proofCell(logMayKeep)],
+  ["free pages of the state file", ({ stateMayKeep }) => proofCell(stateMayKeep)],
+  ["leftover or unknown files", ({ remains }) => remains.length]
 ]
 
 const kinds = [
@@ -61,12 +61,12 @@ export const textOf = (clusterAudit: ClusterAudit, isClean: boolean): string => 
     ])
   ])
   const verdict = isClean
-    ? "nothing is left in clear on any member"
+    ? "no plaintext is left on any member"
     : "not everything is proven to be encrypted"
   return [
     table,
     ...[reasonsOf(clusterAudit).join("\n")].filter((text) => text !== ""),
-    `in clear by design: ${notes.clearByDesign}\nout of reach: ${notes.outOfReach}`,
+    `never encrypted: ${notes.clearByDesign}\nnot covered by the audit: ${notes.outOfReach}`,
     verdict
   ].join("\n\n")
 }

@@ -27,7 +27,7 @@ type Client = RpcClientSocket.Client
 const steps = {
   storageEnvelope: ["storage envelope", "values written from now on are sealed"],
   dryRun: ["dry run of the cutover", "checks that every node can take part"],
-  cutover: ["cutover", "the entries of the log are sealed too; writes wait for a moment"],
+  cutover: ["cutover", "new log entries are sealed too; writes pause briefly"],
   rewrite: ["rewrite", "existing values are sealed"],
   scrub: ["scrub", "the members replace their files, one at a time"],
   audit: ["audit", "every member checks for remaining plaintext"]
@@ -35,7 +35,7 @@ const steps = {
 type Step = EncryptEverything.StepName
 const names = EncryptEverything.steps
 
-const warning = `This encrypts the cluster while it serves. There is no way back: afterwards the data cannot be read
+const warning = `This encrypts the cluster while it serves requests, and cannot be undone. Afterwards the data cannot be read
 without the KEK, or by earlier releases. Back up first, with \`sealog snapshot save\`.`
 
 const textOf = (event: Exclude<EncryptEverything.StepDone, { readonly step: "audit" }>): string => {

@@ -85,7 +85,7 @@ const enableRaftEnvelope = Command.make(
     const outcome = yield* Progress.untilAnswered(RpcIdempotent.ask(client.enableRaftEnvelope))
     yield* Output.answer(Phases.raftEnvelope(outcome))
   }, Effect.scoped)
-).pipe(Command.withDescription("Phase 1 to 2: seal the entries of the log, live"))
+).pipe(Command.withDescription("Phase 1 to 2: seal new log entries, without stopping the cluster"))
 
 const purpose = Flag.Literals("purpose", ["storage", "raft"]).pipe(
   Flag.withDescription("storage: seals values; raft: seals the entries of the log")
@@ -121,10 +121,10 @@ const rotateDek = Command.make(
       json: rotation,
       text: rotation.wasAlreadyRotated
         ? `${purpose} key ${replacedKeyId} was already rotated; key ${keyId} is active, since index ${index}`
-        : `${purpose} key ${replacedKeyId} rotated at index ${index}; key ${keyId} is active, and ${replacedKeyId} stays for reading`
+        : `${purpose} key ${replacedKeyId} rotated at index ${index}; key ${keyId} is active, and key ${replacedKeyId} is kept to read older data`
     })
   }, Effect.scoped)
-).pipe(Command.withDescription("Activate a new data key; the old key stays for reading"))
+).pipe(Command.withDescription("Activate a new data key; the old key is kept to read older data"))
 
 const retireDek = Command.make(
   "retire-dek",
@@ -150,8 +150,8 @@ const retireDek = Command.make(
     yield* Output.answer({
       json: { keyId },
       text: locksOutClients
-        ? `key ${keyId} is retired, and no node can open with it`
-        : `key ${keyId} is retired: nothing needs it, and no node can open with it`
+        ? `key ${keyId} is retired, and no node can decrypt with it any more`
+        : `key ${keyId} is retired: nothing needs it, and no node can decrypt with it any more`
     })
   }, Effect.scoped)
 ).pipe(Command.withDescription("Delete a data key, once no member has data sealed with it"))

@@ -49,7 +49,7 @@ const verify = Command.make(
     const note = authenticated === false ? `; ${Snapshot.unauthenticatedNote}` : ""
     yield* Output.answer({
       json: result,
-      text: `that KEK opens all ${dataKeys} data keys of cluster ${clusterId}${note}`
+      text: `the KEK opens all ${dataKeys} data keys of cluster ${clusterId}${note}`
     })
   })
 ).pipe(

@@ -29,7 +29,7 @@ export const show = ({ status }: EncryptEverything.RewriteProgress) => Output.lo
 
 /** The key is taken from the last status, because it may have been rotated during the rewrite. */
 const textOf = ({ endedIndex, keyId }: RewriteStatus): string =>
-  `nothing in the state is in clear or under an old key since index ${endedIndex}; all is under key ${keyId}`
+  `the rewrite ended at index ${endedIndex}: all values and recorded results are sealed under key ${keyId}`
 
 export const command = Command.make(
   "rewrite",
@@ -46,7 +46,7 @@ export const command = Command.make(
     if (flags.detach) {
       return yield* Output.answer({
         json: start,
-        text: `begun: everything will be sealed with key ${start.keyId}; \`encryption status\` shows the progress`
+        text: `rewrite started: everything will be sealed with key ${start.keyId}; \`encryption status\` shows the progress`
       })
     }
     const status = yield* EncryptEverything.awaitRewrite(client, show)
@@ -54,6 +54,6 @@ export const command = Command.make(
   }, Effect.scoped)
 ).pipe(
   Command.withDescription(
-    "Seal all plaintext and all data under old keys with the active key, while the cluster serves"
+    "Use the active key to seal all data that is plaintext or under an old key, without stopping the cluster"
   )
 )

@@ -52,8 +52,8 @@ export const show = Effect.fnUntraced(function* (
 export const textOf = ({ cutoverIndex, members }: RollingScrub.Result): string => {
   const newCount = members.filter(({ wasClean }) => !wasClean).length
   return newCount === 0
-    ? `no file of the ${members.length} members can hold plaintext; encryption scrub --again scrubs them anyway`
-    : `${newCount} of ${members.length} members have new files, without entries up to ${cutoverIndex} or other deleted data`
+    ? `none of the ${members.length} members needs a scrub; to scrub them anyway, pass --again`
+    : `${newCount} of ${members.length} members have new files, which hold no deleted data and no log entries up to index ${cutoverIndex}`
 }
 
 export const command = Command.make(

@@ -63,7 +63,7 @@ const awaitMembers = (client: Client, index: number) =>
 const waitsText = (names: ReadonlyArray<string>): string =>
   names.length === 0
     ? ""
-    : `\n${names.join(", ")} ${names.length === 1 ? "has" : "have"} not applied the change yet: leave the KEK there as it is until \`encryption slot list\` no longer names ${names.length === 1 ? "that node" : "those nodes"}`
+    : `\n${names.join(", ")} ${names.length === 1 ? "has" : "have"} not applied the change yet; do not change the KEK on ${names.length === 1 ? "that node" : "those nodes"} while \`encryption slot list\` shows a warning`
 
 const list = Command.make(
   "list",
@@ -75,7 +75,7 @@ const list = Command.make(
   }, Effect.scoped)
 ).pipe(
   Command.withDescription(
-    "Show which KEKs open the cluster, and which of them each node has read last"
+    "Show the KEKs that open the cluster, and the KEK that each node loaded last"
   )
 )
 
@@ -96,7 +96,7 @@ const generateRecoveryKey = Effect.sync(() => {
 /** Shows half of the digits: 128 bits are enough. */
 const fingerprintText = (fingerprint: string | undefined): string =>
   fingerprint
-    ? `\nwrite down the fingerprint of the cluster too: to restore with this key alone, pass --fingerprint ${fingerprint.slice(0, 32)}`
+    ? `\nalso write down the cluster's fingerprint; to restore a snapshot with only the recovery key, pass --fingerprint ${fingerprint.slice(0, 32)}`
     : ""
 
 const addSlot = Effect.fnUntraced(function* (client: Client, slot: KeySlot) {
@@ -136,7 +136,7 @@ const addRecovery = Effect.fnUntraced(function* (client: Client, name: KeySlot["
   const waitsFor = yield* Effect.onError(awaitMembers(client, outcome.index), () => keyAlone)
   yield* Output.answer({
     json: { ...outcome, waitsFor, ...key },
-    text: `slot ${name} is there: its recovery key opens the cluster${waitsText(waitsFor)}`
+    text: `slot ${name} was added: its recovery key opens the cluster${waitsText(waitsFor)}`
   })
 })
 
@@ -160,12 +160,12 @@ const add = Command.make(
 const adviceOf = ({ clients = [], exposedKeys, fingerprint, waitsFor }: ChangeKek.Removal) => {
   const files =
     fingerprint && clients.length > 0
-      ? `\n${RenewKey.textOf({ clients, fingerprint })}; until then they trust anyone who has an old KEK and an old copy`
+      ? `\n${RenewKey.textOf({ clients, fingerprint })}; until then, those clients trust anyone who has an old KEK and an old copy of the data`
       : ""
   const rest =
     exposedKeys.length === 0
       ? ""
-      : `\nwhoever has them and an old copy can still read what is under the data keys ${exposedKeys.join(", ")}: be rid of them with \`encryption rewrite\`, \`encryption scrub --again\`, and \`encryption retire-dek\` for each`
+      : `\nanyone who has an old KEK and an old copy of the data still knows the data keys ${exposedKeys.join(", ")}; to stop using these keys, run \`encryption rewrite\`, then \`encryption scrub --again\`, then \`encryption retire-dek\` for each key`
   return `${waitsText(waitsFor)}${files}${rest}`
 }
 
@@ -179,10 +179,12 @@ const remove = Command.make(
     )
     const what =
       json.removed.length === 0 ? "there was no such slot" : `removed: ${json.removed.join(", ")}`
-    yield* Output.answer({ json, text: `${what}; both data keys are new${adviceOf(json)}` })
+    yield* Output.answer({ json, text: `${what}; both data keys were rotated${adviceOf(json)}` })
   }, Effect.scoped)
 ).pipe(
-  Command.withDescription("Remove a KEK, so that it opens no new data; you do not need the KEK")
+  Command.withDescription(
+    "Remove a KEK by its slot name, so that it cannot open new data; the KEK itself is not required"
+  )
 )
 
 export const command = Command.make("slot").pipe(
@@ -205,7 +207,7 @@ export const rotateKek = Command.make(
     const json = yield* Progress.follow(ChangeKek.make(client, { name, kek, keep }), show)
     yield* Output.answer({
       json,
-      text: `the KEK in slot ${name} has taken the place of those before it, and both data keys are new${adviceOf(json)}`
+      text: `the KEK in slot ${name} has replaced the previous KEKs, and both data keys were rotated${adviceOf(json)}`
     })
   }, Effect.scoped)
 ).pipe(Command.withDescription("Replace the KEK that nodes start with; safe to run again"))

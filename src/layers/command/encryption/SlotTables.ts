@@ -26,7 +26,7 @@ export const textOf = (nodes: ReadonlyArray<SurveyedNode>): string => {
 }
 
 export const stillNeeded = (names: ReadonlyArray<string>): string =>
-  `${names.join(", ")} may still need a KEK from before: leave it there`
+  `${names.join(", ")} might still need an old KEK; do not delete it yet`
 
 const nodesOf = (nodes: ReadonlyArray<SurveyedNode>, name: string) =>
   nodes.filter(({ status }) => status?.kek?.own === name).map(({ nodeName }) => nodeName)

@@ -29,10 +29,10 @@ export const command = Command.make(
     const { bytes, since } = yield* keep({
       bytes: newMebibytes === undefined ? undefined : newMebibytes * Limits.mebibyte
     })
-    const summary = `changes are kept from revision ${since} on`
+    const summary = `the history starts at revision ${since}`
     yield* Output.answer({
       json: { since, bytes },
-      text: `${summary}, the newest ${bytes / Limits.mebibyte} MiB of them`
+      text: `${summary}, and keeps the newest ${bytes / Limits.mebibyte} MiB of changes`
     })
   }, Effect.scoped)
 ).pipe(

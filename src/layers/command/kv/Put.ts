@@ -40,7 +40,7 @@ class ValueInputTooLarge extends Data.TaggedError("ValueInputTooLarge")<{
   readonly bytesMax: number
 }> {
   override get message() {
-    return `${this.from} has more than the ${this.bytesMax} bytes that a value may have; split it over several keys`
+    return `${this.from} has more than ${this.bytesMax} bytes, the size limit of a value; split it over several keys`
   }
 }
 

@@ -22,7 +22,7 @@ import * as Progress from "../Progress.ts"
 const textOf = ({ count, firstRevision, lastRevision }: ExportSummary) =>
   firstRevision === lastRevision
     ? `exported ${count} keys, as they were at revision ${lastRevision}`
-    : `exported ${count} keys while revisions ${firstRevision + 1} to ${lastRevision} were written: the export may contain only some of those writes; for a consistent export, stop the writers and export again`
+    : `exported ${count} keys while revisions ${firstRevision + 1} to ${lastRevision} were written, so the export might contain only some of those writes; for a consistent export, stop the writers and export again`
 
 export const exportation = Command.make(
   "export",
