@@ -55,7 +55,7 @@ const name = Argument.String("NAME").pipe(
 const loopbackHint =
   "; the nodes listen on this machine only, so restart them with another --listen address for remote clients"
 
-/** Returns the members' client addresses, as reported by the connected node, plus that node's address. */
+/** Returns the client addresses of all members, plus the address that this command connected to. */
 const endpointsOf = Effect.fnUntraced(function* (client: RpcClientSocket.Client) {
   const memberEndpoints = (yield* client.members).flatMap(({ endpoint }) => endpoint ?? [])
   const currentEndpoint = client.endpoint()

@@ -23,7 +23,7 @@ export const typed: Effect.Effect<ReadonlyArray<string>> = Effect.map(CommandPro
 )
 
 /**
- * Returns the position, from 1, of the first argument that is not valid text. Node replaces invalid UTF-8
+ * Returns the 1-based position of the first argument that is not valid text. Node replaces invalid UTF-8
  * with U+FFFD, so the original bytes are lost.
  */
 export const positionNotText = (line: ReadonlyArray<string>): number | undefined => {
@@ -31,7 +31,7 @@ export const positionNotText = (line: ReadonlyArray<string>): number | undefined
   return at < 0 ? undefined : at + 1
 }
 
-/** Fails if an argument did not arrive as it was typed. */
+/** Fails if an argument is not valid UTF-8. */
 export const arrived: Effect.Effect<void, ArgumentNotText> = Effect.flatMap(typed, (line) => {
   const position = positionNotText(line)
   return position === undefined ? Effect.void : Effect.fail(new ArgumentNotText({ position }))

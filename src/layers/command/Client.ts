@@ -104,8 +104,8 @@ const openConnection = Effect.fnUntraced(function* ({ access, endpoint }: Given)
 })
 
 /**
- * A `SOCKET` grants full access regardless of the access file. This is only a warning, since existing scripts
- * may pass both.
+ * Warns that the access file is ignored on a node's `SOCKET` file, which always grants full access. This is
+ * not an error, because existing scripts might pass both.
  */
 const warnOfSocket = (access: string, targets: ReadonlyArray<Target.Target>) => {
   const socket = targets.find(Target.isLocalSocket)
@@ -132,7 +132,7 @@ const deadlineMillis = 30_000
 
 /**
  * Returns a client that applies each write at most once. With one address, a rejection is final. With
- * several, the write is retried, because another node may accept it.
+ * several addresses, a rejected write is retried, because another node might accept it.
  */
 export const connectToWrite = Effect.fnUntraced(function* (options: Given) {
   const { targets, way } = yield* openConnection(options)

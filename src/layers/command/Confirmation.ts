@@ -16,7 +16,7 @@ export const isGiven = Flag.Boolean("yes").pipe(
   Flag.withDefault(false)
 )
 
-/** The operator could not be asked. Nothing was done. */
+/** The command could not ask for a confirmation, so it did nothing. */
 export class ConfirmationMissing extends Data.TaggedError("ConfirmationMissing") {
   override get message() {
     return "this command is irreversible and cannot ask for a confirmation without a terminal or with --json, so nothing was done; pass --yes if you are sure"

@@ -58,7 +58,7 @@ export class ChildEnded extends Data.TaggedError("ChildEnded")<{ readonly code: 
   }
 }
 
-/** The result on stdout already describes the failure, so it is reported only on stderr. */
+/** A failure that the result on stdout already describes. Only the message on stderr is still printed. */
 export class AnswerTellsFailure extends Data.TaggedError("AnswerTellsFailure")<{
   readonly cause: Error
 }> {}
@@ -167,7 +167,7 @@ const codeOf = <E>(cause: Cause.Cause<E>, error: unknown) => {
   return isUsageError(error) ? exitCodeRefused : Runtime.getErrorExitCode(error)
 }
 
-/** Maps an exit to its code. If interruption is a command's normal end, it sets `process.exitCode` to 0. */
+/** Picks the exit code. An interrupted command exits with 130, unless it has set `process.exitCode` to 0. */
 export const teardownOf =
   (process: Pick<CommandProcess, "exitCode">): Runtime.Teardown =>
   (exit, onExit) => {

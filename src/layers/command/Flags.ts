@@ -23,7 +23,7 @@ export const variableOf = (flag: string): string => {
   return name
 }
 
-/** The `--out` flag of commands that create a file that only its owner can read. */
+/** The `--out` flag for a new file. Only the file's owner can read the file. */
 export const newFile: Flag.Flag<string> = Flag.String("out").pipe(
   Flag.withMetavar("FILE"),
   Flag.withDescription("File to create; must not exist")

@@ -61,7 +61,7 @@ export const layerOf = (flags: Given): Effect.Effect<Layer.Layer<KekProvider>, T
     return second === undefined ? Effect.succeed(first) : Effect.fail(new TwoKekSources())
   })
 
-/** Loads the KEK, and fails if no flag selects one. */
+/** Loads the KEK. Fails if no KEK flag was passed. */
 export const load = (
   flags: Given
 ): Effect.Effect<KeyEncryptionKey, KekNotGiven | KekUnavailable | TwoKekSources> =>

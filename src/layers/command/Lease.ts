@@ -64,7 +64,7 @@ const keep = Command.make(
     const leases = yield* Client.service(options, Leases)
     let hasBegun = false
     const renew = Effect.gen(function* () {
-      // The lease survives an outage, because time without a leader does not count.
+      // Keep retrying during an outage. A lease does not expire while the cluster has no leader.
       const renewal = Outage.outlasting(leases.keepAlive(leaseId), () => hasBegun)
       const { ttlMillis } = yield* renewal
       hasBegun = !isOnce

@@ -34,7 +34,7 @@ class CommandNotRun extends Data.TaggedError("CommandNotRun")<{
 
 /** How long the command may take to stop while the lock is still held. Other clients wait meanwhile. */
 const stopMillisMax = 60_000
-/** The fraction of the lock's TTL that the command gets to stop in when the cluster is unreachable. */
+/** If the cluster is unreachable, the command has this fraction of the lock's TTL to stop. */
 const graceShare = 0.4
 /** The time allowed for a SIGKILL to take effect. */
 const killMillis = 500

@@ -1,7 +1,7 @@
 /**
  * Derives the progress that a waiting command shows from the status of the members.
  *
- * Members of earlier releases do not report it, so the progress may be unknown. Proof:
+ * Members of earlier releases do not report their progress, so it can be unknown. Proof:
  * `test/layers/command/Progress.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -24,7 +24,7 @@ export const passOf = (statuses: ReadonlyArray<NodeStatus>, name: "audit" | "scr
   }
 }
 
-/** Returns how much of the log a node has. That is unknown until the node has received its initial state. */
+/** Returns how much of the log a node has, or `undefined` until the node has received its initial state. */
 export const logOf = (statuses: ReadonlyArray<NodeStatus>, name: NodeName): Look => {
   const nodeStatus = statuses.find(({ nodeName }) => nodeName === name)
   if (nodeStatus === undefined || nodeStatus.lastIndex === 0) return undefined

@@ -18,7 +18,7 @@ import * as Output from "./Output.ts"
 /** How long one member may take to answer. */
 const answerMillisMax = 2_000
 
-/** A member and its own report; `status` is `undefined` if the member did not answer. */
+/** A member and the status that it reported; `status` is `undefined` if the member did not answer. */
 export interface Surveyed {
   readonly member: MemberStatus
   readonly endpoint: string | undefined

@@ -1,8 +1,8 @@
 /**
  * Prints the output of commands: short text for people, or one line of JSON with `--json`.
  *
- * stdout carries only results; logs and errors go to stderr. A write completes only once the operating system
- * has accepted it, so exiting right afterwards cannot truncate the output.
+ * Results go to stdout. Logs and errors go to stderr. A write completes only once the operating system has
+ * accepted it, so exiting right afterwards cannot truncate the output.
  */
 
 import * as Flag from "effect/cli/Flag"
@@ -63,7 +63,7 @@ export const bytes = (content: Uint8Array): Effect.Effect<void, OutputFailure> =
     )
   )
 
-/** Writes part of an output that is useless if truncated. Unlike `bytes`, it fails on a closed pipe. */
+/** Writes one chunk of an export or a snapshot. Unlike `bytes`, this fails if the reader closed the pipe. */
 export const part = (content: string | Uint8Array): Effect.Effect<void, Error> =>
   Effect.flatMap(CommandProcess, ({ stdout }) =>
     Effect.callback<void, Error>((resume) => {

@@ -1,8 +1,8 @@
 /**
  * The process that a command runs in: its arguments, environment and streams.
  *
- * The default is the real process. A test can run a command in its own process by providing another value,
- * so several commands can run at once in isolation. Signals and `process.exit` are not covered: only
+ * The default is the real process. A test can provide another value to run commands inside the test process,
+ * several at once and in isolation. Signals and `process.exit` are not covered: only
  * `sealog serve` and `sealog lock` use them. Proof: `test/e2e/InProcess.test.ts`.
  */
 import * as Context from "effect/Context"
@@ -13,7 +13,7 @@ export interface Output extends NodeJS.WritableStream {
   readonly columns?: number
 }
 
-/** The members have the names and meanings of Node's `process`. */
+/** The subset of Node's `process` object that commands use. */
 export interface CommandProcess {
   /** Begins with the paths of Node and of the program. */
   readonly argv: ReadonlyArray<string>
@@ -25,7 +25,7 @@ export interface CommandProcess {
   exitCode?: number | string | null | undefined
 }
 
-/** Read a stream only where it is used: Node's getters may change the mode of an inherited pipe. */
+/** Access a stream only when you need it, because Node's getters can change an inherited pipe's mode. */
 export const CommandProcess: Context.Reference<CommandProcess> = Context.Reference(
   "sealog/CommandProcess",
   { defaultValue: (): CommandProcess => process }

@@ -1,9 +1,9 @@
 /**
  * Tracks a command and all its descendants, so that `sealog lock` can stop them together.
  *
- * A separate guard process, a shell script, tracks them. The guard stops them on request, and also when this
- * process dies, because another client will soon acquire the lock. The command stays in its caller's process
- * group, so that it can use the terminal.
+ * A shell script, the guard, tracks these processes and stops them on request. The guard also stops them if
+ * `sealog` itself dies, because another client will soon acquire the lock. The command stays in its caller's
+ * process group, so that it can use the terminal.
  *
  * A signal must never reach an unrelated process that reuses a process id, so the guard also records each
  * start time. Proof: `test/e2e/LockedCommand.test.ts`.

@@ -45,7 +45,7 @@ const amount = (count: number, unit: Task["unit"]): string => {
 const time = (seconds: number): string =>
   seconds < 60 ? `${Math.ceil(seconds)} s` : `${Math.ceil(seconds / 60)} min`
 
-/** `before` is the amount that was already done when the measurement began. */
+/** Formats a progress line. `before` is the amount that was already done when the timing began. */
 export const lineOf = (task: Task, done: number, millis: number, before = 0): string => {
   const { total = 0, totalIs, unit } = task
   const rate = (1_000 * (done - before)) / millis
@@ -87,8 +87,8 @@ const keepDrawing = Effect.fnUntraced(function* (line: Effect.Effect<string>, pa
 })
 
 /**
- * Shows the progress of the command's own work until the scope closes. `total` fetches the total of the
- * task, and runs only if the line is shown.
+ * Shows the progress of the command's own work until the scope closes. The `total` effect fetches the size
+ * of the task. That effect does not run if progress output is off.
  */
 export const make = Effect.fnUntraced(function* <E>(
   initialTask: Task,
@@ -109,8 +109,8 @@ export const make = Effect.fnUntraced(function* <E>(
 })
 
 /**
- * The line of a waiting command: the activity `what` and its progress, or the time waited if the progress
- * is unknown. Mutable: it keeps the first sample to compute the rate.
+ * Formats the progress line of a waiting command. The line names the activity `what`, followed by its
+ * progress or, if that is unknown, the elapsed time. An instance keeps its first sample to compute the rate.
  */
 export class Waiting {
   private readonly what: string
@@ -159,7 +159,7 @@ export const during =
 
 const waitingForAnswer = "waiting for an answer"
 
-/** For a request that is answered at once, except during an election or a cutover, or if a node hangs. */
+/** Shows a waiting line if a normally fast request is delayed by an election, a cutover or a hung node. */
 export const untilAnswered = during(waitingForAnswer)
 
 /** Shows the line of {@link untilAnswered} until the scope closes. */
@@ -181,7 +181,7 @@ const makeLine = Effect.map(Effect.scope, (parent) => {
   })
 })
 
-/** Renders the events that `work` reports. A line that `show` starts stays until the next event. */
+/** Renders the events that `work` reports. Each progress line stays visible until the next event. */
 export const rendering = <Event, A, E, R>(
   show: Show<Event>,
   work: (report: Procedure.Report<Event>) => Effect.Effect<A, E, R>

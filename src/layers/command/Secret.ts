@@ -1,5 +1,5 @@
 /**
- * `sealog secret generate`: creates the secret that nodes on several machines share to found a cluster
+ * `sealog secret generate`: creates the secret that founding members on several machines must share
  * (SPEC §15).
  *
  * Proof: `test/e2e/Invited.test.ts`.

@@ -22,7 +22,7 @@ import * as KekSource from "./KekSource.ts"
 import * as Output from "./Output.ts"
 import * as Progress from "./Progress.ts"
 
-/** A partial file is removed. What was written to a pipe stays. */
+/** The snapshot is incomplete. A partial file is removed, but bytes sent to a pipe cannot be taken back. */
 export class SnapshotNotWritten extends Data.TaggedError("SnapshotNotWritten")<{
   readonly to: string
   readonly cause: Error
@@ -221,7 +221,10 @@ const restore = Command.make(
   })
 ).pipe(Command.withDescription("Create the data directory of a new cluster from a snapshot"))
 
-/** If the cluster gives no proof, the file is still written: the old KEK may be able to prove it. */
+/**
+ * Asks the cluster to authenticate the new file. If the request fails, this only prints a warning, because
+ * the old KEK might still be able to authenticate the file.
+ */
 const requestProof = (client: RpcClientSocket.Client) => (begin: Uint8Array) =>
   Effect.catch(client.proveSnapshot(begin), (failure) => {
     const isEarlier = failure._tag === "RequestDied" && RpcConnection.isUnknownRequest(failure)

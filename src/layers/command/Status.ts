@@ -34,7 +34,7 @@ const candidacyAdvice: Record<RenouncedReason, string> = {
   WriterIdsExhausted: "it cannot lead until it is restarted"
 }
 
-/** Earlier releases do not report these numbers. */
+/** Omits the row for a node of an earlier release, which reports neither key count nor size. */
 const keysOf = ({ keyCount, stateBytes }: NodeStatus): ReadonlyArray<readonly [string, string]> =>
   keyCount === undefined || stateBytes === undefined
     ? []

@@ -41,13 +41,13 @@ export type Removal = SuccessOf<"SlotsRemove"> & {
   readonly clients?: ReadonlyArray<string>
   /** The members that have not applied the removal yet. They may still need the old KEK. */
   readonly waitsFor: ReadonlyArray<NodeName>
-  /** The data keys that an old KEK opens in an old copy of the data. */
+  /** The data keys that anyone with an old KEK and an old copy of the data can still unwrap. */
   readonly exposedKeys: ReadonlyArray<KeyId>
 }
 
 export type Result = { readonly name: string } & Removal
 
-/** These members are unreachable or lag behind. No slot was removed. */
+/** The listed members are unreachable or have not applied the new slot. No slot was removed. */
 export class KekNotTakenIn extends Data.TaggedError("KekNotTakenIn")<{
   readonly nodes: ReadonlyArray<string>
 }> {
@@ -56,7 +56,7 @@ export class KekNotTakenIn extends Data.TaggedError("KekNotTakenIn")<{
   }
 }
 
-/** Nothing was sent to the cluster. */
+/** The name was rejected before any request was sent to the cluster. */
 export class SlotNameInvalid extends Data.TaggedError("SlotNameInvalid")<{
   readonly slotName: string
 }> {
@@ -117,10 +117,10 @@ export const removeSlots = Effect.fnUntraced(function* (
 
 const pollMillis = 200
 const waitMillisMax = 30_000
-/** Running members apply a change within this time, so a shorter wait is not reported. */
+/** A wait is reported only after this time, because healthy members apply a change faster. */
 const quietMillis = 2_000
 
-/** Waits until every member has applied the entry at `index`. Returns the members that have not in time. */
+/** Waits until every member has applied the entry at `index`. On a timeout, returns the lagging members. */
 export const awaitMembers = Effect.fnUntraced(function* (
   client: Client,
   index: number,
@@ -152,8 +152,8 @@ export const newestOf = (nodes: ReadonlyArray<SurveyedNode>) =>
     .toSorted((a, b) => b.index - a.index)[0]
 
 /**
- * Returns the members that may still need a KEK from before the change at `index`. The default is the
- * latest change that any of these nodes knows.
+ * Returns the members that might still need a KEK that predates the slot change at `index`. By default,
+ * `index` is the latest slot change that any of the nodes has reported.
  */
 export const waitsFor = (
   nodes: ReadonlyArray<SurveyedNode>,

@@ -1,5 +1,5 @@
 /**
- * The procedures that `sealog/client` offers. Nothing that this module imports may load LMDB.
+ * The procedures that `sealog/client` offers. This module and its imports must not load LMDB.
  *
  * Proof: `test/package/Client.test.ts`, and the tests of each procedure in `test/layers/operations`.
  */
@@ -39,7 +39,7 @@ export const replaceMember = (
 export interface ImportOptions {
   /** A file is checked in full before the first write. A stream is written as it is read. */
   readonly from: InputFile.Source
-  /** Default: `export`, the format of `sealog kv export`. `jsonl` is one `{"key":…,"value":…}` a line. */
+  /** `export` (default) reads `sealog kv export` output. `jsonl` reads one `{"key":…,"value":…}` per line. */
   readonly format?: "export" | "jsonl" | undefined
 }
 

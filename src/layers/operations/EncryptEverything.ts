@@ -1,9 +1,9 @@
 /**
- * Takes a running cluster from plaintext to an audit that finds no plaintext (SPEC §12, §18).
+ * Encrypts a running cluster, then audits the members to confirm that no plaintext is left (SPEC §12, §18).
  *
  * Every step is idempotent, so the procedure can be interrupted at any point and run again. It never starts
- * a cutover that the dry run has refused, and its result is clean only if the audit is. It asks for no
- * confirmation and makes no backup: the caller does. Proof:
+ * the cutover if the dry run fails. The result is clean only if the audit is clean. The caller is
+ * responsible for any confirmation and backup. Proof:
  * `test/layers/operations/EncryptEverything.test.ts`, `test/e2e/EncryptionEnable.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -22,7 +22,7 @@ import * as RollingScrub from "./RollingScrub.ts"
 export const steps = ["storageEnvelope", "dryRun", "cutover", "rewrite", "scrub", "audit"] as const
 export type StepName = (typeof steps)[number]
 
-/** What each step returns. A step that an earlier run has done returns its original indexes. */
+/** The result of each step. If a step was already completed, its result has the original indexes. */
 export type Outcomes = {
   readonly storageEnvelope: SuccessOf<"EnableStorageEnvelope">
   readonly dryRun: SuccessOf<"CutoverDryRun">
@@ -84,7 +84,7 @@ const encrypt = Effect.fnUntraced(function* (client: Client, report: Procedure.R
   return result
 })
 
-/** Returns the steps that the cluster has completed, as far as the node that answers knows. */
+/** Returns the steps that the cluster has completed, according to the connected node. */
 export const completedSteps = Effect.fnUntraced(function* (client: Client) {
   const { cutoverIndex, rewrite, storageEnvelopeIndex } = yield* client.encryptionStatus
   const completed = new Set<StepName>()
@@ -92,7 +92,7 @@ export const completedSteps = Effect.fnUntraced(function* (client: Client) {
   if (cutoverIndex !== 0) completed.add("dryRun").add("cutover")
   if (hasEnded(rewrite)) completed.add("rewrite")
   if (cutoverIndex === 0) return completed
-  // If a member prevents the scrub, the scrub step reports it.
+  // Ignore a failure here. If a member blocks the scrub, the scrub step reports that error later.
   const plan = yield* Effect.option(client.scrubPlan(false))
   if (plan._tag === "Some" && plan.value.members.every(({ isClean }) => isClean)) {
     completed.add("scrub")
@@ -115,7 +115,7 @@ const rehearse = (client: Client) =>
 const hasEnded = (rewrite: RewriteStatus | undefined): rewrite is RewriteStatus =>
   rewrite !== undefined && rewrite.endedIndex !== 0
 
-/** After any completed rewrite the state holds no plaintext, even if the key was rotated since. */
+/** Skips the rewrite if one has already ended, because a later key rotation cannot bring back plaintext. */
 const rewriteOnce = Effect.fnUntraced(function* (
   client: Client,
   report: Procedure.Report<RewriteProgress>
@@ -135,7 +135,7 @@ export const awaitRewrite = Effect.fnUntraced(function* (
 ) {
   for (;;) {
     const { rewrite: status } = yield* client.encryptionStatus
-    // The node that answers may not have applied the start of the rewrite yet.
+    // The connected node might not have applied the start of the rewrite yet.
     if (status === undefined) continue
     if (status.endedIndex !== 0) return status
     yield* report({ _tag: "RewriteProgress", status })
@@ -143,7 +143,7 @@ export const awaitRewrite = Effect.fnUntraced(function* (
   }
 })
 
-/** Returns the skipped members whose earlier scrub does not count, because plaintext values remained then. */
+/** Returns the members that were skipped as already scrubbed, but whose files might still hold plaintext. */
 const scrubbedTooEarly = (
   scrub: RollingScrub.Result,
   { members }: ClusterAudit

@@ -13,7 +13,7 @@ import * as PrintableText from "../../domain/PrintableText.ts"
 import * as RpcConnection from "../wire/Connection.ts"
 import type { Client } from "./ProcedureClient.ts"
 
-/** No member was audited. */
+/** The connected node does not support audits, so no member was audited. */
 export class AuditUnavailable extends Data.TaggedError("AuditUnavailable")<{
   readonly endpoint: string
 }> {
@@ -60,8 +60,8 @@ const whyRemain: Record<MemberAudit.Remain["kind"], string> = {
 }
 
 /** Explains one finding in one sentence. */
-const whyOf = (left: MemberAudit.Left, audit: MemberAudit.MemberAudit): string => {
-  switch (left.what) {
+const whyOf = (finding: MemberAudit.Left, audit: MemberAudit.MemberAudit): string => {
+  switch (finding.what) {
     case "entries":
       return audit.cutoverIndex === 0
         ? "log entries are plaintext, because `encryption enable-raft-envelope` has not been run"
@@ -74,11 +74,11 @@ const whyOf = (left: MemberAudit.Left, audit: MemberAudit.MemberAudit): string =
     case "unreadable":
       return "some data cannot be checked, because it is damaged or needs a key that the cluster does not have"
     case "logFile":
-      return `the log file might hold old plaintext: ${whyFile[left.reason]}`
+      return `the log file might hold old plaintext: ${whyFile[finding.reason]}`
     case "stateFile":
-      return `the state file might hold old plaintext: ${whyFile[left.reason]}`
+      return `the state file might hold old plaintext: ${whyFile[finding.reason]}`
     default:
-      return `${PrintableText.quotedIfNeeded(left.path)} ${whyRemain[left.what]}`
+      return `${PrintableText.quotedIfNeeded(finding.path)} ${whyRemain[finding.what]}`
   }
 }
 
@@ -89,7 +89,7 @@ const memberReasonsOf = (members: ReadonlyArray<AuditedMember>): ReadonlyArray<s
     const sentences =
       audit === undefined
         ? [`not audited, because it did not answer: ${unanswered?.message ?? "no reason given"}`]
-        : MemberAudit.leftOf(audit).map((left) => whyOf(left, audit))
+        : MemberAudit.leftOf(audit).map((finding) => whyOf(finding, audit))
     for (const sentence of sentences) {
       names.set(sentence, (names.get(sentence) ?? new Set()).add(nodeName))
     }
@@ -97,7 +97,7 @@ const memberReasonsOf = (members: ReadonlyArray<AuditedMember>): ReadonlyArray<s
   return [...names].map(([sentence, of]) => `${[...of].join(", ")}: ${sentence}`)
 }
 
-/** What an audit accepts in plaintext, and what it cannot see. */
+/** Lists the data that is never encrypted, and the places that an audit cannot check. */
 export const notes = {
   clearByDesign:
     "key names, value lengths, revisions, and the names and addresses of nodes and clients",

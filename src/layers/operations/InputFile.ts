@@ -22,7 +22,7 @@ export interface Input<E = Error> {
   readonly sizeBytes?: number | undefined
 }
 
-/** What a program gives a procedure to read: the path of a file, or a stream that is read once. */
+/** The input that a program passes to a procedure: a file path, or a stream that is read once. */
 export type Source = string | Stream.Stream<Uint8Array, Error>
 
 /** How much of the input the current step has read. The first event of each step has `readBytes` 0. */
@@ -72,7 +72,7 @@ const openFile = Effect.fnUntraced(function* (path: string) {
   }
 })
 
-/** Returns the same input, which reports a `Read` event for each piece. */
+/** Wraps the input so that it reports a `Read` event for each chunk. */
 export const reporting = (input: Input, report: Report<Read>): Input => ({
   ...input,
   bytes: Stream.suspend(() => {

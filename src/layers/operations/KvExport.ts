@@ -1,8 +1,8 @@
 /**
  * Exports all keys and values, one page at a time (SPEC §2).
  *
- * Each page is read at its own revision. The export ends with the lowest and the highest revision, which
- * show whether it is consistent. An export succeeds only after all of it is written. Proof:
+ * Each page is read at its own revision. The last line records the lowest and the highest revision. If they
+ * are equal, the export is consistent. An export succeeds only after all of it is written. Proof:
  * `test/layers/operations/KvTransfer.test.ts`, `test/e2e/KvTransfer.test.ts`.
  */
 import * as Data from "effect/Data"
@@ -74,7 +74,7 @@ const exportAll = Effect.fnUntraced(function* <E>(
   const writer = new ExportWriter()
   const progress = yield* ProgressMeter.count({ unit: "keys", totalIs: "about" }, source.keyCount)
   let page = yield* source.range({ span: Span.all, limit: pageEntries })
-  // The header follows the first read, so that a refused export writes nothing.
+  // Write the header only after the first read, so that a refused export writes nothing.
   yield* write(writer.header())
   let [firstRevision, lastRevision] = [page.revision, page.revision]
   let count = page.entries.length
@@ -83,7 +83,7 @@ const exportAll = Effect.fnUntraced(function* <E>(
   while (page.continuation !== undefined) {
     const { continuation } = page
     page = yield* source.range({ span: Span.all, limit: pageEntries, continuation })
-    // A stale page may come from another node, which lags behind the previous node.
+    // With stale reads, the revision can decrease, because the next page might come from a lagging node.
     if (page.revision < firstRevision) firstRevision = page.revision
     if (page.revision > lastRevision) lastRevision = page.revision
     count += page.entries.length

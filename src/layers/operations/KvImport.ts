@@ -2,7 +2,7 @@
  * Imports an export, or JSON lines of keys and values, into a cluster (SPEC §2).
  *
  * Each batch is one transaction of puts, and only a few batches are in memory. A second run writes the same
- * values. An incomplete export never succeeds, and an older value of a key never overwrites a newer value.
+ * values. Importing an incomplete export always fails. If the input repeats a key, the last value wins.
  * Proof: `test/layers/operations/KvTransfer.test.ts`, `test/e2e/KvTransfer.test.ts`.
  */
 import * as Data from "effect/Data"
@@ -29,7 +29,7 @@ export class ImportReadFailure extends Data.TaggedError("ImportReadFailure")<{
   }
 }
 
-/** The import stopped early. The keys that were written stay. */
+/** The import stopped early. Keys that were already written are not rolled back. */
 export class ImportStopped extends Data.TaggedError("ImportStopped")<{
   readonly count: number
   readonly cause: Error
@@ -52,7 +52,7 @@ export type Imported = {
 
 /** A file format of keys and values. */
 export interface Format {
-  /** If keys ascend, no two transactions share a key, so their order does not matter. */
+  /** True if the keys are sorted. No two transactions then share a key, so they can run concurrently. */
   readonly isAscending: boolean
   /** Creates the reader for one pass over the input. */
   readonly reader: () => {
@@ -107,8 +107,8 @@ export const readFailure = (from: string) => (cause: Error) =>
   new ImportReadFailure({ from, cause })
 
 /**
- * Reads a file twice, and writes nothing unless all of it is valid. A pipe or a stream is written as it is
- * read, so a fault in it is found only after the keys before the fault are written.
+ * Imports the input. A file is validated in full before the first write. A pipe or a stream can be read only
+ * once, so some keys might already be written when an invalid line is found.
  */
 export const make = (
   target: Target,

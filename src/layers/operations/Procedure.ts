@@ -1,5 +1,5 @@
 /**
- * A procedure is work of several steps, as a stream of progress events that ends with the result.
+ * A procedure is a task with several steps. It runs as a stream of progress events, ending with the result.
  *
  * Events are plain data. A procedure continues only when its consumer asks for the next event, so a consumer
  * that stops at a `Step` event prevents that step. Proof: `test/layers/operations/Procedure.test.ts`.
@@ -56,7 +56,7 @@ export const make = <A, Event extends Tagged, E, R>(
     )
   )
 
-/** The result in the `Done` member of a union of events. */
+/** Extracts the result type from the `Done` case of an event union. */
 export type ResultOf<Event> = Event extends Done<infer A> ? A : never
 
 /** Runs a procedure and returns its result. `onEvent` receives every event except `Done`. */

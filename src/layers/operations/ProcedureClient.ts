@@ -1,4 +1,4 @@
-/** The client that a procedure sends its requests with, in a command or in a program. */
+/** The client that procedures use for their requests, both in commands and in programs. */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { ClientWay } from "../client/ClientWay.ts"

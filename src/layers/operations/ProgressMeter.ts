@@ -1,5 +1,5 @@
 /**
- * Lets the caller of a single long task, such as an export, show how far the task is.
+ * Lets the caller of a single long task, such as an export, display the task's progress.
  *
  * The default meter shows nothing; the command line provides a meter that draws on the terminal. Work with
  * several steps reports events instead (see `Procedure`). Proof: `test/e2e/Progress.test.ts`.
@@ -22,7 +22,7 @@ export interface Counter {
 }
 
 export interface ProgressMeter {
-  /** Shows a count until the scope closes. `total` runs only if the count is shown. */
+  /** Shows a counter until the scope closes. The `total` effect runs only if progress output is on. */
   readonly count: <E>(
     task: Task,
     total?: Effect.Effect<number | undefined, E>

@@ -1,9 +1,10 @@
 /**
  * Builds a new cluster from the directory of a surviving member, after the majority is lost (SPEC §16).
  *
- * The whole log is kept, including entries that may not have been acknowledged. An extra entry is only a
- * write that its client retried, while a missing entry is a lost write. The log is replayed in a copy, so
- * the survivor's directory does not change. The result never claims entries that could not be applied.
+ * The whole log is kept, including entries that might not have been acknowledged. Keeping such an entry is
+ * harmless, because its client did not learn the outcome. Dropping it could lose an acknowledged write.
+ * The log is replayed in a copy, so the survivor's directory does not change. The result reports only the
+ * entries that were applied.
  * Proof: `test/e2e/Recover.test.ts`, `test/security/RecoverHalted.test.ts`.
  */
 import { constants, existsSync, rmSync } from "node:fs"
@@ -43,7 +44,7 @@ export interface Survivor {
   readonly nodeName: NodeName
   readonly lastTerm: Term
   readonly lastIndex: LogIndex
-  /** Entries up to here are committed. Later entries may be too: the commit index is not always persisted. */
+  /** The last index known to be committed. It can be too low, because it is not always persisted. */
   readonly commitIndex: LogIndex
 }
 
@@ -106,12 +107,12 @@ export const recover = Effect.fnUntraced(function* ({ directory, into, keepsAcce
 })
 
 /**
- * Applies as much of the log as possible. Returns the error of an entry that can never be applied. Fails on
- * any other halt, because another attempt may avoid it.
+ * Applies as much of the log as possible. If an entry can never be applied, returns that entry's error. If
+ * the node halts for any other reason, fails, because another attempt might succeed.
  */
 export const replay = Effect.gen(function* () {
   const engine = yield* RaftEngine
-  // This also returns after a halt.
+  // `replayed` also completes if the engine halts.
   yield* engine.replayed
   if (engine.halted() === undefined) return undefined
   const halt = yield* Effect.flip(engine.stopped)

@@ -40,7 +40,7 @@ export const ofDirectory = (directory: string, kek: KeyEncryptionKey) =>
     return { clusterId, dataKeys: yield* openKeys(directory, keys, kek) }
   }).pipe(Effect.provide(StoppedNode.stores({ directory })), Effect.scoped)
 
-/** Opens the values too. An unauthenticated file is reported but not refused, since nothing is restored. */
+/** Checks a snapshot's keys and values. An unauthenticated file is accepted, because nothing is restored. */
 export const ofFile = Effect.fnUntraced(function* (
   path: string,
   kek: KeyEncryptionKey,

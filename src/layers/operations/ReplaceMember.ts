@@ -10,7 +10,7 @@ import type { MemberId, NodeName } from "../../domain/Ids.ts"
 import * as Procedure from "./Procedure.ts"
 import type { Client } from "./ProcedureClient.ts"
 
-/** The step `remove` is left out if no member has that name. */
+/** The `remove` step is skipped if no member has the requested name. */
 export type Event = Procedure.Step<"check" | "remove" | "invite">
 
 export type Result = {
@@ -22,7 +22,7 @@ export type Result = {
   readonly validMillis: number
 }
 
-/** The member that answers may be the replacement, which a second run must not remove. */
+/** The member is running. It might be the replacement from an earlier run, so it must not be removed. */
 export class MemberIsThere extends Data.TaggedError("MemberIsThere")<{
   readonly nodeName: NodeName
 }> {

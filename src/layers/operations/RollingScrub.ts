@@ -1,7 +1,7 @@
 /**
  * Scrubs the files of every member, one member after the other (SPEC §18).
  *
- * Two members never scrub at once, and the scrub succeeds only when no member is left. Proof:
+ * Two members never scrub at once, and the scrub succeeds only when every member is done. Proof:
  * `test/e2e/Scrub.test.ts`.
  */
 import * as Clock from "effect/Clock"
@@ -23,7 +23,7 @@ export interface Options {
 export type MemberResult = {
   readonly memberId: MemberId
   readonly nodeName: NodeName
-  /** The member was scrubbed before, and did nothing now. */
+  /** True if the member was skipped because it had already been scrubbed. */
   readonly wasClean: boolean
   readonly logIndex: LogIndex
   readonly stateIndex: LogIndex
@@ -36,14 +36,14 @@ export type Result = {
 }
 
 export type Event =
-  /** `savedAtMillis` is the time of the last snapshot file that a member knows of. */
+  /** `savedAtMillis` is the last time that any member reports having saved a snapshot file. */
   | { readonly _tag: "ScrubPlanned"; readonly savedAtMillis: number | undefined }
   | {
       readonly _tag: "MemberScrubStarted"
       readonly nodeName: NodeName
       /** False if the member is expected to have nothing to do. */
       readonly isNeeded: boolean
-      /** The most disk space that the scrub takes on that member. */
+      /** The maximum free disk space that the scrub needs on this member. */
       readonly neededBytes: number
     }
   | { readonly _tag: "MemberScrubbed"; readonly member: MemberResult }
@@ -78,7 +78,7 @@ export const run = Effect.fnUntraced(function* (
   return result
 })
 
-/** A caller that was killed may have left a member scrubbing. That member gives up within this time. */
+/** If an earlier caller was killed, a member might still be scrubbing. That scrub stops within this time. */
 const leftOverMillisMax = 60_000
 const isLeftOver = (failure: { readonly _tag: string; readonly reason?: unknown }) =>
   failure._tag === "ScrubNotDone" && failure.reason === "inProgress"

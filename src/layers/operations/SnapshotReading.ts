@@ -25,7 +25,7 @@ import { KekProvider } from "../../services/encryption/KekProvider.ts"
 import * as InputFile from "./InputFile.ts"
 import * as SystemReason from "./SystemReason.ts"
 
-/** Nothing was created from the file. */
+/** Reading the file failed, and nothing was created from it. */
 export class SnapshotFileUnreadable extends Data.TaggedError("SnapshotFileUnreadable")<{
   readonly path: string
   readonly cause: Error
@@ -42,7 +42,8 @@ export class SnapshotKeyMissing extends Data.TaggedError("SnapshotKeyMissing") {
 }
 
 /**
- * Neither the KEK nor a fingerprint proves the file's origin. Anyone who has read a backup could forge it.
+ * Neither the KEK nor a fingerprint proves the file's origin. Anyone who has read a backup could have
+ * forged such a file.
  */
 export class SnapshotNotAuthenticated extends Data.TaggedError("SnapshotNotAuthenticated")<{
   readonly path: string
@@ -75,7 +76,7 @@ export interface Authentication {
 
 /** The checks and callbacks for a file, in the order in which they run. */
 export interface Reading<E, R, Refusal> {
-  /** Can refuse a file by its head, before the KEK is loaded or a proof is checked. */
+  /** Inspects the file's head and can reject the file. Runs before the KEK is loaded. */
   readonly accept?: (head: Head) => Effect.Effect<void, Refusal>
   /** A file that fails this check is refused before any row is read. */
   readonly authentication: Authentication
@@ -157,7 +158,7 @@ const keyOf = Effect.fnUntraced(function* (
   return yield* new KekMismatch({ keyIds: [slot.keyId], opening: { kind: "snapshot", path } })
 })
 
-/** A shorter prefix could be matched by a forger's key. */
+/** With fewer digits, an attacker could generate a key whose fingerprint has the same prefix. */
 const fingerprintDigitsMin = 32
 
 /** Returns why the file's origin is not proven. Without a KEK or a fingerprint there is nothing to check. */
@@ -175,7 +176,7 @@ function problemOf(
   }
   if (kek === undefined) return undefined
   const slots = SlottedDek.read(head.slot.wrapped)?.slots
-  // Without slots, the file's key is wrapped under the KEK itself, which only a holder of the KEK can do.
+  // A file without slots has its key wrapped directly under the KEK. That proves the writer had the KEK.
   if (slots === undefined) return undefined
   if (SnapshotProof.isProven(SnapshotProof.keyOf(kek), provable, head.origin)) return undefined
   const ownSlot = slots.find(({ publicKey }) => publicKey === kek.slotKey)

@@ -1,9 +1,9 @@
 /**
- * Creates the data directory of a new cluster from a snapshot file (SPEC §16). A node that starts on it is
- * the only member, and other nodes join it with empty directories.
+ * Creates the data directory of a new cluster from a snapshot file (SPEC §16). The node that uses this
+ * directory is the only member at first. Other nodes join with empty directories.
  *
- * The directory appears only when it is complete. It has a new cluster id, so members of the old cluster
- * never mistake it for their own. Proof: `test/e2e/Snapshot.test.ts`.
+ * The directory appears only when it is complete. The new cluster has a new id, so members of the old
+ * cluster never mistake it for their own. Proof: `test/e2e/Snapshot.test.ts`.
  */
 import { randomBytes } from "node:crypto"
 import { existsSync, readdirSync, renameSync, rmSync } from "node:fs"
@@ -123,14 +123,14 @@ export const restoreSnapshot = ({
 type Report = Procedure.Report<Event>
 const ignoreEvents: Report = () => Effect.void
 
-/** The directory appears only when it is complete. */
+/** Restores into a temporary directory, and renames that directory once it is complete. */
 export const restore = Effect.fnUntraced(function* (
   options: Options,
   report: Report = ignoreEvents
 ) {
   const { directory } = options
   yield* requireUnused(directory)
-  // A program may run several restores at once.
+  // The random suffix lets one process run several restores at once.
   const temporary = `${directory}.restoring-${process.pid}-${randomBytes(4).toString("hex")}`
   const moveIntoPlace = Effect.sync(() => {
     if (existsSync(directory)) rmSync(directory, { recursive: true })
@@ -154,7 +154,7 @@ const partsIn = (directory: string) =>
     Layer.provideMerge(Layer.mergeAll(CsprngNode.layer, NodeConfigLive.layer()))
   )
 
-/** Restores into the stores of the context, which must be empty. */
+/** Restores into the stores that the Effect context provides. These stores must be empty. */
 export const restoreHere = Effect.fnUntraced(function* (
   {
     authentication = { allowsUnauthenticated: false },
@@ -205,7 +205,7 @@ export const restoreHere = Effect.fnUntraced(function* (
   return { ...origin, keyCount, clusterId } satisfies Restored
 })
 
-/** Writes the rows that precede the key-value store. Returns the level of the new cluster. */
+/** Writes the cluster's metadata, which precedes the key-value rows. Returns the new cluster's level. */
 const writeState = Effect.fnUntraced(function* (
   staging: Staging,
   snapshot: SnapshotState.SnapshotState,
@@ -221,8 +221,8 @@ const writeState = Effect.fnUntraced(function* (
 })
 
 /**
- * Generates new active keys if the old cluster had keys, so that the old keys open no new data. The same
- * KEKs open the new keys.
+ * If the old cluster had data keys, generates new active keys, so that the old keys cannot open new data.
+ * The new keys are wrapped for the same KEKs.
  */
 const generateKeys = Effect.fnUntraced(function* (
   clusterId: ClusterId,

@@ -1,5 +1,5 @@
 /**
- * Copies a snapshot that an old KEK opens into a file that the current KEKs open (SPEC §16).
+ * Re-encrypts a snapshot that needs an old KEK, so that the current KEKs open the copy (SPEC §16).
  *
  * Only the old KEK is needed, because the cluster supplies the public halves of the current KEKs. Keys and
  * values do not change. An incomplete copy never looks valid. Proof: `test/e2e/RecoveryKey.test.ts`.
@@ -42,7 +42,7 @@ export interface Options {
   readonly out: string
   readonly slots: ReadonlyArray<KeySlot>
   readonly authentication: SnapshotReading.Authentication
-  /** Asks the cluster to prove a file with these first bytes, so the new KEK is not needed here. */
+  /** Asks the cluster to authenticate the new file's head, so that the caller does not need the new KEK. */
   readonly prove: (begin: Uint8Array) => Effect.Effect<SnapshotProof.Origin>
 }
 
@@ -54,7 +54,7 @@ export const rewrap = Effect.fnUntraced(function* (options: Options) {
       let writing: Writer | undefined
       let head: Head | undefined
       let wasAuthenticated = false
-      /** Starts the new file. Runs after all rows that precede the sessions and the store have been read. */
+      /** Starts the new file. Runs once the metadata rows, which come first in a snapshot, have been read. */
       const begin = Effect.fnUntraced(function* (of: SnapshotOf) {
         invariant(head !== undefined, "a file has a head in front of its rows")
         const keys = yield* SnapshotVerify.keysOf(path, state)
@@ -109,7 +109,7 @@ const makeHead = Effect.fnUntraced(function* (old: Head, { prove, slots }: Optio
   return { head: { ...head, origin: { ...origin, proofs } }, key } satisfies NewHead
 })
 
-/** Returns all rows except the sessions and the store, with every data key wrapped for these slots. */
+/** Returns the snapshot's metadata rows, with every data key wrapped for `slots`. */
 const rewrapKeys = Effect.fnUntraced(function* (
   snapshot: SnapshotState.SnapshotState,
   keys: ReadonlyMap<KeyId, DataKey>,

@@ -19,7 +19,7 @@ import * as SnapshotReading from "./SnapshotReading.ts"
 
 const groupId = 0 as GroupId
 
-/** Some values do not open, although the file itself is intact. */
+/** Some values cannot be decoded or decrypted, although the file itself is intact. */
 export class SnapshotValuesUnreadable extends Data.TaggedError("SnapshotValuesUnreadable")<{
   readonly unreadable: number
   readonly keyCount: number

@@ -11,7 +11,7 @@ export const isReaderGone = (error: Error): boolean =>
     (each) => each instanceof Error && "code" in each && each.code === "EPIPE"
   )
 
-/** Returns the message of the cause if there is one, otherwise the error's own message. */
+/** Returns the message of the error's cause. Falls back to the error's own message. */
 export const of = (error: Error): string => {
   const { cause, message } = error
   return cause instanceof Error && cause.message !== "" ? cause.message : message

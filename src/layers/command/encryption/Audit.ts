@@ -17,7 +17,7 @@ import * as Output from "../Output.ts"
 import * as Progress from "../Progress.ts"
 import * as AuditTable from "./AuditTable.ts"
 
-/** Returns a member's part of the JSON answer, with the time in ISO format. */
+/** Returns the JSON output for one member, with the time in ISO format. */
 const jsonOf = (member: AuditedMember) => {
   const { audit, ...identity } = member
   if (audit === undefined) return { ...identity, isClean: false }
@@ -31,7 +31,7 @@ const jsonOf = (member: AuditedMember) => {
   }
 }
 
-/** Shows how far the members are in reading all their data, until the scope closes. */
+/** Shows the progress of the members' audits, until the scope closes. */
 export const showProgress = (client: RpcClientSocket.Client) =>
   Progress.wait(
     "the members are auditing their data",

@@ -36,7 +36,7 @@ const kinds = [
   ["results", "recorded results"]
 ] as const
 
-/** Returns one row for each kind of data and each key, which shows whether a key can be retired. */
+/** Returns one row per kind of data and key. Operators use these counts to see if a key can be retired. */
 const keyRows = (audits: ReadonlyArray<Audit>): ReadonlyArray<Row> =>
   kinds.flatMap(([kind, name]) =>
     [...new Set(audits.flatMap((audit) => audit[kind].sealed.map(({ keyId }) => keyId)))]

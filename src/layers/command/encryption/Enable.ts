@@ -82,7 +82,7 @@ const rendererOf = (client: Client) => {
   }
 }
 
-/** Lists the steps, after a warning if any remaining step changes the cluster. */
+/** Lists the steps. If any remaining step changes the cluster, a warning comes first. */
 const announcementOf = (completed: ReadonlySet<Step>): string => {
   const lines = names.map((name, at) => {
     const [title, purpose] = steps[name]
@@ -91,7 +91,7 @@ const announcementOf = (completed: ReadonlySet<Step>): string => {
   return [...(hasChangesLeft(completed) ? [warning] : []), ...lines].join("\n")
 }
 
-/** The audit does not count, because it changes nothing. */
+/** Returns true if a remaining step changes the cluster. The audit step changes nothing. */
 const hasChangesLeft = (completed: ReadonlySet<Step>) =>
   names.some((name) => name !== "audit" && !completed.has(name))
 

@@ -1,9 +1,9 @@
 /**
  * `sealog encryption …` shows and advances the encryption phases (SPEC §2, §12).
  *
- * Both enable commands are idempotent: a second call reports the original index. They therefore retry for a
- * minute while the outcome is unknown. Encryption cannot be turned off, and `disable` only says so. Proof:
- * `test/e2e/Admin.test.ts`.
+ * Both `enable-…-envelope` commands are idempotent: a second call reports the original index. If the outcome
+ * is unknown, they retry for up to a minute. Encryption cannot be turned off, so `disable` always fails.
+ * Proof: `test/e2e/Admin.test.ts`.
  */
 
 import * as Argument from "effect/cli/Argument"
@@ -62,7 +62,7 @@ const enableStorageEnvelope = Command.make(
   }, Effect.scoped)
 ).pipe(Command.withDescription("Phase 0 to 1: seal values in the state store"))
 
-/** Runs the dry run, and fails with the error that the cutover would fail with. */
+/** Prints the result of a dry run. If the real cutover would fail, this fails with the same error. */
 const rehearse = Effect.fnUntraced(function* (client: RpcClientSocket.Client) {
   const { failure, json, text } = Phases.rehearsal(yield* client.cutoverDryRun)
   const refusal = failure === undefined ? {} : Failure.jsonOf(failure)

@@ -1,8 +1,8 @@
 /**
- * What the commands print about the steps from phase 0 to phase 2 (SPEC §2, §12).
+ * Formats the results of the steps from phase 0 to phase 2 (SPEC §2, §12).
  *
- * A step that was done before reports its original index. A dry run is never shown as accepted if a node has
- * refused. Proof: `test/e2e/Admin.test.ts`, `test/e2e/CapabilityGate.test.ts`.
+ * A repeated step reports its original index. A dry run is never shown as accepted if any node has refused
+ * the cutover. Proof: `test/e2e/Admin.test.ts`, `test/e2e/CapabilityGate.test.ts`.
  */
 import { sentenceOf } from "../../../domain/capability/Reason.ts"
 import { type Outcomes, refusalOf } from "../../operations/EncryptEverything.ts"

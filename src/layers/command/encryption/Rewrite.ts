@@ -1,6 +1,6 @@
 /**
- * `sealog encryption rewrite` seals all plaintext and all data under old keys with the active key, and
- * waits for the end (SPEC §18).
+ * `sealog encryption rewrite` uses the active key to seal all data that is plaintext or under an old key.
+ * The command waits until the rewrite has ended (SPEC §18).
  *
  * The cluster does the work, so stopping the command does not stop the rewrite. Running the command again
  * shows the progress. Proof: `test/e2e/Rewrite.test.ts`.
@@ -27,7 +27,7 @@ const lineOf = (rewrite: RewriteStatus): string => {
 
 export const show = ({ status }: EncryptEverything.RewriteProgress) => Output.log(lineOf(status))
 
-/** The key is taken from the last status, because it may have been rotated during the rewrite. */
+/** Takes the key id from the final status, because the key might have been rotated during the rewrite. */
 const textOf = ({ endedIndex, keyId }: RewriteStatus): string =>
   `the rewrite ended at index ${endedIndex}: all values and recorded results are sealed under key ${keyId}`
 

@@ -3,8 +3,9 @@
  * cluster (SPEC §18).
  *
  * A KEK never leaves the machine that runs the command: the cluster receives only its public half. The
- * operator is warned while a member may still need an old KEK. A recovery key is always shown if its slot
- * may exist. Proof: `test/e2e/RotateKek.test.ts`, `test/layers/command/encryption/Slot.test.ts`.
+ * operator is warned while a member might still need an old KEK. If a recovery slot might have been added,
+ * its key is always shown, even if the command fails.
+ * Proof: `test/e2e/RotateKek.test.ts`, `test/layers/command/encryption/Slot.test.ts`.
  */
 import { randomFillSync } from "node:crypto"
 import * as Cause from "effect/Cause"
@@ -38,7 +39,7 @@ const slotNameOf = Argument.filterMap(
 )
 const name = Argument.String("NAME").pipe(slotNameOf, Argument.withDescription("Name of the slot"))
 
-/** Renders one event of a change of slots on stderr. */
+/** Renders one progress event of a slot change on stderr. */
 const show = (event: ChangeKek.Event) => {
   if (event._tag === "Step") {
     const isRequest = event.step === "addSlot" || event.step === "removeSlots"
@@ -93,7 +94,7 @@ const generateRecoveryKey = Effect.sync(() => {
   return { recoveryKey, publicKey: slotKey }
 })
 
-/** Shows half of the digits: 128 bits are enough. */
+/** Prints only the first 32 hex digits of the fingerprint, because 128 bits are enough. */
 const fingerprintText = (fingerprint: string | undefined): string =>
   fingerprint
     ? `\nalso write down the cluster's fingerprint; to restore a snapshot with only the recovery key, pass --fingerprint ${fingerprint.slice(0, 32)}`
@@ -104,13 +105,14 @@ const addSlot = Effect.fnUntraced(function* (client: Client, slot: KeySlot) {
   return { ...slot, ...outcome }
 })
 
-/** Returns true if the slot may exist although the request failed or was interrupted. */
+/** Returns true if the slot might have been added even though the request failed or was interrupted. */
 const mayExist = (cause: Cause.Cause<{ readonly _tag: string }>): boolean =>
   Option.match(Cause.findErrorOption(cause), { onNone: () => true, onSome: FailureMeaning.isOpen })
 
 /**
- * Shows the digits before it adds the slot. With `--json` there is one answer, at the end. If the command
- * ends earlier and the slot may exist, that answer contains only the slot and its key.
+ * Adds a recovery slot. In text mode, the recovery key is printed before the slot is added. With `--json`,
+ * the key is part of the final result. If that command fails or is interrupted when the slot might already
+ * exist, it still prints the slot and its key.
  */
 const addRecovery = Effect.fnUntraced(function* (client: Client, name: KeySlot["name"]) {
   const { publicKey, recoveryKey } = yield* generateRecoveryKey

@@ -54,7 +54,7 @@ const stateOf = (status: EncryptionStatus): Row => [
 
 const since = (index: number) => (index === 0 ? "plain" : `sealed > ${index}`)
 
-/** Returns the epoch of this opening, and the registered epoch if that differs. */
+/** Returns the node's local epoch, followed by its registered epoch if the two differ. */
 const epochOf = ({ localEpoch, registeredEpoch }: EncryptionStatus): string => {
   if (registeredEpoch === undefined) return localEpoch === undefined ? "-" : `${localEpoch}, new`
   if (localEpoch === registeredEpoch) return `${localEpoch}`
@@ -63,7 +63,7 @@ const epochOf = ({ localEpoch, registeredEpoch }: EncryptionStatus): string => {
 
 const dayOf = (millis: number): string => new Date(millis).toISOString().slice(0, 10)
 
-/** Has one row for each key and one column for each node, so that differences stand out. */
+/** Builds one row for each key and one column for each node, so that differences stand out. */
 const keysTable = (answers: ReadonlyArray<NodeAnswer>): ReadonlyArray<Row> => {
   const keys = new Map(answers.flatMap(({ status }) => status.keys.map((key) => [key.id, key])))
   const ascending = [...keys.values()].toSorted((a, b) => a.createdIndex - b.createdIndex)

@@ -24,7 +24,7 @@ import * as Progress from "../Progress.ts"
 import * as Key from "./Key.ts"
 import * as Range from "./Range.ts"
 
-/** Nothing was deleted. */
+/** The command selected no key and no range, so nothing was deleted. */
 class KeysNotNamed extends Data.TaggedError("KeysNotNamed") {
   override get message() {
     return "specify a key, or a range with --prefix, --from or --until; an empty --prefix is refused because it matches all keys"

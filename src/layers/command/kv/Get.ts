@@ -1,7 +1,7 @@
 /**
  * `sealog kv get`: prints a value as text, or writes its exact bytes to stdout or a file.
  *
- * With exit code 0, the output is always the value itself, never a substitute for it.
+ * If the value cannot be printed as text, the command fails instead of printing a placeholder.
  * Proof: `test/e2e/KvBytes.test.ts`.
  */
 import * as Command from "effect/cli/Command"

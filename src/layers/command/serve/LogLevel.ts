@@ -14,7 +14,7 @@ import * as Output from "../Output.ts"
 import { CommandProcess } from "../Process.ts"
 import * as ConfigFile from "./ConfigFile.ts"
 
-/** A starting node fails before it opens anything. A running node keeps its previous level. */
+/** The level name is invalid. A starting node fails, and a running node keeps its previous level. */
 export class LogLevelUnknown extends Data.TaggedError("LogLevelUnknown")<{
   readonly given: string
 }> {
@@ -62,9 +62,9 @@ const hasTerminal = (): boolean => {
 }
 
 /**
- * Handles SIGHUP until the scope closes. A service reloads its settings, and a node that was started in a
- * terminal stops when the terminal closes. Without a handler, `systemctl reload` would end the process, and
- * systemd would not restart it.
+ * Handles SIGHUP until the scope closes. If the node's terminal has closed, the node stops. Otherwise it
+ * reloads its settings. Without a handler, `systemctl reload` would end the process, and systemd would not
+ * restart it.
  */
 const handleHangup = (reload: Effect.Effect<void>): Effect.Effect<void, never, Scope.Scope> =>
   Effect.gen(function* () {

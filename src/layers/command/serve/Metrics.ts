@@ -79,8 +79,8 @@ export const make = Effect.fnUntraced(function* (options: Options) {
   return {
     health,
     /**
-     * Opens the port on first use: when the node starts to wait for its cluster, or else after its startup
-     * checks. The port closes after the client socket, so the shutdown can still be monitored.
+     * Opens the port on first use. That happens when the node starts to wait for its cluster, or after its
+     * startup checks. The port closes after the client socket, so the shutdown can still be monitored.
      */
     metrics: yield* Effect.cached(Scope.provide(open, scope)),
     /** Run this once the node has passed all its startup checks. */

@@ -1,8 +1,8 @@
 /**
  * Detects `SEALOG_…` environment variables that are not settings.
  *
- * A typo in `SEALOG_BOOTSTRAP` must not found a second cluster. So a new node refuses to start with an
- * unknown variable, while a node that has data starts and logs a warning. Proof: `test/e2e/Config.test.ts`.
+ * A misspelt `SEALOG_BOOTSTRAP` must not create a second cluster. A new node therefore refuses to start with
+ * an unknown variable. A node that has data starts and logs a warning. Proof: `test/e2e/Config.test.ts`.
  */
 import { existsSync } from "node:fs"
 import { join } from "node:path"
@@ -17,7 +17,7 @@ const hint =
 /** Describes an unknown variable in the `--config` file or in the environment. */
 export const sentenceOf = (name: string): string => `there is no setting ${name}; ${hint}`
 
-/** No data directory was created. */
+/** A new node refused to start, before it created its data directory. */
 export class SettingUnknown extends Data.TaggedError("SettingUnknown")<{
   readonly name: string
 }> {
@@ -35,7 +35,7 @@ const kubernetesPattern =
 const isSetting = (name: string): boolean =>
   Flags.variables.has(name) || otherVariables.has(name) || name.startsWith("SEALOG_TEST_")
 
-/** Returns the unknown variables, or fails if there are any and the directory has no data yet. */
+/** Returns the unknown variables. If the directory has no data yet, an unknown variable is an error. */
 export const checked = ({
   directory,
   kekVariable
