@@ -1,6 +1,6 @@
 /**
- * Checks the arguments that an untyped program passes as bytes. A string is encoded as UTF-8, and anything
- * else is refused before it is proposed.
+ * Checks arguments that should be bytes, for programs without type checking. A string is encoded as UTF-8.
+ * Any other value that is not a `Uint8Array` is refused before it is proposed.
  *
  * The types require `Uint8Array`, so a refusal is a defect. An acknowledged write must have stored exactly
  * what the caller passed. Proof: `test/layers/GivenBytes.test.ts`.
@@ -12,7 +12,7 @@ import type { KvStore } from "../services/requests/KvStore.ts"
 import type { Replica } from "../services/requests/Replica.ts"
 import type { Watch } from "../services/requests/Watch.ts"
 
-/** Also accepts a `Uint8Array` from another realm, as test runners create them. */
+/** Also accepts a `Uint8Array` from another JavaScript realm, such as a test runner's sandbox. */
 const isBytes = (input: unknown): input is Uint8Array =>
   input instanceof Uint8Array || Object.prototype.toString.call(input) === "[object Uint8Array]"
 
@@ -28,7 +28,7 @@ export function of(input: unknown, what: "key" | "request" | "value"): Uint8Arra
   )
 }
 
-/** Turns an exception in building the call into a defect. */
+/** Defers `call`, so that an exception from the argument checks becomes a defect. */
 const calling = <A, E, R>(call: () => Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Effect.suspend(call)
 

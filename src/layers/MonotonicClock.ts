@@ -15,7 +15,7 @@ export const nowMillis: Effect.Effect<number> = Clock.clockWith((clock) =>
   Effect.sync(() => nowMillisUnsafe(clock))
 )
 
-/** The same clock for code that runs outside of effects. */
+/** Returns a function that reads this clock, for code that runs outside of effects. */
 export const now: Effect.Effect<() => number> = Clock.clockWith((clock) =>
   Effect.succeed(() => nowMillisUnsafe(clock))
 )

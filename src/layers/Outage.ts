@@ -1,8 +1,8 @@
 /**
- * Lets a call without a time limit survive an outage: it retries until it is answered, and logs that it does.
+ * Retries a call through an outage until the call is answered, and logs the retries.
  *
- * It never waits for a stopped node inside this program, which will not come back. Proof:
- * `test/layers/Outage.test.ts`, `test/e2e/Outage.test.ts`.
+ * A call to a stopped node inside this program is not retried, because that node will not come back.
+ * Proof: `test/layers/Outage.test.ts`, `test/e2e/Outage.test.ts`.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -15,7 +15,7 @@ interface Failure {
   readonly message: string
 }
 
-/** Receives a message that says why there was no answer, and that the call is retried. */
+/** Reports that a call failed and is being retried. The default logs a warning. */
 export const OutageReport: Context.Reference<(message: string) => Effect.Effect<void>> =
   Context.Reference("sealog/OutageReport", {
     defaultValue: () => (message: string) => Effect.logWarning(message)
@@ -24,11 +24,11 @@ export const OutageReport: Context.Reference<(message: string) => Effect.Effect<
 const pauseMillis = 100
 const betweenReportsMillis = 60_000
 
-/** A stopped remote node comes back, or another node answers. A node inside this program stays stopped. */
+/** Whether a retry can help. `NodeStopped` is temporary for a remote node, but final for an embedded node. */
 const isOutage = (failure: Failure): boolean =>
   FailureMeaning.passes(failure) && (failure._tag !== "NodeStopped" || "nodeName" in failure)
 
-/** Retries until there is an answer or a permanent failure. Until `hasBegun`, every failure is final. */
+/** Retries until there is an answer or a permanent failure. Nothing is retried while `hasBegun` is false. */
 export const outlasting = Effect.fnUntraced(function* <A, E extends Failure, R>(
   call: Effect.Effect<A, E, R>,
   hasBegun: () => boolean = () => true

@@ -1,11 +1,11 @@
 /**
- * The time in which this process ran, for deadlines of calls (SPEC §9).
+ * A clock that counts only the time in which this process was running. Used for call deadlines (SPEC §9).
  *
- * A process that was paused (SIGSTOP, a suspended machine, a blocked thread) has not read its answers yet.
- * So a pause of any length counts as half a second. A test clock has no pauses and is used as it is.
+ * After a pause (SIGSTOP, a suspended machine, a blocked thread), answers may be waiting unread, and their
+ * calls should not time out. So any pause counts as half a second at most. A test clock is used unchanged.
  *
- * A holder must never measure a lease with this clock. The lease keeps running during a pause, so holders
- * use `MonotonicClock`. Proof: `test/layers/RunningClock.test.ts`.
+ * A lease holder must never use this clock, because the lease keeps running during a pause. Use
+ * `MonotonicClock` for leases. Proof: `test/layers/RunningClock.test.ts`.
  */
 import * as Cause from "effect/Cause"
 import * as Clock from "effect/Clock"
@@ -16,14 +16,14 @@ import * as Option from "effect/Option"
 import * as MonotonicClock from "./MonotonicClock.ts"
 
 const sampleMillis = 250
-/** A longer gap between two samples counts as this long. */
+/** The most time that this clock advances between two samples. */
 const gapMillisMax = 2 * sampleMillis
 
 /** A pause stops the whole process, so all its nodes and clients share this state and one timer. */
 let sampledAtMillis: number | undefined
 let pausedMillis = 0
 
-/** False for a clock that a test or a program provides. */
+/** Whether this is Effect's default clock, and not a clock that a test or a program provides. */
 export const isSystem = (clock: Clock.Clock): boolean =>
   clock === Context.get(Context.empty(), Clock.Clock)
 
@@ -47,7 +47,7 @@ export const nowMillis: Effect.Effect<number> = Clock.clockWith((clock) =>
   Effect.sync(() => nowMillisUnsafe(clock))
 )
 
-/** The same clock for code that runs outside of effects. */
+/** Returns a function that reads this clock, for code that runs outside of effects. */
 export const now: Effect.Effect<() => number> = Clock.clockWith((clock) =>
   Effect.succeed(() => nowMillisUnsafe(clock))
 )
@@ -65,7 +65,7 @@ const sleep = (millis: number, isSampled = false): Effect.Effect<void> =>
     })
   })
 
-/** `Effect.timeoutOption` by this clock. */
+/** Like `Effect.timeoutOption`, but measured with this clock. */
 export const timeoutOption = <A, E, R>(
   effect: Effect.Effect<A, E, R>,
   millis: number,
@@ -77,11 +77,11 @@ interface Timeout<B, F> {
   /** In milliseconds. */
   readonly duration: number
   readonly orElse: () => Effect.Effect<B, F>
-  /** The effect calls `sampleUnsafe` when it starts, so the deadline needs no clock reading of its own. */
+  /** Set this if the effect calls `sampleUnsafe` when it starts. The deadline then reuses that sample. */
   readonly isSampled?: boolean
 }
 
-/** `Effect.timeoutOrElse` by this clock. */
+/** Like `Effect.timeoutOrElse`, but measured with this clock. */
 export const timeoutOrElse = <A, E, R, B, F>(
   effect: Effect.Effect<A, E, R>,
   { duration, isSampled, orElse }: Timeout<B, F>
@@ -92,7 +92,7 @@ export const timeoutOrElse = <A, E, R, B, F>(
       Option.isSome(result) ? Effect.succeed(result.value) : orElse()
   )
 
-/** `Effect.timeout` by this clock, for a pipe. */
+/** Like `Effect.timeout`, but measured with this clock. For use in a pipe. */
 export const timeout =
   (millis: number) =>
   <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<A, E | Cause.TimeoutError, R> =>

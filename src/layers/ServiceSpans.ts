@@ -1,10 +1,9 @@
 /**
  * Adds spans such as `KvStore.put` and `Cutover.dryRun` to the public services, for programs with a tracer.
  *
- * A span covers one call; there is no span for each entry. Without a tracer, a call costs almost nothing
- * extra. Spans go to an outside collector, so they hold only sizes and counts: never a key, a value, a
- * request or an answer. Proof:
- * `test/layers/ServiceSpans.test.ts`.
+ * A span covers one call, not one log entry. Without a tracer, a call costs almost nothing extra. Spans go to
+ * an outside collector, so they hold only sizes and counts. A span never holds a key, a value, a request or
+ * an answer. Proof: `test/layers/ServiceSpans.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
@@ -94,7 +93,7 @@ export const encryptionAdmin = (service: EncryptionAdmin["Service"]): Encryption
 export const cutover = (service: Cutover["Service"]): Cutover["Service"] =>
   withSpans("Cutover", service, { enableRaftEnvelope: none, dryRun: none })
 
-/** Wraps `EncryptionAdmin` and `Cutover`, which it requires, with spans. */
+/** Wraps the existing `EncryptionAdmin` and `Cutover` services with spans. */
 export const administration = Layer.mergeAll(
   Layer.effect(EncryptionAdmin, Effect.map(EncryptionAdmin, encryptionAdmin)),
   Layer.effect(Cutover, Effect.map(Cutover, cutover))
@@ -121,7 +120,7 @@ const traced = (
 ): AnyCall =>
   Effect.withFiber((fiber) => (isTraced(fiber) ? recorded(call, name, describe(...args)) : call))
 
-/** A tracer receives the exit of a span, including the answer. So the answer bypasses the span. */
+/** Runs the call in a span. The result is passed around the span, so that the tracer never sees the data. */
 const recorded = (call: AnyCall, name: string, attributes: Attributes): AnyCall =>
   Effect.suspend(() => {
     let answer: unknown

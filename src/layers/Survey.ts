@@ -1,9 +1,9 @@
 /**
- * Asks several members the same question at once, and collects each member's answer or the reason why there
- * is none (SPEC §12, §18). Nodes, the command line and the web page all use it.
+ * Asks several members the same question at once, and collects an answer or an error from each member
+ * (SPEC §12, §18). Nodes, the command line and the web page all use this module.
  *
  * A survey has one reply for each member, in the order of the members. A member that fails or stays silent
- * does not fail the survey, and does not use up the time of the others. Proof: `test/layers/Survey.test.ts`.
+ * does not fail the survey. Each member has its own time limit. Proof: `test/layers/Survey.test.ts`.
  */
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
@@ -35,7 +35,7 @@ export const run = <Member, A, E, R>(
     })
   )
 
-/** Asks all members and waits as long as they need. `ask` itself must detect a member that is gone. */
+/** Asks all members, with no time limit. `ask` itself must detect a member that is unreachable. */
 export const runWithoutTimeLimit = <Member, A, E, R>(
   members: Iterable<Member>,
   ask: (member: Member) => Effect.Effect<A, E, R>
@@ -43,11 +43,11 @@ export const runWithoutTimeLimit = <Member, A, E, R>(
   Effect.forEach(
     members,
     (member) => Effect.map(Effect.result(ask(member)), (answer) => ({ member, answer })),
-    // The size of the cluster is the bound.
+    // The number of members limits the concurrency.
     { concurrency: "unbounded" }
   )
 
-/** Returns the answers and leaves out the members that gave none. */
+/** Returns the successful answers. */
 export const answersOf = <A>(
   replies: ReadonlyArray<Reply<unknown, A, unknown>>
 ): ReadonlyArray<A> =>

@@ -1,8 +1,8 @@
 /**
  * Turns the typed failures that synchronous code throws into failures of an Effect.
  *
- * The core, the applier and the stores are plain functions, which throw the failures that halt the node.
- * Anything else that they throw is a bug and stays a defect.
+ * The core, the applier and the stores are plain functions, so they throw the failures that halt the node.
+ * Any other exception is a bug and stays a defect.
  */
 import * as Effect from "effect/Effect"
 import { isApplyFailure } from "../domain/apply/Errors.ts"

@@ -1,8 +1,8 @@
 /**
  * Shares the thread among the long computations of many requests, and lets other work run between turns.
  *
- * A leader whose thread is busy for an election time-out is deposed. So requests must not block the thread
- * together, even if each alone is short enough.
+ * A leader loses the leadership if its thread is busy for an election time-out. So many short computations
+ * in a row must not add up to one long block.
  * Proof: `test/layers/ThreadTurns.test.ts`, `test/e2e/LargeReads.test.ts`.
  */
 import * as Effect from "effect/Effect"

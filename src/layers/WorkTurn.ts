@@ -1,15 +1,15 @@
 /**
  * Splits long work into portions, so that timers, sockets and `/metrics` get the thread in between.
  *
- * A portion ends after the step in which its time runs out, so a turn can overrun by one step. Only working
- * time counts. A simulated clock stands still while a fiber runs, so there this never changes the order of
- * events. Proof: `test/layers/WorkTurn.test.ts`.
+ * The time is checked after each step, so a turn can overrun by one step. Only working time counts.
+ * A simulated clock stands still while a fiber runs, so this module never reorders events in a simulation.
+ * Proof: `test/layers/WorkTurn.test.ts`.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as MonotonicClock from "./MonotonicClock.ts"
 
-/** Far below a noticeable delay, because the step that ends a turn may be large. */
+/** The length of a turn. It is far below a noticeable delay, because the last step may overrun a lot. */
 export const workMillisMax = 10
 
 /** Mutable: one per working fiber. */

@@ -3,7 +3,7 @@ import * as Schema from "effect/Schema"
 
 const Position = Schema.Struct({ term: Schema.Int, index: Schema.Int })
 
-/** Another process leads this log. The call had no effect, though an earlier attempt at it may have. */
+/** Another process leads this log. This attempt had no effect, but an earlier attempt may have succeeded. */
 export class SharedLogFenced extends Schema.TaggedError<SharedLogFenced>()("SharedLogFenced", {
   log: Schema.String,
   /** The current leader and its term. */
@@ -49,7 +49,7 @@ export class SharedLogRolledBack extends Schema.TaggedError<SharedLogRolledBack>
   "SharedLogRolledBack",
   {
     log: Schema.String,
-    /** The entry that is missing or different, or whose accompanying records are. */
+    /** The entry that the caller has seen. That entry, or a record written with it, is lost or changed. */
     seen: Position,
     /** The current last entry. */
     last: Position
@@ -86,7 +86,7 @@ export class SharedLogFormatUnknown extends Schema.TaggedError<SharedLogFormatUn
   }
 }
 
-/** The log stays in its directory. */
+/** The move to the database was refused. The log stays in its directory. */
 export class LogMoveRefused extends Schema.TaggedError<LogMoveRefused>()("LogMoveRefused", {
   reason: Schema.Literals(["notAlone", "notReady", "notSealed", "overtaken", "database"]),
   detail: Schema.optional(Schema.String)

@@ -1,14 +1,15 @@
 /**
- * Chooses the term in which the next process leads a log in a database (SPEC §25).
+ * Chooses the term for the next process that leads a log in a database (SPEC §25).
  *
- * Adding one is not enough. A database that loses its last commits may also lose its last leader, so the next
- * leader would reuse that term. Readers would then mistake its entries for the lost entries they have seen.
+ * Adding 1 to the stored term would be unsafe. A database that loses its last commits may also lose its last
+ * term, and the next leader would reuse that term. Readers would then mistake the new entries for the lost
+ * entries. So the term grows by a random step.
  * Proof: `test/contracts/SharedLog.ts`.
  */
 import type { Term } from "../Ids.ts"
 import { invariant } from "../Invariant.ts"
 
-/** Steps of half a million on average leave room for 500 million terms below `termMax`. */
+/** The average step is about 500,000, which leaves room for 500 million terms below `termMax`. */
 const stepMask = 0xf_ffff
 
 /** The number of random bytes that {@link nextTerm} needs. */

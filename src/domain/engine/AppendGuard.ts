@@ -1,10 +1,11 @@
 /**
- * The append guard: keeps plaintext from entering the log above an effective cutover marker, whatever
- * the races above it (SPEC §10).
+ * The append guard keeps plaintext entries out of the log after a cutover marker, even if requests race
+ * with the cutover (SPEC §10).
  *
- * The guard tracks the markers in `(applied, last]`. While a marker counts, or once the cutover is applied,
- * it accepts only proposals that will be sealed. Otherwise it accepts only plaintext proposals. It must know
- * every marker in the log, so every change of the log is reported to it, whichever leader made the change.
+ * The guard tracks the markers in `(applied, last]`. A marker "counts" while it is in that range, and for
+ * good once the cutover is applied. While a marker counts, the guard accepts only proposals that will be
+ * sealed. If no marker counts, the guard accepts only plaintext proposals. The guard must know every marker
+ * in the log, so the engine reports every change to the log, no matter which leader made the change.
  * Proof: `test/domain/engine/AppendGuard.test.ts`.
  */
 import * as Command from "../encryption/Command.ts"
@@ -22,17 +23,17 @@ export class AppendGuard {
     this.isCutOver = options.isCutOver
   }
 
-  /** Whether a marker counts. If so, only proposals that will be sealed may be appended. */
+  /** Whether the cutover is applied or its marker is in the log. If so, new proposals must be sealed. */
   get markerCounts(): boolean {
     return this.isCutOver || this.markers.length > 0
   }
 
-  /** May a proposal be appended now? */
+  /** Whether the proposal can be appended now. */
   letsIn(proposal: { readonly toBeSealed: boolean }): boolean {
     return proposal.toBeSealed === this.markerCounts
   }
 
-  /** These entries were written. They replace everything from the index of the first entry on. */
+  /** Records written entries. They replace all old entries at or after the first new index. */
   appended(entries: ReadonlyArray<Entry>): void {
     const first = entries[0]
     if (first === undefined) return
@@ -40,7 +41,7 @@ export class AppendGuard {
     for (const entry of entries) if (isMarker(entry)) this.markers.push(entry.index)
   }
 
-  /** This leader has appended a plaintext proposal. A marker counts from now on, before it is durable. */
+  /** Records a plaintext proposal of this leader. A cutover marker counts even before it is durable. */
   proposed(index: LogIndex, body: Uint8Array): void {
     if (Command.isEnableRaftEnvelope(body)) this.markers.push(index)
   }
@@ -50,7 +51,7 @@ export class AppendGuard {
     while (this.markers.length > 0 && this.markers.at(-1)! >= from) this.markers.pop()
   }
 
-  /** The state has reached `index`, by apply or by a snapshot. A stale marker no longer counts. */
+  /** Records that the state has reached `index`, and forgets the markers up to that index. */
   applied(index: LogIndex, { isCutOver }: { readonly isCutOver: boolean }): void {
     this.isCutOver = isCutOver
     while (this.markers.length > 0 && this.markers[0]! <= index) this.markers.shift()
@@ -58,8 +59,8 @@ export class AppendGuard {
 }
 
 /**
- * The answer matters only where SPEC §10 makes bodies plaintext: while no marker counts, or below a marker.
- * A sealed body is never mistaken for a marker: it starts with the envelope's version, not that opcode.
+ * Whether the entry is a cutover marker. Only a plaintext body can be a marker (SPEC §10). A sealed body is
+ * never mistaken for a marker, because it starts with the envelope version instead of the marker's opcode.
  */
 function isMarker(entry: Entry): boolean {
   if (entry.kind !== "normal") return false

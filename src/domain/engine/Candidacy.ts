@@ -1,11 +1,11 @@
 /**
- * Why a node does not campaign (SPEC §6): it cannot register as a writer, so it must not lead. Proof:
- * `test/layers/engine/RaftEngine.test.ts`, `RenouncedCandidacy.test.ts`.
+ * The reasons why a node does not campaign (SPEC §6). A node that cannot register as a writer must not lead.
+ * Proof: `test/layers/engine/RaftEngine.test.ts`, `RenouncedCandidacy.test.ts`.
  */
 import * as Schema from "effect/Schema"
 
 /**
- * - `LocalEpochExhausted`: the directory has no epoch left for the active raft DEK. A rotation ends this.
+ * - `LocalEpochExhausted`: the directory has no epoch left for the active raft DEK. Rotate the DEK to fix it.
  * - `LocalEpochRollback`: another opening used this epoch, so the disk is an old copy or a clone.
  * - `WriterIdsExhausted`: the cluster has assigned all writer ids.
  */

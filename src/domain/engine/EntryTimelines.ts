@@ -2,8 +2,8 @@
  * Advances the timelines of this leader's entries as the rounds write and commit them.
  *
  * The loop reads acknowledgements only between rounds. If a quorum stores an entry while the leader is
- * still syncing or applying, the entry waits for the leader and not for the quorum. So the work of the last
- * round before a commit counts as sync or apply time. Nothing here affects what the engine does.
+ * still syncing or applying, the delay is caused by the leader and not by the quorum. So the last round
+ * before a commit is counted as sync or apply time. Nothing here affects what the engine does.
  * Proof: `test/domain/engine/Timeline.test.ts`, `test/layers/requests/SlowRequests.test.ts`.
  */
 import type { HardState } from "../raft/HardState.ts"
@@ -23,28 +23,28 @@ export class EntryTimelines {
   private readonly uncommitted: Array<Tracked> = []
   private round = 0
   private commit = 0
-  /** When the current step of the round began: first its write, then the rest. */
+  /** When the current step began. A round has two steps: the log write, and everything after the write. */
   private stepStartedAt = 0
   private lastSyncMillis = 0
   private lastApplyMillis = 0
 
-  /** The next round that starts writes this entry. */
+  /** Starts to track an entry, which the next round will write. */
   appended({ index, term }: Position, timeline: Timeline | undefined): void {
     if (timeline !== undefined) this.unsynced.push({ index, term, timeline, round: this.round + 1 })
   }
 
-  /** The loop has read its inbox and has nothing to do, so the last round delayed no commit. */
+  /** Records that the loop is idle. The previous round therefore did not delay any commit. */
   idled(): void {
     this.lastSyncMillis = 0
     this.lastApplyMillis = 0
   }
 
-  /** The loop has read its inbox and has a Ready, whose term and commit index these are. */
+  /** Records the start of a round. `term` and `commit` come from the round's Ready. */
   roundStarted({ commit, term }: HardState, at: number): void {
     for (let next = this.uncommitted[0]; next !== undefined; next = this.uncommitted[0]) {
       if (next.term === term && next.index > commit) break
       this.uncommitted.shift()
-      // In a later term the commit index may cover another entry. The batch stays in its commit phase.
+      // If the term has changed, a different entry may have been committed, so the timeline is not advanced.
       if (next.term === term) this.committed(next, at)
     }
     for (const { timeline } of this.unsynced) timeline.enter("sync", at)
@@ -73,7 +73,7 @@ export class EntryTimelines {
   private committed({ round, timeline }: Tracked, at: number): void {
     timeline.enter("apply", at)
     timeline.moveFromCommit("apply", this.lastApplyMillis)
-    // The entry's own write is in its sync phase already.
+    // If the last round wrote this entry, that write is already counted as the entry's sync time.
     if (round !== this.round) timeline.moveFromCommit("sync", this.lastSyncMillis)
   }
 }

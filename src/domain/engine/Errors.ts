@@ -7,7 +7,7 @@ import { NodeName } from "../Ids.ts"
 /** This node is not the leader, or no longer leads in the term in which it accepted the proposal. */
 export class NotLeader extends Schema.TaggedError<NotLeader>()("NotLeader", {
   leader: Schema.UndefinedOr(Schema.Int),
-  /** Why no leader is known and what to do about it. Present only if a retry will not help. */
+  /** Explains why there is no known leader, and what to do. Present only if a retry will not help. */
   detail: Schema.optionalKey(Schema.String)
 }) {
   override get message() {
@@ -18,7 +18,7 @@ export class NotLeader extends Schema.TaggedError<NotLeader>()("NotLeader", {
   }
 }
 
-/** This node leads, but has not yet applied its noop, or the registration it needs to seal. */
+/** This node is the leader, but has not yet applied its noop entry or its writer registration. */
 export class LeaderNotReady extends Schema.TaggedError<LeaderNotReady>()("LeaderNotReady", {
   awaits: Schema.Literals(["noop", "registration"])
 }) {
@@ -27,7 +27,7 @@ export class LeaderNotReady extends Schema.TaggedError<LeaderNotReady>()("Leader
   }
 }
 
-/** Too much is waiting to be appended or applied; nothing was proposed. */
+/** Too many requests are waiting to be appended or applied. Nothing was proposed. */
 export class TooManyProposals extends Schema.TaggedError<TooManyProposals>()("TooManyProposals", {
   pendingCount: Schema.Int,
   pendingBytes: Schema.Int,
@@ -42,7 +42,7 @@ export class TooManyProposals extends Schema.TaggedError<TooManyProposals>()("To
   }
 }
 
-/** This proposal and those in flight would leave too little disk space. Nothing was proposed. */
+/** This proposal and the proposals in flight would leave too little disk space. Nothing was proposed. */
 export class SpaceLow extends Schema.TaggedError<SpaceLow>()("SpaceLow", {
   freeBytes: Schema.Int,
   freeBytesMin: Schema.Int,
@@ -55,7 +55,7 @@ export class SpaceLow extends Schema.TaggedError<SpaceLow>()("SpaceLow", {
   }
 }
 
-/** Another leader's entry replaced this proposal, which will never be applied. */
+/** Another leader's entry replaced this proposal. The proposal will never be applied. */
 export class ProposalSuperseded extends Schema.TaggedError<ProposalSuperseded>()(
   "ProposalSuperseded",
   { index: Schema.Int }
@@ -74,9 +74,9 @@ export class ProposalTimedOut extends Schema.TaggedError<ProposalTimedOut>()("Pr
   }
 }
 
-/** The request was handed to the leader, and no answer came; it may still be applied. */
+/** The request was sent to the leader, but no answer came. The request may still be applied. */
 export class LeaderLost extends Schema.TaggedError<LeaderLost>()("LeaderLost", {
-  /** 0 if a client creates the error, since it does not know the leader. Released nodes send a number. */
+  /** The leader's id. A client that creates this error uses 0. Released nodes always send a number. */
   leader: Schema.Int,
   cause: Schema.String
 }) {
@@ -108,7 +108,7 @@ export class MembershipOutcomeUnknown extends Schema.TaggedError<MembershipOutco
   }
 }
 
-/** The leadership was not transferred. After `timedOut` the transfer may still be about to succeed. */
+/** The leadership transfer failed. If the reason is `timedOut`, the transfer may still complete later. */
 export class TransferFailed extends Schema.TaggedError<TransferFailed>()("TransferFailed", {
   to: Schema.Int,
   reason: Schema.Literals(["notAVoter", "inProgress", "timedOut", "anotherLeads"])

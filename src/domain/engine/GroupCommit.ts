@@ -1,16 +1,16 @@
 /**
- * The user requests that wait to become one entry (SPEC §9): a bounded queue cut into batches.
+ * A bounded queue that groups user requests into batches. Each batch becomes one log entry (SPEC §9).
  *
- * Batches keep the order of arrival. A batch has one term, and limits on its count, its size and the size of
- * its answers. An oversized request, or a request with `isAlone`, gets a batch to itself. This is pure
- * bookkeeping: the coordinator wakes and answers the callers.
+ * Batches keep the order of arrival, and all requests in a batch have the same term. There are limits on the
+ * number of requests in a batch, on their size, and on the size of their answers. An oversized request, or a
+ * request with `isAlone`, gets its own batch. The coordinator, not this queue, answers the callers.
  * Proof: `test/domain/engine/GroupCommit.test.ts`.
  */
 import type { Term } from "../Ids.ts"
 
 export interface Waiting {
   readonly request: Uint8Array
-  /** The most bytes in its answer, apart from a few bytes for each operation. */
+  /** The maximum size of the request's answer, not counting a few bytes of overhead per operation. */
   readonly answerBytesMax: number
   readonly term: Term
   /** Whether the request needs an entry of its own. */
@@ -45,7 +45,7 @@ export class GroupCommit<W extends Waiting> {
     return this.bytes
   }
 
-  /** Is there room for one more request of this size? A lone request always fits. */
+  /** Whether there is room for one more request of this size. An empty queue accepts any request. */
   hasRoomFor(requestBytes: number): boolean {
     const { pendingBytesMax, pendingCountMax } = this.limits
     if (this.waiting.size === 0) return true

@@ -1,8 +1,8 @@
 /**
- * Tracks whether this node may accept proposals, and when it must register to seal them (SPEC §6, §13).
+ * Tracks whether this node may accept proposals, and when it must register as a writer (SPEC §6, §13).
  *
  * A leader accepts proposals only after it has applied its own noop. By then every surviving entry of an
- * earlier term is applied, including any cutover marker. The intake closes at every change of term.
+ * earlier term is applied, including any cutover marker. Each new term needs a new noop.
  * Proof: `test/domain/engine/Leadership.test.ts`.
  */
 import type { KeyId, MemberId, Term } from "../Ids.ts"
@@ -46,8 +46,8 @@ export class Leadership {
   }
 
   /**
-   * Returns the error for a request that needs the leader. It never names this node, so no caller is sent
-   * back here. The error is cached: errors are costly to create, and every read on a follower needs it.
+   * Returns the error for a request that needs the leader. The error never names this node as the leader.
+   * The error is cached because errors are costly to create, and every read on a follower needs this error.
    */
   notLeader(): NotLeader {
     const leader = this.isLeader ? undefined : this.leader
@@ -55,7 +55,7 @@ export class Leadership {
     return this.refusal
   }
 
-  /** Records the core's standing. Returns the term in which this node has just stopped leading, if any. */
+  /** Records the core's term and role. If this node has just stopped leading, returns the term it led. */
   observe(standing: Standing): Term | undefined {
     const before = this.standing
     this.standing = standing
@@ -70,7 +70,7 @@ export class Leadership {
     return hasLeft ? before.term : undefined
   }
 
-  /** Calls `listener` when the leader, the term or the readiness changes. Returns a function to stop that. */
+  /** Calls `listener` when the leader, term or readiness changes. Returns the unsubscribe function. */
   watch(listener: () => void): () => void {
     this.watchers.add(listener)
     return () => void this.watchers.delete(listener)
@@ -80,7 +80,7 @@ export class Leadership {
     for (const listener of this.watchers) listener()
   }
 
-  /** Ticks since this node last knew a leader; 0 while it knows one. */
+  /** The number of ticks without a known leader. 0 while the leader is known. */
   get leaderlessTicks(): number {
     return this.standing.leader === undefined ? this.ticks : 0
   }
@@ -96,26 +96,26 @@ export class Leadership {
     if (this.isReady) this.notify()
   }
 
-  /** Should a registration for this DEK be appended now? True once per term and DEK. */
+  /** Whether to append a registration for this DEK now. Returns true only once per term and DEK. */
   startsRegistration(keyId: KeyId): boolean {
     if (!this.isReady || this.registering === keyId) return false
     this.registering = keyId
     return true
   }
 
-  /** The registration was not appended: it may be tried again. */
+  /** Allows another attempt, because the registration was not appended. */
   registrationRefused(): void {
     this.registering = undefined
   }
 
-  /** Should this leader rotate this DEK by itself now? True once per term and DEK. */
+  /** Whether to start an automatic rotation of this DEK now. Returns true only once per term and DEK. */
   startsRotation(keyId: KeyId): boolean {
     if (!this.isReady || this.rotating === keyId) return false
     this.rotating = keyId
     return true
   }
 
-  /** The rotation was not appended: it may be tried again. */
+  /** Allows another attempt, because the rotation was not appended. */
   rotationRefused(): void {
     this.rotating = undefined
   }

@@ -17,7 +17,7 @@ export type AppliedOutcome =
   | { readonly _tag: "Results"; readonly results: ReadonlyArray<RequestOutcome> }
   | { readonly _tag: "SessionOpened"; readonly outcome: SessionTable.OpenOutcome }
   | { readonly _tag: "SessionsExpired"; readonly count: number }
-  /** A change of the encryption state, or its deterministic refusal. */
+  /** The encryption state changed, or every replica refused the change. */
   | { readonly _tag: "Encryption"; readonly outcome: SidecarOutcome }
   | { readonly _tag: "Registration"; readonly outcome: RegistrationOutcome }
   | { readonly _tag: "Membership"; readonly outcome: MembershipOutcome }
@@ -30,16 +30,16 @@ export type AppliedOutcome =
   | { readonly _tag: "LeaseTimesRecorded" }
   | { readonly _tag: "KeysDated" }
 
-/** The state machine's result. A repeated write gets the recorded result, or the reason why there is none. */
+/** The state machine's result. A repeated write gets its recorded result, or a refusal if that is missing. */
 export type RequestOutcome = Uint8Array | SessionRefusal
 
-/** The write was not applied this time. After `SequenceForgotten` an earlier attempt may have been. */
+/** This attempt was not applied. With `SequenceForgotten`, an earlier attempt may have been applied. */
 export type SessionRefusal = SessionUnknown | SequenceForgotten
 
-/** The outcome of a registration. `KeyUnknown` means that it names no raft DEK of this cluster. */
+/** The outcome of a registration. `KeyUnknown` means that the key is not a raft DEK of this cluster. */
 export type RegistrationOutcome = RegisterOutcome | { readonly _tag: "KeyUnknown" }
 
-/** Bytes of the results that the proposers of an entry get. */
+/** Returns the total size of the results in an outcome. */
 export function answerBytesOf(outcome: AppliedOutcome): number {
   if (outcome._tag !== "Results") return 0
   let bytes = 0

@@ -1,10 +1,10 @@
 /**
- * The proposals in this node's log whose proposers wait for an answer (SPEC §7).
+ * Tracks the proposals in this node's log that have not been answered yet (SPEC §7).
  *
  * An applied entry is matched to its proposer by index, term and proposal id, so no proposer gets the result
  * of another entry. A definite failure is never reported while the entry may still commit. An entry that was
- * overwritten in this node's log can still commit, if another member holds it and is elected. So only the
- * entry applied at that index decides. Bounded by the engine's limit on uncommitted bytes.
+ * overwritten in this node's log can still commit, if another member holds the entry and is elected. So the
+ * outcome is known only when that index is applied. The engine's limit on uncommitted bytes bounds this set.
  * Proof: `test/domain/engine/PendingProposals.test.ts`.
  */
 import type { LogIndex, ProposalId, Term } from "../Ids.ts"
@@ -12,29 +12,29 @@ import type { Entry } from "../raft/Entry.ts"
 import type { Position } from "../raft/Position.ts"
 import type { AppliedOutcome } from "./Outcome.ts"
 
-/** An event for the proposer. Its handler runs in the driver's fiber: it must be quick and must not throw. */
+/** An event for the proposer. The handler runs in the driver's fiber, so it must be quick and not throw. */
 export type ProposalEvent =
-  /** The last event. */
+  /** Final event: the proposal was applied. */
   | { readonly _tag: "Applied"; readonly position: Position; readonly outcome: AppliedOutcome }
-  /** The last event: another entry was applied at this index. */
+  /** Final event: another entry was applied at this index. */
   | { readonly _tag: "Superseded"; readonly index: LogIndex }
-  /** The last event: a snapshot covers the index, so this node cannot know which entry was applied there. */
+  /** Final event: a snapshot covers the index, so this node cannot know which entry was applied there. */
   | { readonly _tag: "Covered" }
-  /** This node no longer leads in that term. The entry may still be applied. */
+  /** This node no longer leads in the proposal's term. The entry may still be applied. */
   | { readonly _tag: "TermLeft" }
-  /** The last event: the node has stopped. */
+  /** Final event: the node has stopped. */
   | { readonly _tag: "Stopped"; readonly reason: string }
 
 interface Pending {
   readonly term: Term
-  /** `undefined` for a kind of entry that has no id. Its position identifies it. */
+  /** `undefined` if this kind of entry has no id. The term and index then identify the entry. */
   readonly proposalId: ProposalId | undefined
   readonly onEvent: (event: ProposalEvent) => void
 }
 
 /** Mutable: one per engine, driven by its single fiber. */
 export class PendingProposals {
-  /** An index has one proposal for each term in which this node appended there. */
+  /** One index can have several proposals, if this node appended at that index in several terms. */
   private readonly byIndex = new Map<LogIndex, Array<Pending>>()
   private pendingCount = 0
 
@@ -49,7 +49,7 @@ export class PendingProposals {
     this.pendingCount += 1
   }
 
-  /** `proposalId` is the one in the applied entry; `undefined` if it carried none. */
+  /** Answers the proposals at the entry's index. `proposalId` is the applied entry's id, if it has an id. */
   applied(entry: Entry, proposalId: ProposalId | undefined, outcome: AppliedOutcome): void {
     const { index, term } = entry
     for (const pending of this.take(index)) {

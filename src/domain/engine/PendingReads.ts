@@ -4,8 +4,8 @@
  *
  * All reads of one round share one request. A read is served only at an index that a leader confirmed after
  * the read arrived. No read waits forever: a request or its answer may be lost, so the request is repeated.
- * An unconfirmed read fails with `NotLeader` when its time is up or the leader changes, and its caller
- * retries. Proof: `test/domain/engine/PendingReads.test.ts`.
+ * An unconfirmed read fails with `NotLeader` on a time-out or a change of leader, and the caller retries.
+ * Proof: `test/domain/engine/PendingReads.test.ts`.
  */
 import * as Result from "effect/Result"
 import type { LogIndex } from "../Ids.ts"
@@ -13,7 +13,7 @@ import { type LeaderNotReady, NodeStopped, NotLeader, TooManyProposals } from ".
 
 export type ReadFailure = NotLeader | LeaderNotReady | TooManyProposals | NodeStopped
 
-/** Called once, in the driver's fiber: it must be quick and must not throw. */
+/** Called once, in the driver's fiber. The callback must be quick and must not throw. */
 export type ReadAnswer = (answer: Result.Result<LogIndex, ReadFailure>) => void
 
 interface Batch {
@@ -22,7 +22,7 @@ interface Batch {
   readonly until: number
 }
 
-/** How many times a request is sent in all, before its reads time out. */
+/** The total number of attempts to send a request before its reads time out. */
 const requestsMax = 3
 
 interface Confirmed extends Batch {
@@ -30,12 +30,12 @@ interface Confirmed extends Batch {
 }
 
 export interface PendingReadsOptions {
-  /** Random, so that a late answer meant for an earlier opening matches no request of this opening. */
+  /** Random, so that a late answer to a request from before a restart is not taken for a new answer. */
   readonly firstRequestId: bigint
   readonly countMax: number
   /** How long a read waits to be confirmed. After that its caller must retry. */
   readonly confirmTicksMax: number
-  /** How long a confirmed read waits for its index to be applied. Longer than any caller waits. */
+  /** How long a confirmed read waits for its index to be applied. Must exceed every caller's time-out. */
   readonly applyTicksMax: number
 }
 
@@ -45,7 +45,7 @@ export class PendingReads {
   private nextRequestId: bigint
   private now = 0
   private pendingCount = 0
-  private asked: Array<ReadAnswer> = []
+  private newReads: Array<ReadAnswer> = []
   private readonly unconfirmed = new Map<bigint, Batch>()
   private confirmedReads: Array<Confirmed> = []
 
@@ -60,7 +60,7 @@ export class PendingReads {
 
   /** Whether any read still needs a request to the leader. */
   get isAsked(): boolean {
-    return this.asked.length > 0
+    return this.newReads.length > 0
   }
 
   ask(answer: ReadAnswer): void {
@@ -70,27 +70,27 @@ export class PendingReads {
       return answer(Result.fail(new TooManyProposals(pending)))
     }
     this.pendingCount += 1
-    this.asked.push(answer)
+    this.newReads.push(answer)
   }
 
-  /** Makes one request for all new reads. `isSent` sends it, and returns false if no leader is known. */
+  /** Makes one request for all new reads. `isSent` sends the request, or returns false without a leader. */
   request(isSent: (requestId: bigint) => boolean): void {
     const requestId = this.nextRequestId
     if (!isSent(requestId)) return this.refuse(new NotLeader({ leader: undefined }))
     this.nextRequestId = BigInt.asUintN(64, requestId + 1n)
     const until = this.now + this.options.confirmTicksMax
-    this.unconfirmed.set(requestId, { answers: this.asked, until })
-    this.asked = []
+    this.unconfirmed.set(requestId, { answers: this.newReads, until })
+    this.newReads = []
   }
 
   /** Fails the new reads without asking the leader. */
   refuse(reason: ReadFailure): void {
-    const answers = this.asked
-    this.asked = []
+    const answers = this.newReads
+    this.newReads = []
     this.fail(answers, reason)
   }
 
-  /** A leader has answered a request: its reads are served once `index` is applied here. */
+  /** Records the leader's answer to a request. The request's reads are served once `index` is applied. */
   confirmed(requestId: bigint, index: LogIndex): void {
     const batch = this.unconfirmed.get(requestId)
     if (batch === undefined) return
@@ -99,7 +99,7 @@ export class PendingReads {
     this.confirmedReads.push({ index, answers: batch.answers, until })
   }
 
-  /** Everything up to `applied` is applied here. */
+  /** Releases the reads that wait for an index up to `applied`. */
   applied(applied: LogIndex): void {
     if (!this.confirmedReads.some(({ index }) => index <= applied)) return
     const released = this.confirmedReads.filter(({ index }) => index <= applied)
@@ -114,7 +114,7 @@ export class PendingReads {
     for (const { answers } of batches) this.fail(answers, new NotLeader({ leader: undefined }))
   }
 
-  /** Times reads out. `ask` repeats a request that may be lost; only the first answer to it counts. */
+  /** Fails expired reads, and resends unanswered requests with `ask`. Only the first answer counts. */
   tick(ask: (requestId: bigint) => void): void {
     this.now += 1
     const isOver = ({ until }: Batch) => until <= this.now

@@ -1,7 +1,7 @@
 /**
- * The leadership transfer that a caller is waiting for (SPEC §15). There is at most one at a time.
+ * The leadership transfer that a caller is waiting for (SPEC §15). Only one transfer runs at a time.
  *
- * The wait ends when the new leader is known, or after an election time-out, when the old leader carries on.
+ * The wait ends when the new leader is known. After an election time-out, the old leader resumes its work.
  * Success is reported only if the requested member became the leader.
  * Proof: `test/domain/engine/PendingTransfer.test.ts`.
  */

@@ -1,9 +1,9 @@
 /**
  * Decides whether a load balancer should send requests to this node, and if not, why.
  *
- * An election does not make a node unready, or every failover would take the cluster out of service.
- * Requests wait for the next leader, so a node is unready only after it has had no leader for as long as a
- * request would wait. Proof: `Readiness.test.ts`.
+ * An election does not make a node unready, because every failover would then take the cluster out of
+ * service. Requests wait a limited time for the next leader. A node without a leader becomes unready only
+ * after that time has passed. Proof: `Readiness.test.ts`.
  */
 import * as Schema from "effect/Schema"
 import type { Halt } from "./Halt.ts"
@@ -22,7 +22,7 @@ export interface Standing {
   readonly isRemoved: boolean
   /** No entry of the cluster's log is applied here yet. */
   readonly isEmpty: boolean
-  /** How long the node has been without a leader; 0 while it knows the leader. */
+  /** How long the node has been without a leader. 0 while the leader is known. */
   readonly leaderlessMillis: number
   /** The reasons that peers gave for refusing this node. */
   readonly refusals: ReadonlyArray<string>

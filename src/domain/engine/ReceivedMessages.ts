@@ -1,5 +1,5 @@
 /**
- * Bounds the memory of peers' messages that wait for the engine (SPEC §9).
+ * Limits the memory used by messages from peers while they wait for the engine (SPEC §9).
  *
  * A member with a slow disk receives more than it can write. A message that does not fit is dropped, and
  * Raft recovers from the loss.
@@ -21,7 +21,7 @@ export class ReceivedMessages {
     return this.waitingBytes
   }
 
-  /** Counts the message if there is room for it. A lone message always fits. */
+  /** Reserves room for the message, or returns false if it does not fit. An empty inbox accepts any size. */
   letIn(message: Message): boolean {
     const bytes = bytesOf(message)
     if (this.waitingBytes > 0 && this.waitingBytes + bytes > this.bytesMax) return false

@@ -2,7 +2,7 @@
  * Decides which writes may still go to a disk that is filling up (SPEC §8).
  *
  * LMDB cannot be opened on a full disk, so the disk must never fill. There are three lines of defence:
- * 1. A user's request is refused if it and the requests in flight would leave less than `freeBytesMin`.
+ * 1. A user request is refused if all requests in flight together would leave less than `freeBytesMin`.
  * 2. An administrative command is refused if it would leave less than `freeBytesHalt`.
  * 3. No store starts a commit that would leave less than `freeBytesHalt`. The node stops instead.
  *
@@ -16,22 +16,23 @@ import { DiskFullFailure } from "../state/Errors.ts"
 import { SpaceLow } from "./Errors.ts"
 
 export interface SpaceMarks {
-  /** Users' requests leave at least this much free. */
+  /** The free space that must remain after a user request. */
   readonly freeBytesMin: number
-  /** Every commit leaves at least this much free. */
+  /** The free space that must remain after any commit. */
   readonly freeBytesHalt: number
 }
 
 /**
- * The most disk space that one user request may take: its bytes in the log and in the state, and the part of
- * its answer that a session records, each rounded up to a page, plus one copied and split leaf of the state.
- * Pages that a commit only copies are freed by later commits. The gap between the two marks covers commits
- * that touch far more leaves, and entries that have no reservation.
+ * Returns the maximum disk space that one user request may use. The request is stored in the log and in the
+ * state, and a session may record the answer. Each of these three is rounded up to a page. One more page
+ * allows for a split leaf in the state. Copied pages are not counted, because later commits free them.
+ * The gap between `freeBytesMin` and `freeBytesHalt` allows for commits that touch far more leaves, and for
+ * entries that have no reservation.
  */
 export const costBytes = (requestBytes: number, recordedBytes = 0): number =>
   2 * requestBytes + recordedBytes + 4 * Limits.lmdbPageBytes
 
-/** Whether space has recovered enough to write and to lead. The margin prevents flapping at the mark. */
+/** Whether there is enough free space again to write and to lead. The 10% margin prevents flapping. */
 export const isAmple = (freeBytes: number, { freeBytesMin }: Pick<SpaceMarks, "freeBytesMin">) =>
   freeBytes >= 1.1 * freeBytesMin
 
@@ -41,7 +42,7 @@ const behindBytes = 2 * (Limits.stateWaitingBytesMax + Limits.stateRunBytesMax)
 /** Mutable: one per opening of a data directory. */
 export class SpaceBudget {
   private readonly marks: SpaceMarks
-  /** Returns the free space. The figure is as recent as the last release, unless space is plentiful. */
+  /** Returns the free space. Unless space is plentiful, the value was measured after the last `release`. */
   private readonly freeBytes: () => number
   private reservedBytes = 0
   /** The node to name in errors. */
@@ -68,12 +69,12 @@ export class SpaceBudget {
     invariant(this.reservedBytes >= 0, "what is released was reserved")
   }
 
-  /** Returns why an administrative command must be refused, if it must. */
+  /** Returns an error if there is too little space for an administrative command. */
   refusal(): SpaceLow | undefined {
     return this.refusalOf(costBytes(Limits.entryDataBytesMax), this.marks.freeBytesHalt)
   }
 
-  /** Returns why a commit of this size must not start, if it must not. */
+  /** Returns an error if there is too little space for a commit of this size. */
   shortage(commitBytes: number): DiskFullFailure | undefined {
     const { freeBytesHalt } = this.marks
     const freeBytes = this.freeBytes()

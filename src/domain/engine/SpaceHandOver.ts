@@ -1,19 +1,19 @@
 /**
- * Decides when a leader that is short of disk space hands over, and to which member (SPEC §8).
+ * Decides when a leader with too little disk space transfers the leadership, and to which member (SPEC §8).
  *
- * Every member checks periodically. Members must not pass the leadership back and forth. So a node hands
- * over at most once a minute, and never to a member that says it cannot lead. It hands back to the previous
- * leader only if that member says it can lead.
+ * Every member checks periodically. Three rules keep members from passing the leadership back and forth.
+ * A node hands over at most once a minute. A node never chooses a member that reports it cannot lead.
+ * A node chooses the previous leader only if that member reports it can lead.
  * Proof: `test/domain/engine/SpaceHandOver.test.ts`.
  */
 import type { MemberId } from "../Ids.ts"
 import type { Status } from "../raft/Status.ts"
 import { successorsOf } from "../raft/Successor.ts"
 
-/** The least time between two hand-overs of one node. */
+/** The minimum time between two hand-overs by the same node. */
 export const pauseMillis = 60_000
 
-/** The time before the members are asked again, if none could take over. */
+/** How long to wait before asking the members again, if no member could take over. */
 export const askAgainMillis = 10_000
 
 /** What a node remembers from one check to the next. */
@@ -33,7 +33,7 @@ export interface Seen {
   readonly nowMillis: number
 }
 
-/** Returns the members to ask for space, the most up to date first. Empty if there is nothing to do. */
+/** Returns the members to ask whether they can lead, most up-to-date first. Empty if no hand-over is due. */
 export function look(
   memory: Memory,
   { isLow, nowMillis, status }: Seen
@@ -60,7 +60,7 @@ export const chosen = (
   answers.find(({ canLead }) => canLead === true)?.member ??
   answers.find(({ canLead, member }) => canLead === undefined && member !== followed)?.member
 
-/** Records the start of a hand-over. The next is a minute away, even if this attempt fails. */
+/** Records the start of a hand-over. The next attempt must wait a minute, even if this attempt fails. */
 export const begun = (memory: Memory, nowMillis: number): Memory => ({
   ...memory,
   notBeforeMillis: nowMillis + pauseMillis

@@ -1,5 +1,5 @@
 /**
- * Where the time of one batch of writes goes on the leader: queue, sync, commit, apply, answer.
+ * Measures how long a batch of writes spends in each phase on the leader: queue, sync, commit, apply, answer.
  *
  * A batch is in exactly one phase at any moment, so the phases add up to the total. All times are
  * milliseconds of one monotonic clock. Proof: `test/domain/engine/Timeline.test.ts`.
@@ -14,7 +14,7 @@ export type PhaseMillis = Readonly<Record<`${Phase | "total"}Millis`, number>>
 export class Timeline {
   private current: Phase = "queue"
   private enteredAt = 0
-  /** Time spent in the phases that have ended. Each request has its own queue time, so none is kept. */
+  /** The time spent in each finished phase. Queue time is not stored, because it differs per request. */
   private readonly millis = { sync: 0, commit: 0, apply: 0, answer: 0 }
   private isEnded = false
 
@@ -22,7 +22,7 @@ export class Timeline {
     return this.current
   }
 
-  /** Does nothing once the batch is being answered: the engine may still hold an entry that has failed. */
+  /** Starts a phase. Ignored for an answered batch, because the engine may still track a failed batch. */
   enter(phase: Exclude<Phase, "queue">, at: number): void {
     if (this.isAnswered) return
     if (this.current !== "queue") this.millis[this.current] += at - this.enteredAt
@@ -39,14 +39,14 @@ export class Timeline {
     return this.isEnded || this.current === "answer"
   }
 
-  /** Moves time out of the commit phase, which has ended. Never moves more than that phase holds. */
+  /** Reassigns time from the finished commit phase to `phase`, up to the length of the commit phase. */
   moveFromCommit(phase: "sync" | "apply", millis: number): void {
     const movedMillis = Math.min(millis, this.millis.commit)
     this.millis.commit -= movedMillis
     this.millis[phase] += movedMillis
   }
 
-  /** Returns the figures of a request of this batch. Whatever no later phase covers is queue time. */
+  /** Returns the phase times of one request in this batch. Time outside the other phases is queue time. */
   millisOf({ startedAt, endedAt }: Interval): PhaseMillis {
     const millis = { ...this.millis }
     if (this.current !== "queue") millis[this.current] += endedAt - this.enteredAt

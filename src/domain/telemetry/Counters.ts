@@ -1,9 +1,9 @@
 /**
  * What one node has done since it was opened, in plain numbers.
  *
- * Each part increments its counters directly. An addition costs a few nanoseconds, so paths that run per
- * request or entry can afford it. `layers/telemetry/NodeMetrics` exports the numbers. Nothing here may hold
- * a key, a value or key material, and a counter never decreases.
+ * Each part increments its counters directly. An increment costs a few nanoseconds, which is cheap enough for
+ * every request and entry. `layers/telemetry/NodeMetrics` exports the numbers. A counter never decreases, and
+ * must never hold a key, a value or key material.
  * Proof: `test/layers/telemetry/Metrics.test.ts`.
  */
 import type { Step } from "../cutover/CutoverTimings.ts"
@@ -81,7 +81,7 @@ export interface Pass {
 
 /** Mutable: one per opening. Every number starts at 0 and is kept in memory only. */
 export class Counters {
-  /** User requests whose fate is known. */
+  /** Finished user requests, by outcome. */
   readonly proposals: Record<ProposalFate, number> = {
     applied: 0,
     refused: 0,
@@ -111,14 +111,14 @@ export class Counters {
   readonly applySeconds = new Histogram([
     0.000_25, 0.000_5, 0.001, 0.002, 0.004, 0.008, 0.016, 0.032, 0.064, 0.128, 0.256, 0.512, 1
   ])
-  /** Normal entries appended as leader, and entries of any kind applied. */
+  /** Normal entries that this node appended as the leader. `entriesApplied` counts entries of every kind. */
   entriesAppended = 0
   entriesApplied = 0
-  /** When the last complete snapshot file was produced; 0 if none was since the start. */
+  /** When this process last completed a snapshot file, or 0 if it has not completed any. */
   snapshotSavedAtMillis = 0
   /** The progress of a running audit or scrub. */
   readonly passes: Partial<Record<"audit" | "scrub", Pass>> = {}
-  /** Envelopes sealed: for the log at append, and for the state at apply. */
+  /** Envelopes sealed. Raft envelopes are sealed at append, and storage envelopes at apply. */
   readonly seals: Record<EnvelopeKind, number> = { raft: 0, storage: 0 }
   /** Envelopes opened. */
   readonly opens: Record<EnvelopeKind, number> = { raft: 0, storage: 0 }
@@ -164,7 +164,7 @@ export class Counters {
     this.refusals[reason] += 1
   }
 
-  /** A batch was not appended. After `NodeStopped` it may be in the log anyway, so that is not a refusal. */
+  /** Counts a batch that failed to append. `NodeStopped` is not a refusal: the batch may be in the log. */
   notAppended(reason: RefusalReason, count: number): void {
     if (reason === "NodeStopped") {
       this.proposals.stopped += count

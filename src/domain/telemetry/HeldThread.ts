@@ -1,6 +1,6 @@
 /**
  * Measures how long the node's only thread was blocked, by long work or because the process got no CPU time.
- * An operation that ends during such a stall is noticed late, and seems to have taken that long itself.
+ * An operation that ends during such a stall is noticed late, so the operation looks slower than it was.
  *
  * A timer that fires late reveals a stall. Times are milliseconds of a monotonic clock. Proof:
  * `HeldThread.test.ts`.
@@ -39,7 +39,7 @@ export class HeldThread {
     return unreportedCount === undefined ? undefined : { millis, unreportedCount }
   }
 
-  /** The timer was stopped: it is not late when it next fires. */
+  /** Records that the timer was paused, so that the next tick does not count as late. */
   stopped(): void {
     this.dueAt = Number.POSITIVE_INFINITY
   }

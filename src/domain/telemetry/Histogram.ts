@@ -1,8 +1,8 @@
 /**
  * A histogram of numbers in fixed buckets, cheap enough for every log write.
  *
- * Its state has the shape of Effect's `Metric.HistogramState`, so that it can be read as one without a
- * copy of each sample. Each sample is counted exactly once.
+ * The state has the shape of Effect's `Metric.HistogramState`, so that Effect can read the state directly.
+ * Each sample is counted exactly once.
  * Proof: `test/domain/telemetry/Histogram.test.ts`.
  */
 import { invariant } from "../Invariant.ts"
@@ -18,7 +18,7 @@ export interface HistogramState {
 
 /** Mutable: one writer. */
 export class Histogram {
-  /** Ascending; samples above the last one are in `count` only. */
+  /** The upper bounds of the buckets, ascending. A sample above the last bound is in no bucket. */
   readonly bounds: ReadonlyArray<number>
   private readonly counts: Array<number>
   private count = 0

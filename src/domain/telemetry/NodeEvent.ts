@@ -1,9 +1,9 @@
 /**
- * The events in a node's log. Each is logged once, when it happens.
+ * The events that a node logs. Each event is logged once, when it happens.
  *
  * The fields are numbers, literals and the messages of typed errors, so a line cannot contain a key or a
  * value. Only a bug is logged verbatim, with its stack. An event that can occur for each request or entry
- * must be paced. Proof: `test/domain/telemetry/NodeEvent.test.ts`,
+ * must be rate-limited. Proof: `test/domain/telemetry/NodeEvent.test.ts`,
  * `test/layers/encryption/Secrecy.test.ts`.
  */
 import type { KeyPurpose } from "../encryption/DataKey.ts"
@@ -24,7 +24,7 @@ import type { Message } from "../raft/Message.ts"
 import type { Implausible } from "../raft/Plausibility.ts"
 import type { CutoverEndTag } from "./Counters.ts"
 
-/** The figures that the event and the span of a slow write share. */
+/** The details of a slow write, used in both its log event and its span. */
 export interface SlowRequest extends PhaseMillis {
   /** `Applied`, `Abandoned` if the caller stopped waiting, or the tag of the error. */
   readonly outcome: string
@@ -48,7 +48,7 @@ export type NodeEvent =
       readonly cutoverIndex: LogIndex
       readonly hasKek: boolean
     }
-  /** The file is accepted anyway, because an ACL for a single user also shows up as group permissions. */
+  /** Not an error, because an ACL for a single user also shows up as group permissions. */
   | { readonly _tag: "KekReadableByGroup"; readonly file: string; readonly mode: string }
   /** The certificate that the node presents to outside clients was reloaded from its files. */
   | { readonly _tag: "CertificateRenewed"; readonly endsAt: string }
@@ -62,19 +62,19 @@ export type NodeEvent =
       /** The node gave up the leadership on request, or because it is shutting down. */
       readonly isRequested?: boolean
     }
-  /** This opening may seal under that raft DEK. */
+  /** This opening is now allowed to seal entries with the raft DEK `keyId`. */
   | { readonly _tag: "Registered"; readonly keyId: KeyId; readonly localEpoch: LocalEpoch }
   | { readonly _tag: "CandidacyRenounced"; readonly reason: RenouncedReason }
   | { readonly _tag: "CandidacyResumed"; readonly keyId: KeyId }
   | { readonly _tag: "PhaseEntered"; readonly phase: 1 | 2; readonly index: LogIndex }
-  /** This node has applied a rotation: another DEK is now active for that purpose. */
+  /** This node has applied a key rotation. `keyId` is the new active DEK for `purpose`. */
   | {
       readonly _tag: "DekRotated"
       readonly purpose: KeyPurpose
       readonly keyId: KeyId
       readonly index: LogIndex
     }
-  /** This node has applied the end of a rewrite: the whole state is sealed under that DEK. */
+  /** This node has applied the end of a rewrite. The whole state is now sealed with the DEK `keyId`. */
   | {
       readonly _tag: "RewriteEnded"
       readonly keyId: KeyId
@@ -90,22 +90,22 @@ export type NodeEvent =
       readonly index: LogIndex
       readonly voterCount: number
       readonly learnerCount: number
-      /** Both the old and the new voters decide until a second change. */
+      /** Whether decisions need a majority of both the old and the new voters, until the next change. */
       readonly isJoint: boolean
     }
-  /** An invited node could not be added yet. It will try again. */
+  /** An invited node could not be added yet. The invited node will try again. */
   | { readonly _tag: "InvitedNotAdded"; readonly name: NodeName; readonly detail: string }
-  /** A member that was too far behind has been sent the state. */
+  /** This leader has sent its state to a member that was too far behind. */
   | { readonly _tag: "SnapshotSent"; readonly peer: MemberId; readonly index: LogIndex }
   | { readonly _tag: "SnapshotNotSent"; readonly peer: MemberId; readonly reason: string }
   /** A snapshot has become the state of this node. */
   | { readonly _tag: "SnapshotInstalled"; readonly index: LogIndex }
-  /** The first index in the new log file, and the applied index with which the new state file began. */
+  /** `logIndex` is the first index in the new log file. The new state file began at `stateIndex`. */
   | { readonly _tag: "Scrubbed"; readonly logIndex: LogIndex; readonly stateIndex: LogIndex }
   | { readonly _tag: "SnapshotNotInstalled"; readonly peer: MemberId; readonly reason: string }
-  /** This node has founded a cluster that is sealed from its first entry on. */
+  /** This node has founded a cluster that is encrypted from the start. */
   | { readonly _tag: "FoundedSealed" }
-  /** This node is no longer a member. `index` is absent if it learned this from another member. */
+  /** This node is no longer a member. `index` is absent if another member reported the removal. */
   | { readonly _tag: "Removed"; readonly index?: LogIndex }
   /** The barrier is closed to user requests. */
   | { readonly _tag: "CutoverStarted"; readonly term: Term; readonly inFlightCount: number }
@@ -128,7 +128,7 @@ export type NodeEvent =
       readonly _tag: "LogSyncSlow"
       readonly millis: number
       readonly entryCount: number
-      /** Slow writes since the last report that were not reported. */
+      /** The number of slow writes skipped since the last report. */
       readonly unreportedCount: number
     }
   /** A write took longer than `slowRequestMillis` on this leader. */
@@ -137,14 +137,14 @@ export type NodeEvent =
   | {
       readonly _tag: "ThreadHeld"
       readonly millis: number
-      /** Stalls since the last report that were not reported. */
+      /** The number of stalls skipped since the last report. */
       readonly unreportedCount: number
     }
   /** A client was disconnected because the node has reached its connection limit. */
   | {
       readonly _tag: "ClientConnectionsFull"
       readonly connectionsMax: number
-      /** Disconnections since the last report that were not reported. */
+      /** The number of disconnections skipped since the last report. */
       readonly unreportedCount: number
     }
   /** The socket in the data directory could not be created. */
@@ -162,7 +162,7 @@ export type NodeEvent =
   | {
       readonly _tag: "ClientKnowsOldKey"
       readonly client: string
-      /** Such connections since the last report that were not reported. */
+      /** The number of such connections skipped since the last report. */
       readonly unreportedCount: number
     }
   /** A caller lacks the permission for its request. */
@@ -171,7 +171,7 @@ export type NodeEvent =
       readonly request: string
       readonly caller: string
       readonly reason: string
-      /** Refusals since the last report that were not reported. */
+      /** The number of refusals skipped since the last report. */
       readonly unreportedCount: number
     }
   | { readonly _tag: "SpaceBelowMark"; readonly freeBytes: number; readonly freeBytesMin: number }
@@ -179,11 +179,11 @@ export type NodeEvent =
   /** The process is running out of file descriptors. Without them it cannot accept connections. */
   | { readonly _tag: "DescriptorsLow"; readonly openCount: number; readonly countMax: number }
   | { readonly _tag: "DescriptorsEnough"; readonly openCount: number; readonly countMax: number }
-  /** This leader was refusing writes, and handed over to a member that has space or did not say. */
+  /** This leader was low on disk space, and handed over to a member that did not report low space. */
   | { readonly _tag: "HandedOverForSpace"; readonly to: MemberId; readonly freeBytes: number }
   /** Logged only for a member that was connected before. */
   | { readonly _tag: "PeerAway" | "PeerReached"; readonly peer: MemberId; readonly name: NodeName }
-  /** Either side refused the connection. Logged once for each new reason. */
+  /** This node or the peer refused a connection. Logged once for each new reason. */
   | {
       readonly _tag: "PeerRefused"
       readonly peer: number
@@ -200,7 +200,7 @@ export type NodeEvent =
     }
   /** This node is not a member of a cluster yet. Logged whenever the reason for waiting changes. */
   | { readonly _tag: "AdmissionWaiting"; readonly detail: string }
-  /** Either side refused an introduction before there was a cluster. Logged once for each reason. */
+  /** This node or a peer refused an introduction while forming a cluster. Logged once for each reason. */
   | {
       readonly _tag: "IntroductionRefused"
       readonly name: string
@@ -226,7 +226,7 @@ export type NodeEventTag = NodeEvent["_tag"]
 
 export type Severity = "Info" | "Warn" | "Error"
 
-/** One line of the log without its fields. */
+/** The severity and the fixed text of a log line. */
 export interface Line {
   readonly severity: Severity
   readonly message: string
@@ -358,7 +358,7 @@ export function lineOf(event: NodeEvent): Line {
   return line
 }
 
-/** Returns the fields as they appear in the log: printable, and without those that are undefined. */
+/** Returns the fields as they appear in the log. Text is made printable, and undefined fields are dropped. */
 export const fieldsOf = ({ _tag, ...fields }: NodeEvent): Readonly<Record<string, unknown>> => ({
   event: _tag,
   ...Object.fromEntries(

@@ -4,7 +4,7 @@
  * Proof: `test/domain/telemetry/SlowWrites.test.ts`.
  */
 
-/** The least time between two reports. */
+/** The minimum time between two reports. */
 export const reportMillisMin = 10_000
 
 /** Mutable: one per kind of report. */
@@ -13,8 +13,8 @@ export class Pace {
   private unreportedCount = 0
 
   /**
-   * Call this for each occurrence, with the time of a monotonic clock. Returns `undefined` if it must not be
-   * reported, and otherwise the number of occurrences left out since the last report.
+   * Call this for each occurrence, with the time from a monotonic clock. If a report is due, returns the
+   * number of occurrences skipped since the last report. If no report is due, returns `undefined`.
    */
   toReport(atMillis: number): number | undefined {
     if (atMillis - this.reportedAt < reportMillisMin) {

@@ -1,12 +1,12 @@
 /**
  * Decides which slow log writes are reported, and counts the others.
  *
- * A slow disk is slow thousands of times, and logging each write would slow the node further.
+ * A slow disk causes thousands of slow writes, and logging each write would slow the node further.
  * Proof: `test/domain/telemetry/SlowWrites.test.ts`.
  */
 import { Pace } from "./Pace.ts"
 
-/** A disk that takes longer for one sync is failing or overloaded. */
+/** A disk that takes this long for one sync is failing or overloaded. */
 export const slowMillisMin = 500
 
 /** Mutable: one per log. */
@@ -14,8 +14,8 @@ export class SlowWrites {
   private readonly pace = new Pace()
 
   /**
-   * Call this for every write, with milliseconds of a monotonic clock. Returns `undefined` if the write must
-   * not be reported, and otherwise the number of slow writes left out since the last report.
+   * Call this for every write, with times from a monotonic clock. If a report is due, returns the number of
+   * slow writes skipped since the last report. If no report is due, returns `undefined`.
    */
   toReport({
     endedAt,

@@ -1,8 +1,8 @@
 /**
  * Runs the statements of `SharedLogSql` outside the caller's transaction, with a deadline and retries.
  *
- * Every statement is safe to retry. If a commit's wait for the standby was cancelled, its rows are never
- * returned. Proof: `test/layers/database-log/Standby.test.ts`.
+ * Every statement is safe to retry. If the wait for the standby is cancelled during a commit, the statement
+ * counts as unanswered. Proof: `test/layers/database-log/Standby.test.ts`.
  */
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
@@ -21,16 +21,16 @@ export interface Options {
   readonly log: string
   readonly pool: Pool
   readonly statements: Statements
-  /** The time limit for getting a connection, and separately for the response to a statement. */
+  /** The time limit for getting a connection. The same limit applies again to the statement's response. */
   readonly answerMillis: number
   /** The time limit for all attempts together. */
   readonly patienceMillis: number
 }
 
-/** A row, with the columns that its statement names. */
+/** A result row, by column name. */
 export type Row = Readonly<Record<string, unknown>>
 
-/** Runs a statement. `operation` names it in errors. */
+/** Runs a statement. `operation` describes the statement in error messages. */
 export type Ask = (
   operation: string,
   statement: string,
@@ -53,7 +53,7 @@ export const make =
     const attempt = Effect.tapError(
       withConnection(options, (connection) => execute(options, connection, statement, parameters)),
       (error) => {
-        // Log it here: the node retries for minutes, and a compaction has no caller that would see the error.
+        // Log the error here, because retries last for minutes and a compaction has no caller to report to.
         if (error._tag !== "NoAnswer" && error.reason._tag === "AuthorizationError") {
           return logOnce(pool, "privilege", `cannot ${operation}: ${privilegeWarning}`)
         }
@@ -85,7 +85,7 @@ const withConnection = (
           if (sentAtMillis === undefined) {
             return noAnswer(`no connection within ${answerMillis} ms: ${pool.shortage}`)
           }
-          // Time spent queueing does not count, or under load every statement would be cancelled midway.
+          // Leave out the wait for a connection. If it counted, load would cancel every statement midway.
           const remainingMillis = sentAtMillis + answerMillis - now()
           return remainingMillis >= 1
             ? wait(answer, remainingMillis)

@@ -1,6 +1,6 @@
 /**
  * Compacts a log in a database. A snapshot is saved in the database first, so that any other process can
- * start from it (SPEC §25).
+ * start from that snapshot (SPEC §25).
  *
  * Proof: `test/layers/node/SharedNode.test.ts`.
  */
@@ -11,7 +11,7 @@ import { LogCompaction } from "../../services/engine/LogCompaction.ts"
 import * as LogCompactionLive from "../engine/LogCompactionLive.ts"
 import * as Snapshot from "./Snapshot.ts"
 
-/** Makes `failed` also fail when this process loses the lead, so that the node stops at once. */
+/** Reports a lost lead as a compaction failure, so that the engine stops at once. */
 const withLeadFailure = Layer.effect(
   LogCompaction,
   Effect.gen(function* () {

@@ -25,8 +25,8 @@ export const layer = Layer.effect(
 ).pipe(Layer.provide(RaftEngineLive.layer))
 
 /**
- * Stops waiting for an unresponsive database when `node` begins to close or its start is interrupted. Writes
- * to the log are uninterruptible, so a layer above the engine could otherwise delay the close for minutes.
+ * Stops waiting for an unresponsive database when `node` begins to close, or when its start is interrupted.
+ * Log writes are uninterruptible. Without this wrapper, a pending write could delay the close for minutes.
  */
 export const closingPromptly = <A, E, R>(
   node: Layer.Layer<A, E, R>

@@ -1,4 +1,4 @@
-/** Implements `follow` for every layer of `SharedLog`, by reading page after page for ever (SPEC §25). */
+/** Implements `follow` for every implementation of `SharedLog`, by reading pages forever (SPEC §25). */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
@@ -12,8 +12,8 @@ type Log = SharedLog["Service"]
 const pageBytes = mebibyte
 
 /**
- * `pause` runs after a read that found nothing or could not reach the database. It receives the number of
- * consecutive such reads.
+ * `pause` runs after a read that found nothing or could not reach the database. The argument of `pause` is
+ * the number of such reads in a row.
  */
 export const follow =
   (read: Log["read"], pause: (idlePolls: number) => Effect.Effect<void>): Log["follow"] =>

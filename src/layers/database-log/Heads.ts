@@ -11,13 +11,13 @@ import * as Asking from "./Asking.ts"
 import type { Pool } from "./Pool.ts"
 import * as Rows from "./Rows.ts"
 
-/** One query and the logs that wait for it. Its fiber ends when the last waiter leaves. */
+/** One query, and the logs that wait for its result. The query is cancelled when the last waiter leaves. */
 interface Round {
   readonly waiters: Set<{ readonly log: string }>
   readonly fiber: Fiber.Fiber<ReadonlyMap<unknown, Asking.Row>, SharedLogUnavailable>
 }
 
-/** The rounds whose query is not sent yet, by pool and by the options that affect the query. */
+/** The rounds whose query has not been sent yet, keyed by pool and then by query options. */
 const openRounds = new WeakMap<Pool, Map<string, Round>>()
 
 export function next(

@@ -2,8 +2,8 @@
  * The leader's view of a log in a database. All untrimmed entries are cached in memory, and writes go to the
  * database before the cache (SPEC §25).
  *
- * Like LMDB, it is a backend of `LogEnvironment`, so it stores the same records as any other log. The cache
- * never has an entry that the database lacks, and a process reads the whole log before it writes.
+ * Like LMDB, this class is a backend of `LogEnvironment`, so it stores the same records as any other log.
+ * Every cached entry is also in the database. A process reads the whole log before it writes.
  * Proof: `test/layers/node/SharedNode.test.ts`.
  */
 import * as Deferred from "effect/Deferred"
@@ -87,10 +87,10 @@ const entriesOf = Effect.fnUntraced(function* (
 })
 
 interface Options {
-  /** Whether the log with this `local` record was moved from the directory that is being opened. */
+  /** Whether the log was moved from the directory being opened, judging by the log's `local` record. */
   readonly isOfDirectory: (local: Uint8Array | undefined) => boolean
   readonly groupId: GroupId
-  /** The generation of the local state. It has no meaning for a process on another machine. */
+  /** The generation of this machine's state. A generation stored by another machine is meaningless here. */
   readonly generation: () => StateGeneration
 }
 
@@ -161,7 +161,7 @@ export class LedLog {
     operation: string,
     work: Effect.Effect<A, SharedLogFenced | SharedLogRolledBack | SharedLogUnavailable>
   ): Effect.Effect<A, LogWriteFailure> {
-    // A failed append may have committed. A new append with the same number would be mistaken for its retry.
+    // A failed append may have committed. The next append would reuse its number and be taken for a retry.
     return Effect.suspend(() =>
       Deferred.isDoneUnsafe(this.failure)
         ? Deferred.await(this.failure)
@@ -176,7 +176,7 @@ export class LedLog {
     )
   }
 
-  /** Waits for the next periodic read of the head. Returns false if it matches this process's view. */
+  /** Waits for the next periodic read of the head. Returns false if the head is as this process expects. */
   readonly needsCheck: Effect.Effect<boolean, LogWriteFailure> = Effect.suspend(() => {
     const { nextHead } = this.shared
     if (nextHead === undefined) return Effect.as(Effect.sleep(idleMillis), true)
@@ -192,7 +192,7 @@ export class LedLog {
     return this.asLeader(
       "check the lead",
       Effect.catchTag(this.shared.confirm(own, this.last), "SharedLogFenced", (failure) =>
-        // This process may have fenced itself by moving to a later term. In that case, confirm again.
+        // This process may have fenced itself by moving to a later term. If so, confirm the new term.
         own === this.own && failure.leader !== own.leader
           ? Effect.fail(failure)
           : this.oneAtATime(Effect.suspend(() => this.shared.confirm(this.own, this.last)))
@@ -213,7 +213,7 @@ export class LedLog {
       return record && this.adaptToOpening(name, Buffer.from(record))
     },
     commit: (changes) => this.oneAtATime(Effect.suspend(() => this.commit(changes))),
-    // The log cannot control what the database keeps of deleted rows, so a scrub only writes its record.
+    // Sealog cannot erase deleted rows from the database's files, so a scrub only writes its record.
     writeAnew: (recordOf) =>
       Effect.suspend(() => {
         const record = { name: "writtenAnew", record: recordOf() } as const
@@ -222,8 +222,8 @@ export class LedLog {
   }
 
   /**
-   * Adapts a stored record to this opening. The hard state makes the core campaign for exactly the term of
-   * the lead, and the snapshot pointer gets the generation of the local state.
+   * Adapts a stored record to this opening. The hard state is changed so that the core campaigns for exactly
+   * the lead's term. The snapshot pointer is changed to name the generation of the local state.
    */
   private adaptToOpening(name: RecordName, record: Buffer): Buffer {
     const { generation, groupId } = this.options
@@ -310,7 +310,7 @@ export class LedLog {
     })
   }
 
-  /** Everything in the database is committed, so a hard state with only a new commit index is not written. */
+  /** A new commit index alone need not be written, because every entry in the database is committed. */
   private changesTermOrVote(record: Buffer): boolean {
     const storedRecord = this.records.get("hardState")
     if (storedRecord === undefined) return true
@@ -327,8 +327,8 @@ export class LedLog {
 }
 
 /**
- * Whether a record can wait for the next commit. These records matter only once the node writes something
- * else, and that commit includes them. Deferring them saves commits when the log is opened.
+ * Whether writing this record can wait for the next commit. These records matter only after the node writes
+ * something else, so they are sent with that write. This saves commits when the log is opened.
  */
 const isDeferred = (name: RecordName): boolean => name === "local" || name === "formatVersion"
 
@@ -336,8 +336,8 @@ const bytesOf = (entryRecords: ReadonlyArray<{ readonly record: Buffer }>): numb
   entryRecords.reduce((bytes, { record }) => bytes + record.length, 0)
 
 /**
- * Splits a write into batches that each fit in one commit. The records go with the first batch. That is
- * safe: a term stored without all its entries looks like a leader that proposed fewer entries.
+ * Splits a write into batches that each fit in one commit. The records go with the first batch. Losing the
+ * later batches is safe, because the log then looks as if the leader had proposed fewer entries.
  */
 function batchesOf({ entries, records }: LogChanges): ReadonlyArray<LogChanges["entries"]> {
   const bytesMax = Limits.sharedCommitBytesMax - bytesOf(records)
@@ -357,8 +357,8 @@ function batchesOf({ entries, records }: LogChanges): ReadonlyArray<LogChanges["
 const copyOf = (bytes: Buffer | undefined): Buffer | undefined => bytes && Buffer.from(bytes)
 
 /**
- * Takes over a log as the target of a move, and empties it to begin after `after`. No process can open the
- * log until the move is finished. An unfinished move can be restarted any number of times.
+ * Takes over a log as the target of a move. The log is emptied, and starts at the entry after `after`.
+ * No process can open the log until the move is finished. An unfinished move can always be restarted.
  */
 export const beginAfter = Effect.fnUntraced(function* (options: Options, after: Position.Position) {
   const shared = yield* SharedLog
@@ -375,7 +375,7 @@ export const open = Effect.fnUntraced(function* (options: Options) {
   const records = yield* patiently(shared, shared.records)
   const log = new LedLog(options, { shared, own, last: head.last, entries, records })
   if ((records.get(moving)?.length ?? 0) === 0) return log
-  // The mover copied everything before its directory gave up the log, so that directory may finish the move.
+  // The source directory may finish the move, because it gave up its log only after everything was copied.
   if (!options.isOfDirectory(records.get("local")))
     return yield* new SharedLogMoving({ leader: own.leader })
   yield* log.finish

@@ -1,9 +1,10 @@
 /**
  * Moves the log of a running node from its directory to a database, between two entries (SPEC §25).
  *
- * The log is copied while the node keeps running, and the remainder is copied between two rounds of the
- * engine. The directory then durably gives up its log. Only after that may other processes open the log in
- * the database, so the two copies never both accept writes. Proof: `test/layers/node/MovableNode.test.ts`.
+ * Most of the log is copied while the node keeps running. The rest is copied between two rounds of the
+ * engine. The directory is then durably marked as moved. Other processes can open the log in the database
+ * only after that, so the two copies never both accept writes.
+ * Proof: `test/layers/node/MovableNode.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -43,11 +44,11 @@ interface Options {
 
 /** The number of entries copied per commit while the node keeps running. */
 const portionCount = 500
-/** Once at most this many entries remain, writes pause while they are copied. */
+/** When no more than this many entries remain, writes are paused and the rest is copied. */
 const restCount = 100
 /** If compaction removes entries before they are copied, the move restarts, up to this many times. */
 const attemptsMax = 10
-/** The longest pause of writes. If the final copy takes longer, the log stays in the directory. */
+/** The maximum time for which writes are paused. If the final copy takes longer, the move fails. */
 const restMillisMax = 5_000
 
 const recordNames: ReadonlyArray<RecordName> = [
@@ -79,7 +80,7 @@ const copy = (source: LogTables, log: LedLog.LedLog, through: LogIndex) =>
     }
   })
 
-/** Copies the remaining entries and the small records. Runs between two rounds and between two commits. */
+/** Copies the remaining entries and the small records. Runs while the engine and all commits are paused. */
 const copyRest = Effect.fnUntraced(function* (
   source: LogTables,
   log: LedLog.LedLog,
@@ -101,7 +102,7 @@ const movedFormatChanges = (groupId: GroupId) =>
     }
   ])
 
-/** With the option `sealing`, the entries before the cutover reach the database only in the snapshot. */
+/** If `sealing` is set, compacts away the entries before the cutover, so that no plaintext is copied. */
 const dropPlaintext = Effect.gen(function* () {
   const { accepted, mode } = yield* SharedSealing
   if (mode === undefined) return

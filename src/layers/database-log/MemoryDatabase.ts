@@ -1,9 +1,10 @@
 /**
  * The in-memory database behind `SharedLogMemory`, with fault injection for tests.
  *
- * It outlives the layers that use it, so the processes of one test can share it. A test can lose a write or
- * its response (`nextWriteFault`), cause an outage (`fallSilent`, `answerAgain`), and roll the database back
- * (`moment`, `returnTo`), as a restore or a lagging standby would. The other methods are for the layer.
+ * The database outlives the layers that use it, so the processes of one test can share the database. A test
+ * can lose a write or its response (`nextWriteFault`), or cause an outage (`fallSilent`, `answerAgain`).
+ * A test can also simulate a restore or a lagging standby (`moment`, `returnTo`). The other methods are for
+ * `SharedLogMemory`.
  * The database is deterministic: it uses neither time nor randomness.
  * Proof: `test/layers/database-log/SharedLogMemory.test.ts`.
  */
@@ -57,14 +58,14 @@ export class StoredEntries {
   }
 
   with(entries: ReadonlyArray<Entry>): StoredEntries {
-    // After a rollback, the shared list continues with other entries, so this view needs its own copy.
+    // After a rollback, the shared list has extra entries at its end, so this view needs its own copy.
     const isOwn = this.until === this.list.length
     const list = isOwn ? this.list : this.list.slice(this.from, this.until)
     for (const entry of entries) list.push(entry)
     return new StoredEntries(list, isOwn ? this.from : 0)
   }
 
-  /** Returns the view after `index`. Copies the list once more than half of it is trimmed, to free memory. */
+  /** Returns the entries after `index`. To free memory, copies the list once more than half is trimmed. */
   after(index: LogIndex): StoredEntries {
     const first = this.list[this.from]
     if (first === undefined || index < first.index) return this
@@ -90,7 +91,7 @@ export class MemoryDatabase {
   private logs = new Map<string, StoredLog>()
   private waiting: Array<() => void> = []
   private isSilent = false
-  /** Increases whenever a reader may find something new. */
+  /** A counter that increases whenever a reader might find something new. */
   private changes = 0
   /** Makes the next write fail, either after it commits (`answerLost`) or before (`writeLost`). */
   nextWriteFault: "answerLost" | "writeLost" | undefined = undefined
@@ -114,7 +115,7 @@ export class MemoryDatabase {
     this.changed()
   }
 
-  /** Throws during an outage. */
+  /** Returns the state of a log. Throws during a simulated outage. */
   read(log: string): StoredLog {
     if (this.isSilent) throw new Error("the database is silent")
     return this.logs.get(log) ?? newLog

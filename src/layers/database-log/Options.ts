@@ -16,28 +16,28 @@ export interface Options {
   readonly log: string
   /** The prefix of the table names. Default: "sealog". */
   readonly tablePrefix?: string | undefined
-  /** How long one statement may take, and how long it may wait for a connection. Default: 5 seconds. */
+  /** The time limit for one statement, and separately for getting a connection. Default: 5 seconds. */
   readonly answerWithin?: Duration.Input | undefined
   /**
-   * How long an unanswered statement is retried. Default: 5 minutes. A node stops after this time, but not
-   * before one minute.
+   * How long an unanswered statement is retried. Default: 5 minutes. A node stops when this time has passed,
+   * but a node always waits at least one minute.
    */
   readonly patience?: Duration.Input | undefined
   /**
-   * The size of the pool that the logs of one `SqlClient` share, separate from the application's pool.
-   * Default: 4. With 0, each statement borrows one of the application's connections.
+   * The size of the connection pool for logs. All logs of one `SqlClient` share this pool, which is separate
+   * from the application's pool. Default: 4. With 0, statements use the application's connections.
    */
   readonly connections?: number | undefined
   /**
-   * How often `follow` polls: after `min`, doubling up to `max` while it finds nothing. Default: 20
-   * milliseconds and 1 second.
+   * How often `follow` polls. The interval starts at `min`, and doubles up to `max` while no entries arrive.
+   * Default: 20 milliseconds and 1 second.
    */
   readonly lookAgain?: { readonly min: Duration.Input; readonly max: Duration.Input } | undefined
 }
 
 const connectionsMax = 1_000
 
-/** Unknown options only cause a warning, because a program may pass an object with its own options too. */
+/** Validates the options. An unknown option only causes a warning, because it may be the program's own. */
 export const check = Effect.fnUntraced(function* ({
   answerWithin = "5 seconds",
   connections = 4,

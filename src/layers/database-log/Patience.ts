@@ -1,5 +1,5 @@
 /**
- * How long a node waits for its `SharedLog`: minutes while it runs, and one second once it closes (SPEC §25).
+ * Limits the wait for a `SharedLog` call: minutes for a running node, one second at shutdown (SPEC §25).
  *
  * Proof: `test/layers/database-log/Patience.test.ts`.
  */

@@ -1,8 +1,9 @@
 /**
  * The connections that all logs of one `SqlClient` share (SPEC §25).
  *
- * An application's transactions may hold its whole pool while they wait for a write to a log. So the logs
- * open a second pool with the same configuration. Proof: `test/layers/database-log/Cost.test.ts`.
+ * The logs open their own pool, with the application's configuration. Sharing the application's pool could
+ * deadlock, because its transactions may hold every connection while they wait for a log write.
+ * Proof: `test/layers/database-log/Cost.test.ts`.
  */
 import type { PgClient, PgPoolConfig } from "@effect/sql-pg/PgClient"
 import * as Effect from "effect/Effect"
@@ -19,7 +20,7 @@ export type Problem = "outage" | "driver" | "privilege"
 export interface Pool {
   /** An exclusive connection, outside of any transaction that the caller has open. */
   readonly reserve: SqlClient["reserve"]
-  /** Error text that explains why no connection may be available, and what to do. */
+  /** The advice to add to an error when no connection is available. */
   readonly shortage: string
   /** Problems that have been logged, so that a thousand logs on one pool report each problem only once. */
   readonly loggedProblems: Set<Problem>
@@ -34,7 +35,7 @@ interface Usage {
 /** The open pools, by client and pool size. */
 const usages = new WeakMap<SqlClient, Map<number, Usage>>()
 
-/** How long to wait for the pool to close. With an unresponsive server, it finishes in the background. */
+/** How long to wait for the pool to close. If the server is slow, closing continues in the background. */
 const closeMillisMax = 250
 
 /** The pool stays open until the scope of its last log closes. */
@@ -69,7 +70,7 @@ const open = Effect.fnUntraced(function* (
   const config: PgPoolConfig = client.config
   // Version 4.0 of the driver has no `poolStats`.
   const { max } = yield* client.poolStats ?? Effect.succeed({ max: config.maxConnections ?? 1 })
-  // A single connection may have state that a new one would lack, such as the schema of the tables.
+  // A lone connection may have session state, such as the schema to use, that a new connection would lack.
   if (max === 1) return borrow(client)
   const driver = yield* Effect.promise(() =>
     import("@effect/sql-pg/PgClient").catch(() => undefined)
@@ -81,7 +82,7 @@ const open = Effect.fnUntraced(function* (
       minConnections: 0,
       maxConnections: size,
       multiplex: false,
-      // An old primary still answers plain reads. A new connection follows the address to its successor.
+      // Reconnect regularly to reach the new primary after a failover. The old primary still answers reads.
       connectionTTL: config.connectionTTL ?? "1 minute"
     })
     .pipe(Effect.provide(Reactivity.layer), Effect.orDie)

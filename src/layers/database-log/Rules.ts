@@ -2,8 +2,8 @@
  * The rules that all layers of `SharedLog` share: which appends are valid, and when a call is refused
  * (SPEC §25).
  *
- * They are pure functions of the database's current head, so the layers cannot disagree. They never accept a
- * process that has lost the lead, or a reader that has seen a different history.
+ * The rules are pure functions of the database's current head, so the layers cannot disagree. The rules
+ * never accept a process that has lost the lead, or a reader that has seen a different history.
  * Proof: `test/contracts/SharedLog.ts`.
  */
 
@@ -76,7 +76,7 @@ export interface Found {
   readonly termThere: Term | undefined
 }
 
-/** Whether the database has lost the entry `seen`. This cannot be detected below the trimmed position. */
+/** Whether the database has lost the entry `seen`. A loss among trimmed entries cannot be detected. */
 function isGone({ head, termThere }: Found, seen: Position.Position): boolean {
   if (seen.index > head.last.index) return true
   if (seen.index < head.trimmed.index) return false
@@ -101,7 +101,7 @@ export function refusalToReader(
 export const fenced = (log: string, { lead }: Head): SharedLogFenced =>
   new SharedLogFenced({ log, leader: lead.leader, term: lead.term })
 
-/** Returns the error for a leader that has seen the entry `seen`, or `undefined` if it may still write. */
+/** Returns an error if the leader has been fenced, or if the database has lost the entry `seen`. */
 export function refusalToLeader(
   log: string,
   current: Found,

@@ -1,8 +1,9 @@
 /**
- * Confirms the lead with the database, once for all waiting readers. It also watches an idle log, so that a
- * replaced process stops without a request.
+ * Confirms the lead with the database, using one query for all waiting readers. An idle log is checked
+ * periodically too, so that a replaced process stops even if it gets no requests.
  *
- * A reader accepts only a confirmation that began after its request, and never a plain read of the head.
+ * A reader accepts only a confirmation that began after the reader's request. A plain read of the head does
+ * not count as a confirmation.
  * Proof: `test/layers/node/SharedNode.test.ts`, `test/layers/database-log/Patience.test.ts`.
  */
 import * as Deferred from "effect/Deferred"
@@ -24,7 +25,7 @@ export const make = Effect.fnUntraced(function* (log: LedLog) {
     yield* log.check
     yield* Deferred.succeed(current, undefined)
   })
-  /** Rejects the waiting readers and all later ones. */
+  /** Rejects the waiting readers and all future readers. */
   const stop = (reason: string) =>
     Effect.forEach([current, next], (round) => Deferred.fail(round, new NodeStopped({ reason })))
   const confirmed = Effect.suspend(() => {

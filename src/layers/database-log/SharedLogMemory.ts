@@ -1,7 +1,7 @@
 /**
  * An in-memory `SharedLog` for tests, including the tests of programs that embed Sealog.
  *
- * It never retries. An unanswered call fails at once, and the caller must retry it.
+ * This layer never retries. A call that hits an injected fault fails at once, and the caller must retry.
  * Proof: `test/layers/database-log/SharedLogMemory.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -45,7 +45,7 @@ type Log = SharedLog["Service"]
 export const layer = (options: Options): Layer.Layer<SharedLog> =>
   Layer.fresh(Layer.sync(SharedLog, () => SharedLog.of(make(options))))
 
-/** The most entries in a page, however small they are. */
+/** The maximum number of entries in a page. */
 const pageEntriesMax = 1_000
 
 function make({ database, log }: Options): Log {
@@ -120,7 +120,7 @@ function makeOperations(database: MemoryDatabase, log: string) {
       (cause) => new SharedLogUnavailable({ log, operation, cause })
     )
   const readLog = (operation: string) => attempt(operation, () => database.read(log))
-  /** Applies `change` to the log. It returns the new state, the same state for no change, or an error. */
+  /** Commits the state that `change` returns. `change` can also return the unchanged state, or an error. */
   const commit = <E extends SharedLogFenced | SharedLogInUse | SharedLogRolledBack>(
     operation: string,
     change: (stored: StoredLog) => StoredLog | E
@@ -177,7 +177,7 @@ function applyAppend(log: string, stored: StoredLog, append: Append, last: Posit
   }
 }
 
-/** Returns `newState` if `lead` still leads and the entry `seen` still exists, and otherwise the refusal. */
+/** Returns `newState`, or an error if the leader has been fenced or the entry `seen` is lost. */
 function checkLeader(
   log: string,
   stored: StoredLog,
@@ -201,7 +201,7 @@ function applyTrim(stored: StoredLog, through: number): StoredLog {
   return { ...stored, head, entries: stored.entries.after(index) }
 }
 
-/** Streams a snapshot. Like a real database, it checks for each piece that the snapshot still exists. */
+/** Streams a snapshot. As with a real database, the stream fails if the snapshot is replaced midway. */
 const bytesOf = <E>(
   log: string,
   readLog: Effect.Effect<StoredLog, E>,

@@ -30,8 +30,8 @@ import * as Statements from "./Statements.ts"
 export type { Options }
 
 /**
- * Creates any missing tables. Statements never join a transaction of the application. An invalid option is a
- * defect: a `SettingRefused` that names the option.
+ * Building this layer creates any missing tables. Statements never join a transaction of the application.
+ * An invalid option causes a `SettingRefused` defect that names the option.
  */
 export const layer = (
   options: Options
@@ -40,7 +40,7 @@ export const layer = (
 
 type Log = SharedLog["Service"]
 
-/** A short `patience` makes single calls fail early, but does not stop a node. */
+/** A node waits at least this long for the database, even if the option `patience` is shorter. */
 const nodePatienceMillisMin = 60_000
 
 const make = Effect.fnUntraced(function* (options: Options) {
@@ -154,7 +154,7 @@ const makeRead =
       return { head: storedLog.head, entries: Rows.entriesOf(rows, after.index) }
     })
 
-/** Concurrent attempts to create a table can fail, but one process makes progress each time. */
+/** How long to retry creating the tables, which can fail while another process creates them too. */
 const contentionMillisMax = 10_000
 
 /** Creates missing tables, and rejects tables from a later release. Processes may do this concurrently. */
@@ -164,7 +164,7 @@ const prepareTables = Effect.fnUntraced(function* (
   { patienceMillis, prefix }: { readonly patienceMillis: number; readonly prefix: string }
 ): Effect.fn.Return<void, SharedLogFormatUnknown | SharedLogUnavailable> {
   const read = Effect.map(ask("read the format", statements.format), ([row]) => row?.format)
-  // A role that may not create tables can still use existing ones.
+  // Look before creating, so that a role without the CREATE privilege can use existing tables.
   const tables = yield* ask("find the tables", statements.findFormat)
   const storedFormat = tables.length > 0 ? yield* read : undefined
   if (storedFormat === undefined) {

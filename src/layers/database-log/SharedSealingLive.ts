@@ -17,7 +17,7 @@ import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { Sidecar } from "../../services/engine/Sidecar.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 
-/** A log that is founded sealed starts with its voter, keys, storage envelope and marker: no user data. */
+/** A log founded as sealed starts with four entries without user data: voter, keys, envelope and marker. */
 const foundingEntryCount = 4
 
 const make = Effect.fnUntraced(function* (mode: Mode | undefined) {
@@ -35,24 +35,24 @@ const make = Effect.fnUntraced(function* (mode: Mode | undefined) {
   })
 })
 
-/** Checks the option. Built before the log is opened, so that a mistake fences no running process. */
+/** Checks the option before the log is opened, so that a bad option does not fence a running process. */
 export const layer = (mode: Mode | undefined) => Layer.effect(SharedSealing, make(mode))
 
-/** Replaces all applied entries, and the snapshot before them, with a new snapshot. */
+/** Replaces the old snapshot and all applied entries with a new snapshot. */
 const compactAll = Effect.gen(function* () {
   const { index } = (yield* AppliedState).position
   yield* (yield* StateStore).flush
   yield* (yield* LogCompaction).forget(index)
 })
 
-/** Runs after the replay, and before the program gets the node. */
+/** Rejects or converts plaintext. Runs after the replay, and before the program gets the node. */
 export const guard = Layer.effectDiscard(
   Effect.gen(function* () {
     const { accepted, mode, stored } = yield* SharedSealing
     if (mode === undefined) return
     const bug = yield* PlantedBug
     const engine = yield* RaftEngine
-    // A replay that halted, as with a wrong KEK, may not have reached the cutover.
+    // If the replay halted, for example on a wrong KEK, report that error instead of a missing cutover.
     if (engine.halted() !== undefined) return yield* engine.stopped
     const cutover = (yield* Sidecar).state().raftEnvelopeCutoverIndex
     if (cutover === 0 && bug !== "acceptsPlaintextLog") {

@@ -1,8 +1,8 @@
 /**
- * Makes a change of the KEKs wait for the snapshot that contains it (SPEC §25).
+ * Delays the answer to a KEK change until a snapshot with that change is saved (SPEC §25).
  *
- * The next process starts without state, and replays the log with a single KEK. So the log must never need
- * the old KEK at its start and the new KEK at its end. Proof: `test/layers/node/SharedMistakes.test.ts`.
+ * The next process starts without state, and replays the log with a single KEK. So the stored log must never
+ * need both the old KEK and the new KEK. Proof: `test/layers/node/SharedMistakes.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -30,7 +30,7 @@ const make = Effect.gen(function* () {
     orElse: () => Effect.fail(new ProposalTimedOut({ timeoutMillis }))
   })
   const oneAtATime = Semaphore.makeUnsafe(1).withPermits(1)
-  /** Also waits for a snapshot before the call, because the previous change may have timed out. */
+  /** Waits for a snapshot both before and after the call, because the previous change may have timed out. */
   const change = <A, E>(call: Effect.Effect<A, E>) =>
     oneAtATime(Effect.andThen(awaitSnapshot, Effect.tap(call, awaitSnapshot)))
   return EncryptionAdmin.of({
@@ -40,5 +40,5 @@ const make = Effect.gen(function* () {
   })
 })
 
-/** Wraps the `EncryptionAdmin` that it requires. */
+/** Wraps an existing `EncryptionAdmin`. */
 export const layer = Layer.effect(EncryptionAdmin, make)

@@ -1,8 +1,8 @@
 /**
  * Encodes snapshots for a database, either as the plaintext stream or as a sealed file (SPEC §16, §25).
  *
- * A sealed file has its own key, so retiring a DEK never affects it. The file always opens with the KEKs of
- * the state that it contains. Proof: `test/layers/node/SharedSealing.test.ts`.
+ * A sealed file has its own key, so retiring a DEK never affects the file. The KEKs that open the saved
+ * state always open the file too. Proof: `test/layers/node/SharedSealing.test.ts`.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -22,7 +22,7 @@ import * as SnapshotSource from "../engine/SnapshotSource.ts"
 
 export type Needs = Keystore | SharedSealing | StateStore
 
-/** Takes a snapshot of the durable state. Once one is sealed, later ones are too, even without the option. */
+/** Takes a snapshot of the durable state. Sealed if `sealing` is set or the stored snapshot is sealed. */
 export const take = Effect.fnUntraced(function* (groupId: GroupId) {
   const { accepted, mode, stored } = yield* SharedSealing
   const bug = yield* PlantedBug
@@ -41,7 +41,7 @@ export const take = Effect.fnUntraced(function* (groupId: GroupId) {
 const seal = Effect.fnUntraced(function* (source: SnapshotSource.SnapshotSource) {
   const { clusterId, keys } = source.sidecar
   const wrappedDek = (yield* PlantedBug) === "ignoresSlots" ? undefined : keys[0]?.wrapped
-  // A sealed log does not open without a KEK.
+  // This cannot fail for lack of a KEK, because a sealed log does not open without a KEK.
   const { key, wrapped } = yield* Effect.orDie((yield* Keystore).drawFileKey(clusterId, wrappedDek))
   const head: SnapshotFile.Head = {
     level: source.level,
@@ -77,7 +77,7 @@ export const isFile = <E>(bytes: Stream.Stream<Uint8Array, E>): Effect.Effect<bo
     )
   })
 
-/** Decrypts a sealed file, and fails for any other bytes. Run it before the keystore holds DEKs. */
+/** Decrypts a sealed file, and fails for any other bytes. Call this before the keystore holds any DEKs. */
 export const unseal = Effect.fnUntraced(function* <E>(bytes: Stream.Stream<Uint8Array, E>) {
   const keystore = yield* Keystore
   const bug = yield* PlantedBug

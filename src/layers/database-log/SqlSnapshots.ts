@@ -1,8 +1,8 @@
 /**
  * Saves and reads the snapshots of `SharedLogSql`, and trims the entries that they cover (SPEC §25).
  *
- * A snapshot is written in pieces under its own id, and one statement activates it once all pieces are
- * stored. The next save removes the pieces of snapshots that were never activated.
+ * A snapshot is written in pieces under its own id. When all pieces are stored, one statement activates the
+ * snapshot. The next save removes the pieces of snapshots that were never activated.
  */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"

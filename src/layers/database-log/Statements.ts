@@ -2,8 +2,8 @@
  * The PostgreSQL statements of `SharedLogSql` (SPEC §25).
  *
  * Every write is a single statement, so it takes one commit and one round trip, and no lock is held between
- * statements. Each decisive write is a conditional update of the log's row. The database therefore
- * serializes these writes, and checks the conditions again for a write that had to wait.
+ * statements. Each write that changes the log's head is a conditional update of the log's row. The database
+ * therefore serializes these writes. If a write had to wait, the database checks its conditions again.
  * Proof: `test/layers/database-log/SharedLogSql.test.ts`, which removes each condition in turn.
  */
 
@@ -12,9 +12,9 @@ import { moving } from "../../services/database-log/SharedLog.ts"
 /** The newest table format that this release supports. */
 export const format = 1
 
-/** The most entries that one statement reads or trims, however small they are. */
+/** The maximum number of entries that one statement reads or trims. */
 export const entriesAtOnce = 1_000
-/** The most snapshot pieces that one commit removes. */
+/** The maximum number of snapshot pieces that one commit removes. */
 export const piecesAtOnce = 64
 
 const headColumns = `head.term, head.leader, head.commits, head.last_term, head.last_index,
@@ -24,10 +24,10 @@ const headColumns = `head.term, head.leader, head.commits, head.last_term, head.
 /** The fencing condition on a log's row. $1 is the log's name, $2 the term, and $3 the leader. */
 const isLed = "head.name = $1 AND head.term = $2 AND head.leader = $3"
 
-/** A role or a session may suppress warnings. This setting lasts until the commit has ended. */
+/** Turns warnings on until the end of the commit, because a role or a session may have turned them off. */
 const showWarnings = "set_config('client_min_messages', 'warning', true)"
 
-/** Whether the statement's result is valid only once the synchronous standby has its commit. */
+/** Whether the statement's result is valid only after the synchronous standby has received the commit. */
 export const needsStandby = (statement: string): boolean => statement.includes(showWarnings)
 
 export type Statements = ReturnType<typeof make>
@@ -56,7 +56,7 @@ export function make(prefix: string) {
         PRIMARY KEY (log, snapshot, number))`,
       `CREATE TABLE IF NOT EXISTS ${formats} (id int8 PRIMARY KEY, format int8 NOT NULL)`
     ],
-    /** Skips compression, which is useless on sealed bytes, and leaves room to update a row in its page. */
+    /** Turns off compression, which is useless on sealed bytes, and leaves free space for row updates. */
     tune: [
       `ALTER TABLE ${entry} ALTER COLUMN body SET STORAGE EXTERNAL`,
       `ALTER TABLE ${piece} ALTER COLUMN body SET STORAGE EXTERNAL`,
@@ -81,8 +81,9 @@ export function make(prefix: string) {
       RETURNING ${headColumns}, ${showWarnings}`,
 
     /**
-     * $4 is the append's number within the lead. $5, $6 are the last entry before it, and $7, $8 after it.
-     * $9 to $12 are the entries by column, and $13, $14 the records. Returns no row if nothing was written.
+     * $4 is the append's sequence number. $5 and $6 are the term and index of the last entry before the
+     * append, and $7 and $8 are those after the append. $9 to $12 are the columns of the entries. $13 and $14
+     * are the names and bodies of the records. Returns no row if nothing was written.
      */
     append: `WITH written AS (
         UPDATE ${log} AS head SET commits = $4::int8, last_term = $7::int8, last_index = $8::int8
@@ -104,8 +105,8 @@ export function make(prefix: string) {
 
     /**
      * Returns the head, and the term of the entry at index $2. The row lock is written to the WAL, so the
-     * commit waits until the standby has it and everything before it. An old primary would still answer a
-     * plain read. An update would leave a dead row version, and a shared lock would leave a multixact.
+     * commit waits until the standby has caught up. Three alternatives were rejected. A plain read would
+     * succeed on a replaced primary. An update would leave a dead row. A shared lock would leave a multixact.
      */
     confirm: `WITH head AS (
         SELECT head.name, ${headColumns} FROM ${log} AS head WHERE head.name = $1 FOR NO KEY UPDATE
@@ -114,8 +115,8 @@ export function make(prefix: string) {
       FROM head LEFT JOIN ${entry} AS there ON there.log = head.name AND there."index" = $2`,
 
     /**
-     * Returns the entries after index $2, up to $3 bytes, and the term at $2; one row if there are none. The
-     * query bounds the index instead of using LIMIT, for which the planner might sort all later entries.
+     * Returns the term at index $2, and up to $3 bytes of the entries after $2. If there are no entries, one
+     * row is still returned. The query bounds the index, because LIMIT might sort all later entries.
      */
     read: `SELECT ${headColumns}, there.term AS term_there,
         page."index", page.term AS entry_term, page.kind, page.body
@@ -132,7 +133,7 @@ export function make(prefix: string) {
 
     records: `SELECT name, body FROM ${record} WHERE log = $1`,
 
-    /** The log begins after position $4, $5. $6 is the `moving` record. Returns no row if it is refused. */
+    /** Empties the log to start after term $4, index $5. $6 is the `moving` record. No row if refused. */
     begin: `WITH emptied AS (
         UPDATE ${log} AS head SET commits = 0,
           last_term = $4, last_index = $5, trimmed_term = $4, trimmed_index = $5,
@@ -158,7 +159,7 @@ export function make(prefix: string) {
       ON CONFLICT (log, snapshot, number) DO UPDATE SET body = excluded.body
       RETURNING piece.number`,
 
-    /** Activates snapshot $4, with last entry $5, $6 and $7 pieces. Returns no row if it is refused. */
+    /** Activates snapshot $4, which ends at term $5, index $6 and has $7 pieces. No row if refused. */
     countSnapshot: `UPDATE ${log} AS head SET
         snapshot = $4, snapshot_term = $5, snapshot_index = $6, snapshot_pieces = $7
       WHERE ${isLed} AND head.snapshot_index < $6 AND head.last_index >= $6

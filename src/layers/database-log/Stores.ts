@@ -1,8 +1,8 @@
 /**
  * Combines a log in a database with a state on this machine (SPEC §25).
  *
- * A state from an earlier opening is reused if the log still has every later entry. Otherwise the state is
- * restored from the newest snapshot. So a node never misses trimmed entries, and never continues from entries
+ * A state from an earlier opening is reused if the log still has every later entry. If not, the state is
+ * restored from the newest snapshot. So a node never misses trimmed entries, and never builds on entries
  * that the database has lost. Proof: `test/layers/node/SharedNode.test.ts`.
  */
 import * as Context from "effect/Context"
@@ -31,7 +31,7 @@ import { patiently } from "./Patience.ts"
 import * as SharedLeadLive from "./SharedLeadLive.ts"
 import * as SharedSnapshot from "./Snapshot.ts"
 
-/** Returns the newest snapshot, and records what the database holds. The restore uses this same snapshot. */
+/** Fills in `SharedSealing.stored`, and returns the snapshot that was checked so that a restore uses it. */
 const inspect = Effect.fnUntraced(function* (log: LedLog.LedLog) {
   const shared = yield* SharedLog
   const { mode, stored } = yield* SharedSealing
@@ -63,7 +63,7 @@ const restoreState = Effect.fnUntraced(function* <E>(
   yield* SnapshotInstall.install(stagedState)
 })
 
-/** Checks that the database still has the state's last entry. Restores the snapshot if the log is trimmed. */
+/** Checks that the database has the state's last entry. If that entry was trimmed, restores the snapshot. */
 const reconcileState = Effect.fnUntraced(function* (groupId: GroupId, log: LedLog.LedLog) {
   const snapshot = yield* inspect(log)
   const { durable } = yield* StateStore
@@ -87,7 +87,7 @@ const makeIsOfDirectory = (groupId: GroupId, local: RaftLogStore["Service"]) =>
 const open = Effect.fnUntraced(function* (groupId: GroupId) {
   /** The local log has no entries. It only records which state generation is current. */
   const local = yield* RaftLogStore
-  // The directory has its own log, whose only state a snapshot from the database would overwrite.
+  // Refuse a directory with its own log, because a snapshot from the database would overwrite its state.
   if (local.format() !== movedFormat && (yield* attempt((yield* LocalStore).read)) !== undefined) {
     const expected =
       "a directory without a log of its own; choose an empty one, or open this one with MovableNode"
@@ -111,6 +111,6 @@ const open = Effect.fnUntraced(function* (groupId: GroupId) {
   )
 })
 
-/** Takes over the log when built. Requires the local stores, and replaces their log. */
+/** Takes over the log in the database. Requires the local stores, and replaces the local log store. */
 export const layer = ({ groupId }: { readonly groupId: GroupId }) =>
   Layer.effectContext(open(groupId))

@@ -1,7 +1,7 @@
 /**
- * Checks a directory that has its own log against the database to which that log may move (SPEC §25).
+ * Before a node uses the log in its directory, checks whether the database has that log too (SPEC §25).
  *
- * Such a node does not depend on the database yet, so it starts even if the database does not answer.
+ * The node does not depend on the database yet, so the node starts even if the database does not answer.
  * Proof: `test/layers/node/SharedMistakes.test.ts`.
  */
 import * as Effect from "effect/Effect"

@@ -2,8 +2,8 @@
  * Detects a commit whose wait for the synchronous standby was cancelled (SPEC §25).
  *
  * PostgreSQL reports such a commit as successful and only sends a warning. An ordinary role cannot query
- * the standby's position, and `@effect/sql-pg` discards warnings. So this module taps the driver's private
- * message handler, and trusts the tap only after a test message has arrived through it.
+ * the standby's position, and `@effect/sql-pg` discards warnings. So this module hooks into the driver's
+ * private message handler. The hook is trusted only after it has received a test message.
  * Proof: `test/layers/database-log/Standby.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -19,7 +19,7 @@ interface Session {
   dispatch?: (message: Message) => void
 }
 
-/** The counter of one connection. */
+/** The number of cancelled waits seen on one connection. */
 export interface Warnings {
   readonly cancelledWaits: number
 }
@@ -56,7 +56,7 @@ export function observe(
 function install(session: Session, dispatch: (message: Message) => void): Tap {
   const tap: Tap = { cancelledWaits: 0, isWorking: undefined }
   session.dispatch = (message) => {
-    // The text of a warning depends on the server's language; the name of its source function does not.
+    // Match the name of the PostgreSQL function, because the warning's text depends on the server's language.
     const routine = message?._tag === "NoticeResponse" ? message.fields?.routine : undefined
     if (routine !== undefined) tap.isWorking = true
     if (routine?.startsWith("SyncRep")) tap.cancelledWaits += 1

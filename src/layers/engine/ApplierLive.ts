@@ -3,7 +3,7 @@
  * (SPEC §11, §13, §17).
  *
  * The node must not open if it cannot unwrap a key, or if the state belongs to another cluster. The wrap
- * flag must match the state.
+ * flag must be set exactly when the state has passed the cutover.
  * Proof: `test/layers/admission/StartUpGuards.test.ts`.
  */
 import * as Effect from "effect/Effect"

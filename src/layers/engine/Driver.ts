@@ -1,9 +1,9 @@
 /**
  * The synchronous half of the engine: passes each input to the core, and answers the waiting callers.
  *
- * All work per entry, message and proposal happens here, without Effect. `Round` is the loop around it.
+ * All work per entry, message and proposal happens here, without Effect. `Round` calls the driver in a loop.
  * Every proposal must pass the append guard. A proposer gets its result only after its entry is applied.
- * No message from another member may make a step of the core throw.
+ * A message from another member must never make the core throw.
  * Proof: `test/layers/engine/RaftEngine.test.ts`, `test/simulation/Simulation.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -105,7 +105,7 @@ export class Driver {
     return { _tag: "Open", term: this.leadership.term }
   }
 
-  /** A waiting caller is recorded last, so that a step that throws leaves no trace of the input here. */
+  /** Handles one input. The caller is recorded last, so nothing is recorded if the core throws. */
   accept(input: Input): void {
     switch (input._tag) {
       case "Tick":
@@ -141,7 +141,7 @@ export class Driver {
     if (this.awaitingSealing.length > 0) this.releaseSealing()
   }
 
-  /** The entries of this Ready are durable: their proposers may send the next batch. */
+  /** Called when the entries of this Ready are durable. Their proposers can now send the next batch. */
   persisted(ready: Ready): void {
     this.guard.appended(ready.entries)
     const appended = this.appended
@@ -150,7 +150,7 @@ export class Driver {
     for (const { index, requestId } of ready.readStates) this.reads.confirmed(requestId, index)
   }
 
-  /** Answers for an applied entry. The state need not be durable yet, because the log is. */
+  /** Answers the proposer of an applied entry. The log is durable, so the state need not be durable yet. */
   answer(entry: Entry, outcome: AppliedOutcome): void {
     this.guard.applied(entry.index, { isCutOver: this.isCutOver() })
     if (entry.kind === "noop") this.leadership.noopApplied(entry.term)
@@ -170,7 +170,7 @@ export class Driver {
     return this.arrived.find(({ received }) => received.of.ceiling === index)?.received
   }
 
-  /** The snapshot has replaced the log and the state, so every earlier entry of the log is gone. */
+  /** Called after a snapshot has replaced the state and the whole log. */
   installed(index: LogIndex): void {
     this.guard.applied(index, { isCutOver: this.isCutOver() })
     this.guard.truncated(Position.after(index))
@@ -179,7 +179,7 @@ export class Driver {
     this.parts.telemetry.report({ _tag: "SnapshotInstalled", index })
   }
 
-  /** Ends a round: reports what changed, and answers the callers that waited for it. */
+  /** Ends a round: reports what changed, and answers the callers that waited for the round to end. */
   finished(): void {
     this.members.settle()
     this.observe()
@@ -191,7 +191,7 @@ export class Driver {
     for (const { resume } of arrived) resume(Effect.void)
   }
 
-  /** Returns the raft DEK that this leader should start to rotate now. Never during a cutover. */
+  /** Returns the raft DEK if this leader should rotate it now. No rotation starts during a cutover. */
   keyToRotate(): KeyId | undefined {
     const { applier, barrier } = this.parts
     if (!this.writer.isKeyWorn() || !this.writer.isRegistered) return undefined
@@ -201,7 +201,7 @@ export class Driver {
     return this.leadership.startsRotation(keyId) ? keyId : undefined
   }
 
-  /** Proposes the command that replaces the raft DEK. No caller waits; the rotation is logged at apply. */
+  /** Proposes a rotation of the raft DEK. No caller waits for it. The rotation is logged when applied. */
   rotate(body: Uint8Array): void {
     const { term } = this.leadership
     let isAnswered = false
@@ -220,7 +220,7 @@ export class Driver {
     const { appended, awaitingSealing } = this
     this.appended = []
     this.awaitingSealing = []
-    // Each proposer is notified once: by a rejection if its entry is not durable yet, otherwise by an event.
+    // Notify each proposer once. If its entry is durable, send an event. If not, reject the proposal.
     for (const { position } of appended) this.pending.forget(position)
     this.pending.stopped(reason)
     for (const { resume } of appended) resume(stopped)
@@ -231,7 +231,7 @@ export class Driver {
     this.arrived = []
   }
 
-  /** Fails an input that arrived after the stop, or that was not accepted before it. */
+  /** Fails an input with `NodeStopped`, because the engine stopped before it could accept the input. */
   refuse(input: Input): void {
     const stopped = Effect.fail(new NodeStopped({ reason: this.stopReason ?? "shut down" }))
     if ("resume" in input) input.resume(stopped)
@@ -244,7 +244,7 @@ export class Driver {
     this.leadership.tick()
   }
 
-  /** The core may accept or ignore the snapshot. The end of the round answers in both cases. */
+  /** Passes a snapshot to the core, which may ignore it. The caller is answered when the round ends. */
   private snapshotArrived(arrived: SnapshotArrived): void {
     if (this.parts.raft.problemOf(arrived.message) === undefined) {
       this.parts.raft.step(arrived.message)
@@ -296,14 +296,14 @@ export class Driver {
     return maySeal ? undefined : new LeaderNotReady({ awaits: "registration" })
   }
 
-  /** Returns why a request decided in `term` is refused. With `undefined`, any term will do. */
+  /** Returns why a request from `term` is refused. If `term` is `undefined`, the term is not checked. */
   private refusalIn(term: Term | undefined): Shut["reason"] | undefined {
     const intake = this.intake()
     if (intake._tag === "Shut") return intake.reason
     return term === undefined || intake.term === term ? undefined : this.leadership.notLeader()
   }
 
-  /** A leader that is handing over or was removed answers `NotLeader`: another node will lead soon. */
+  /** A leader that is handing over or was removed answers `NotLeader`, since another node will lead soon. */
   private refusalOf(rejected: Rejected): NotLeader | TooManyProposals {
     if (rejected._tag !== "UncommittedTooLarge") return this.leadership.notLeader()
     const { uncommittedBytes: pendingBytes } = rejected
@@ -326,7 +326,7 @@ export class Driver {
     resume(Effect.fail(new MembershipChangeRefused({ reason: appended.reason })))
   }
 
-  /** Registers another node as a writer. The caller is answered as for a membership change. */
+  /** Registers another node as a writer. Answers when the entry is applied or the term ends. */
   private registerWriter({ resume, term, writer }: RegisterWriter): void {
     const refusal = this.refusalIn(term)
     if (refusal !== undefined) return resume(Effect.fail(refusal))
@@ -360,7 +360,7 @@ export class Driver {
     }
     this.parts.barrier.enterTerm(term)
     if (endedTerm === undefined) return
-    // The node may have stepped down within the term. It never leads that term again.
+    // The node may have stepped down without a new term. Even so, the node never leads `endedTerm` again.
     this.parts.barrier.enterTerm(Position.nextTerm(endedTerm))
     this.pending.termLeft(endedTerm)
     const notLeader = Effect.fail(this.leadership.notLeader())
@@ -369,8 +369,8 @@ export class Driver {
   }
 
   /**
-   * A leader refuses its own reads until its noop is applied: before that, even a sole voter's commit index
-   * may be stale. Any other member asks the leader, which follows the same rule.
+   * A leader refuses reads until its noop is applied, because its commit index may be stale until then.
+   * That is true even for a sole voter. A follower asks the leader, which follows the same rule.
    */
   private askReadIndex(): void {
     const intake = this.intake()

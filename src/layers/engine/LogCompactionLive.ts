@@ -1,9 +1,9 @@
 /**
  * Compacts the log in a fiber of its own, so that it never delays the engine's loop (SPEC §16).
  *
- * The limit of a compaction comes from the durable state, not from the applied index: a crash can lose
- * applied entries that are not flushed yet. After a change of the KEKs, the log is compacted through that
- * change. Proof: `test/layers/engine/LogCompaction.test.ts`.
+ * Compaction stops at the last index in the durable state. The applied index would be unsafe, because a crash
+ * can lose applied entries that are not flushed yet. When the KEKs change, all entries up to that change are
+ * removed. Proof: `test/layers/engine/LogCompaction.test.ts`.
  */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -62,7 +62,7 @@ const make = Effect.fnUntraced(function* ({ before = Effect.void, groupId }: Opt
       return { through, cutover }
     })
 
-  /** Entries before this index hold DEKs that an old KEK opens. A joining node must not receive them. */
+  /** Entries before this index hold DEKs wrapped with an old KEK. A joining node must not receive them. */
   const rewrapped = (): LogIndex | undefined => {
     const { rewrappedIndex } = sidecar.state()
     return rewrappedIndex >= reader.firstIndex() ? rewrappedIndex : undefined
@@ -116,7 +116,7 @@ interface CompactionRequest {
   readonly done: Deferred.Deferred<void>
 }
 
-/** The tail that a requested compaction keeps, so that members that lag a little need no snapshot. */
+/** A requested compaction keeps this short tail, so that slightly lagging members need no snapshot. */
 const shortest: Compaction.CompactionLimits = {
   entriesMax: 0,
   bytesMax: 16 * Limits.mebibyte,

@@ -42,7 +42,7 @@ export interface Parts {
 
 export class RaftEngineMembers {
   private readonly parts: Parts
-  /** Whether the members changed in this round. `settle` acts on it. */
+  /** Whether the members changed in this round. If so, `settle` updates the peers. */
   private hasChanged = false
   private wasRemoved: boolean
 
@@ -52,8 +52,8 @@ export class RaftEngineMembers {
   }
 
   /**
-   * Whether this node was a member and no longer is. A joining node does not count as removed: the state
-   * that it has applied so far has not assigned its id yet.
+   * Whether this node was a member and no longer is. A joining node does not count as removed, because its
+   * id is not yet assigned in the state that it has applied.
    */
   get isRemoved(): boolean {
     const { applier, opening } = this.parts
@@ -84,14 +84,14 @@ export class RaftEngineMembers {
     })
   }
 
-  /** The member rows changed without a membership entry: a snapshot replaced them, or they gained pins. */
+  /** Called when a snapshot or a new level changes the member rows. A new level can add pins to the rows. */
   replaced(): void {
     this.hasChanged = true
   }
 
   /**
-   * Updates the peers at the end of the round, and no earlier. The round that removes a member must still
-   * send it the commit index, from which it learns of its removal.
+   * Updates the peers at the end of the round, and no earlier. A removed member must still receive this
+   * round's commit index, because that is how the member learns of its removal.
    */
   settle(): void {
     if (!this.hasChanged) return

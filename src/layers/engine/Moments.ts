@@ -1,8 +1,8 @@
 /**
- * Work that must not overlap with a log write or an apply. The engine's loop runs it between two rounds.
+ * Queues work that must not overlap with a log write or an apply. The engine runs the work between rounds.
  *
- * The work starts with the next tick at the latest. Its caller always learns how it ended. If the work
- * fails, no further round runs.
+ * The work starts by the next tick at the latest. The caller always receives the outcome. If the work fails,
+ * the engine stops.
  * Proof: `test/layers/engine/Moments.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -17,7 +17,7 @@ interface Moment {
 
 /** Mutable: one per engine. */
 export class Moments {
-  /** Wakes the engine's timer, which may be resting. */
+  /** Wakes the engine's timer, which may be paused. */
   onAsked: () => void = () => {}
   private waiting: ReadonlyArray<Moment> = []
   private stopped: NodeStopped | undefined = undefined
@@ -38,7 +38,7 @@ export class Moments {
     )
   }
 
-  /** The loop runs this. Work that fails stays in the list, so that `stop` answers its caller. */
+  /** Runs the queued work. Work that fails stays in the list, so that `stop` answers its caller. */
   get run(): Effect.Effect<void, EngineFailure> {
     return Effect.whileLoop({
       while: () => this.isAsked,

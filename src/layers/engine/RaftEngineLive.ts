@@ -161,7 +161,7 @@ const startLoop = Effect.fnUntraced(function* (
   return appliedBeyond
 })
 
-/** Hides the role of a stopped core, which keeps its last state and may still claim to lead. */
+/** Reports a stopped core as a follower. The core keeps its last state, and may still claim to lead. */
 const leaderless = (status: Status): Status => ({
   ...status,
   role: "Follower",
@@ -220,7 +220,7 @@ const makeProgress = Effect.map(Applier, (applier) => {
   return { appliedBeyond, notify }
 })
 
-/** Puts the messages of peers into the inbox, and drops those that do not fit. */
+/** Puts messages from peers into the inbox. Messages that do not fit are dropped. */
 const makeReceiver = (parts: {
   readonly driver: Driver
   readonly inbox: Queue.Queue<Input>
@@ -353,7 +353,7 @@ const findMarkers = Effect.fnUntraced(function* (
 })
 
 /**
- * Fails to build if the log is damaged. On release the loop is interrupted between two writes, and callers
- * that still wait get `NodeStopped`.
+ * Building this layer fails if the log is damaged. Releasing the layer interrupts the loop between two
+ * writes, and waiting callers get `NodeStopped`.
  */
 export const layer = Layer.effect(RaftEngine, make)

@@ -1,8 +1,8 @@
 /**
- * Passes the messages of peers to the core, and drops those that no correct member could have sent.
+ * Passes messages from peers to the core, and drops any message that no correct member could have sent.
  *
- * No message may make a step of the core throw. The memory of waiting messages is bounded, however much the
- * peers send. Proof: `test/domain/raft/Plausibility.test.ts`,
+ * A message must never make the core throw. Waiting messages use a bounded amount of memory, no matter how
+ * much the peers send. Proof: `test/domain/raft/Plausibility.test.ts`,
  * `test/layers/engine/RaftEngineCluster.test.ts`.
  */
 import { ReceivedMessages } from "../../domain/engine/ReceivedMessages.ts"
@@ -11,7 +11,7 @@ import type { Raft } from "../../domain/raft/Raft.ts"
 import type { NodeSettings } from "../../services/node/NodeConfig.ts"
 import type { Telemetry } from "../../services/telemetry/Telemetry.ts"
 
-/** The most log lines about implausible messages. Further problems are only counted. */
+/** The maximum number of log lines about implausible messages. Further problems are only counted. */
 const loggedProblemsMax = 64
 
 export interface Parts {

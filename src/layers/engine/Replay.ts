@@ -1,10 +1,10 @@
 /**
- * Signals when an opening has caught up with its own log (SPEC §8). Until then its phase, revision and
- * values are out of date.
+ * Signals when a starting node has caught up with its own log (SPEC §8). Until then the node's phase,
+ * revision and values are out of date.
  *
- * A member of a larger cluster has caught up when it has applied its stored commit index; only a leader
- * knows of later commits. A sole voter has caught up when it has applied its whole log and leads. The wait
- * also ends when the engine stops. Proof: `test/layers/node/NodeStatus.test.ts`.
+ * A member of a larger cluster has caught up when it has applied its stored commit index. Only the leader
+ * knows of later commits. A sole voter has caught up when it is the leader and has applied its whole log.
+ * The wait also ends when the engine stops. Proof: `test/layers/node/NodeStatus.test.ts`.
  */
 import type * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
@@ -46,7 +46,7 @@ export class Replay {
     if (applier.position.index < commit) return false
     const mayLead = driver.writer.renounced === undefined
     if (!Membership.isAlone(membership, id) || !mayLead) return true
-    // A sole voter with much to apply has not campaigned yet.
+    // A sole voter that had many entries to apply has not campaigned yet.
     driver.members.campaignIfAlone()
     return driver.leadership.isReady
   }

@@ -1,9 +1,9 @@
 /**
  * One round of the engine's loop: **persist → send → apply → answer** (SPEC §9–§13). While a round writes
- * its entries, they are already on their way to the followers, and earlier committed entries are applied.
+ * its entries, it also sends the entries to the followers and applies earlier committed entries.
  *
- * A message or an answer is sent only after the write that makes it true. No step runs after a failure.
- * A log that holds a membership change also holds a commit index that covers the previous change.
+ * A message or an answer that depends on a write is sent only after that write. No step runs after a failure.
+ * If the log holds a membership change, the stored commit index covers the previous membership change.
  * Proof: `test/layers/engine/RaftEngine.test.ts`, `test/simulation/`.
  */
 import * as Clock from "effect/Clock"
@@ -88,7 +88,7 @@ export const makeRound = Effect.fnUntraced(function* (machinery: Machinery) {
     const logWrite = { entries: ready.entries, hardState }
     if (ready.snapshot !== undefined) yield* install(ready.snapshot, hardState)
     const { durable, rest } = split(ready)
-    // Appends may leave before the write: the leader counts its own copy only after it (thesis §10.2.1).
+    // Appends can be sent early, because the leader counts its own copy only once written (thesis §10.2.1).
     const early =
       ready.mustSync && hardState.term === termBefore ? ready.messages.filter(isAppend) : []
     if (early.length > 0) transport.send(early)
@@ -109,7 +109,7 @@ export const makeRound = Effect.fnUntraced(function* (machinery: Machinery) {
     if (wornKeyId !== undefined) yield* rotate(wornKeyId)
     const keyId = driver.writer.keyToRegister()
     if (keyId === undefined) return
-    // A node with no epoch left for this key has already stepped down, so it does not get here.
+    // This cannot fail: a node with no epoch left for this key has already stepped down.
     const epoch = yield* Effect.catchTag(opening.epochFor(keyId), "LocalEpochExhausted", Effect.die)
     yield* attempt(() => driver.writer.register(keyId, epoch))
   })
@@ -160,8 +160,8 @@ const makeWrite = Effect.fnUntraced(function* ({ driver, held }: Machinery) {
 })
 
 /**
- * Applies committed entries in order, in runs, and answers a run before it starts the next (SPEC §11).
- * A run holds the thread for a few milliseconds, but never ends in the middle of an entry.
+ * Applies committed entries in order, in batches called runs (SPEC §11). The proposers of each run are
+ * answered before the next run starts. A run takes a few milliseconds, and never ends inside an entry.
  */
 const makeApply = Effect.fnUntraced(function* (driver: Driver, turn: WorkTurn.WorkTurn) {
   const applier = yield* Applier
@@ -203,10 +203,10 @@ const makeApply = Effect.fnUntraced(function* (driver: Driver, turn: WorkTurn.Wo
 })
 
 /**
- * The leader rotates the raft DEK by itself before the epochs under that key run out (SPEC §6). It proposes
+ * Rotates the raft DEK automatically, before the epochs for that key run out (SPEC §6). The leader proposes
  * the rotation at the end of a round, once per term and DEK.
  *
- * The command names the DEK that it replaces, so of two concurrent rotations only the first takes effect.
+ * The command names the DEK that it replaces. If two rotations race, only the first takes effect.
  * A failure to generate a DEK is logged and does not stop the node. Proof:
  * `test/layers/encryption/DekRotationByItself.test.ts`.
  */

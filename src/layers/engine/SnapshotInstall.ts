@@ -1,10 +1,10 @@
 /**
- * Receives a snapshot: stages it beside the current state, checks it, and then replaces the state and the
- * log with it (SPEC §16).
+ * Receives and installs a snapshot (SPEC §16). `receive` stages the snapshot beside the current state and
+ * checks it. `install` then replaces the state and the log.
  *
- * Only the second step, `install`, runs in the engine's loop. Until then a failure changes nothing. An
- * installed state must be complete, and must pass the checks of the next opening. Memory use must not grow
- * with the size of the snapshot.
+ * Only `install` runs in the engine's loop. A failure before `install` changes nothing. An installed state
+ * must be complete, and must pass the checks at the next start-up. Memory use must not grow with the size of
+ * the snapshot.
  * Proof: `test/layers/engine/SnapshotTransfer.test.ts`, `test/layers/engine/SnapshotCrash.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -40,7 +40,7 @@ export type ReceiveFailure =
   | ReplicatedState.LoadFailure
   | StagingFailure
 
-/** Reads no faster than the disk writes. Closing the scope deletes the snapshot unless it was installed. */
+/** Stages a snapshot at the speed of the disk. Closing the scope deletes an uninstalled snapshot. */
 export const receive = <E>(
   identity: { readonly groupId: GroupId; readonly clusterId: ClusterId },
   bytes: Stream.Stream<Uint8Array, E>
@@ -64,8 +64,8 @@ export const receive = <E>(
   })
 
 /**
- * Installs the snapshot in the log and then in the store. The log's single commit decides, and also stores
- * `hardState`. Call this between two runs of applied entries, and never during a `persist`.
+ * Installs the snapshot in the log and then in the store. The install takes effect with one log commit, which
+ * also stores `hardState`. Never call this while entries are being applied or persisted.
  */
 export const install = (
   { of, staging }: Received,

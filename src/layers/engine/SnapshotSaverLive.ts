@@ -61,7 +61,7 @@ const saveDurable = Effect.gen(function* () {
   )
 })
 
-/** Returns the proofs and the signature for a file. A plaintext file has no sealed frames to prove. */
+/** Returns the proofs and the signature for a file. A plaintext file gets neither. */
 const originOf = Effect.fnUntraced(function* (head: SnapshotFile.Head) {
   if (head.slot === undefined) return SnapshotProof.unknown
   const { proveFile } = yield* Keystore
@@ -72,7 +72,7 @@ const originOf = Effect.fnUntraced(function* (head: SnapshotFile.Head) {
   return { proofs, ...(signature && { signature }) } satisfies SnapshotProof.Origin
 })
 
-/** Proves only bytes that parse as the head of a snapshot file. */
+/** Returns proofs only if the bytes parse as the head of a snapshot file. */
 const originOfBytes = (begin: Uint8Array) => {
   const reader = new SnapshotFile.SnapshotFileReader()
   reader.push(begin)
@@ -98,8 +98,8 @@ const make = Effect.gen(function* () {
 })
 
 /**
- * Provides every service except the scope, which is the caller's. A failed attempt releases its resources at
- * once: the caller retries in the same scope, and would otherwise wait for its own permit.
+ * Provides every service except the scope, which the caller provides. A failed attempt releases its resources
+ * at once. Without that, a retry in the same scope would wait for the permit that the failed attempt holds.
  */
 const withServices = <A, E, R>(
   effect: Effect.Effect<A, E, R | Scope.Scope>,

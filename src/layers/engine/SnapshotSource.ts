@@ -1,8 +1,8 @@
 /**
  * A snapshot to send: this node's durable state at one moment, as a pull-based stream (SPEC §16).
  *
- * No copy is stored. A read transaction on the state keeps that moment visible until the scope closes.
- * Only durable state may be sent, because the log behind newer state could still be lost.
+ * No copy is stored. A read transaction keeps that version of the state visible until the scope closes.
+ * Only durable state is sent, because a crash could still lose the log entries that produced newer state.
  * Proof: `test/layers/engine/SnapshotTransfer.test.ts`.
  */
 import * as Effect from "effect/Effect"

@@ -1,6 +1,6 @@
 /**
  * The engine's handling of snapshots (SPEC §13, §16). Sending and receiving run outside the loop. The loop
- * installs a snapshot between two runs of applied entries.
+ * installs a snapshot only while no entries are being applied.
  *
  * The core treats a snapshot as installed only once its content is durable. No later entry is applied until
  * the snapshot's keys, its cutover index and the wrap flag are in place. A staged state is never removed
@@ -74,8 +74,8 @@ type Ask = <A, E>(
 ) => Effect.Effect<A, E | TooManyProposals>
 
 /**
- * Receives a snapshot from the leader. After handing it to the loop, this waits even if the connection
- * closes: leaving the scope would delete the state that the loop is about to install.
+ * Receives a snapshot from the leader, and passes the snapshot to the loop. The wait for the loop continues
+ * even if the connection closes, because closing the scope would delete the state before it is installed.
  */
 export const makeReceive = Effect.fnUntraced(function* (driver: Driver, ask: Ask) {
   const { clusterId, groupId } = yield* Opening
@@ -122,7 +122,7 @@ export const makeInstall = Effect.fnUntraced(function* (driver: Driver) {
       keys.length === 0 ? Effect.void : keystore.unwrap(keys),
       ({ message: reason }) => new EncryptionApplyFailed({ groupId, index, term, reason })
     )
-    // Raise the format first: a release that does not know this state's level must not open the directory.
+    // Raise the format first, so that a release without support for this level cannot open the directory.
     const { level } = received.state.members
     if (level > log.format()) yield* log.raiseFormat(level)
     yield* SnapshotInstall.install(received, hardState).pipe(

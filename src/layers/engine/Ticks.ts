@@ -1,8 +1,9 @@
 /**
  * The timer of the engine. A tick is dropped if the inbox is full. A late tick reveals a blocked thread.
  *
- * A leader without other members needs no ticks, and a day of them would make a test clock slow, so the
- * timer pauses then. On the system clock it never pauses, because it must still detect a blocked thread.
+ * On a test clock, the timer pauses while the leader is the only member. Such a leader needs no ticks, and
+ * simulating a day of ticks is slow. On the system clock the timer never pauses, so that it can always
+ * detect a blocked thread.
  * Proof: `test/layers/node/IdleNode.test.ts`.
  */
 import * as Clock from "effect/Clock"

@@ -17,7 +17,7 @@ interface Parts {
 }
 
 export class Transfer {
-  /** The driver passes ticks, leader changes and the stop of the node to this. */
+  /** The transfer in progress. The driver reports ticks, leader changes and shutdown to this object. */
   readonly pending = new PendingTransfer()
   private readonly parts: Parts
 

@@ -58,24 +58,24 @@ export class Writer {
     this.parts = parts
   }
 
-  /** Why this node does not campaign; `undefined` if it may. */
+  /** Why this node does not campaign, or `undefined` if the node is allowed to campaign. */
   get renounced(): RenouncedReason | undefined {
     return this.refusedFor ?? (this.judged.isExhausted ? "LocalEpochExhausted" : undefined)
   }
 
-  /** May this opening seal under the active raft DEK? */
+  /** Whether this opening is registered to seal entries with the active raft DEK. */
   get isRegistered(): boolean {
     return this.registeredEpoch() !== undefined
   }
 
-  /** Returns the active raft DEK if this leader must still register for it and has not started to. */
+  /** Returns the active raft DEK if this leader needs to start a registration for that DEK. */
   keyToRegister(): KeyId | undefined {
     const keyId = this.parts.applier.sidecar.active.raft
     if (keyId === 0 || this.isRegistered) return undefined
     return this.parts.leadership.startsRegistration(keyId) ? keyId : undefined
   }
 
-  /** Whether an epoch registered under the active raft DEK has passed the rotation mark (SPEC §6). */
+  /** Whether any writer has used so many epochs that the active raft DEK must be rotated (SPEC §6). */
   isKeyWorn(): boolean {
     const { registry, sidecar } = this.parts.applier
     const keyId = sidecar.active.raft
@@ -86,7 +86,7 @@ export class Writer {
     return this.worn.isWorn
   }
 
-  /** Appends the registration of this opening (SPEC §6). It is always plaintext and bypasses the barrier. */
+  /** Appends this opening's registration (SPEC §6). The entry is plaintext and bypasses the barrier. */
   register(keyId: KeyId, epoch: LocalEpoch): void {
     const { incarnation, nodeName, openingId } = this.parts.opening
     const data = Registration.encode({ keyId, nodeName, incarnation, epoch, openingId })
@@ -127,7 +127,7 @@ export class Writer {
   }
 
   /**
-   * Handles this opening's registration, whichever term appended it. A refusal means that the disk is an old
+   * Handles an applied registration of this opening, from any term. A refusal means that the disk is an old
    * copy or a clone, or that no writer id is left. The node then stays a follower until it closes.
    */
   registrationApplied({ data, term }: Entry, outcome: RegistrationOutcome): void {

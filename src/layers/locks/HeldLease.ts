@@ -1,8 +1,9 @@
 /**
- * A lease that a program renews in the background for as long as it needs it (SPEC §23).
+ * A lease that is renewed in the background for as long as the program needs it (SPEC §23).
  *
- * A program must never rely on a lease that may have expired. So the TTL is counted from when each request
- * was sent, and the holder gives up before the cluster does. Proof: `test/layers/locks/HeldLease.test.ts`.
+ * A program must never rely on a lease that may have expired. So the holder counts the TTL from the time it
+ * sent each request. The holder therefore treats the lease as lost before the cluster ends the lease.
+ * Proof: `test/layers/locks/HeldLease.test.ts`.
  */
 import { randomBytes } from "node:crypto"
 import * as Deferred from "effect/Deferred"
@@ -24,7 +25,7 @@ export interface HeldLease {
   readonly lost: Effect.Effect<void>
   /** Like `lost`, but also completes when the lease's scope closes, before the lease is revoked. */
   readonly ended: Effect.Effect<void>
-  /** Stops renewing the lease and marks it as lost, along with everything that depends on it. */
+  /** Stops renewing the lease and marks it as lost. All locks held under the lease are lost too. */
   readonly giveUp: Effect.Effect<void>
 }
 
@@ -37,7 +38,7 @@ const revokeMillisMax = 2_000
 export interface Times {
   /** How long the cluster keeps the lease without a renewal. */
   readonly ttlMillis: number
-  /** The lease counts as lost this long before it can expire, so that dependent work can stop in time. */
+  /** How long before its expiry the lease is treated as lost, so that dependent work can stop in time. */
   readonly graceMillis?: number
 }
 
@@ -49,7 +50,7 @@ export const make = Effect.fnUntraced(function* (
   { graceMillis = 0, ttlMillis }: Times,
   requestedId = drawId()
 ) {
-  // The leader checks the range, but a request can carry only a finite number.
+  // The leader checks the range. NaN and Infinity are refused here, because a request cannot carry them.
   if (!Number.isFinite(ttlMillis)) {
     const { leaseMillisMax: millisMax, leaseMillisMin: millisMin } = Limits
     return yield* new LeaseTimeOutOfRange({ ttlMillis, millisMin, millisMax })
@@ -65,7 +66,7 @@ export const make = Effect.fnUntraced(function* (
     Deferred.doneUnsafe(lost, Effect.void)
     Deferred.doneUnsafe(ended, Effect.void)
   }
-  /** Never sleeps past the end of the lease. */
+  /** Sleeps for `millis`, or until the lease ends if that is sooner. */
   const pause = (millis: number) =>
     Effect.sleep(Math.min(millis, Math.max(0, untilMillis - nowMillis())))
 

@@ -1,8 +1,8 @@
 /**
  * A place in the line for a lock, under a lease that a remote caller keeps alive (SPEC §23).
  *
- * This module keeps no state between calls. The place is a key named after the lease, so a caller that asks
- * again gets the same place, through any process. Users of `Locks` wait in the same line.
+ * This module keeps no state between calls. The place is a key named after the lease, so a repeated call gets
+ * the same place, even if another process serves the call. Users of `Locks` wait in the same line.
  *
  * A lock is never granted under a lease that may have expired, and a place never outlives its lease.
  * Proof: `test/layers/locks/LeasedPlace.test.ts`.
@@ -23,7 +23,7 @@ export interface Place {
 
 /** Waits at most half the TTL, so that a caller can keep its lease alive just by calling `take` again. */
 const waitMillisOf = (ttlMillis: number): number => Math.min(ttlMillis / 2, waitMillisMax)
-/** Proxies and clients time out on slower responses. */
+/** The upper limit on one wait, because proxies and clients time out on slower responses. */
 const waitMillisMax = 30_000
 
 const keyOf = ({ leaseId, name }: Place) => Buffer.from(`${name}/${leaseId}`)
@@ -61,9 +61,9 @@ export const make = Effect.gen(function* () {
 
   return {
     /**
-     * Renews the lease and waits for the lock, for at most half the TTL. So a successful result was true
-     * while at least half the TTL remained. After `LockHeld`, the place is kept for as long as the lease
-     * lives. If `value` is omitted, the place keeps its value.
+     * Renews the lease and waits for the lock, for at most half the TTL. So if the call succeeds, the lock
+     * was held with at least half the TTL remaining. After `LockHeld`, the caller keeps its place in line
+     * while the lease lives. If `value` is omitted, the place keeps its current value.
      */
     take: Effect.fnUntraced(function* (place: Place, value?: Uint8Array) {
       const { ttlMillis } = yield* leases.keepAlive(place.leaseId)

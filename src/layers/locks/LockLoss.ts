@@ -1,7 +1,7 @@
 /**
- * Reports the loss of a lock that is held for a scope, even after the fiber that took it ends (SPEC §23).
+ * Reports the loss of a lock from `Locks.take`, even if the fiber that took the lock has ended (SPEC §23).
  *
- * If the lock was lost and no fiber was notified, the scope never closes successfully.
+ * If the lock was lost and no fiber was notified, closing the scope fails with the defect `LockLost`.
  * Proof: `test/layers/locks/LockLoss.test.ts`.
  */
 import * as Cause from "effect/Cause"

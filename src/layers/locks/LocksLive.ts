@@ -26,8 +26,8 @@ export interface Options {
    */
   readonly ttl?: Duration.Input | undefined
   /**
-   * The lock counts as lost this long before another process can acquire it, which gives the holder time to
-   * stop its work. It is part of `ttl`, and capped at half of it. Defaults to 0.
+   * How early the holder treats the lock as lost, before another process can acquire the lock. This gives the
+   * holder time to stop its work. The grace time is part of `ttl`, and at most half of `ttl`. Defaults to 0.
    */
   readonly grace?: Duration.Input | undefined
 }
@@ -35,7 +35,7 @@ export interface Options {
 const millisOf = (time: Duration.Input): number =>
   Option.match(Duration.fromInput(time), { onNone: () => Number.NaN, onSome: Duration.toMillis })
 
-/** These layers have no typed failure: a bad `ttl` fails each call with `LeaseTimeOutOfRange`. */
+/** Converts the options. A bad `ttl` does not fail the layer. Each call fails with `LeaseTimeOutOfRange`. */
 const timesOf = ({ grace = 0, ttl = "10 seconds" }: Options): Times => {
   const [ttlMillis, graceMillis] = [millisOf(ttl), millisOf(grace)]
   if (Number.isNaN(graceMillis))

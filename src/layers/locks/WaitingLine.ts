@@ -3,9 +3,9 @@
  *
  * Each waiter puts a key under its lease, and waits until the earlier keys are deleted. The key's create
  * revision is both its position and its fencing number. New keys always join at the end, so the set of
- * earlier keys can only shrink. A waiter may therefore read any state that contains its own key.
+ * earlier keys can only shrink. A stale read is therefore safe, as long as it includes the waiter's own key.
  *
- * At most one waiter is at the front, and a waiter with no predecessor always gets there.
+ * At most one waiter is at the front. A waiter with no predecessor always reaches the front.
  * Proof: `test/layers/locks/Locks.test.ts`, the simulator.
  */
 import * as Deferred from "effect/Deferred"
@@ -34,8 +34,8 @@ interface Place extends Pick<Held, "fencing"> {
   /** The part of the key after the name. */
   readonly id: string
   readonly lease: Lease
-  /** Completed when the owner leaves the line, with whether the place was at the front. */
-  readonly left: Deferred.Deferred<boolean>
+  /** Completes when the owner leaves the line. The value is true if the place was at the front. */
+  readonly departure: Deferred.Deferred<boolean>
   isFirst: boolean
 }
 
@@ -46,7 +46,7 @@ export const spanOf = (name: string): Span.Span => ({
   prefix: encoder.encode(`${name}/`)
 })
 
-/** Filters out other keys with the same prefix: the places of `name/other`, and keys that users wrote. */
+/** Filters out other keys with the same prefix, such as users' keys and the line of the lock `name/other`. */
 const isPlace = (name: string) => {
   const idFrom = encoder.encode(name).length + 1
   return ({ key }: KeyedValue) =>
@@ -68,7 +68,7 @@ export const make = Effect.fnUntraced(function* (
     })
   )
 
-  /** Waits for the front and holds it until the scope closes. Once in line, it also waits through outages. */
+  /** Waits to reach the front, and stays there until the scope closes. Once in line, survives outages. */
   const front = (
     name: string,
     value: Uint8Array,
@@ -98,7 +98,7 @@ export const make = Effect.fnUntraced(function* (
   return {
     /** Returns the places in line, front first. */
     inLine: (name: string) => lineOf(store, name, false),
-    /** Runs `use` at the front, and interrupts it once another process may have taken over. */
+    /** Runs `use` at the front of the line, and interrupts `use` if the place might be lost. */
     atFront: <A, E, R>(
       name: string,
       value: string,
@@ -118,7 +118,7 @@ export const make = Effect.fnUntraced(function* (
   }
 })
 
-/** Like `acquireRelease`, but an interrupted caller returns at once. A place acquired later is released. */
+/** Like `acquireRelease`, but interruptible. If `enter` succeeds after an interruption, `leave` runs. */
 const acquireInBackground = <E>(
   enter: Effect.Effect<Place, E>,
   leave: (place: Place) => Effect.Effect<unknown>
@@ -139,7 +139,7 @@ const makePlaces = Effect.fnUntraced(function* (drawId: () => LeaseId) {
   const store = yield* KvStore
   const watch = yield* Watch
   const scope = yield* Effect.scope
-  /** This program's places by fencing number, until their keys are deleted. */
+  /** This program's places, by fencing number. A place is removed when its key is deleted. */
   const localPlaces = new Map<Revision, Place>()
   const ahead = yield* makeAhead(localPlaces)
   const addDoubtful = yield* makeDoubtfulPlaces((lease) =>
@@ -156,14 +156,21 @@ const makePlaces = Effect.fnUntraced(function* (drawId: () => LeaseId) {
       if (failure instanceof LeaseUnknown) return lease.giveUp
       return FailureMeaning.isOpen(failure) ? addDoubtful(key, lease) : Effect.void
     })
-    const place: Place = { key, id, lease, fencing, left: Deferred.makeUnsafe(), isFirst: false }
+    const place: Place = {
+      key,
+      id,
+      lease,
+      fencing,
+      departure: Deferred.makeUnsafe(),
+      isFirst: false
+    }
     localPlaces.set(fencing, place)
     return place
   })
 
-  /** Waits until the predecessor has left. Returns true if the place is now first; if not, call it again. */
+  /** Waits until the predecessor has left. Returns true if the place is now first. If not, call again. */
   const moveUp = Effect.fnUntraced(function* (name: string, place: Place) {
-    const predecessor = ahead.known(name, place)
+    const predecessor = ahead.rememberedPredecessor(name, place)
     if (predecessor !== undefined) {
       yield* gone(watch, predecessor.entry, predecessor.revision)
       return false
@@ -176,17 +183,17 @@ const makePlaces = Effect.fnUntraced(function* (drawId: () => LeaseId) {
     if (neighbour === undefined || neighbour.lease.isLost()) {
       return (yield* gone(watch, nearest, revision)) && isNext
     }
-    // The predecessor is local and no key can come between them, so there is no need to await its deletion.
+    // The predecessor is in this program, so wait for its signal instead of for the deletion of its key.
     return yield* Effect.raceFirst(
-      Effect.map(Deferred.await(neighbour.left), (wasFirst) => wasFirst || isNext),
+      Effect.map(Deferred.await(neighbour.departure), (wasFirst) => wasFirst || isNext),
       Effect.as(neighbour.lease.lost, false)
     )
   })
 
-  /** Deletes the key in the background. The store or {@link Place.left} notifies the next waiter. */
-  const leave = ({ fencing, id, isFirst, key, lease, left }: Place) =>
+  /** Deletes the key in the background. The store or {@link Place.departure} notifies the next waiter. */
+  const leave = ({ fencing, id, isFirst, key, lease, departure }: Place) =>
     Effect.suspend(() => {
-      if (!Deferred.doneUnsafe(left, Effect.succeed(isFirst))) return Effect.void
+      if (!Deferred.doneUnsafe(departure, Effect.succeed(isFirst))) return Effect.void
       const deleteKey = store.delete(key)
       // Without retries, the key would block the line for as long as this program renews its lease.
       const retryDelete = Effect.retry(deleteKey, {
@@ -194,11 +201,11 @@ const makePlaces = Effect.fnUntraced(function* (drawId: () => LeaseId) {
         while: () => !lease.isLost()
       })
       return deleteKey.pipe(
-        // Reuse the id only after a success. A failed delete may still be applied, and hit the next user.
+        // Reuse the id only after a success. A failed delete might be applied later, and remove the new key.
         Effect.andThen(Effect.sync(() => freeIds.push(id))),
         Effect.catch(() => Effect.ignore(retryDelete)),
         Effect.ensuring(Effect.sync(() => localPlaces.delete(fencing))),
-        // Start in the next turn, to share a log entry with the caller's next write, usually a new place.
+        // Start in the next turn, so that the delete can share a log entry with the caller's next write.
         Effect.forkIn(scope)
       )
     })
@@ -206,14 +213,15 @@ const makePlaces = Effect.fnUntraced(function* (drawId: () => LeaseId) {
   return { enter, moveUp, leave }
 })
 
-/** With more doubtful places than this, the lease is given up even if it is in use. */
+/** If more puts than this have an unknown outcome, the lease is given up even while it is in use. */
 const doubtfulPlacesMax = 64
 const pollMillis = 1_000
 
 /**
- * Cleans up places whose put has an unknown outcome. Such a put may be applied at any later time, and its key
- * would then block the line for as long as its lease lives. Giving up the lease would solve this, but would
- * also lose the program's other locks. So the key is deleted whenever it appears, until the lease is unused.
+ * Cleans up after a put with an unknown outcome. Such a put may be applied at any later time, and its key
+ * would then block the line for as long as the lease lives. Giving up the lease at once would remove the key,
+ * but would also lose the program's other locks. So the key is deleted whenever it appears, and the lease is
+ * given up only when no other place uses the lease.
  *
  * Returns the function that adds a place. The key of that place must never be used again.
  * Proof: `test/layers/locks/LockEntry.test.ts`.
@@ -242,10 +250,10 @@ const makeDoubtfulPlaces = Effect.fnUntraced(function* (isInUse: (lease: Lease) 
 const makeAhead = Effect.fnUntraced(function* (localPlaces: ReadonlyMap<Revision, Place>) {
   const store = yield* KvStore
   const readLocalLine = yield* makeReadLocalLine
-  /** The last entry in line when a place of this program most recently reached the front. */
+  /** The entry that was last in line when this program most recently reached the front. */
   let lastTail: { name: string; entry: KeyedValue; revision: Revision } | undefined
 
-  /** Returns the predecessors as of some time after the place joined. No new ones can appear later. */
+  /** Returns the places ahead of this place. The list may be stale, but no place can be missing from it. */
   const of = Effect.fnUntraced(function* (name: string, { fencing }: Place) {
     const localLine = yield* readLocalLine(name)
     // The stale read may predate the place's own put.
@@ -253,7 +261,7 @@ const makeAhead = Effect.fnUntraced(function* (localPlaces: ReadonlyMap<Revision
     const { entries, revision } = isRecentEnough ? localLine : yield* lineOf(store, name, false)
     const isBefore = ({ createRevision }: KeyedValue) => {
       const neighbour = localPlaces.get(createRevision)
-      const hasLeft = neighbour !== undefined && Deferred.isDoneUnsafe(neighbour.left)
+      const hasLeft = neighbour !== undefined && Deferred.isDoneUnsafe(neighbour.departure)
       return createRevision < fencing && !hasLeft
     }
     const predecessors = entries.filter(isBefore)
@@ -262,15 +270,15 @@ const makeAhead = Effect.fnUntraced(function* (localPlaces: ReadonlyMap<Revision
     return { entries: predecessors, revision }
   })
 
-  /** Returns a remembered predecessor. A program that rejoins can wait for it without reading the line. */
-  const known = (name: string, { fencing }: Place) => {
+  /** Returns a remembered predecessor, so that a program that rejoins the line need not read the line. */
+  const rememberedPredecessor = (name: string, { fencing }: Place) => {
     const tail = lastTail
     lastTail = undefined
     if (tail?.name !== name || localPlaces.has(tail.entry.createRevision)) return undefined
     return tail.entry.createRevision < fencing ? tail : undefined
   }
 
-  return { known, of }
+  return { rememberedPredecessor, of }
 })
 
 type Line = Effect.Success<ReturnType<typeof lineOf>>
@@ -298,7 +306,7 @@ const makeReadLocalLine = Effect.gen(function* () {
     })
 })
 
-/** Returns the places in line, front first, and a revision up to which no arrival is missing from them. */
+/** Returns the places in line, front first. Every place that joined by `revision` and remains is listed. */
 export const lineOf = Effect.fnUntraced(function* (
   store: KvStore["Service"],
   name: string,

@@ -38,7 +38,7 @@ export const makeAdminister = Effect.gen(function* () {
       return Effect.succeed(answer)
     }
     const proposal = { body, term, toBeSealed: wrapFlag.isSet(), onEvent }
-    // A fiber of its own, so that a rejection is handled even if the caller has gone.
+    // Append in a separate fiber, so that a rejection is handled even if the caller is interrupted.
     const append = Effect.match(engine.propose(proposal), {
       onSuccess: () => {},
       onFailure: refuse
@@ -67,7 +67,7 @@ function answerOf(
 
 export type Unapplied = Exclude<LastEvent, { readonly _tag: "Applied" }>
 
-/** An entry that a snapshot covers has an unknown outcome, like a time-out, so its caller gets that error. */
+/** Maps an event to an error. `Covered` becomes `ProposalTimedOut`, because both mean an unknown outcome. */
 export function failureOf(event: Unapplied, timeoutMillis: number): ProposeFailure {
   switch (event._tag) {
     case "Superseded":

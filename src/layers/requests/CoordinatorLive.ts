@@ -1,8 +1,8 @@
 /**
- * Admits user requests by free space and the barrier, and commits them in batches (SPEC §9).
+ * Checks user requests against free space and the barrier, and commits the requests in batches (SPEC §9).
  *
- * A batch keeps the order of arrival and becomes one entry, with one seal and one sync. Every request that
- * is counted in flight is settled in the end, and no request gets the result of another.
+ * A batch keeps the order of arrival and becomes one entry, with one seal and one sync. Every admitted
+ * request is eventually released from the barrier. No request gets the result of another request.
  * Proof: `test/layers/requests/Coordinator.test.ts`, `CoordinatorClosing.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -209,7 +209,7 @@ const makePropose = Effect.gen(function* () {
     succeed(batch, answers)
   }
 
-  /** Appends one batch as one entry. Returns when it is durable here; the next batch forms meanwhile. */
+  /** Appends one batch as one entry, and waits until it is durable. The next batch forms meanwhile. */
   const appendBatch = Effect.suspend(() => {
     const batch = group.takeBatch()
     if (group.count === 0) isWaiting.closeUnsafe()
@@ -299,7 +299,7 @@ const makeWaysIn = Effect.fnUntraced(function* ({ group, isWaiting, leave, slow,
     group.add(queued)
     return queued
   }
-  /** The caller has stopped waiting. If its request is not in a batch yet, it is never proposed. */
+  /** Called when the caller stops waiting. A request that is not in a batch yet is never proposed. */
   const withdraw = (queued: TakenIn | undefined) => {
     if (queued === undefined) return
     slow.abandoned(queued)
@@ -326,13 +326,13 @@ const makeWaysIn = Effect.fnUntraced(function* ({ group, isWaiting, leave, slow,
           if (remainingCount === 0) resume(Effect.void)
         }
         const startedAt = slow.arrivalMillis()
-        // One call gets one span: that of its last write, which no other write outlasts.
+        // Only the last write of the call gets a span, because the last write always finishes last.
         const contextAt = (position: number) =>
           position === all.length - 1 ? currentContext() : undefined
         const queued = all.map((submission, position) =>
           take(submission, startedAt, contextAt(position), answerAt(position))
         )
-        // Opening the latch wakes the loop at once, so open it last: the requests should share a batch.
+        // Open the latch last, so that the requests share a batch. Opening the latch wakes the loop at once.
         if (group.count > 0) isWaiting.openUnsafe()
         if (all.length === 0) resume(Effect.void)
         return Effect.sync(() => queued.forEach(withdraw))
@@ -358,5 +358,5 @@ const fateOf: Record<Unapplied["_tag"], ProposalFate> = {
   Covered: "unknown"
 }
 
-/** Requires the engine, which fails the callers that still wait when it stops. */
+/** Requires the engine. When the engine stops, it fails the callers that are still waiting. */
 export const layer = Layer.effect(Coordinator, make)

@@ -1,6 +1,6 @@
 /**
- * Reads of the key-value store that may be slow or large (SPEC §7, §9). They share the thread in turns, and
- * start only when there is room for their answers.
+ * Serves the key-value reads that may be slow or large (SPEC §7, §9). These reads take turns on
+ * the thread, and start only when there is enough memory for their answers.
  *
  * All rows of a page come from the same moment. A linearizable read runs only after its index is applied.
  * Proof: `test/contracts/KvStore.ts`, `test/layers/rpc/AnswerRoom.test.ts`,
@@ -21,7 +21,7 @@ import type { RangeOptions, RangePage, ReadOptions, Room } from "../../services/
 import * as ThreadTurns from "../ThreadTurns.ts"
 import type * as ReplicaLive from "./ReplicaLive.ts"
 
-/** Opening a row takes a few microseconds, and reading the clock a fraction of one. */
+/** How many rows are decoded between clock checks. A row takes a few microseconds, and a check far less. */
 const rowsPerClockCheck = 16
 
 type Reader = Pick<Effect.Success<typeof ReplicaLive.make>, "caughtUp" | "view">
@@ -30,7 +30,7 @@ type Freshness = Pick<ReadOptions, "atLeast" | "stale">
 
 export const make = Effect.fnUntraced(function* ({ caughtUp, view }: Reader) {
   const thread = yield* ThreadTurns.make
-  /** Pages are read one at a time: many half-finished pages would only use more memory. */
+  /** Pages are read one at a time, because many half-finished pages would only use more memory. */
   const pageTurn = yield* Semaphore.make(1)
 
   /** Returns when this node has applied everything that the reader must see. */
@@ -46,7 +46,7 @@ export const make = Effect.fnUntraced(function* ({ caughtUp, view }: Reader) {
       appliedRevision >= atLeast ? Effect.void : caughtUp
     )
   }
-  /** Runs `read`, which reads the applied state, in a turn of the thread. */
+  /** Runs `read` when the applied state is recent enough and the thread is free. */
   const inTurn = <A, E>(options: Freshness, read: Effect.Effect<A, E>) =>
     Effect.andThen(
       ready(options),
@@ -62,7 +62,7 @@ export const make = Effect.fnUntraced(function* ({ caughtUp, view }: Reader) {
     room.settle(stored?.value.length ?? 0)
     return stored
   })
-  /** Reads the rows of a page in one turn, then opens them in as many turns as needed. */
+  /** Reads the rows of a page in one turn, then decodes and decrypts the rows in as many turns as needed. */
   const page = Effect.fnUntraced(
     function* ({ continuation, limit, span }: RangeOptions) {
       const bytesMax = Limits.answerBytesMax
@@ -86,7 +86,7 @@ export const make = Effect.fnUntraced(function* ({ caughtUp, view }: Reader) {
     )
     return read
   })
-  /** Keys whose values do not fit in this answer stay unanswered, and the client asks for them again. */
+  /** Reads many keys. A key whose value does not fit in the answer is skipped, and the client asks again. */
   const getAll = Effect.fnUntraced(
     function* (keys: ReadonlyArray<Uint8Array>, { room, ...freshness }: ReadOptions) {
       if (freshness.stale !== true) yield* ready(freshness)
@@ -136,7 +136,7 @@ class FrameGets {
   }
 }
 
-/** A damaged value fails only the get that reads it. */
+/** Reads one key. A damaged value fails only this key, not the whole frame. */
 function readOne(applied: AppliedState["Service"], key: Uint8Array): KvFrame.Answer {
   try {
     return applied.read(Command.encode({ _tag: "Get", key }))

@@ -1,8 +1,8 @@
 /**
  * The key-value store in this process: encodes its requests and queries for the state machine (SPEC §7).
  *
- * A request beyond the limits is refused here, before it is proposed, because applying it would halt the
- * node. Proof: `test/layers/requests/KvStore.test.ts`, `test/layers/node/Node.test.ts`.
+ * A request that exceeds the limits is refused before it is proposed, because applying such a request would
+ * halt the node. Proof: `test/layers/requests/KvStore.test.ts`, `test/layers/node/Node.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -109,8 +109,8 @@ const makeWrites = Effect.gen(function* () {
   const applied = yield* AppliedState
   const coordinator = yield* Coordinator
   /**
-   * Returns `LeaseUnknown` for a command that names a lease while the cluster's level has no leases. Such a
-   * command must not be proposed: it would halt a member of an earlier release.
+   * Returns `LeaseUnknown` if a command names a lease and the cluster's level does not support leases. Such a
+   * command must not be proposed, because it would halt a member that runs an earlier release.
    */
   const missingLeaseIn = (command: Command.Command) => {
     const leaseId = applied.members.level < Level.watchable ? Command.leaseOf(command) : undefined
@@ -150,7 +150,7 @@ const makeWrites = Effect.gen(function* () {
   }
 })
 
-/** If a client uses one sequence for two writes, the second gets the first's answer, which may not fit. */
+/** Rejects an answer of the wrong kind, which a client gets if it uses one sequence for two writes. */
 const answerTo = ({ command }: KvFrame.Write, outcome: Outcome): KvFrame.Answer =>
   !(outcome instanceof Uint8Array) || KvFrame.isAnswerTo(command, outcome)
     ? outcome
@@ -158,12 +158,12 @@ const answerTo = ({ command }: KvFrame.Write, outcome: Outcome): KvFrame.Answer 
 
 type Outcome = Effect.Success<ReturnType<Coordinator["Service"]["proposeAll"]>>[number]
 
-/** Limits the sessions of each client, so that one client cannot keep the others from opening any. */
+/** Limits the number of sessions per client, so that one client cannot use up all sessions. */
 const makeInRoomForSession = Effect.gen(function* () {
   const { reader } = yield* StateStore
   const { groupId } = yield* Opening
   const { ownedSessionsMax: sessionsMax } = Limits
-  /** Sessions proposed but not applied yet. They count too, or a client could open any number at once. */
+  /** Sessions proposed but not applied yet. Counted so that concurrent calls cannot exceed the limit. */
   const opening = new Set<SessionId>()
   const requireRoom = Effect.fnUntraced(function* (sessionId: SessionId) {
     const page = { after: Owner.before(Owner.ownerIn(sessionId)) as SessionId, limit: sessionsMax }
@@ -212,7 +212,7 @@ function doneOf(
   return Effect.succeed({ succeeded, revision, results })
 }
 
-/** Fails with `refusal` if there is one, without proposing or reading anything. */
+/** Fails with `refusal` if it is defined, without proposing or reading anything. */
 const unlessRefused = <Refusal, A, E>(
   refusal: Refusal | undefined,
   andThen: () => Effect.Effect<A, E>

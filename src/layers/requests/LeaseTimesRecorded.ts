@@ -2,9 +2,9 @@
  * Records the remaining time of leases in the log, so that they expire however often the leader changes
  * (SPEC §23).
  *
- * A renewal is confirmed only once no later leader can give the lease less than its full time. A record
- * that was decided before a renewal must therefore never follow it in the log. So records are proposed one
- * at a time, each in the term in which it was decided.
+ * A renewal is confirmed only when every later leader is sure to give the lease its full time. So a record
+ * that was decided before a renewal must never come after that renewal in the log. To ensure this, records
+ * are proposed one at a time, and only in the term in which they were decided.
  * Proof: `test/layers/requests/LeaseRecords.test.ts`, the simulator.
  */
 import * as Effect from "effect/Effect"
@@ -17,7 +17,7 @@ import { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier.ts"
 import { AppliedState } from "../../services/engine/AppliedState.ts"
 import { Coordinator, type ProposeFailure } from "../../services/requests/Coordinator.ts"
 
-/** Leases in one entry. Writing this many takes each replica a few milliseconds. */
+/** The maximum number of leases in one entry. Each replica writes this many in a few milliseconds. */
 const entryLeasesMax = 1_024
 
 /** `leading` returns the term in which `times` are measured. */
@@ -31,7 +31,7 @@ export const make = Effect.fnUntraced(function* (
   const inTurn = (yield* Semaphore.make(1)).withPermits(1)
   /** Leases whose holders wait for a renewal to be recorded. */
   const renewals = new Set<LeaseId>()
-  // These entries bypass the barrier, so check it here: a cutover must have the log to itself.
+  // No other entries may be appended during a cutover. These entries bypass the barrier, so check it here.
   const isClosed = () => barrier.state().isClosed
 
   const recordFull = Effect.flatMap(leading, (term) => {
@@ -41,7 +41,7 @@ export const make = Effect.fnUntraced(function* (
     const leases = leaseIds.map((leaseId) => ({ leaseId, remainingMillis: 0 }))
     return coordinator.recordLeaseTimes(leases, { term }).pipe(
       Effect.andThen(Effect.sync(() => times.recordedFull(leaseIds))),
-      // The next waiting holder retries for all of them.
+      // Put the leases back, so that the next waiting call retries all of them.
       Effect.onError(() =>
         Effect.sync(() => {
           for (const leaseId of leaseIds) renewals.add(leaseId)
@@ -51,7 +51,7 @@ export const make = Effect.fnUntraced(function* (
   })
 
   return {
-    /** Call this often. It records the leases that have not been renewed for a while. */
+    /** Records the remaining time of the leases that have not been renewed for a while. Call this often. */
     silent: inTurn(
       Effect.flatMap(leading, (term) => {
         const isPossible = applied.members.level >= Level.timedLeases && !isClosed()

@@ -1,9 +1,10 @@
 /**
- * Leases on the leader, which measures their time and ends them with a log entry (SPEC §23).
+ * Manages leases on the leader. The leader times each lease, and ends the lease with a log entry (SPEC §23).
  *
- * A renewal succeeds only after a quorum has confirmed, since the call, that this node leads, and no record
- * gives the lease less time (`LeaseTimesRecorded`). Any later leader then gives it its full time. So a lease
- * never expires before the time promised to its holder. Proof: `test/layers/requests/Leases.test.ts`.
+ * A renewal succeeds only on two conditions. First, a quorum has confirmed this node as the leader since the
+ * call began. Second, the log records no shorter time for the lease (`LeaseTimesRecorded`). Any later leader
+ * then gives the lease its full time, so a lease never expires before the time promised to its holder.
+ * Proof: `test/layers/requests/Leases.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -33,9 +34,9 @@ const stepMillisMax = 4 * scanMillis
 /** All leases are read again after this many scans, because the outcome of some calls is unknown. */
 const scansPerReading = 20
 const pageLeases = 256
-/** Roughly the most keys that one entry removes. An entry is applied in one turn. */
+/** The approximate limit on the keys that one entry removes, because applying an entry blocks the thread. */
 const entryKeysMax = Limits.leaseKeysMax
-/** The share of one client, so that leases remain for the others. */
+/** The maximum number of leases per client, so that one client cannot use up all leases. */
 const ownedLeasesMax = shareOf(Limits.leasesMax)
 
 const make = Effect.gen(function* () {
@@ -57,10 +58,10 @@ const make = Effect.gen(function* () {
       if (isOfClient && !times.has(leaseId) && times.countLike(leaseId) >= ownedLeasesMax) {
         return yield* new TooManyLeases({ leasesMax: ownedLeasesMax, isOwn: true })
       }
-      // Counted before it is granted, so that many requests at once do not pass the limit.
+      // Count the lease before granting it, so that concurrent requests cannot exceed the limit.
       const isNew = !times.has(leaseId) && (yield* find(leaseId)) === undefined
       if (isNew) times.expect({ leaseId, ttlMillis }, times.look(nowMillis()))
-      // The lease may have been granted earlier, and used up some of its time.
+      // Renew after granting, because an earlier call may have granted the same lease.
       const grant = Effect.andThen(
         coordinator.grantLease({ leaseId, ttlMillis }),
         Effect.suspend(() => keep(leaseId, times.look(nowMillis())))
@@ -77,7 +78,7 @@ const make = Effect.gen(function* () {
       const term = yield* leading
       const calledAt = times.look(nowMillis())
       yield* engine.readIndex
-      // A leader that was deposed meanwhile got the index from its successor, which keeps its own times.
+      // If this node was deposed meanwhile, the read index came from a new leader with its own lease times.
       if ((yield* leading) !== term) return yield* new NotLeader({ leader: undefined })
       const { ttlMillis } = yield* keep(leaseId, calledAt)
       return { ttlMillis }
@@ -116,7 +117,7 @@ const makeTimes = Effect.gen(function* () {
 
   let measuredTerm: Term | undefined
   let scanCount = 0
-  /** `times` knows all leases up to this applied index. */
+  /** The applied index at which all leases were last loaded into `times`. */
   let readIndex = 0 as LogIndex
   /** Returns the term in which this node leads. Times measured in another term are discarded. */
   const leading = Effect.suspend(() => {
@@ -130,7 +131,7 @@ const makeTimes = Effect.gen(function* () {
     return intake._tag === "Shut" ? Effect.fail(intake.reason) : Effect.succeed(intake.term)
   })
   const records = yield* LeaseTimesRecorded.make(times, leading)
-  /** Gives the lease its full time from `fromMillis`, under this leader and the next. */
+  /** Restarts the lease's time to live at `fromMillis`, for this leader and for the next leader. */
   const keep = Effect.fnUntraced(function* (leaseId: LeaseId, fromMillis: number) {
     const term = yield* leading
     for (;;) {
@@ -139,7 +140,7 @@ const makeTimes = Effect.gen(function* () {
       if (lease === undefined || times.isOver(leaseId)) return yield* new LeaseUnknown({ leaseId })
       if (times.keep(lease, fromMillis)) return lease
       yield* records.full(leaseId)
-      // Another member may have led meanwhile, and counted from a later moment.
+      // Another member may have been the leader meanwhile, and timed the lease from a later moment.
       if ((yield* leading) !== term) return yield* new NotLeader({ leader: undefined })
     }
   })
@@ -178,7 +179,7 @@ const makeTimes = Effect.gen(function* () {
   return { all, end, find, keep, leading, times }
 })
 
-/** Scans repeatedly, but sleeps while no lease is due and nothing was applied since the leases were read. */
+/** Scans repeatedly. Sleeps while no lease is due and no entry has been applied since the last full read. */
 const keepScanning = Effect.fnUntraced(function* (
   scan: Effect.Effect<void>,
   times: LeaseTimes,
@@ -187,7 +188,7 @@ const keepScanning = Effect.fnUntraced(function* (
   const engine = yield* RaftEngine
   const nowMillis = yield* MonotonicClock.now
   const applied = yield* AppliedState
-  // A lower level has no leases. Most logs in a database stay there, and a process has many of them.
+  // Lower levels have no leases, so do not scan. A process may run many database logs at a lower level.
   while (applied.members.level < Level.watchable)
     yield* engine.appliedBeyond(applied.position.index)
   for (;;) {

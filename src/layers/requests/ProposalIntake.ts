@@ -1,8 +1,8 @@
 /**
- * Admits user requests to the queue, by leadership, queue size, free space and the barrier (SPEC §9).
+ * Admits user requests to the queue, after checking leadership, queue size, free space and the barrier.
  *
- * Every request that is counted in flight must be settled through `leave`. Proof:
- * `test/layers/requests/Coordinator.test.ts`.
+ * Every admitted request must eventually be released with `leave` (SPEC §9).
+ * Proof: `test/layers/requests/Coordinator.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import type * as Result from "effect/Result"
@@ -44,7 +44,7 @@ export type Asked = Omit<TakenIn, "term" | "resume" | keyof Timed>
 /** An admitted request, with the callback of its caller. */
 export interface TakenIn extends Waiting, Timed {
   readonly session: SessionSequence | undefined
-  /** If set, the request is valid only in this term, in which it was decided. */
+  /** The term in which the request was decided. If set, the request is refused in any other term. */
   readonly inTerm?: Term | undefined
   readonly resume: (answer: Answered) => void
 }
@@ -68,7 +68,7 @@ export const make = Effect.fnUntraced(function* (group: GroupCommit<TakenIn>) {
     shut: (): void => {
       isShut = true
     },
-    /** Returns the term in which the request is counted, or the reason for refusing it. */
+    /** Admits the request and returns the current term, or returns the reason for refusing the request. */
     takeIn: (submission: Asked): Term | ProposeRejection | SpaceLow => {
       const { request } = submission
       const recordedBytes = recordedBytesOf(submission)
@@ -91,7 +91,7 @@ export const make = Effect.fnUntraced(function* (group: GroupCommit<TakenIn>) {
       space.release(request.length, recordedBytes)
       return new CutoverInFlight({})
     },
-    /** Releases requests of one term that were applied, have failed, or were withdrawn. */
+    /** Releases requests that were applied, failed or were withdrawn. All must have the same term. */
     leave: (requests: ReadonlyArray<TakenIn>): void => {
       barrier.settle({ count: requests.length, term: requests[0]!.term })
       for (const each of requests) space.release(each.request.length, recordedBytesOf(each))
@@ -101,13 +101,13 @@ export const make = Effect.fnUntraced(function* (group: GroupCommit<TakenIn>) {
 
 /**
  * Logs once when requests start to be refused for lack of space, and once when space has recovered.
- * Recovery needs a margin, or a disk at the mark would log at every request. Proof:
- * `test/layers/telemetry/NodeEvents.test.ts`.
+ * Recovery needs a margin, because a disk right at the limit would otherwise be logged on every request.
+ * Proof: `test/layers/telemetry/NodeEvents.test.ts`.
  */
 class SpaceReport {
   private readonly space: FreeSpace["Service"]
   private readonly telemetry: Telemetry["Service"]
-  /** The mark that free space has fallen below; `undefined` while there is enough. */
+  /** The limit that free space has fallen below, or `undefined` while there is enough space. */
   private freeBytesMin: number | undefined = undefined
 
   constructor(space: FreeSpace["Service"], telemetry: Telemetry["Service"]) {

@@ -28,7 +28,7 @@ import {
 import { UnprovenRequest } from "../../services/rpc/UnprovenRequest.ts"
 import * as RunningClock from "../RunningClock.ts"
 
-/** Temporary refusals are returned at once, without a retry. `view` is for the stores built on this. */
+/** Builds the replica, which does not retry temporary refusals. Other services read through `view`. */
 export const make = Effect.gen(function* () {
   const applied = yield* AppliedState
   const coordinator = yield* Coordinator
@@ -39,7 +39,7 @@ export const make = Effect.gen(function* () {
     duration: timeoutMillis,
     orElse: () => Effect.fail(new ProposalTimedOut({ timeoutMillis }))
   })
-  /** Reads the state as it is applied here now, without asking a quorum. */
+  /** Reads this node's current applied state, without asking a quorum. */
   const view = <A>(read: (applied: AppliedState["Service"]) => A) =>
     Effect.suspend((): Effect.Effect<A, NodeStopped | ValueCorrupted | Malformed> => {
       const intake = engine.intake()
@@ -58,7 +58,7 @@ export const make = Effect.gen(function* () {
         if (!fiber.getRef(UnprovenRequest)) {
           return applied.canApply(request) ? propose() : inapplicable
         }
-        // Only a leader that is ready has the state on which the request would be applied.
+        // A trial run needs the latest state, which only a ready leader has.
         const intake = engine.intake()
         if (intake._tag === "Shut") return Effect.fail(intake.reason)
         return applied.tryApply(request) ? propose() : inapplicable
@@ -74,7 +74,7 @@ export const make = Effect.gen(function* () {
     ): Effect.Effect<Uint8Array, ReplicaWriteFailure | SessionRefusal | SequenceOutOfRange> =>
       ifApplicable(request, () => coordinator.proposeOnce(request, write)),
     openSession: coordinator.openSession,
-    /** Only a leader that is ready has applied every write that was answered. */
+    /** Requires a ready leader, because only a ready leader is sure to have applied every answered write. */
     closeSession: (sessionId: SessionId): Effect.Effect<void, ProposeFailure> =>
       Effect.suspend((): Effect.Effect<void, ProposeFailure> => {
         const intake = engine.intake()

@@ -2,7 +2,7 @@
  * The leader ends client sessions that were idle for too long. It does so with a log entry, so that all
  * replicas agree (SPEC §7).
  *
- * Apply never reads a clock to end a session. A failed attempt does not stop the node; the next scan
+ * Applying an entry never depends on a clock. A failed attempt does not stop the node, and the next scan
  * retries. Proof: `test/layers/requests/SessionExpiry.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -18,9 +18,9 @@ import { StateStore } from "../../services/storage/StateStore.ts"
 import * as RunningClock from "../RunningClock.ts"
 import { attempt } from "../SynchronousFailure.ts"
 
-/** Sessions read at a time, so that the scan does not delay the engine's loop. */
+/** The number of sessions read at a time. Small, so that the scan does not delay the engine's loop. */
 const pageSessions = 256
-/** The most sessions that one entry ends. An entry is applied in one turn, and deletes all their results. */
+/** The maximum number of sessions that one entry ends, because deleting their results blocks the thread. */
 export const entrySessionsMax = 64
 
 const make = Effect.gen(function* () {
@@ -40,7 +40,7 @@ const make = Effect.gen(function* () {
       yield* coordinator.expireSessions(expired.slice(from, from + entrySessionsMax))
     }
   })
-  // The proposal was refused for now, or a record is damaged, which the session's client will see.
+  // A scan fails on a temporary refusal or a damaged record. The session's client sees the damage itself.
   const scanOrLog = Effect.catch(scan, (cause) =>
     Effect.logDebug("cannot expire sessions now", cause)
   )

@@ -1,9 +1,9 @@
 /**
- * Reports where the time of a slow write went: as a paced `RequestSlow` event, and as a span.
+ * Reports the time that a slow write spent in each phase, as a rate-limited `RequestSlow` event and a span.
  *
  * Reports hold only numbers and fixed words, never a key or a value. This module runs no Effect, not even
- * while a node is built: the simulator draws a random number for each step of a fiber, so one more step
- * would change the run of every recorded seed. Proof: `test/layers/requests/SlowRequests.test.ts`.
+ * while a node is built. The simulator draws a random number for each step of a fiber, so an extra step
+ * would change the result of every recorded seed. Proof: `test/layers/requests/SlowRequests.test.ts`.
  */
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
@@ -22,15 +22,15 @@ import * as RunningClock from "../RunningClock.ts"
 /** What a request carries so that it can be reported. */
 export interface Timed {
   readonly startedAt: number
-  /** The caller's tracer and span are in here. `undefined` for a request that gets no span. */
+  /** Holds the caller's tracer and span. `undefined` for a request that gets no span. */
   readonly context: Context.Context<never> | undefined
   /** Set when the request joins a batch. */
   timeline: Timeline | undefined
-  /** The caller has stopped waiting, and the request was reported then if it was slow. */
+  /** Set when the caller stops waiting. If the request was slow by then, it has been reported. */
   isAbandoned: boolean
 }
 
-/** Returns the context of the running fiber, without a step of that fiber. */
+/** Returns the context of the running fiber, without running an Effect. */
 export const currentContext = (): Context.Context<never> =>
   Fiber.getCurrent()?.context ?? Context.empty()
 
@@ -46,7 +46,7 @@ export class SlowRequests {
     this.report = report
   }
 
-  /** The time at which a call arrives. Its time-out reuses this reading (`isSampled` in `RunningClock`). */
+  /** Returns a call's arrival time. The call's time-out reuses this time (`isSampled` in `RunningClock`). */
   arrivalMillis(): number {
     return RunningClock.sampleUnsafe(this.clock)
   }
@@ -68,7 +68,7 @@ export class SlowRequests {
     this.ended(batch, "Applied")
   }
 
-  /** The batch has failed with the error of this tag, perhaps before it was proposed. */
+  /** Records that the batch failed, perhaps before it was proposed. `tag` is the tag of the error. */
   failed(batch: ReadonlyArray<Timed>, tag: string): void {
     const timeline = batch[0]!.timeline ?? this.batched(batch)
     timeline.fail()
@@ -86,7 +86,7 @@ export class SlowRequests {
     return MonotonicClock.nowMillisUnsafe(this.clock)
   }
 
-  /** The requests are in order of arrival, so the first that is not slow ends the search. */
+  /** Reports the slow requests. They are in order of arrival, so the loop stops at the first fast request. */
   private ended(requests: ReadonlyArray<Timed>, outcome: string): void {
     const endedAt = this.nowMillis()
     for (const request of requests) {

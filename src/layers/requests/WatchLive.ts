@@ -1,8 +1,8 @@
 /**
  * Streams the changes that this node applies, whether or not it leads (SPEC §22).
  *
- * A watcher is only a position in the history: the state keeps undelivered changes once for all watchers.
- * No change may be missed between a watcher's last read and its next wait. Proof:
+ * A watcher is only a position in the history, so all watchers share one copy of the undelivered changes.
+ * A watcher must not miss a change that is applied between its last read and its next wait. Proof:
  * `test/contracts/Watch.ts`, `test/layers/requests/Watch.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -31,11 +31,11 @@ import * as ReplicaLive from "./ReplicaLive.ts"
 import * as WatchableLevel from "./WatchableLevel.ts"
 
 /**
- * How many watchers are woken while the entry is applied, and so no later than the writer is answered.
- * Waking more would delay the entry.
+ * The number of watchers that are woken while the entry is applied, before the writer is answered.
+ * The other watchers are woken later, so that they do not delay the entry.
  */
 const atOnceMax = 4
-/** Renewals per idle period. Each writes an entry, and read-only clients can cause them, so allow few. */
+/** The limit on renewals per idle period. It is low because even read-only clients can cause these writes. */
 const renewalsMax = 8
 
 const make = Effect.gen(function* () {
@@ -49,14 +49,14 @@ const make = Effect.gen(function* () {
   const wakeOnHalt = Effect.onExit(engine.stopped, () => Effect.sync(() => applied.feed.wakeAll()))
   yield* Effect.forkScoped(Effect.exit(wakeOnHalt))
 
-  /** Returns `Compacted` if the changes from this revision on are no longer kept. */
+  /** Returns `Compacted` if the history no longer reaches back to revision `from`. */
   const compactedAt = (from: Revision) => {
     const { history } = applied
     const next = (applied.revision + 1) as Revision
     const oldest = History.isKept(history) ? history.since : next
     return from < oldest ? new Compacted({ from, oldest }) : undefined
   }
-  /** Reads changes from a revision on. Recent changes are read at once; older ones wait for a turn. */
+  /** Reads changes starting at `from`. Recent changes are read at once. Older changes wait for a turn. */
   const page = ({ span }: WatchOptions, from: Revision) => {
     const read = Effect.flatMap(
       view(() => compactedAt(from) ?? applied.readChanges({ span, from })),
@@ -134,7 +134,7 @@ const makeKeep = Effect.gen(function* () {
     const isDue = isRenewed && nowMillis() - renewedAt >= historyIdleMillis / renewalsMax
     if (isDue || history?.bytesMax !== bytesMax) {
       yield* coordinator.keepHistory(bytesMax)
-      // Only the leader gets here. Other nodes must keep sending their renewals to it.
+      // Only the leader reaches this line. A follower fails above, so it forwards every renewal.
       renewedAt = nowMillis()
     }
     const keptHistory = applied.history
@@ -143,7 +143,7 @@ const makeKeep = Effect.gen(function* () {
   })
 })
 
-/** Wakes watchers one by one, in portions, because each reads and sends its changes as soon as it wakes. */
+/** Wakes watchers a few at a time, because each watcher reads and sends its changes as soon as it wakes. */
 const makeWakeSoon = Effect.gen(function* () {
   const turn = yield* WorkTurn.make
   const isAny = yield* Latch.make(false)

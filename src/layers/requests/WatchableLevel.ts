@@ -1,10 +1,10 @@
 /**
- * Watches and leases need a level that an upgraded cluster reaches only when its upgrade is finished
- * (SPEC §15).
+ * Ensures that the cluster's level supports watches and leases (SPEC §15). An upgraded cluster reaches that
+ * level only when its upgrade is finished.
  *
- * If an operator or an embedding program uses them, the level is raised, as for any feature that needs a
- * level. A client's request does not raise it, because that cannot be undone. Proof:
- * `test/layers/requests/WatchableLevel.test.ts`.
+ * If an operator or an embedding program uses a watch or a lease, the level is raised automatically.
+ * A client's request never raises the level, because raising the level cannot be undone.
+ * Proof: `test/layers/requests/WatchableLevel.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Level from "../../domain/level/Level.ts"

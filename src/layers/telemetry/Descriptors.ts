@@ -1,5 +1,5 @@
 /**
- * Open file descriptors of this process: as metrics, and as an event before they run out.
+ * Exports this process's open file descriptors as metrics, and logs an event before they run out.
  *
  * A process without descriptors fails silently: the system closes new connections before the program sees
  * them. So the count is checked periodically, and logged when it nears the limit. On a system that does not
@@ -35,7 +35,7 @@ function limitOf(): number | undefined {
   }
 }
 
-/** Leaves out the descriptor that the listing uses. If the listing fails, all descriptors are in use. */
+/** Counts open descriptors, minus the one used for counting. If counting fails, assumes that none is free. */
 function openOf(countMax: number): number {
   try {
     return readdirSync("/proc/self/fd").length - 1
@@ -56,11 +56,11 @@ export const families = (read: Reader): ReadonlyArray<MetricFamily.Family> =>
       ]
 
 const checkMillis = 2_000
-/** The warning starts when less than a tenth is free, and ends when a fifth is free. */
+/** The warning starts when less than 10% of the descriptors are free, and ends when 20% are free. */
 const isLowAt = ({ countMax, openCount }: Descriptors) => 10 * (countMax - openCount) < countMax
 const isEnoughAt = ({ countMax, openCount }: Descriptors) => 5 * (countMax - openCount) >= countMax
 
-/** Reports to the log of the node while the scope is open. */
+/** Checks the descriptors periodically and logs changes, until the scope closes. */
 export const watch = (read: Reader): Layer.Layer<never, never, Telemetry> =>
   Layer.effectDiscard(
     Effect.gen(function* () {

@@ -18,7 +18,7 @@ import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 
 type Files = (typeof NodeReport.Type)["files"]
 
-/** A data directory has fewer files, unless it is also used for something else. */
+/** The maximum number of files listed. A normal data directory has far fewer files. */
 const filesMax = 256
 
 /** Lists names, sizes and modes. A file that disappears during the listing is left out. */

@@ -1,8 +1,8 @@
 /**
- * Exposes plain numbers as Effect metrics. They are read when a snapshot of the metrics is taken.
+ * Exposes plain numbers as Effect metrics. The numbers are read only when the metrics are collected.
  *
- * So the parts of a node pay only for an addition, every metric exists from the start with the value 0, and
- * an embedder's exporter finds these metrics beside its own.
+ * Updating a metric therefore costs only an addition. Every metric exists from the start, with the value 0.
+ * An embedding program's exporter sees these metrics beside the program's own metrics.
  * Proof: `test/layers/telemetry/Metrics.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -13,7 +13,7 @@ import type { HistogramState } from "../../domain/telemetry/Histogram.ts"
 
 export type Labels = Readonly<Record<string, string>>
 
-/** One line of a family. */
+/** One time series of a metric. */
 export interface Series<Value> {
   readonly labels: Labels
   readonly read: () => Value
@@ -25,7 +25,7 @@ interface Named {
   readonly help: string
 }
 
-/** All series of one name. */
+/** All series that share one metric name. */
 export type Family =
   | (Named & {
       readonly type: "counter" | "gauge"
@@ -89,14 +89,14 @@ export const register = (
   labels: Labels
 ): Effect.Effect<void, never, Scope.Scope> =>
   Effect.contextWith((context: MetricContext) => {
-    // A label can be the name of another node.
+    // A label may hold a name that another node chose, so make the labels printable.
     const printable = PrintableText.within(labels) as Labels
     return removeOnClose(families.flatMap((family) => registrations(family, printable)(context)))
   }).pipe(Effect.uninterruptible)
 
 type Registered = WeakRef<Metric.Registration>
 
-/** A function of its own, so that the finalizer does not keep the families in memory. */
+/** This is a separate function so that the finalizer's closure does not keep the families in memory. */
 const removeOnClose = (all: ReadonlyArray<Registered>) =>
   Effect.addFinalizer(() =>
     Effect.sync(() => {
@@ -105,8 +105,8 @@ const removeOnClose = (all: ReadonlyArray<Registered>) =>
   )
 
 /**
- * Keeps a registration alive for as long as a registry has its hook. Logs in a database have equal labels, so
- * each replaces the series of the previous log, and those must not stay in memory.
+ * Keeps a registration alive only while a registry holds its hook. All logs in a database have the same
+ * labels, so each new log replaces the series of the previous log. Replaced series must not stay in memory.
  */
 const byHook = new WeakMap<object, Metric.Registration>()
 

@@ -2,9 +2,9 @@
  * Serves `GET /metrics` (Prometheus text), `/healthz` and `/readyz` on an HTTP socket of their own. An
  * address that other machines can reach uses HTTPS (SPEC §21).
  *
- * This server opens before the request server and closes after it, so a draining node still answers, with
- * 503. Metrics never go to an unauthorized caller or to a web page. A scrape must not delay a shutdown, and
- * connections that other callers hold must not keep a probe from being answered.
+ * This server opens before the request server and closes after it, so a draining node can still answer 503.
+ * Metrics never go to an unauthorized caller or to a web page. A scrape must not delay a shutdown. A probe
+ * must be answered even while other callers hold connections open.
  * Proof: `test/layers/telemetry/MetricsServer.test.ts`, `test/e2e/Metrics.test.ts`,
  * `test/e2e/Certificate.test.ts`.
  */
@@ -32,7 +32,7 @@ import * as HttpMethods from "../socket/HttpMethods.ts"
 import type { NodeHealth, Verdict } from "./NodeHealth.ts"
 import * as SecureServer from "./SecureServer.ts"
 
-/** A scraper needs one. */
+/** The maximum number of open connections. A scraper needs only one connection. */
 export const connectionsMax = 64
 
 export interface MetricsServer {
@@ -45,8 +45,8 @@ export interface Guard extends SecureServer.Options {
   /** Whether callers on this machine must present a key too. */
   readonly isNeededLocally: boolean
   /**
-   * Returns why the caller with this key may not read the metrics; `undefined` if it may. `hostName` is the
-   * name that the caller used for the node.
+   * Returns an error if the caller with this key must not read the metrics, or `undefined` if the caller is
+   * allowed. `hostName` is the name that the caller used to reach the node.
    */
   readonly refusalOf: (pin: Pin | undefined, hostName: string) => AccessDenied | undefined
 }
@@ -54,8 +54,8 @@ export interface Guard extends SecureServer.Options {
 type Health = Pick<NodeHealth, "health" | "readiness">
 
 /**
- * Serves until the scope closes. Fails with `ListenFailure`. A loopback address serves metrics to every local
- * user, unless the guard is needed there too.
+ * Serves until the scope closes. Fails with `ListenFailure` if the address cannot be bound. On a loopback
+ * address, every local user can read the metrics unless `guard.isNeededLocally` is set.
  */
 export const serve = Effect.fnUntraced(function* (
   listen: Endpoint.Endpoint,
@@ -84,7 +84,7 @@ const metricsResponse = Effect.map(PrometheusMetrics.format(), (body) =>
   HttpServerResponse.text(body, { contentType: "text/plain; version=0.0.4; charset=utf-8" })
 )
 
-/** Refuses other host names: a web page could point its own name at this address and read the answer. */
+/** Refuses unknown host names, so that a web page cannot read the answer through DNS rebinding. */
 const unlessForeign = <E, R>(answer: Effect.Effect<HttpServerResponse.HttpServerResponse, E, R>) =>
   Effect.flatMap(HttpServerRequest.HttpServerRequest, ({ headers }) =>
     HttpHost.isForeignName(headers.host)
@@ -108,7 +108,7 @@ const guardedMetrics = ({ refusalOf }: Guard) =>
       : Effect.succeed(HttpServerResponse.text(`${refusal.message}\n`, { status: 403 }))
   })
 
-/** Hides the reasons from unauthenticated callers. */
+/** Reduces a probe's answer to "ok" or "unavailable", for unauthenticated callers. */
 const withoutDetails = (health: Health): Health => ({
   health: () => briefOf(health.health()),
   readiness: () => briefOf(health.readiness())

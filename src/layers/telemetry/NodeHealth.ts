@@ -1,8 +1,8 @@
 /**
- * The answers of `/healthz` and `/readyz`, from before the node has a cluster until it has stopped.
+ * Computes the answers to `/healthz` and `/readyz`, for the whole life of the process.
  *
- * Health says whether to keep the process, and readiness whether to send it requests. A node becomes ready
- * when it starts to serve clients, and stays ready while its status reports no problem.
+ * Health says whether to keep the process running. Readiness says whether to send requests to the node.
+ * A node becomes ready when it starts to serve clients, and stays ready while its status reports no problem.
  * Proof: `test/layers/telemetry/NodeHealth.test.ts`, `test/e2e/Readiness.test.ts`.
  */
 import type { Unready } from "../../domain/engine/Readiness.ts"
@@ -35,7 +35,7 @@ export class NodeHealth {
     this.node = node
   }
 
-  /** Clients are served. */
+  /** The node has started to serve clients. */
   serving(): void {
     this.isServing = true
   }

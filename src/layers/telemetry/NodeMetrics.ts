@@ -1,7 +1,7 @@
 /**
- * The metrics of one node. The help lines define them, and docs/REFERENCE.md says what to watch.
+ * The metrics of one node. Each help text defines its metric, and docs/REFERENCE.md says what to monitor.
  *
- * Every series carries the labels `node` and `group`, so that nodes in one process stay apart. A label never
+ * Every series has the labels `node` and `group`, to distinguish the nodes in one process. A label never
  * holds a key, a value or key material. Reading a metric changes nothing.
  * Proof: `test/layers/telemetry/Metrics.test.ts`, `test/e2e/Metrics.test.ts`.
  */
@@ -146,7 +146,7 @@ const makeFlushedIndex = Effect.gen(function* () {
   return () =>
     Result.match(ReplicatedState.appliedOf(durable, groupId), {
       onSuccess: (applied) => applied?.index ?? 0,
-      // The next start refuses a damaged record, but a scrape must not fail.
+      // A scrape must not fail on a damaged record. The next start-up reports the damage.
       onFailure: () => 0
     })
 })

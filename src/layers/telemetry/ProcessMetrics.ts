@@ -1,8 +1,8 @@
 /**
  * The metrics of the process, under the names that Prometheus' own client libraries use.
  *
- * Only `sealog serve` uses them, because it owns the process. An embedder exports its own. Proof:
- * `test/e2e/Metrics.test.ts`.
+ * Only `sealog serve` registers these metrics. An embedding program exports its own process metrics.
+ * Proof: `test/e2e/Metrics.test.ts`.
  */
 import { performance } from "node:perf_hooks"
 import * as Effect from "effect/Effect"

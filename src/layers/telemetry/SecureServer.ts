@@ -19,7 +19,7 @@ export interface Options {
 const handshakeMillisMax = 10_000
 
 export const make = ({ keys }: Options): Server => {
-  /** A throwaway key, used until the cluster has data keys and with them a key of its own. */
+  /** A temporary key. The cluster gets its own key only once the cluster has data keys. */
   const throwaway = NodeTls.shownOf(NodeKey.ofSeed(randomBytes(NodeKey.seedBytes)))
   let current = throwaway
   const server = createServer({

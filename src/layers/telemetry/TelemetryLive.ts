@@ -1,5 +1,5 @@
 /**
- * The counters of one node, and its events as structured lines of Effect's log.
+ * Holds the counters of one node, and writes the node's events to Effect's logger as structured lines.
  *
  * The program that builds the node chooses the loggers, the format and the minimum level. Each line carries
  * the node, the group, the tag of the event and its fields.
@@ -47,7 +47,7 @@ const make = Effect.fnUntraced(function* ({ groupId, nodeName }: Options) {
       const at = new Date(clock.currentTimeMillisUnsafe()).toISOString()
       recent.push(JSON.stringify({ at, ...fieldsOf(event) }))
       if (recent.length > recentMax) recent.shift()
-      // A logger that throws must not stop the node, and its error cannot be logged anywhere.
+      // Ignore a logger that throws. The node must keep running, and there is nowhere to log the error.
       Effect.runSyncExitWith(context)(Effect.annotateLogs(log(event), labels))
     }
   })

@@ -1,6 +1,6 @@
 /**
- * Exports spans to an OTLP collector: one for each request, with its name and duration, and one more for a
- * slow write.
+ * Exports spans to an OTLP collector. Each request gets a span with its name and duration. A slow write gets
+ * a second span.
  *
  * Spans that cannot be sent are dropped, so an unreachable collector delays nothing. Proof:
  * `test/e2e/Traces.test.ts`.
@@ -12,7 +12,7 @@ import * as OtlpTracer from "effect/observability/OtlpTracer"
 import type { NodeName } from "../../domain/Ids.ts"
 import { version } from "../../domain/Version.ts"
 
-/** `endpoint` is the base URL, as OpenTelemetry defines it: without `/v1/traces`. */
+/** `endpoint` is the collector's base URL, without `/v1/traces`. */
 export const layer = (endpoint: string, nodeName: NodeName): Layer.Layer<never> =>
   OtlpTracer.layer({
     url: `${endpoint.replace(/\/+$/, "")}/v1/traces`,

@@ -1,6 +1,6 @@
 /**
  * This process's leadership of a log in a database (SPEC §25). A node with a local log knows that it is the
- * only writer, but with a shared log it has to ask the database.
+ * only writer. A node with a shared log has to ask the database.
  *
  * A read that starts after another process has taken over is never answered.
  * Proof: `test/layers/node/SharedNode.test.ts`.
@@ -14,7 +14,7 @@ import type { Snapshot } from "./SharedLog.ts"
 export class SharedLead extends Context.Service<
   SharedLead,
   {
-    /** Completes once a database query that began after this call confirms that this process still leads. */
+    /** Completes once a new database query confirms that this process is still the leader. */
     readonly confirmed: Effect.Effect<void, NodeStopped>
     /**
      * Saves a snapshot next to the log. Once this returns, the entries in the snapshot may be trimmed. While
@@ -25,7 +25,7 @@ export class SharedLead extends Context.Service<
     ) => Effect.Effect<void, LogWriteFailure, R>
     /** Fails when another process takes over or the database loses part of the log. The node then stops. */
     readonly failed: Effect.Effect<never, LogWriteFailure>
-    /** Stops waiting for an unresponsive database. Run it on shutdown, which waits for the last write. */
+    /** Stops waiting for an unresponsive database. Run this at shutdown, so that no write delays the exit. */
     readonly giveUp: Effect.Effect<void>
   }
 >()("sealog/SharedLead") {}

@@ -1,12 +1,12 @@
 /**
  * A log stored in a database, which outlives the processes that use it (SPEC §25).
  *
- * One process leads the log in each term, and appends at exactly the next index. The previous leader is
- * fenced from then on, and finds out on its next write. Every layer guarantees:
+ * In each term, one process leads the log and appends at exactly the next index. A new leader fences the
+ * previous leader, whose next write then fails. Every implementation guarantees:
  *
  * - Each index has one entry, and there are no gaps.
  * - A fenced leader cannot add an entry.
- * - A reader never continues after an entry that the database has lost.
+ * - If the database loses an entry that a reader has seen, that reader's next read fails.
  *
  * Proof: `test/contracts/SharedLog.ts`, against every layer.
  */
@@ -27,17 +27,17 @@ import type { Position } from "../../domain/raft/Position.ts"
 /** Identifies a leader: one opening of the log, in one term. */
 export interface Lead {
   /**
-   * Chosen by `nextTerm`, so that term and index identify an entry. This must hold even if the database has
-   * lost entries along with the record of their leader.
+   * Chosen by `nextTerm`, so that a term and an index always identify one entry. This must hold even if the
+   * database has lost some entries and the record of the leader that wrote them.
    */
   readonly term: Term
-  /** A random name for each opening, which distinguishes two openings that chose the same term. */
+  /** A random name for this opening. The name distinguishes two openings that chose the same term. */
   readonly leader: string
 }
 
 /** The current extent and leader of the log in the database. */
 export interface Head {
-  /** The newest lead. Before the first lead, its term is 0 and its name is empty. */
+  /** The newest leader. If the log has never had a leader, the term is 0 and the name is empty. */
   readonly lead: Lead
   /** The last entry, even if it has been trimmed. A new log has term 0 and index 0. */
   readonly last: Position
@@ -46,30 +46,30 @@ export interface Head {
 }
 
 /**
- * One atomic commit, applied at most once. A caller that gets no response must retry the identical append,
- * and send no other append until it gets one.
+ * One atomic commit, applied at most once. A caller that gets no response must retry the identical append.
+ * The caller must not send a different append until the retry is answered.
  */
 export interface Append {
   readonly lead: Lead
   /**
-   * The sequence number of the append within its lead, from 1. Without it, a retried append that has only
-   * records could not be distinguished from a new one.
+   * The sequence number of the append, starting at 1 for each lead. The number identifies a retry even if
+   * the append has only records and no entries.
    */
   readonly commit: number
   /** The last entry of the log before this append. */
   readonly after: Position
   /**
-   * Contiguous entries with terms up to the lead's term. If empty, only the records are written. Entries and
-   * records together must not exceed `sharedCommitBytesMax`.
+   * Contiguous entries, whose terms must not exceed the lead's term. May be empty, to write only records.
+   * Entries and records together must not exceed `sharedCommitBytesMax`.
    */
   readonly entries: ReadonlyArray<Entry>
-  /** Small records of the leader, by name. Each replaces the previous record of that name. */
+  /** Small records that the leader stores by name. A record replaces the previous record of that name. */
   readonly records: ReadonlyMap<string, Uint8Array>
 }
 
 export interface Page {
   readonly head: Head
-  /** The next entries, up to the size limit. Contains at least one entry if there is any. */
+  /** The next entries, up to the size limit. Empty only if there are no more entries. */
   readonly entries: ReadonlyArray<Entry>
 }
 
@@ -82,7 +82,7 @@ export interface Snapshot<E> {
 /** The name of the record that marks an unfinished move. The record is empty once the move is complete. */
 export const moving = "moving"
 
-/** How often a node checks that it still leads an idle log. */
+/** How often an idle node checks that it is still the leader of the log. */
 export const idleMillis = 10_000
 
 export class SharedLog extends Context.Service<
@@ -90,20 +90,21 @@ export class SharedLog extends Context.Service<
   {
     readonly head: Effect.Effect<Head, SharedLogUnavailable>
     /**
-     * Waits up to {@link idleMillis} for the next periodic read of the head, which logs may share. An old
-     * primary answers it too, so it never confirms a lead. Without it, an idle node calls `confirm` instead.
+     * Waits up to {@link idleMillis} for the next periodic read of the head. Several logs may share that
+     * read. The result does not confirm the lead, because a replaced database primary can still answer it.
+     * If this field is absent, an idle node calls `confirm` instead.
      */
     readonly nextHead?: Effect.Effect<Head, SharedLogUnavailable> | undefined
     /** How long a node retries `SharedLogUnavailable` before it stops. Default: five minutes. */
     readonly patienceMillis?: number | undefined
     /**
      * Takes over the log in a term above that of every earlier leader and entry. Repeating the same lead is
-     * harmless. Fails with `SharedLogFenced` if another process has taken this term or a later one.
+     * harmless. Fails with `SharedLogFenced` if another process has taken this term or a later term.
      */
     readonly lead: (lead: Lead) => Effect.Effect<Head, SharedLogFenced | SharedLogUnavailable>
     /**
-     * Starts a move: empties the log, makes it begin after `after`, and marks it as {@link moving}. Fails
-     * with `SharedLogInUse` if the log has entries that do not come from an unfinished move.
+     * Starts a move. Empties the log, sets its start to the entry after `after`, and marks the log as
+     * {@link moving}. Fails with `SharedLogInUse` if the log has entries, except from an unfinished move.
      */
     readonly begin: (
       lead: Lead,
@@ -113,8 +114,8 @@ export class SharedLog extends Context.Service<
       SharedLogFenced | SharedLogInUse | SharedLogRolledBack | SharedLogUnavailable
     >
     /**
-     * Checks that `lead` still leads and that the database still has the entry `seen`. The check is made
-     * after the call begins, and an old primary cannot pass it once its standby has taken over.
+     * Checks that `lead` is still the leader, and that the database still has the entry `seen`. The check
+     * runs after the call begins. A database primary that was replaced by its standby cannot pass the check.
      */
     readonly confirm: (
       lead: Lead,
@@ -123,31 +124,31 @@ export class SharedLog extends Context.Service<
     /** The latest record of each name. */
     readonly records: Effect.Effect<ReadonlyMap<string, Uint8Array>, SharedLogUnavailable>
     /**
-     * The append is as durable as the database when this returns. After `SharedLogFenced`, an earlier
-     * unanswered attempt may still have committed. `SharedLogRolledBack` means that the database has lost a
-     * write that it acknowledged to this leader, regardless of which process leads now.
+     * Returns once the database has committed the append. After `SharedLogFenced`, an earlier unanswered
+     * attempt may still have committed. `SharedLogRolledBack` means that the database has lost a write that
+     * it acknowledged to this leader, even if another process leads now.
      */
     readonly append: (
       append: Append
     ) => Effect.Effect<void, SharedLogFenced | SharedLogRolledBack | SharedLogUnavailable>
-    /** Reads the entries after `after`, which the reader has seen. Fails if that entry was lost. */
+    /** Reads the entries that follow the entry `after`. Fails if the database has lost the entry `after`. */
     readonly read: (options: {
       readonly after: Position
       readonly bytesMax: number
     }) => Effect.Effect<Page, SharedLogTrimmed | SharedLogRolledBack | SharedLogUnavailable>
-    /** Like `read`, but endless: waits for new entries, and waits through database outages. */
+    /** Like `read`, but never ends. The stream waits for new entries, and survives database outages. */
     readonly follow: (
       after: Position
     ) => Stream.Stream<ReadonlyArray<Entry>, SharedLogTrimmed | SharedLogRolledBack>
     /**
-     * Saves a snapshot, which replaces the previous one once it is complete. A snapshot that is not newer
-     * than the previous one is ignored. Saves run one at a time.
+     * Saves a snapshot. The new snapshot replaces the stored snapshot once the save is complete. A snapshot
+     * that is not newer than the stored snapshot is ignored. Saves run one at a time.
      */
     readonly saveSnapshot: <E>(
       lead: Lead,
       snapshot: Snapshot<E>
     ) => Effect.Effect<void, E | SharedLogFenced | SharedLogRolledBack | SharedLogUnavailable>
-    /** The newest complete snapshot. Its stream fails with `SharedLogTrimmed` if it is replaced meanwhile. */
+    /** The newest complete snapshot. If it is replaced while being read, the read gets `SharedLogTrimmed`. */
     readonly snapshot: Effect.Effect<
       Snapshot<SharedLogTrimmed | SharedLogUnavailable> | undefined,
       SharedLogUnavailable

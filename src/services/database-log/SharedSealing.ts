@@ -6,16 +6,16 @@
 import * as Context from "effect/Context"
 import type * as Latch from "effect/Latch"
 
-/** `required` rejects plaintext in the database. `convert` replaces it, provided that the log is cut over. */
+/** `required` rejects a log with plaintext. `convert` replaces the plaintext, if the cutover is done. */
 export type Mode = "required" | "convert"
 
 export class SharedSealing extends Context.Service<
   SharedSealing,
   {
     readonly mode: Mode | undefined
-    /** Snapshots wait for this latch. Otherwise they could seal rejected rows, making them look valid. */
+    /** Opens once the stored log is accepted. An earlier snapshot could make rejected rows look valid. */
     readonly accepted: Latch.Latch
-    /** The state of the database at the opening. `database-log/Stores` sets both fields. */
+    /** What the database held when the log was opened. `database-log/Stores` sets both fields. */
     readonly stored: { hasSealedSnapshot: boolean; firstIndex: number }
   }
 >()("sealog/SharedSealing") {}
@@ -34,7 +34,7 @@ export type PlantedBug =
   | "movesPlaintextLog"
   | "movesPlaintextEntries"
 
-/** Breaks one rule, to show that a test notices. The package does not export it. */
+/** Injects one bug, to show that a test detects the bug. The package does not export this reference. */
 export const PlantedBug = Context.Reference<PlantedBug | undefined>("sealog/SharedSealingBug", {
   defaultValue: () => undefined
 })

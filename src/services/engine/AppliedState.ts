@@ -1,8 +1,8 @@
 /**
- * A read-only view of what this node has applied, apart from the encryption state: the state machine, its
- * sessions and the members (SPEC §11, §15).
+ * A read-only view of this node's applied state: the state machine, the sessions and the members
+ * (SPEC §11, §15). The encryption state is in `Sidecar`.
  *
- * Do not cache what you read: all of it changes together with the applied index. Only the engine applies
+ * Do not cache what you read, because the state changes with the applied index. Only the engine applies
  * entries. Proof: `test/domain/apply/Applier.test.ts`.
  */
 import * as Context from "effect/Context"

@@ -1,4 +1,4 @@
-/** The failures that halt the engine. Once the cause is fixed, a restart replays the log from there. */
+/** The failures that halt the engine. After you fix the cause and restart, the node replays its log. */
 import type { ApplyFailure } from "../../domain/apply/Errors.ts"
 import type { RecordCorrupted } from "../../domain/bytes/Errors.ts"
 import type { LogCorrupted, LogWriteFailure } from "../../domain/log/Errors.ts"

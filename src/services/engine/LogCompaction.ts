@@ -17,13 +17,13 @@ export class LogCompaction extends Context.Service<
     /** Call this after entries were applied. It starts a compaction if one is due, and returns at once. */
     readonly progressed: () => void
     /**
-     * Compacts the log down to a short tail, and at least through this index, which must be durable in the
-     * state. Returns when the entries are removed.
+     * Compacts the log down to a short tail, and always removes the entries up to `through`. Those entries
+     * must already be durable in the state. Returns when the entries are removed.
      */
     readonly forget: (
       through: LogIndex
     ) => Effect.Effect<void, LogWriteFailure | RecordCorrupted | StateWriteFailure>
-    /** Fails when a compaction fails. That is as fatal as a failed `persist`, so it halts the engine. */
+    /** Fails when a compaction fails. A failed compaction halts the engine, like a failed `persist`. */
     readonly failed: Effect.Effect<never, LogWriteFailure | RecordCorrupted | StateWriteFailure>
   }
 >()("sealog/LogCompaction") {}

@@ -1,8 +1,8 @@
 /**
  * The function with which the engine creates its Raft core.
  *
- * It is always `Raft.make`, except in tests that observe a core or plant a bug in it. No setting, flag or
- * file can change it. Proof: `test/simulation/`.
+ * The function is always `Raft.make`, except in tests that observe a core or inject a bug. No setting, flag
+ * or file can replace the function. Proof: `test/simulation/`.
  */
 import * as Context from "effect/Context"
 import type { Options } from "../../domain/raft/Options.ts"

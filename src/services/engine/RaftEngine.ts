@@ -31,13 +31,13 @@ import type { Status } from "../../domain/raft/Status.ts"
 import type { EngineFailure } from "./EngineFailure.ts"
 
 export interface Proposal {
-  /** A payload (SPEC §7). It becomes the body of the proposal envelope, sealed if `toBeSealed`. */
+  /** The body of the proposal envelope: an encoded payload (SPEC §7). Sealed if `toBeSealed` is set. */
   readonly body: Uint8Array
-  /** The term in which the proposal was accepted. The engine refuses it in any other term. */
+  /** The term in which the proposal was accepted. The engine refuses the proposal in any other term. */
   readonly term: Term
   readonly toBeSealed: boolean
   readonly onEvent: (event: ProposalEvent) => void
-  /** The engine records here when the entry is written and committed. */
+  /** The timeline on which the engine records the times of the entry's write and commit. */
   readonly timeline?: Timeline
 }
 
@@ -59,7 +59,7 @@ export interface MembershipApplied {
   readonly configuration: Membership
 }
 
-/** Only `MembershipOutcomeUnknown` and `NodeStopped` leave open whether the change is made. */
+/** After `MembershipOutcomeUnknown` or `NodeStopped` the outcome is unknown. Other errors mean no change. */
 export type ChangeMembershipFailure =
   | NotLeader
   | LeaderNotReady
@@ -79,29 +79,30 @@ export class RaftEngine extends Context.Service<
   {
     readonly intake: () => Intake
     /**
-     * Appends one proposal; returns when it is durable in this node's log. After a rejection
-     * `onEvent` is never called, and the proposal is not in the log; only `NodeStopped` leaves that
-     * open, because a write that failed may have reached the disk.
+     * Appends one proposal, and returns when the proposal is durable in this node's log. After a rejection,
+     * `onEvent` is never called and the proposal is not in the log. The exception is `NodeStopped`: the
+     * proposal might be in the log, because a failed write may have reached the disk.
      */
     readonly propose: (proposal: Proposal) => Effect.Effect<Position, ProposeRejection>
     /**
      * Returns once this node has applied everything that was committed before the call (read index).
-     * A follower asks its leader. `NotLeader` without a leader means that no answer came in time: retry.
+     * A follower asks its leader. If no answer comes in time, the call fails with `NotLeader`. You can retry.
      */
     readonly readIndex: Effect.Effect<LogIndex, ReadRejection>
     /**
-     * Appends a membership change, and returns when it is applied here. `MembershipChangeRefused` comes
-     * from the core at once, or from the state at apply; either way nothing changes. The caller sets the
-     * time-out, after which the change may still be made. With `term`, the change is made only in that term.
+     * Appends a membership change, and returns when this node has applied the change. Either the core or the
+     * applier can fail with `MembershipChangeRefused`, which means that nothing changed. The caller must set
+     * its own time-out, and the change may still be applied after that time-out. If `term` is set, the change
+     * is made only in that term.
      */
     readonly changeMembership: (
       change: MembershipChange,
       term?: Term
     ) => Effect.Effect<MembershipApplied, ChangeMembershipFailure>
     /**
-     * Registers another node with epoch 0, which gives it a writer id (SPEC §6). This works only in `term`,
-     * and only once there is a raft DEK. If the term ends first, the caller may retry: a writer that has an
-     * id keeps it.
+     * Registers another node with epoch 0, which gives that node a writer id (SPEC §6). This works only in
+     * `term`, and only if a raft DEK exists. If the term ends first, a retry is safe, because a writer never
+     * gets a second id.
      */
     readonly registerWriter: (
       writer: WriterIdentity,
@@ -119,11 +120,11 @@ export class RaftEngine extends Context.Service<
     readonly betweenRounds: <A>(
       work: Effect.Effect<A, EngineFailure>
     ) => Effect.Effect<A, NodeStopped>
-    /** Returns once this leader may seal: its registration is applied. */
+    /** Returns once this leader's writer registration is applied, which allows the leader to seal entries. */
     readonly sealingReady: Effect.Effect<void, NotLeader | NodeStopped | TooManyProposals>
     /** Whether this leader's log holds a membership change that is not applied here yet. */
     readonly isMembershipPending: () => boolean
-    /** Does a cutover marker count in this node's log (SPEC §10)? */
+    /** Whether the cutover is applied, or a cutover marker is waiting in this node's log (SPEC §10). */
     readonly markerCounts: () => boolean
     /** A stopped engine reports itself as a follower without a leader. */
     readonly status: () => Status
@@ -133,16 +134,16 @@ export class RaftEngine extends Context.Service<
     readonly appliedBeyond: (index: LogIndex) => Effect.Effect<void>
     /** Whether this node was a member of the cluster and no longer is. */
     readonly isRemoved: () => boolean
-    /** How long this node has been without a leader, to the tick; 0 while it knows the leader. */
+    /** How long this node has been without a leader, accurate to one tick. 0 while the leader is known. */
     readonly leaderlessMillis: () => number
-    /** Why this node does not campaign (SPEC §6); `undefined` if it may. */
+    /** Why this node does not campaign (SPEC §6), or `undefined` if the node is allowed to campaign. */
     readonly candidacyRenounced: () => RenouncedReason | undefined
     /**
      * Returns once this node has applied its stored commit index, or its whole log if it is the sole voter.
      * Also returns when the engine stops.
      */
     readonly replayed: Effect.Effect<void>
-    /** Why the engine halted. It is set before any caller learns of the halt. */
+    /** Why the engine halted. The reason is set before any caller learns of the halt. */
     readonly halted: () => Halt | undefined
     /** Never succeeds; fails when the engine halts. */
     readonly stopped: Effect.Effect<never, EngineFailure>

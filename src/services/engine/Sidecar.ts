@@ -2,16 +2,16 @@
  * The replicated encryption state as this node has applied it: DEKs, phases, and who may seal (SPEC §4,
  * §11).
  *
- * The state is read-only and must not be cached: it changes together with the applied index. The applier
+ * The state is read-only. Do not cache it, because it changes with the applied index. The applier
  * owns the state, and registers itself with this service once.
  *
  * **Rules for a replacement**
- * 1. `state` and `registry` return what the applier holds at that moment, never an earlier copy. Rotations,
- *    the cutover and the check of who may take part in it depend on them.
- * 2. Both are synchronous, and may be called for every request.
- * 3. The values that they return are never modified.
+ * 1. `state` and `registry` return the applier's current values, never an earlier copy. Key rotations, the
+ *    cutover and the cutover's check of the members depend on this.
+ * 2. Both functions are synchronous, and may be called for every request.
+ * 3. The returned values are never modified.
  *
- * Whether an entry or a value is sealed does not depend on this service: the applier uses its own state.
+ * This service does not decide whether an entry or a value is sealed. The applier decides that.
  * Proof: `test/domain/apply/Applier.test.ts`, `test/layers/node/NodeParts.test.ts`.
  */
 import * as Context from "effect/Context"

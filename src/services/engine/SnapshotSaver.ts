@@ -1,8 +1,8 @@
 /**
  * Creates a backup of the cluster (SPEC §16): the whole state at one moment, as a file.
  *
- * Any member can create it. It holds every write that was acknowledged before the call. Proof:
- * `test/e2e/Snapshot.test.ts`.
+ * Any member can create a backup. The backup holds every write that was acknowledged before the call.
+ * Proof: `test/e2e/Snapshot.test.ts`.
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
@@ -16,8 +16,8 @@ export class SnapshotSaver extends Context.Service<
   SnapshotSaver,
   {
     /**
-     * Streams the bytes of the file (`snapshot/SnapshotFile`), sealed if this node has a KEK. The state of
-     * that moment is kept until the scope closes, which costs disk space.
+     * Streams the bytes of the file (`snapshot/SnapshotFile`), sealed if this node has a KEK. The store keeps
+     * the saved version of the state until the scope closes, which costs disk space.
      */
     readonly save: Effect.Effect<
       Stream.Stream<Uint8Array>,
@@ -27,8 +27,8 @@ export class SnapshotSaver extends Context.Service<
     /** Like `save`, but needs no quorum: saves this node's durable state, which may lack recent writes. */
     readonly saveOwn: Effect.Effect<Stream.Stream<Uint8Array>, KekUnavailable, Scope.Scope>
     /**
-     * Proves and signs a file that was created elsewhere for this cluster's KEKs, given the start of the
-     * file. Any other bytes get no proof. Only for administrators.
+     * Returns this cluster's KEK proofs and signature for a snapshot file that was created elsewhere. `begin`
+     * is the start of the file. Bytes that are not a snapshot header get no proof. For administrators only.
      */
     readonly prove: (begin: Uint8Array) => Effect.Effect<Origin>
   }

@@ -14,8 +14,8 @@ export class Elections extends Context.Service<
   Elections,
   {
     /**
-     * Waits to become the leader, in order of arrival, and then runs `lead`. If another process may have
-     * taken over, interrupts `lead` and fails with `LockLost`. `value` is published to callers of `leader`.
+     * Waits to become the leader, in order of arrival, and then runs `lead`. If the leadership might be lost,
+     * interrupts `lead` and fails with `LockLost`. `value` is published to callers of `leader`.
      */
     readonly campaign: <A, E, R>(
       name: string,

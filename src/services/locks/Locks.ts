@@ -12,13 +12,14 @@ import type { WatchFailure } from "../requests/Watch.ts"
 /** A lock that the caller holds exclusively. */
 export interface Held {
   /**
-   * A number greater than that of every earlier holder. Pass it to any external system that you change, and
-   * have that system reject smaller numbers. A paused process may not yet know that it has lost the lock.
+   * A fencing token, greater than the token of every earlier holder. A paused process might not know that it
+   * has lost the lock. So send the token with every write to an external system, and have that system reject
+   * older tokens.
    */
   readonly fencing: Revision
   /**
-   * Completes when the lock is lost or about to be lost; see the layer's `grace` option. Optional only
-   * because test doubles written for earlier releases lack it.
+   * Completes when the lock is lost or about to be lost (see the layer's `grace` option). This field is
+   * optional only so that test doubles written for earlier releases still compile.
    */
   readonly lost?: Effect.Effect<void>
 }
@@ -43,9 +44,10 @@ export class Locks extends Context.Service<
       use: (held: Held) => Effect.Effect<A, E, R>
     ) => Effect.Effect<A, E | LockFailure | LockLost, R>
     /**
-     * Holds the lock until the scope closes. A loss is logged and interrupts the calling fiber; the scope
-     * then closes with the defect `LockLost`. In a layer, that fiber may have ended, so race your work
-     * against {@link Held.lost}. If no fiber was notified, the defect appears whenever the scope closes.
+     * Holds the lock until the scope closes. If the lock is lost, the loss is logged, the calling fiber is
+     * interrupted, and the scope closes with the defect `LockLost`. Inside a layer, the calling fiber may
+     * already have ended, so race your work against {@link Held.lost}. If no fiber learned of the loss, the
+     * defect appears when the scope eventually closes.
      */
     readonly take: (name: string) => Effect.Effect<Held, LockFailure, Scope.Scope>
   }

@@ -19,5 +19,5 @@ export type KvTxn = AnswerOf<KvStore["Service"]["txn"]>
 
 /** A data key, without its bytes. */
 export type KeyStatus = EncryptionStatus["keys"][number]
-/** The cutover that a node has run last. */
+/** The most recent cutover that a node has run. */
 export type LastCutover = NonNullable<EncryptionStatus["lastCutover"]>

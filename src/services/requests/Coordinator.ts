@@ -1,7 +1,7 @@
 /**
  * Intake and group commit: turns callers' requests into log entries, and returns the results (SPEC §9).
  *
- * The method that is called decides the source of a proposal. It never comes from the wire.
+ * The source of a proposal (user or administrator) depends on the method called, never on request data.
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
@@ -21,16 +21,16 @@ import type { SequenceOutOfRange, TooManySessions } from "../../domain/session/E
 import type { Turn } from "../administration/AdministrationTurn.ts"
 import type { ProposeRejection } from "../engine/RaftEngine.ts"
 
-/** Only `ProposalTimedOut` and `NodeStopped` leave open whether the proposal is applied. */
+/** After `ProposalTimedOut` or `NodeStopped` the outcome is unknown. Other errors mean "not applied". */
 export type ProposeFailure = ProposeRejection | ProposalSuperseded | ProposalTimedOut | SpaceLow
 
 /** The term and the turn in which an administrative command is proposed. */
 export interface Administering {
-  /** The term in which the command was decided. In any other term it fails with `NotLeader`. */
+  /** The term in which the command was decided. In any other term the command fails with `NotLeader`. */
   readonly term: Term
   /**
-   * Holds the caller's turn, even if the caller goes away, until the command is applied here, this node
-   * leaves the term, or the command is certainly not in the log.
+   * Keeps the caller's turn, even if the caller is interrupted. The turn is released when this node applies
+   * the command, when the term ends, or when the command is known not to be in the log.
    */
   readonly keep?: Turn["keep"]
 }
@@ -41,15 +41,15 @@ export class Coordinator extends Context.Service<
     /**
      * Proposes one user request to the state machine, and returns its result once it is applied. Requests
      * that arrive while a batch is being appended form the next batch. Pass `answerBytesMax` if the answer
-     * may be more than a few bytes: a batch is closed before it exceeds `Limits.batchAnswerBytesMax`.
+     * may be more than a few bytes, so that a batch's answers stay within `Limits.batchAnswerBytesMax`.
      */
     readonly propose: (
       request: Uint8Array,
       answerBytesMax?: number
     ) => Effect.Effect<Uint8Array, ProposeFailure>
     /**
-     * Like `propose`, as a write of a session. However often it is proposed with the same sequence, it is
-     * applied once and returns its first result.
+     * Like `propose`, but within a session. The request is applied only once. A repeated call with the same
+     * sequence returns the first result.
      */
     readonly proposeOnce: (
       request: Uint8Array,
@@ -67,27 +67,27 @@ export class Coordinator extends Context.Service<
     readonly openSession: (
       sessionId: SessionId
     ) => Effect.Effect<void, ProposeFailure | TooManySessions>
-    /** Ends sessions, except those that were used since; returns how many were ended. */
+    /** Ends the listed sessions, unless they were used after being listed. Returns how many were ended. */
     readonly expireSessions: (
       sessions: ReadonlyArray<IdleSession>
     ) => Effect.Effect<number, ProposeFailure>
-    /** Keeps up to this many bytes of changes for watchers; 0 stops keeping them. */
+    /** Sets how many bytes of change history are kept for watchers. 0 turns the history off. */
     readonly keepHistory: (bytesMax: number) => Effect.Effect<void, ProposeFailure>
     /** Grants a lease under a random id. Safe to repeat. */
     readonly grantLease: (
       lease: Omit<GrantLease, "_tag">
     ) => Effect.Effect<void, ProposeFailure | TooManyLeases>
     /**
-     * Ends leases and removes their keys. Returns how many of them existed. With `term`, this happens only
-     * in that term.
+     * Ends leases and removes their keys. Returns how many of the leases existed. If `term` is set, the
+     * leases are ended only in that term.
      */
     readonly endLeases: (
       leaseIds: ReadonlyArray<LeaseId>,
       term?: Term
     ) => Effect.Effect<number, ProposeFailure>
     /**
-     * Proposes an encryption command in an entry of its own, even while the barrier is closed. Returns the
-     * outcome of applying it.
+     * Proposes an encryption command in its own entry, even while the barrier is closed. Returns the outcome
+     * once the command is applied.
      */
     readonly administer: (
       body: Uint8Array,
@@ -103,7 +103,7 @@ export class Coordinator extends Context.Service<
       command: ResealCommand,
       administering: Administering
     ) => Effect.Effect<ResealOutcome, ProposeFailure>
-    /** Like `administer`, for the time that the next leader gives these leases. Needs level 11. */
+    /** Like `administer`, for recording the remaining time of leases for the next leader. Needs level 11. */
     readonly recordLeaseTimes: (
       leases: ReadonlyArray<LeaseTime>,
       administering: Administering

@@ -1,4 +1,4 @@
-/** The key-value store as its users call it, in process or behind RPC (SPEC §7). */
+/** The interface of the key-value store, both in process and over RPC (SPEC §7). */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
 import type * as KvFrame from "../../domain/api/KvFrame.ts"
@@ -19,7 +19,7 @@ import type { ProposeFailure } from "./Coordinator.ts"
 /** Failures of a read, apart from refused arguments. Only a client gets `AccessDenied`. */
 export type KvReadFailure = ProposeFailure | KvErrors.ValueCorrupted | NodeStopped | AccessDenied
 
-/** A memory budget for the answers of reads, where answers wait until their readers receive them. */
+/** A memory budget for the answers to reads. An answer uses the budget until its reader receives it. */
 export interface Room {
   /** Waits until this many bytes are free, and reserves them. */
   readonly take: (bytes: number) => Effect.Effect<void>
@@ -30,17 +30,17 @@ export interface Room {
 export interface ReadOptions {
   readonly stale?: boolean | undefined
   /**
-   * Reads at this revision or later. A node that has reached it answers without asking other nodes.
-   * Use it for the second of two related reads, with the revision of the first.
+   * Reads at this revision or later. A node that has reached the revision answers without asking other nodes.
+   * For two related reads, pass the revision of the first read to the second read.
    */
   readonly atLeast?: Revision | undefined
-  /** The read reserves room here before it starts, and settles afterwards. Unlimited if absent. */
+  /** The read reserves memory from this budget before it starts. If absent, there is no limit. */
   readonly room?: Room | undefined
 }
 
 export interface RangeOptions extends ReadOptions {
   readonly span: Span
-  /** The most entries, 1..10,000. A page has fewer if their bytes would exceed `Limits.answerBytesMax`. */
+  /** The maximum number of entries, 1..10,000. A page also stops at `Limits.answerBytesMax` bytes. */
   readonly limit: number
   /** The `continuation` of the previous page; absent for the first page. */
   readonly continuation?: Uint8Array | undefined
@@ -58,7 +58,7 @@ export interface RangePage {
 }
 
 export interface TxnOptions {
-  /** If all hold, `onSuccess` runs; otherwise `onFailure`. At most 128, as for each branch. */
+  /** If all compares hold, `onSuccess` runs. If not, `onFailure` runs. Each list has at most 128 items. */
   readonly compares: ReadonlyArray<Compare>
   readonly onSuccess: ReadonlyArray<Operation>
   readonly onFailure: ReadonlyArray<Operation>
@@ -70,7 +70,7 @@ export interface WriteOptions {
 }
 
 export interface PutOptions extends WriteOptions {
-  /** The key is removed when this lease ends, unless a later put has detached it (SPEC §23). */
+  /** The key is removed when this lease ends, unless a later put detaches the key (SPEC §23). */
   readonly lease?: LeaseId | undefined
 }
 
@@ -89,17 +89,17 @@ export type KvWriteFailure =
   | AccessDenied
   | TooManySessions
 
-/** Returns why a write is denied under the access rules applied now; `undefined` if it is allowed. */
+/** Checks a write against the current access rules. Returns `undefined` if the write is allowed. */
 export type WriteJudge = (write: KvFrame.Write) => AccessDenied | undefined
 
-/** Serves a client's frame of many small calls. Each call gets its own answer, in order. */
+/** Serves many small calls that a client sent in one frame. Each call gets its own answer, in order. */
 export interface Together {
   readonly writeAll: (
     writes: ReadonlyArray<KvFrame.Write>,
     /** Called before each attempt to propose the writes. Without it, all writes are allowed. */
     judge?: () => WriteJudge
   ) => Effect.Effect<ReadonlyArray<KvFrame.Answer>>
-  /** Reads all keys with one read index, unless `stale`. Fails if none of them could be read. */
+  /** Reads all keys with one read index, or with none if `stale` is set. Fails only if no key can be read. */
   readonly getAll: (
     keys: ReadonlyArray<Uint8Array>,
     options: ReadOptions
@@ -115,7 +115,7 @@ export class KvStore extends Context.Service<
       value: Uint8Array,
       options?: PutOptions
     ) => Effect.Effect<{ readonly revision: Revision }, KvWriteFailure | KvErrors.PutRefusal>
-    /** `deleted` is false, and the revision unchanged, if there was no such key. */
+    /** Deletes a key. If the key does not exist, `deleted` is false and the revision does not change. */
     readonly delete: (
       key: Uint8Array,
       options?: WriteOptions
@@ -123,19 +123,19 @@ export class KvStore extends Context.Service<
       { readonly revision: Revision; readonly deleted: boolean },
       KvWriteFailure | KvErrors.KeyRefusal
     >
-    /** Linearizable unless `stale`, which answers from this node's applied state, until it halts. */
+    /** Reads a key linearizably. With `stale`, a running node answers from its own applied state. */
     readonly get: (
       key: Uint8Array,
       options?: ReadOptions
     ) => Effect.Effect<StoredValue | undefined, KvReadFailure | KvErrors.KeyRefusal>
-    /** One page of the keys of a span, ascending. Linearizable unless `stale`. */
+    /** Reads one page of the keys in a span, in ascending order. Linearizable unless `stale` is set. */
     readonly range: (
       options: RangeOptions
     ) => Effect.Effect<RangePage, KvReadFailure | KvErrors.RangeRefusal>
     /**
-     * Runs the compares and then one of two branches, as one request with at most one revision. A read-only
-     * transaction is not proposed, and only it uses `atLeast`. `TxnReadTooLarge` means that it would read
-     * too much; nothing was changed.
+     * Runs the compares and then one of the two branches, as one request with at most one revision.
+     * A read-only transaction is not written to the log. `atLeast` applies only to read-only transactions.
+     * `TxnReadTooLarge` means that the transaction would read too much, and that nothing was changed.
      */
     readonly txn: (
       options: TxnOptions & WriteOptions & Pick<ReadOptions, "atLeast">
@@ -149,7 +149,7 @@ export class KvStore extends Context.Service<
     ) => Effect.Effect<void, ProposeFailure | LeaderLost | TooManySessions | AccessDenied>
     /**
      * Ends a session whose client has finished writing, and deletes its results. An unknown session is not
-     * an error. A session that is used meanwhile stays open until it has been idle for long enough.
+     * an error. If a write uses the session during this call, the session stays open until it expires.
      */
     readonly closeSession: (
       sessionId: SessionId

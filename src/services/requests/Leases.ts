@@ -1,4 +1,4 @@
-/** Leases: keys that are removed when their holder stops renewing them (SPEC §23). */
+/** Leases. The keys attached to a lease are removed when the holder stops renewing the lease (SPEC §23). */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
 import type { LeaderLost } from "../../domain/engine/Errors.ts"
@@ -30,7 +30,10 @@ export type LeaseFailure = ProposeFailure | LeaderLost | AccessDenied
 export class Leases extends Context.Service<
   Leases,
   {
-    /** The time starts no earlier than this call. Use the returned id: a client's id includes its owner. */
+    /**
+     * Grants a lease. The time to live starts no earlier than this call. Use the returned id for later calls,
+     * because the id of a client's lease is changed to include the owner.
+     */
     readonly grant: (
       options: GrantOptions
     ) => Effect.Effect<
@@ -38,17 +41,17 @@ export class Leases extends Context.Service<
       LeaseFailure | LeaseTimeOutOfRange | TooManyLeases | UpgradeUnfinished
     >
     /**
-     * Gives the lease its full time again, counted from this call. Its keys stay for at least that long, even
-     * if the leader changes. This writes to the log only if a shorter time was recorded there.
+     * Restarts the lease's time to live, counted from this call. The keys stay for at least that long, even
+     * if the leader changes. A renewal writes to the log only if the log records a shorter remaining time.
      */
     readonly keepAlive: (
       leaseId: LeaseId
     ) => Effect.Effect<{ readonly ttlMillis: number }, LeaseFailure | LeaseUnknown>
-    /** Ends the lease and removes its keys. `wasThere` is false if it had already ended. */
+    /** Ends the lease and removes its keys. `wasThere` is false if the lease had already ended. */
     readonly revoke: (
       leaseId: LeaseId
     ) => Effect.Effect<{ readonly wasThere: boolean }, LeaseFailure>
-    /** Lists all leases. A client sees only its own. */
+    /** Lists all leases. A client sees only its own leases. */
     readonly list: Effect.Effect<ReadonlyArray<LeaseStatus>, LeaseFailure>
   }
 >()("sealog/Leases") {}

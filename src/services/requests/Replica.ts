@@ -1,5 +1,5 @@
 /**
- * This node's copy of the replicated state machine, as an embedder's own service calls it
+ * The interface through which an embedding program uses this node's copy of the replicated state machine
  * (SPEC §7, §9).
  *
  * Requests and queries are bytes in the embedder's own format, which only its `StateMachine` reads.
@@ -18,11 +18,11 @@ import type { EngineFailure } from "../engine/EngineFailure.ts"
 import type { ReadRejection } from "../engine/RaftEngine.ts"
 import type { ProposeFailure } from "./Coordinator.ts"
 
-/** Only after `ProposalTimedOut`, `NodeStopped` and `LeaderLost` may the request still be applied. */
+/** After `ProposalTimedOut`, `NodeStopped` or `LeaderLost`, the request might still be applied. */
 export type ReplicaWriteFailure = ProposeFailure | LeaderLost | RequestTooLarge
 /**
- * Failures of a read. A stale read fails only with `ValueCorrupted` or `NodeStopped`, or with `Malformed`
- * if your state machine throws that for the query.
+ * Failures of a read. A stale read fails only with `ValueCorrupted`, `NodeStopped` or `Malformed`.
+ * `Malformed` occurs only if your state machine throws it.
  */
 export type ReplicaReadFailure = ReadRejection | ProposalTimedOut | ValueCorrupted | Malformed
 
@@ -48,8 +48,8 @@ export class Replica extends Context.Service<
       sessionId: SessionId
     ) => Effect.Effect<void, ProposeFailure | LeaderLost>
     /**
-     * Like `propose`, as a write of a session. If you repeat it with the same sequence, after a time-out or
-     * a restart, it is applied once and returns its first result.
+     * Like `propose`, but within a session. The request is applied only once. If you repeat the call with the
+     * same sequence, for example after a time-out or a restart, you get the first result.
      */
     readonly proposeOnce: (
       request: Uint8Array,
@@ -57,7 +57,7 @@ export class Replica extends Context.Service<
     ) => Effect.Effect<Uint8Array, ReplicaWriteFailure | SessionRefusal | SequenceOutOfRange>
     /**
      * Queries the state machine. The read is linearizable: it sees every request that any node answered
-     * before the call. With `stale` it answers at once from this node's applied state, unless it has halted.
+     * before the call. With `stale`, a running node answers at once from its own applied state.
      */
     readonly read: (
       query: Uint8Array,

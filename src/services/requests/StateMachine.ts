@@ -5,10 +5,10 @@
  * 1. The machine is deterministic: no clock, randomness, I/O or state of its own. Everything follows from the
  *    arguments, because every replica runs it at its own time, and again after a crash.
  * 2. A refusal is a result, not an exception.
- * 3. An exception halts the node at that entry, and again at every start, until a release can apply the
- *    entry (SPEC §11). The error is `ApplyFailed`, with the index and the exception as its cause. `Malformed`
- *    and `ValueCorrupted` have reasons of their own. So decode only what you encoded yourself, and validate
- *    user input before you propose it, or implement `canApply`.
+ * 3. An exception halts the node at that entry (SPEC §11). The node halts again at every start, until you
+ *    deploy code that can apply the entry. The error is `ApplyFailed`, with the index and the exception as
+ *    its cause. `Malformed` and `ValueCorrupted` are reported with their own reasons. To avoid a halt, decode
+ *    only what you encoded yourself. Validate user input before you propose it, or implement `canApply`.
  */
 import * as Context from "effect/Context"
 import type { ValueReader, ValueStore } from "../../domain/machine/ValueStore.ts"
@@ -22,14 +22,14 @@ export class StateMachine extends Context.Service<
      */
     readonly apply: (request: Uint8Array, store: ValueStore) => Uint8Array
     /**
-     * Optional: whether `apply` can read this request. The node checks before it proposes a request, and
-     * proposes nothing on `false`. The answer must depend only on the arguments. `level` is the cluster's
-     * level, which matters only to Sealog's own formats.
+     * Optional: whether `apply` can read this request. The node calls this first, and does not propose the
+     * request if the result is `false`. The result must depend only on the arguments. `level` is the
+     * cluster's level, which matters only to Sealog's own formats.
      */
     readonly canApply?: (request: Uint8Array, level: number) => boolean
     /**
-     * Answers a query without changing anything. An exception goes to the caller and does not halt the node:
-     * `Malformed` and `ValueCorrupted` as failures, anything else as a defect.
+     * Answers a query without changing anything. An exception goes to the caller and does not halt the node.
+     * `Malformed` and `ValueCorrupted` become failures. Any other exception becomes a defect.
      */
     readonly read: (query: Uint8Array, store: ValueReader) => Uint8Array
   }

@@ -1,4 +1,4 @@
-/** The changes of the store, as they are made (SPEC §22). */
+/** Streams the changes to the store as they are made (SPEC §22). */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
 import type * as Stream from "effect/Stream"
@@ -20,17 +20,18 @@ export interface WatchOptions {
   readonly span: Span
   /**
    * The first revision to deliver. To miss nothing after a read, pass its revision plus one. If absent, the
-   * watch starts some time after its stream is run; `SealogWatch.subscribe` waits for that moment.
+   * watch starts shortly after its stream is run. Use `SealogWatch.subscribe` to wait until it has started.
    */
   readonly from?: Revision | undefined
   /**
-   * Also emits empty sets, which mean that everything up to their revision was delivered. The first mark says
-   * where the watch starts. Another comes before the previous mark gets too old to resume from.
+   * Also emits progress marks. A mark is an empty change set, and means that all changes up to its revision
+   * were delivered. The first mark shows where the watch starts. A new mark is sent before the previous mark
+   * becomes too old to resume from.
    */
   readonly marks?: boolean | undefined
 }
 
-/** `Compacted`: the changes are no longer kept. `LeaderLost` and `AccessDenied` are as for a write. */
+/** `Compacted` means that the changes are no longer kept. The other errors mean the same as for a write. */
 export type WatchFailure =
   | AccessDenied
   | Compacted
@@ -51,7 +52,7 @@ export class Watch extends Context.Service<
      */
     readonly changes: (options: WatchOptions) => Stream.Stream<ChangeSet, WatchFailure>
     /**
-     * Starts to keep changes, if they are not kept already. `changes` does this by itself. The history is
+     * Turns on the history of changes, if it is off. `changes` does this automatically. The history is
      * deleted a day after the last watch has ended.
      */
     readonly keep: (options: KeepOptions) => Effect.Effect<Kept, KeepFailure>
@@ -59,14 +60,14 @@ export class Watch extends Context.Service<
 >()("sealog/Watch") {}
 
 export interface KeepOptions {
-  /** How many bytes of changes to keep. If absent, the size stays as it is; at first it is 64 MiB. */
+  /** How many bytes of changes to keep. If absent, the size does not change. The initial size is 64 MiB. */
   readonly bytes?: number | undefined
   /** Postpones the expiry of the history, because a client is still watching or soon will be. */
   readonly isRenewed?: boolean | undefined
 }
 
 export interface Kept {
-  /** Changes are kept from this revision on. */
+  /** The oldest revision whose changes are kept. */
   readonly since: Revision
   readonly bytes: number
 }
