@@ -29,7 +29,7 @@ export class SharedLogMoving extends Schema.TaggedError<SharedLogMoving>()("Shar
   leader: Schema.String
 }) {
   override get message() {
-    return "this log is incomplete because it is being moved here from a directory; start the program that owns that directory, which finishes or restarts the move"
+    return "this log is incomplete because it is being moved here from a directory; to finish or restart the move, start the program that owns that directory"
   }
 }
 
@@ -40,7 +40,7 @@ export class SharedLogTrimmed extends Schema.TaggedError<SharedLogTrimmed>()("Sh
   trimmed: Position
 }) {
   override get message() {
-    return `cannot read the log ${this.log} after entry ${this.after.index}: it is trimmed through entry ${this.trimmed.index}; start from its newest snapshot`
+    return `cannot read the log ${this.log} after entry ${this.after.index}: the entries up to ${this.trimmed.index} were trimmed; start from the newest snapshot`
   }
 }
 
@@ -56,7 +56,7 @@ export class SharedLogRolledBack extends Schema.TaggedError<SharedLogRolledBack>
   }
 ) {
   override get message() {
-    return `the database has lost committed data of the log ${this.log}: it had entry ${this.seen.index} of term ${this.seen.term} and the records written with it, but its last entry is now ${this.last.index} of term ${this.last.term}. Writes are refused so that the history cannot fork; restore the complete database, or remove the local state that has seen the lost data`
+    return `the database has lost committed data of the log ${this.log}: entry ${this.seen.index} of term ${this.seen.term}, or data written with that entry, is missing. The last entry is now ${this.last.index} of term ${this.last.term}. Writes are refused so that the history cannot fork. Restore the complete database, or accept the loss and remove this node's local state`
   }
 }
 
@@ -82,7 +82,7 @@ export class SharedLogFormatUnknown extends Schema.TaggedError<SharedLogFormatUn
   }
 ) {
   override get message() {
-    return `the tables ${this.prefix}_… have format ${this.format}, but this release supports formats up to ${this.known}; run the release that created them, or a later one`
+    return `the tables ${this.prefix}_… have format ${this.format}, but this release supports formats up to ${this.known}; run the release that created the tables, or a later release`
   }
 }
 
@@ -100,7 +100,7 @@ const advice = {
   notAlone: "the cluster has other members; remove them first",
   notReady: "this node is not the leader yet; try again",
   notSealed:
-    "the option sealing is set, and the log is not encrypted; encrypt it with EncryptionAdmin and Cutover first",
+    "the `sealing` option is set, but the log is not encrypted; encrypt the log with EncryptionAdmin and Cutover first",
   overtaken: "entries were compacted before they could be copied; try again",
   database: "the database rejected the move"
 } as const

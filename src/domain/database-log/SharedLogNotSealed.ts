@@ -1,13 +1,13 @@
 /** The error of the option `sealing` (SPEC §25). Proof: `test/layers/node/SharedSealing.test.ts`. */
 import * as Schema from "effect/Schema"
 
-const restore = "If it was sealed before, its rows were replaced: restore the database"
-const convert = 'open it once with sealing: "convert"'
+const restore = "If the log was sealed before, its rows have been replaced, so restore the database"
+const convert = 'open the log once with sealing: "convert"'
 const advice = {
-  noKek: "the program provides no KEK. Provide a KekProvider that has one",
-  notCutOver: `it is not encrypted. ${restore}. Otherwise open it without the option, encrypt it with EncryptionAdmin and Cutover, then ${convert}`,
-  plaintextEntries: `it has plaintext entries from before its cutover. ${restore}. Otherwise ${convert}`,
-  plaintextSnapshot: `its snapshot is plaintext. ${restore}. Otherwise ${convert}`
+  noKek: "the program provides no KEK. Provide a KekProvider that has a KEK",
+  notCutOver: `it is not encrypted. ${restore}. If the log was never sealed, open it without the sealing option, encrypt it with EncryptionAdmin and Cutover, then ${convert}`,
+  plaintextEntries: `it has plaintext entries from before its cutover. ${restore}. If not, ${convert}`,
+  plaintextSnapshot: `its snapshot is plaintext. ${restore}. If not, ${convert}`
 } as const
 
 /** The node did not start, because its options require a sealed log and the log is not sealed. */

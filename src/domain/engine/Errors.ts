@@ -13,7 +13,7 @@ export class NotLeader extends Schema.TaggedError<NotLeader>()("NotLeader", {
   override get message() {
     if (this.leader !== undefined) return `this node does not lead; ask member ${this.leader}`
     return this.detail === undefined
-      ? "this node does not lead and knows no leader; try again"
+      ? "this node does not lead, and no leader is known; try again"
       : `this node knows no leader: ${this.detail}`
   }
 }
@@ -23,7 +23,7 @@ export class LeaderNotReady extends Schema.TaggedError<LeaderNotReady>()("Leader
   awaits: Schema.Literals(["noop", "registration"])
 }) {
   override get message() {
-    return `the leader is not ready yet (its ${this.awaits} is not applied); try again`
+    return `the leader is not ready, because its ${this.awaits} entry is not applied yet; try again`
   }
 }
 
@@ -36,7 +36,7 @@ export class TooManyProposals extends Schema.TaggedError<TooManyProposals>()("To
 }) {
   override get message() {
     if (this.held !== undefined) {
-      return `${this.pendingCount} ${this.held} are under way, which is the limit; end some of them, or ask another node`
+      return `this node has reached its limit of ${this.pendingCount} running ${this.held}; stop some ${this.held}, or use another node`
     }
     return `too much is waiting (${this.pendingCount} proposals, ${this.pendingBytes} bytes); slow down and try again`
   }
@@ -70,7 +70,7 @@ export class ProposalTimedOut extends Schema.TaggedError<ProposalTimedOut>()("Pr
   timeoutMillis: Schema.Int
 }) {
   override get message() {
-    return `no answer within ${this.timeoutMillis} ms; the write may or may not be applied, read before you repeat it`
+    return `no answer within ${this.timeoutMillis} ms; the write may or may not be applied, so read before you retry it`
   }
 }
 
@@ -82,7 +82,7 @@ export class LeaderLost extends Schema.TaggedError<LeaderLost>()("LeaderLost", {
 }) {
   override get message() {
     const sent = this.leader === 0 ? "was sent" : `was handed to the leader (member ${this.leader})`
-    return `the request ${sent} and no answer came (${this.cause}); it may or may not be applied, read before you repeat it`
+    return `the request ${sent} and no answer came (${this.cause}); the write may or may not be applied, so read before you retry it`
   }
 }
 
@@ -93,8 +93,8 @@ export class MembershipChangeRefused extends Schema.TaggedError<MembershipChange
 ) {
   override get message() {
     return this.reason === "pending"
-      ? "another change of the membership is under way; wait until it is applied, then try again"
-      : `the change of the membership is refused: ${this.reason}`
+      ? "another membership change is under way; wait until that change is applied, then try again"
+      : `the membership change is refused: ${this.reason}`
   }
 }
 
@@ -104,7 +104,7 @@ export class MembershipOutcomeUnknown extends Schema.TaggedError<MembershipOutco
   { index: Schema.Int }
 ) {
   override get message() {
-    return `this node lost the leadership before the change at index ${this.index} was applied; it may or may not be made, list the members before you repeat it`
+    return `this node lost the leadership before the change at index ${this.index} was applied; the change may or may not take effect, so list the members before you retry it`
   }
 }
 
@@ -119,11 +119,11 @@ export class TransferFailed extends Schema.TaggedError<TransferFailed>()("Transf
 }
 
 const transferAdvice = {
-  notAVoter: "only a voter can lead, promote it first",
-  inProgress: "another transfer is under way, try again after it",
+  notAVoter: "only a voter can lead, so promote the member first",
+  inProgress: "wait until the current transfer has ended, then try again",
   timedOut:
-    "it did not take over within an election time-out, check that it is running and try again",
-  anotherLeads: "another member was elected meanwhile, send the request to the new leader"
+    "the member did not take over within an election time-out, so check that it is running and try again",
+  anotherLeads: "another member was elected meanwhile, so send the request to the new leader"
 } as const
 
 /** The node has stopped. A proposal in flight may or may not be applied after a restart. */

@@ -249,14 +249,17 @@ const lines: Record<NodeEventTag, Line> = {
   Registered: { severity: "Info", message: "registered as a writer of the raft DEK" },
   CandidacyRenounced: {
     severity: "Error",
-    message: "this node does not lead: it cannot register as a writer"
+    message: "this node cannot become the leader, because it cannot register as a writer"
   },
-  CandidacyResumed: { severity: "Info", message: "may lead again: another raft DEK is active" },
+  CandidacyResumed: {
+    severity: "Info",
+    message: "this node can become the leader again, because a new raft DEK is active"
+  },
   PhaseEntered: { severity: "Info", message: "entered an encryption phase" },
   DekRotated: { severity: "Info", message: "a new data key is active" },
   RewriteEnded: {
     severity: "Info",
-    message: "rewrite finished: no value in the state is plaintext or under an old key"
+    message: "rewrite finished: no value in the state is plaintext or encrypted with an old key"
   },
   DekNotRotated: {
     severity: "Error",
@@ -278,24 +281,27 @@ const lines: Record<NodeEventTag, Line> = {
   FoundedSealed: {
     severity: "Info",
     message:
-      "this cluster is encrypted: nothing of it can be read without the KEK; keep a copy of the KEK, or make a recovery key: sealog encryption slot add NAME --recovery"
+      "this cluster is encrypted: its data cannot be read without the KEK. Keep a copy of the KEK, or create a recovery key: sealog encryption slot add NAME --recovery"
   },
   Removed: {
     severity: "Warn",
     message:
-      "this node was removed from the cluster; stop it. To add it again, empty its data directory, start it with --join, then `sealog member add` it"
+      "this node was removed from the cluster; stop it. To add it again, empty its data directory, start it with --join, then run `sealog member add`"
   },
   CutoverStarted: { severity: "Info", message: "cutover: barrier closed" },
-  CutoverDrained: { severity: "Info", message: "cutover: drained" },
+  CutoverDrained: { severity: "Info", message: "cutover: drained the requests in flight" },
   MarkerAppended: { severity: "Info", message: "cutover: marker appended" },
-  CutoverEnded: { severity: "Info", message: "cutover: ended, the barrier opens" },
+  CutoverEnded: { severity: "Info", message: "cutover: ended, barrier opened" },
   CutoverRefused: { severity: "Warn", message: "cutover refused" },
   LogSyncSlow: { severity: "Warn", message: "a write to the log was slow; check the disk" },
-  RequestSlow: { severity: "Warn", message: "a write request was slow; see its longest phase" },
+  RequestSlow: {
+    severity: "Warn",
+    message: "a write request was slow; the fields show the time spent in each phase"
+  },
   ThreadHeld: {
     severity: "Warn",
     message:
-      "the node's thread was blocked and answered nothing; check that it gets enough CPU time"
+      "the node's thread was blocked and could not answer requests; check that the process gets enough CPU time"
   },
   ClientConnectionsFull: {
     severity: "Warn",
@@ -303,7 +309,8 @@ const lines: Record<NodeEventTag, Line> = {
   },
   LocalSocketMissing: {
     severity: "Warn",
-    message: "could not create the socket in the data directory; use the address for clients"
+    message:
+      "could not create the socket in the data directory; connect through the node's client address instead"
   },
   Administered: { severity: "Info", message: "a change to the cluster was requested" },
   ClientKnowsOldKey: {

@@ -121,10 +121,10 @@ const execute = Effect.fnUntraced(function* (
 })
 
 const driverWarning =
-  "SharedLogSql cannot see PostgreSQL's warnings through this SqlClient, so it confirms each commit with a second one; end a wait for a standby with pg_terminate_backend, never with pg_cancel_backend"
+  "SharedLogSql cannot see PostgreSQL's warnings through this SqlClient, so each write needs an extra commit as confirmation. To end a wait for a standby, use pg_terminate_backend and never pg_cancel_backend"
 
 const privilegeWarning =
-  "the database denies it; grant SELECT, INSERT, UPDATE and DELETE on the tables of the logs"
+  "the database role lacks a privilege; grant SELECT, INSERT, UPDATE and DELETE on the tables of the logs"
 
 const noAnswer = (message: string) => Effect.fail(new NoAnswer({ message }))
 

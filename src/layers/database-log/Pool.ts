@@ -88,7 +88,7 @@ const open = Effect.fnUntraced(function* (
     .pipe(Effect.provide(Reactivity.layer), Effect.orDie)
   return {
     reserve,
-    shortage: `the database is unreachable, or all ${size} connections of the logs are busy; if it is up, raise the option connections`,
+    shortage: `the database is unreachable, or all ${size} connections of the logs are busy; if the database is up, increase the \`connections\` option`,
     loggedProblems: new Set()
   }
 })

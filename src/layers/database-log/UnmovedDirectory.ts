@@ -36,11 +36,11 @@ const check = Effect.fnUntraced(function* (groupId: GroupId) {
     directoryRecord.incarnation === databaseRecord?.incarnation
   ) {
     const expected =
-      "the directory from which the log has moved, and not an earlier copy; or open the log with SharedNode and an empty directory"
+      "the directory from which the log has moved, but this is a copy from before the move; use the original directory, or open the log with SharedNode and an empty directory"
     return yield* new SettingRefused({ setting: "directory", reason: "invalid", expected })
   }
   yield* Effect.logError(
-    "the database already has another log of this name; this node serves the log in its directory, which can never move there; to use the log in the database, open it with SharedNode"
+    "the database already has another log of this name. This node keeps using the log in its directory, and cannot move that log to the database. To use the database's log instead, open it with SharedNode"
   )
 })
 

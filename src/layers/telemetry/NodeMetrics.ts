@@ -44,13 +44,13 @@ const proposals = ({ counters, depths }: Telemetry["Service"]): Families => [
   },
   {
     name: "sealog_proposal_refusals_total",
-    help: "Refused user requests by reason; the server retries some of them for its client",
+    help: "Refused user requests, by reason. The server retries some refused requests automatically.",
     type: "counter",
     series: seriesOf("reason", counters.refusals)
   },
   counter(
     "sealog_proposal_timeouts_total",
-    "Callers that timed out; their requests are also counted by outcome",
+    "Requests whose caller timed out. These requests are also counted in sealog_proposals_total.",
     () => counters.proposalTimeouts
   ),
   counter(
@@ -79,13 +79,13 @@ const log = ({ counters }: Telemetry["Service"]): Families => [
   counter("sealog_entries_applied_total", "Entries applied", () => counters.entriesApplied),
   gauge(
     "sealog_snapshot_saved_timestamp_seconds",
-    "When this node last saved a complete snapshot file; 0 if it has saved none since its start",
+    "When this node last saved a complete snapshot file. 0 if no file was saved since the node started.",
     () => counters.snapshotSavedAtMillis / 1_000
   ),
-  histogram("sealog_log_sync_seconds", "Time of one durable write of the log", () =>
+  histogram("sealog_log_sync_seconds", "Duration of each durable write to the log", () =>
     counters.logSyncSeconds.state()
   ),
-  histogram("sealog_apply_seconds", "Time of applying one run of committed entries", () =>
+  histogram("sealog_apply_seconds", "Time taken to apply each batch of committed entries", () =>
     counters.applySeconds.state()
   )
 ]
@@ -99,7 +99,7 @@ const raft = Effect.gen(function* () {
     gauge("sealog_raft_term", "Current term", () => engine.status().term),
     {
       name: "sealog_raft_role",
-      help: "1 for the role this member is in",
+      help: "1 for this member's current role, 0 for the other roles",
       type: "gauge",
       series: stateSet("role", roles, () => engine.status().role)
     },
@@ -122,13 +122,17 @@ const raft = Effect.gen(function* () {
     },
     {
       name: "sealog_candidacy_renounced",
-      help: "1 for the reason why this node does not lead",
+      help: "1 if this node cannot become the leader. The label gives the reason.",
       type: "gauge",
       series: stateSet("reason", RenouncedReason.literals, () => engine.candidacyRenounced())
     },
     gauge("sealog_log_first_index", "First index of the log", () => engine.status().firstIndex),
     gauge("sealog_log_last_index", "Last index of the log", () => engine.status().lastIndex),
-    gauge("sealog_committed_index", "Highest index known committed", () => engine.status().commit),
+    gauge(
+      "sealog_committed_index",
+      "Highest index known to be committed",
+      () => engine.status().commit
+    ),
     gauge("sealog_applied_index", "Highest index applied", () => applied.position.index),
     gauge(
       "sealog_flushed_index",
@@ -158,7 +162,7 @@ const encryption = Effect.gen(function* () {
   return [
     {
       name: "sealog_seals_total",
-      help: "Envelopes sealed: entries at append, values at apply",
+      help: "Envelopes sealed. Entries are sealed when appended, and values when applied.",
       type: "counter",
       series: seriesOf("envelope", counters.seals)
     },
@@ -176,8 +180,10 @@ const encryption = Effect.gen(function* () {
         seriesOf("reason", counters.openFailures[envelope], { envelope })
       )
     },
-    gauge("sealog_encryption_phase", "0 plain, 1 values sealed, 2 log sealed too", () =>
-      SidecarState.phase(sidecar.state())
+    gauge(
+      "sealog_encryption_phase",
+      "Encryption phase: 0 = plaintext, 1 = values encrypted, 2 = values and log encrypted",
+      () => SidecarState.phase(sidecar.state())
     ),
     gauge(
       "sealog_cutover_index",
@@ -191,7 +197,7 @@ const encryption = Effect.gen(function* () {
     ),
     gauge(
       "sealog_local_epoch",
-      "Epoch of this opening under the active raft DEK; 0 before it has one",
+      "This process's epoch for the active raft DEK. 0 if the process has no epoch yet.",
       () => opening.currentEpoch(sidecar.state().active.raft) ?? 0
     )
   ] satisfies Families
@@ -261,7 +267,7 @@ const identity = Effect.gen(function* () {
     ),
     {
       name: "sealog_build_info",
-      help: "1; the labels say what is running",
+      help: "Always 1. The labels identify the running software.",
       type: "gauge",
       series: [{ labels: { version, node_version: process.version }, read: () => 1 }]
     }
@@ -272,10 +278,10 @@ const space = Effect.gen(function* () {
   const { freeBytes } = yield* FreeSpace
   const { freeBytesHalt, freeBytesMin } = yield* NodeConfig
   return [
-    gauge("sealog_free_bytes", "Free bytes of the disk under the data directory", freeBytes),
+    gauge("sealog_free_bytes", "Free bytes on the disk that holds the data directory", freeBytes),
     {
       name: "sealog_free_bytes_mark",
-      help: "Free bytes below which users' requests are refused, and below which the node stops",
+      help: "Free space limits. Below the refuse mark, writes are refused. Below the halt mark, the node stops.",
       type: "gauge",
       series: [
         { labels: { mark: "refuse" }, read: () => freeBytesMin },
@@ -297,7 +303,7 @@ const certificate = Effect.gen(function* () {
   return [
     gauge(
       "sealog_certificate_days_left",
-      "Days until the certificate for clients without a fingerprint expires",
+      "Days until the operator-supplied TLS certificate expires",
       () => millisLeft() / dayMillis
     )
   ] satisfies Families

@@ -14,7 +14,7 @@ const { counter, gauge } = MetricFamily
 export const families = (
   connection: () => Connection | undefined
 ): ReadonlyArray<MetricFamily.Family> => [
-  gauge("sealog_peer_connected", "1 while this node reaches the peer", () =>
+  gauge("sealog_peer_connected", "1 while this node is connected to the peer", () =>
     connection()?.isConnected === true ? 1 : 0
   ),
   counter(

@@ -30,7 +30,7 @@ const families: ReadonlyArray<MetricFamily.Family> = [
   ),
   counter(
     "nodejs_eventloop_active_seconds_total",
-    "Time the event loop was busy; its rate is the load of the one thread that does everything",
+    "Total time for which the event loop was busy. The rate is the load on the main thread.",
     () => performance.eventLoopUtilization().active / 1_000
   )
 ]
