@@ -143,7 +143,7 @@ export function describeWatch<E>(
         const all = watched.watch.changes({ span: Span.all, from: last })
         const refusal = yield* Effect.flip(Stream.runDrain(all))
         expect(refusal).toMatchObject({ _tag: "Compacted", from: last, oldest: last + 1 })
-        assert(refusal.message.includes("the revision of that answer plus one"))
+        assert(refusal.message.includes("the returned revision plus one"))
       }))
 
     test("refuses a key and a revision that there cannot be", () =>

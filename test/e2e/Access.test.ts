@@ -68,7 +68,7 @@ describe("clients with access files", () => {
       assertRefused(yield* sealog("kv", "get", "other", ...asApp), outside)
       assertRefused(yield* sealog("kv", "range", ...asApp), outside)
       const member = yield* sealog("member", "remove", "n3", ...asApp)
-      assertRefused(member, /app may not do that: it requires the role admin/)
+      assertRefused(member, /access denied for app: this request requires the role admin/)
 
       yield* done("access", "add", "ops", "--role", "admin", "--out", opsFile, ...socketOf(two))
       const asOps = ["--access", opsFile]

@@ -106,7 +106,7 @@ describe("sealog status, encryption, log dump and sidecar dump", () => {
       )
       assertRefused(log, /in use by another process/)
       assertRefused(state, /in use by another process/)
-      assertRefused(nowhere, /no node's data/)
+      assertRefused(nowhere, /does not contain a node's data/)
       yield* stop(node, "SIGTERM")
 
       const entries = lines(yield* sealog("log", "dump", ...at, "--json", "--raw"))

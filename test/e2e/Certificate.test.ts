@@ -123,7 +123,10 @@ describe("a node that is watched from another machine", () => {
       const both = (certificate: string, key: string) =>
         start("--tls-cert-file", of(certificate), "--tls-key-file", of(key))
       assertRefused(yield* start("--tls-cert-file", of("tls.crt")), /pass both .*TlsFileMissing/)
-      assertRefused(yield* both("tls.crt", "tls.key"), /tls.key .*key of another certificate/)
+      assertRefused(
+        yield* both("tls.crt", "tls.key"),
+        /tls.key .*key does not match the certificate/
+      )
       assertRefused(yield* both("tls.crt", "open.key"), /open.key .*mode to 0600/)
       assertRefused(yield* both("tls.key", "tls.key"), /tls.key .*BEGIN CERTIFICATE/)
       assertRefused(yield* both("tls.crt", "none"), /none .*there is no such file/)

@@ -88,7 +88,7 @@ describe("sealog encryption enable", () => {
       const again = yield* Process.sealog(...command, "--yes")
       assert.strictEqual(again.code, 0, again.stderr)
       assert.strictEqual(again.stderr.match(/: done already, skipped/g)?.length, 5)
-      assert.match(again.stdout, /nothing is left in clear on any member\n$/)
+      assert.match(again.stdout, /no plaintext is left on any member\n$/)
       for (const name of names) {
         const reader = yield* cluster.clientOf(name)
         for (const at of numbers) {
@@ -105,7 +105,7 @@ describe("sealog encryption enable", () => {
       const client = yield* cluster.clientOf(...cluster.names)
       const command = commandOf(cluster)
       const declined = yield* onTerminal("no", command)
-      assert.match(declined.stdout, /There is no way back.*Encrypt the cluster\? \[y\/N\]/s)
+      assert.match(declined.stdout, /cannot be undone.*Encrypt the cluster\? \[y\/N\]/s)
       assert.match(declined.stdout, /nothing was done \(ConfirmationRefused\)/)
       assert.strictEqual(declined.code, 1)
       assert.strictEqual((yield* client.encryptionStatus).phase, 0)

@@ -91,13 +91,13 @@ const falsified: ReadonlyArray<Falsified> = [
     what: "with one bit flipped",
     edit: ([first, second]) => [{ ...first, data: flipLastBit(first.data) }, second],
     haltsAt: 0,
-    says: /does not open under key \d+ \(tagMismatch\).* \(RaftUnwrapFailed\)$/
+    says: /cannot be decrypted under key \d+ \(tagMismatch\).* \(RaftUnwrapFailed\)$/
   },
   {
     what: "moved to the next index",
     edit: ([first, second]) => [first, { ...second, data: first.data }],
     haltsAt: 1,
-    says: /does not open under key \d+ \(tagMismatch\).* \(RaftUnwrapFailed\)$/
+    says: /cannot be decrypted under key \d+ \(tagMismatch\).* \(RaftUnwrapFailed\)$/
   },
   {
     what: "swapped with the next one",

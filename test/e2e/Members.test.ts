@@ -114,7 +114,7 @@ describe("sealog member, leader and status", () => {
       yield* Effect.promise(() => rm(place.directory, { recursive: true }))
       const wiped = yield* (yield* cluster.join(place)).end
       assert.strictEqual(wiped.code, 1)
-      assert.match(wiped.stderr, /^sealog: .*`member remove` the name first/m)
+      assert.match(wiped.stderr, /^sealog: .*run `member remove` for the old member/m)
       const newcomer = { nodeName: third, address: Endpoint.parse(place.peer)!, learner: false }
       const refusal = yield* Effect.flip(client.addMember(newcomer))
       assert.strictEqual(refusal._tag, "MemberNameTaken")

@@ -115,7 +115,7 @@ describe("one bad replica of three", () => {
       const serving = yield* cluster.attempt(bad, ["--kek-file", cluster.kekFile])
       yield* serving.firstLine
       yield* writeWithout(cluster, bad, "without it")
-      const says = new RegExp(`does not open under key ${row.id} \\(tagMismatch\\)`)
+      const says = new RegExp(`cannot be decrypted under key ${row.id} \\(tagMismatch\\)`)
       const at = yield* haltsAlone(serving, directory, says)
       yield* writeWithout(cluster, bad, "still without it")
       const restarted = yield* cluster.attempt(bad, ["--kek-file", cluster.kekFile])
@@ -151,7 +151,7 @@ describe("one bad replica of three", () => {
         return Effect.succeed([{ ...whole, data }])
       })
 
-      const says = /does not open under key \d+ \(tagMismatch\)/
+      const says = /cannot be decrypted under key \d+ \(tagMismatch\)/
       const first = yield* cluster.attempt(bad, ["--kek-file", cluster.kekFile])
       const at = yield* haltsAlone(first, directory, says)
       yield* writeWithout(cluster, bad, "without it")

@@ -40,7 +40,10 @@ it.live("a recovery key opens a copy, a snapshot and a restored cluster, alone",
     const saved = near("new.snap")
     yield* sealog("snapshot", "save", "--out", saved, ...at)
     const opened = yield* drill("--file", saved, "--kek-file", paper)
-    assert.match(opened.stdout, /opens all 2 data keys .*; nothing shows who made that snapshot/)
+    assert.match(
+      opened.stdout,
+      /opens all 2 data keys .*; the origin of the snapshot is not verified/
+    )
     const known = ["--fingerprint", added.fingerprint, "--json"]
     const signed = yield* drill("--file", saved, "--kek-file", paper, ...known)
     assert.deepInclude(Process.json(signed), { dataKeys: 2, authenticated: true })

@@ -25,7 +25,10 @@ it.live("a key is refused to be retired by whoever needs it, and then it is gone
     Process.assertRefused(yield* encryption("retire-dek", "1"), /the cluster has no key 1/)
     Process.assertRefused(yield* encryption("retire-dek", `${active}`), /active storage key/)
     const needed = yield* encryption("retire-dek", `${old}`)
-    Process.assertRefused(needed, /n1 has 1 values under it.*n2 has 1 values.*n3 has 1 values/)
+    Process.assertRefused(
+      needed,
+      /n1 has 1 values sealed under this key.*n2 has 1 values.*n3 has 1 values/
+    )
 
     const rewritten = yield* encryption("rewrite")
     assert.strictEqual(rewritten.code, 0, rewritten.stderr)
@@ -33,7 +36,10 @@ it.live("a key is refused to be retired by whoever needs it, and then it is gone
     const away = yield* cluster.follower
     yield* cluster.end(away, "SIGKILL")
     const absent = yield* encryption("retire-dek", `${old}`)
-    Process.assertRefused(absent, new RegExp(`${away} may need it and does not answer`))
+    Process.assertRefused(
+      absent,
+      new RegExp(`${away} does not answer and might still need this key`)
+    )
     yield* cluster.restart(away)
     yield* cluster.holds(away, "k", "under the old key")
 
@@ -45,7 +51,10 @@ it.live("a key is refused to be retired by whoever needs it, and then it is gone
     // The entries that the log retains for lagging members must not keep an old key in use forever.
     const { replacedKeyId: oldRaft } = yield* client.rotateDek({ purpose: "raft" })
     const inLog = yield* encryption("retire-dek", `${oldRaft}`)
-    Process.assertRefused(inLog, /log entries under it, run `sealog encryption scrub --again`/)
+    Process.assertRefused(
+      inLog,
+      /log entries sealed under this key, so run `sealog encryption scrub --again`/
+    )
     const scrubbed = yield* encryption("scrub", "--again")
     assert.strictEqual(scrubbed.code, 0, scrubbed.stderr)
     const gone = yield* encryption("retire-dek", `${oldRaft}`)

@@ -81,7 +81,7 @@ describe("sealog encryption scrub", () => {
       const found = yield* reader.get("key-7")
       assert.strictEqual(Buffer.from(found!.value).toString(), "sealed, as key-7")
       const clean = yield* scrub(restarted.endpoint)
-      assert.match(clean.stdout, /no file .* can hold plaintext/)
+      assert.match(clean.stdout, /none of the \d+ members needs a scrub/)
     })
   )
 

@@ -36,12 +36,9 @@ describe("a new cluster with a KEK", () => {
       const { kekFile } = yield* fresh
       const flags = ["--kek-file", kekFile]
       const node = yield* ProcessCluster.serveAt(place, flags, sealed)
-      yield* node.said(/nothing of it can be read without the KEK/)
+      yield* node.said(/its data cannot be read without the KEK/)
       const at = ["--endpoint", place.listen]
-      assert.match(
-        yield* done("encryption", "audit", ...at),
-        /nothing is left in clear on any member/
-      )
+      assert.match(yield* done("encryption", "audit", ...at), /no plaintext is left on any member/)
       yield* done("kv", "put", "k", value, ...at)
       for (const phase of ["enable-storage-envelope", "enable-raft-envelope"]) {
         assert.match(yield* done("encryption", phase, ...at), /already enabled/)

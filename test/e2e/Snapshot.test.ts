@@ -42,7 +42,7 @@ describe("a snapshot of an encrypted cluster", () => {
       yield* succeed(...add, ...socketOf(one))
       const asBackup = ["--access", access, "--endpoint", two.listen]
       const read = yield* sealog("kv", "get", "canary-after", ...asBackup)
-      assertRefused(read, /backup may not do that: it requires the role read/)
+      assertRefused(read, /access denied for backup: this request requires the role read/)
       const save = yield* sealog("snapshot", "save", "--out", out, "--json", ...asBackup)
       const saved = json(save) as { readonly revision: number }
       expect(saved).toMatchObject({ out, sealed: true })

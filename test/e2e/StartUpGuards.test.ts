@@ -159,7 +159,7 @@ const spoilings: ReadonlyArray<Spoiling> = [
       StoppedDirectory.rewriteReplicatedState(directory, (state) => {
         state.applied = { ...state.applied, index: 1000 as LogIndex }
       }),
-    says: /the state has applied index 1000, the log holds 1 to \d+: .*restore both together/
+    says: /the state has applied index 1000, but the log holds entries 1 to \d+: .*restore both together/
   },
   {
     what: "an applied index below what the log can replay from",
@@ -175,7 +175,7 @@ const spoilings: ReadonlyArray<Spoiling> = [
           state.applied = { ...state.applied, index: 1 as LogIndex }
         })
       }),
-    says: /the state has applied index 1, the log holds 3 to \d+/
+    says: /the state has applied index 1, but the log holds entries 3 to \d+/
   },
   {
     what: "the sidecar of an earlier commit",
@@ -223,7 +223,7 @@ const spoilings: ReadonlyArray<Spoiling> = [
     phase: 0,
     spoil: (directory, { otherCluster }) =>
       replace(environments(directory).state, environments(otherCluster).state),
-    says: /belongs to cluster [0-9a-f]{32}, the log to [0-9a-f]{32}/
+    says: /belongs to cluster [0-9a-f]{32}, but the log belongs to cluster [0-9a-f]{32}/
   },
   {
     what: "a log of a later release",
@@ -234,7 +234,7 @@ const spoilings: ReadonlyArray<Spoiling> = [
         ({ meta }) => void meta.put(formatKey, FormatVersion.encode("log", groupId, laterLog))
       ),
     says: new RegExp(
-      `the log on disk has format version ${laterLog}, this release knows ${laterLog - 1}`
+      `the log on disk has format version ${laterLog}, but this release supports only versions up to ${laterLog - 1}`
     )
   },
   {
@@ -245,7 +245,7 @@ const spoilings: ReadonlyArray<Spoiling> = [
         directory,
         ({ meta }) => void meta.put(formatKey, FormatVersion.encode("state", groupId, 7))
       ),
-    says: /the state on disk has format version 7, this release knows 1/
+    says: /the state on disk has format version 7, but this release supports only versions up to 1/
   },
   {
     what: "a snapshot of before the cutover beside a state that knows it",

@@ -106,7 +106,7 @@ describe("sealog ui", () => {
         await page.getByText("Values are stored in plaintext").waitFor()
         await press("Seal values…")
         await press("Seal values")
-        await result.getByText(/^Values are sealed from index \d+ on$/).waitFor()
+        await result.getByText(/^Values written after index \d+ are sealed$/).waitFor()
         await press("Close")
         await press("Seal the log…")
         await page.getByText("n3: can take part").waitFor()
@@ -119,9 +119,9 @@ describe("sealog ui", () => {
       yield* Effect.promise(async () => {
         await press("Close")
         await page.getByText(/n3 does not answer/).waitFor()
-        await page.getByText(/has switched the log over; writes waited/).waitFor()
-        await page.getByText(/^marker: written, and at a majority/).waitFor()
-        await page.getByText("Values sealed from now on").waitFor()
+        await page.getByText(/completed the cutover; writes waited/).waitFor()
+        await page.getByText(/^marker: replicated to a majority/).waitFor()
+        await page.getByText("Values sealed (new writes only)").waitFor()
         await page.getByText("sealog encryption rewrite").waitFor()
       })
       yield* client.rewrite
@@ -166,14 +166,14 @@ describe("sealog ui", () => {
         const url = yield* address
         yield* Effect.promise(async () => {
           await page.goto(url)
-          await page.getByText("leads", { exact: true }).waitFor()
+          await page.getByText("leader", { exact: true }).waitFor()
           const width = await page.evaluate("document.documentElement.scrollWidth")
           assert.isAtMost(width as number, 360)
-          await page.getByRole("button", { name: "Let it lead…" }).first().click()
+          await page.getByRole("button", { name: "Make leader…" }).first().click()
           await page.getByRole("button", { name: "Hand over" }).click()
           await page
             .locator("#dialog-result")
-            .getByText(/^n\d leads now$/)
+            .getByText(/^n\d is now the leader$/)
             .waitFor()
           const { origin } = new URL(url)
           const post = (path: string, body: object, from = origin, authorization = "") =>

@@ -156,7 +156,10 @@ describe("the yearly change of the data keys", () => {
             // Scripts for earlier releases skip the new fingerprint. The last step must report that.
             yield* encryption("rotate-dek", "--purpose", "storage")
             yield* sealedAgain
-            assertRefused(yield* retire, /clients identify the cluster .*sealog access renew-key/)
+            assertRefused(
+              yield* retire,
+              /the cluster's fingerprint is derived from .*sealog access renew-key/
+            )
           }
           yield* goOn
           expect(yield* files).toEqual({ shop: "current", prometheus: "current" })

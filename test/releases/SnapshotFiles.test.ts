@@ -40,7 +40,10 @@ describe("a backup", () => {
         const early = ["snapshot", "rewrap", at("old"), "--out", at("early"), ...kek, ...cluster]
         const warned = yield* sealog(...early, "--allow-unauthenticated")
         assert.strictEqual(warned.code, 0, warned.stderr)
-        assert.match(warned.stderr, /not proven the new file.*: the node runs an earlier release/)
+        assert.match(
+          warned.stderr,
+          /did not authenticate the new file.*: the node runs an earlier release/
+        )
         yield* succeed("snapshot", "verify", at("early"), ...kek)
         before.kill("SIGTERM")
         yield* before.end
@@ -61,7 +64,7 @@ describe("a backup", () => {
         const rewrap = ["snapshot", "rewrap", at("old"), "--out", at("proven"), ...kek, ...cluster]
         assertRefused(yield* sealog(...rewrap), /--allow-unauthenticated/)
         const rewrapped = yield* succeed(...rewrap, "--allow-unauthenticated")
-        assert.match(rewrapped, /nothing shows who made that snapshot/)
+        assert.match(rewrapped, /the origin of the snapshot is not verified/)
         const verified = yield* sealog("snapshot", "verify", at("proven"), ...kek, "--json")
         expect(json(verified)).toMatchObject({ keyCount: 2, sealedCount: 1, authenticated: true })
 

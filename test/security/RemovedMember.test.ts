@@ -88,7 +88,9 @@ it.live("a member that was away does not follow one that joined and was removed 
     const returning = yield* ProcessCluster.startAt(three, flags)
     yield* returning.firstLine
     assert.strictEqual(yield* answered(thief.greet(three, third)), "notConfirmed")
-    yield* returning.said(/node n4 \(member 4\) is refused: .*no member known to that node/)
+    yield* returning.said(
+      /node n4 \(member 4\) is refused: .*no known member has confirmed its membership/
+    )
     const { unconfirmed } = yield* statusOf(three)
     assert.deepStrictEqual(unconfirmed, [{ nodeName: "n4", memberId: 4 }])
     const text = yield* sealog("status", "--endpoint", three.listen)

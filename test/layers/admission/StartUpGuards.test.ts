@@ -146,7 +146,7 @@ describe("a node whose state is not of its log (SPEC §17)", () => {
       disk.tables = other.tables
       const { error } = yield* refusalOf({ disk })
       expect(error).toMatchObject({ _tag: "DirectoryOfAnotherCluster" })
-      expect(error.message).toContain("do not mix directories")
+      expect(error.message).toContain("restore the log and the state from the same copy")
       disk.tables = own
       yield* opensWith({ disk })
     })
@@ -230,7 +230,7 @@ describe("a directory of another node (SPEC §3)", () => {
       const local = disk.local
       const { error, written } = yield* refusalOf({ disk, nodeName: "n2" })
       expect(error).toMatchObject({ _tag: "DirectoryOfAnotherNode", expected: "n2", found: "n1" })
-      expect(error.message).toContain("start it under its own name")
+      expect(error.message).toContain("start the node with the name")
       expect(written).toEqual([])
       expect(disk.local).toBe(local)
       yield* opensWith({ disk, seed: 2 })

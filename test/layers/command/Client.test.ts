@@ -32,7 +32,10 @@ describe("a command with an access file", () => {
       )
 
       const withFile = yield* Process.sealog(...put, "--access", reader)
-      Process.assertRefused(withFile, /reader may not do that: it requires the role write/)
+      Process.assertRefused(
+        withFile,
+        /access denied for reader: this request requires the role write/
+      )
     })
   )
 
@@ -53,7 +56,7 @@ describe("a command with an access file", () => {
         [refused.code, refused.stderr],
         [
           1,
-          `sealog: the cluster at ${addresses.join(", ")} does not have the fingerprint in this access file. If the cluster key was renewed, copy the new fingerprint from \`sealog access list\` into the file. Otherwise the file is for another cluster (EndpointUnreachable)\n`
+          `sealog: the cluster at ${addresses.join(", ")} does not have the fingerprint in this access file. If the cluster key was renewed, copy the new fingerprint from \`sealog access list\` into the file. If the key was not renewed, the file belongs to another cluster (EndpointUnreachable)\n`
         ]
       )
     })

@@ -62,7 +62,7 @@ describe("ClusterView", () => {
       {
         isUrgent: true,
         what: "The cluster has no quorum: 2 of 3 voters do not answer",
-        do: "start n2, n3; if they are lost for good: sealog recover --help"
+        do: "start n2, n3; if the nodes are permanently lost, see: sealog recover --help"
       }
     ])
     expect(whats({ statuses: [status(1), status(2), status(3)] })).toEqual([
@@ -81,7 +81,7 @@ describe("ClusterView", () => {
     expect(whats({ space, statuses })).toEqual([
       "! n1 rejects writes: its disk is full",
       "The disk of n2 is nearly full",
-      "n4 waits to be let in"
+      "n4 is waiting to join"
     ])
     const clear = [1, 2, 3].map((id) =>
       status(id, { phase: 0, ...(id === 1 && { role: "Leader" }) })

@@ -52,7 +52,7 @@ const opened = Effect.fnUntraced(function* (
   const page = yield* Browser.open({ width, height: 740 })
   yield* Effect.promise(async () => {
     await page.goto(urls[0]!)
-    await page.getByText("leads", { exact: true }).waitFor()
+    await page.getByText("leader", { exact: true }).waitFor()
   })
   const focused = () => page.evaluate<string>("document.activeElement.textContent")
   return { page, focused, tell: (next: State) => Queue.offer(told, next) }
@@ -65,17 +65,17 @@ describe("the page", () => {
     Effect.gen(function* () {
       const client = { transferLeadership: () => Effect.void }
       const { focused, page, tell } = yield* opened(state(), { client })
-      yield* Effect.promise(() => page.getByRole("button", { name: "Let it lead…" }).last().focus())
+      yield* Effect.promise(() => page.getByRole("button", { name: "Make leader…" }).last().focus())
       yield* tell(state({ nodes: state().nodes.map((node) => ({ ...node, lag: 77 })) }))
       yield* Effect.promise(async () => {
         await page.getByText("77").first().waitFor()
-        assert.strictEqual(await focused(), "Let it lead…")
+        assert.strictEqual(await focused(), "Make leader…")
         await page.keyboard.press("Enter")
         await page.getByText("Hand over to n3").waitFor()
         await page.keyboard.press("Tab")
         assert.strictEqual(await focused(), "Hand over")
         await page.keyboard.press("Enter")
-        await page.getByText("n3 leads now").waitFor()
+        await page.getByText("n3 is now the leader").waitFor()
         assert.strictEqual(await focused(), "Close")
       })
       yield* tell(state({ nodes: [member("n1"), member("n2"), member("n3", { role: "Leader" })] }))
@@ -101,7 +101,7 @@ describe("the page", () => {
         page.getByRole("button", { name, exact: true }).first().click()
       const done = page.waitForResponse(/\/do$/)
       yield* Effect.promise(async () => {
-        await press("Let it lead…")
+        await press("Make leader…")
         await press("Hand over")
         await press("Close")
         await press("Rotate…")
@@ -126,7 +126,7 @@ describe("the page", () => {
       const { page } = yield* opened(state({ nodes }), { width: 360 })
       yield* Effect.promise(async () => {
         assert.isAtMost(await page.evaluate<number>("document.documentElement.scrollWidth"), 360)
-        const leads = await page.getByText("leads", { exact: true }).boundingBox()
+        const leads = await page.getByText("leader", { exact: true }).boundingBox()
         assert.isAtMost(leads!.height, 30)
         const rotations = page.getByRole("button", { name: "Rotate…" })
         assert.strictEqual(await rotations.count(), 2)
@@ -142,7 +142,7 @@ describe("the page", () => {
   it.live("says how old it is when nothing new comes", () =>
     Effect.gen(function* () {
       const { page, tell } = yield* opened(state())
-      yield* Effect.promise(() => page.getByText(/^as it was \d+ s ago$/).waitFor())
+      yield* Effect.promise(() => page.getByText(/^last updated \d+ s ago$/).waitFor())
       yield* tell(state())
       yield* Effect.promise(() =>
         page.locator("#age").filter({ hasText: /^$/ }).waitFor({ state: "attached" })

@@ -23,7 +23,7 @@ const openPage = Effect.fnUntraced(function* (override: (client: Client) => Part
   const press = (name: string) => page.getByRole("button", { name, exact: true }).click()
   const start = async () => {
     await press("Encrypt everything…")
-    await page.getByText(/It cannot be undone.*Back up first/).waitFor()
+    await page.getByText(/Encryption cannot be undone.*Back up first/).waitFor()
     await press("I have a backup: encrypt")
   }
   const states = () => page.locator("#run-steps span").allTextContents()

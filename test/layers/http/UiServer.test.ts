@@ -145,7 +145,7 @@ describe("the page of sealog ui", () => {
       const looking = Effect.flatMap(open, ({ look }) => Effect.promise(look))
       yield* Effect.replicateEffect(looking, 32)
       yield* Effect.promise(() =>
-        page.getByText("Open the address that `sealog ui` has printed last.").waitFor()
+        page.getByText("Open the most recent URL that `sealog ui` printed.").waitFor()
       )
     }).pipe(Effect.scoped)
   )

@@ -35,11 +35,11 @@ describe("an audit for people", () => {
     const cluster = clusterOf(member("n1"), member("n2"))
     expect(isClean(cluster)).toBe(true)
     const lines = linesOf(cluster)
-    expect(lines).toContain("log entries in clear | 0 | 0")
-    expect(lines).toContain("old bytes in the log's file | clean | clean")
+    expect(lines).toContain("plaintext log entries | 0 | 0")
+    expect(lines).toContain("free pages of the log file | clean | clean")
     expect(lines).toContain("log entries under key 7 | 3 | 3")
-    expect(lines).toContain("nothing is left in clear on any member")
-    expect(told(cluster)).toMatch(/in clear by design: names of keys.*\nout of reach: backups/)
+    expect(lines).toContain("no plaintext is left on any member")
+    expect(told(cluster)).toMatch(/never encrypted: key names.*\nnot covered by the audit: backups/)
   })
 
   it("tells each reason once, with the members that it is about", () => {
@@ -56,15 +56,15 @@ describe("an audit for people", () => {
         })
       )
     )
-    expect(lines).toContain("values in clear | 2 | 2, 1 damaged | 0")
-    expect(lines.filter((line) => /^n1, n2: .*up to index 10 is in clear/.test(line))).toHaveLength(
-      1
-    )
-    expect(lines.some((line) => /^n2: something is damaged/.test(line))).toBe(true)
-    expect(lines.some((line) => /^n3: state\/4 is a state that does not count/.test(line))).toBe(
+    expect(lines).toContain("plaintext values | 2 | 2, 1 damaged | 0")
+    expect(
+      lines.filter((line) => /^n1, n2: .*up to index 10 are still plaintext/.test(line))
+    ).toHaveLength(1)
+    expect(lines.some((line) => /^n2: some data .* is damaged/.test(line))).toBe(true)
+    expect(lines.some((line) => /^n3: state\/4 is an unused copy of the state/.test(line))).toBe(
       true
     )
-    expect(lines).toContain('n3: "a\\nb" is no file of the node')
+    expect(lines).toContain('n3: "a\\nb" does not belong to the node')
     expect(lines.at(-1)).toBe("not everything is proven to be encrypted")
   })
 
@@ -72,7 +72,7 @@ describe("an audit for people", () => {
     [
       "a member that did not answer",
       clusterOf(member("n1"), silent("n2")),
-      /^n2: not proven, .*gone/m
+      /^n2: not audited, .*gone/m
     ],
     [
       "a list that nobody confirms",
@@ -91,7 +91,7 @@ describe("an audit for people", () => {
       for (const found of [{ logMayKeep: reason }, { stateMayKeep: reason }]) {
         const cluster = clusterOf(member("n1", found))
         expect(isClean(cluster)).toBe(false)
-        expect(told(cluster)).toMatch(/^n1: the (log|state)'s file may keep old bytes: \w+/m)
+        expect(told(cluster)).toMatch(/^n1: the (log|state) file might hold old plaintext: \w+/m)
       }
     }
   )

@@ -34,7 +34,7 @@ describe("retire-dek", () => {
       for (const purpose of ["storage", "raft"] as const) {
         const key = yield* activeKeyOf(purpose)
         expect((yield* retire(key)).stderr).toBe(
-          `sealog: key ${key} is not retired: it is the active ${purpose} key, replace it first with \`sealog encryption rotate-dek --purpose ${purpose}\` (DekNeeded)\n`
+          `sealog: key ${key} is not retired: it is the active ${purpose} key, so replace it first with \`sealog encryption rotate-dek --purpose ${purpose}\` (DekNeeded)\n`
         )
       }
     })
@@ -48,7 +48,7 @@ describe("retire-dek", () => {
       yield* run("access", "add", "ops", "--role", "admin", "--out", out)
       const refused = yield* Process.sealog("encryption", "retire-dek", key, "--access", out)
       expect(refused.stderr).toBe(
-        `sealog: key ${key} is not retired: it is the active storage key, and clients identify the cluster by a key derived from it; replace both with \`sealog access renew-key\`, then give clients the new fingerprint (DekNeeded)\n`
+        `sealog: key ${key} is not retired: it is the active storage key, and the cluster's fingerprint is derived from it; replace both with \`sealog access renew-key\`, then give clients the new fingerprint (DekNeeded)\n`
       )
       expect((yield* retire(key)).stderr).toMatch(/AccessDenied/)
     })
