@@ -62,15 +62,10 @@ export class ClientOptionsInvalid extends Data.TaggedError("ClientOptionsInvalid
   }
 }
 
-export type Services =
-  | KvStore
-  | Watch
-  | Leases
-  | Cutover
-  | EncryptionAdmin
-  | ClusterAdmin
-  | ClusterOperations
-  | ClientWay.ClientWay
+/** The services that a client has in common with an embedded node, so that either can provide them. */
+export type Services = KvStore | Watch | Leases | Cutover | EncryptionAdmin | ClusterAdmin
+/** Everything that {@link layer} provides. The procedures, such as `encryptEverything`, need a client. */
+export type AllServices = Services | ClusterOperations | ClientWay.ClientWay
 /** Why the client could not be created. Nothing was changed. */
 export type StartFailure = ClientOptionsInvalid | EndpointUnreachable | AccessDenied | NotLeader
 
@@ -116,7 +111,7 @@ const spans = Layer.merge(ServiceSpans.administration, ServiceSpans.store)
  * Builds a client that shares no layers with other clients. By default, Effect builds each layer only once
  * per program. With shared layers, a second client would write to the first client's cluster.
  */
-export const layerWithWay = (options: Options): Layer.Layer<Services, StartFailure> => {
+export const layerWithWay = (options: Options): Layer.Layer<AllServices, StartFailure> => {
   const client = spans.pipe(
     Layer.provideMerge(
       Layer.mergeAll(
@@ -133,10 +128,10 @@ export const layerWithWay = (options: Options): Layer.Layer<Services, StartFailu
 }
 
 /** Connects to the first node that answers. Fails after a few seconds if no node answers. */
-export const layer: (options: Options) => Layer.Layer<Services, StartFailure> = layerWithWay
+export const layer: (options: Options) => Layer.Layer<AllServices, StartFailure> = layerWithWay
 
 /** Like {@link layer}, with options from the program's configuration. */
 export const layerConfig = (
   options: Config.Wrap<Options>
-): Layer.Layer<Services, StartFailure | Config.ConfigError> =>
+): Layer.Layer<AllServices, StartFailure | Config.ConfigError> =>
   Layer.unwrap(Effect.map(Config.unwrap(options), layer))

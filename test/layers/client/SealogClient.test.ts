@@ -9,7 +9,9 @@ import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import * as Redacted from "effect/Redacted"
 import * as Tracer from "effect/Tracer"
+import { expectTypeOf } from "vitest"
 import * as SealogClient from "../../../src/layers/client/SealogClient.ts"
+import type * as Sealog from "../../../src/layers/node/Sealog.ts"
 import { KvStore } from "../../../src/services/requests/KvStore.ts"
 import { Leases } from "../../../src/services/requests/Leases.ts"
 import { servedNode } from "../../support/ServedNode.ts"
@@ -117,3 +119,8 @@ it.live("a closed client fails with a typed error", () =>
     expect((yield* Effect.flip(list)).message).toContain("this client was closed")
   })
 )
+
+// Checked by the compiler. Released programs give a node, or doubles, the type `Layer<SealogClient.Services>`.
+it("names in `Services` only what an embedded node provides too", () => {
+  expectTypeOf<SealogClient.Services>().toExtend<Sealog.Services | Sealog.Store>()
+})

@@ -14,7 +14,7 @@ export const clientAt = (address: string) =>
   Effect.map(
     Layer.build(SealogClient.layer({ endpoints: [address] })),
     (client) =>
-      <A, E>(effect: Effect.Effect<A, E, SealogClient.Services>) =>
+      <A, E>(effect: Effect.Effect<A, E, SealogClient.AllServices>) =>
         Effect.provideContext(effect, client)
   )
 
