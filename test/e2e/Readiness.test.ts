@@ -40,14 +40,14 @@ describe("readiness", () => {
       const waiting = yield* until(port!, /knows this node/)
       assert.strictEqual(waiting.status, 503)
       assert.match(waiting.text, /^AdmissionWaiting: .*sealog member add n2=/)
-      const invitation = `n2 waits to be let in: sealog member add n2=${second!.peer}\n`
+      const invitation = `n2 is waiting to join: sealog member add n2=${second!.peer}\n`
       assert.include((yield* Process.sealog("status", ...at)).stdout, invitation)
 
       // Add the node as a learner, so that the cluster keeps its quorum without it.
       yield* Cluster.addMember(first!, second!, ["--learner"])
       yield* joining.firstLine
       assert.deepStrictEqual(yield* until(port!, /^ok$/m), { status: 200, text: "ok\n" })
-      assert.notInclude((yield* Process.sealog("status", ...at)).stdout, "waits to be let in")
+      assert.notInclude((yield* Process.sealog("status", ...at)).stdout, "is waiting to join")
 
       const remove = Effect.map(
         Process.sealog("member", "remove", "n2", ...at),

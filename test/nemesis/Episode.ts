@@ -181,7 +181,7 @@ const scenario = Effect.fnUntraced(function* (
   say(Witnessed.summary(stage.witnessed))
   const unexpectedExits = nodes.endedByThemselves()
   const stopped = yield* Stopped.stop(nodes, operator)
-  const snapshots = Nodes.told(places, "a snapshot has replaced log and state")
+  const snapshots = Nodes.told(places, "installed a snapshot in place of the log and the state")
   say(
     `${recorder.calls.length} calls, revision ${lastRevision}, ${snapshots} snapshots installed; ${JSON.stringify(Object.fromEntries(recorder.failures))}`
   )

@@ -109,6 +109,6 @@ export const addMember = Effect.fnUntraced(function* (
   for (;;) {
     const result = yield* sealog("member", "add", nameAndAddress, ...flags, "--endpoint", listen)
     if (result.code === 0) return
-    assert.match(result.stderr, /has asked the leader to be let in/)
+    assert.match(result.stderr, /has asked the leader to join/)
   }
 })

@@ -123,7 +123,7 @@ export class KeyEncryptionKey extends SecretKey {
     if (isZero && zeroedBuffers.has(bytes)) {
       throw unusable({
         reason: "missing",
-        detail: "an earlier key already used these bytes and zeroed them"
+        detail: "these bytes were zeroed when another key was created from them; pass a fresh copy"
       })
     }
     super(bytes)

@@ -38,7 +38,7 @@ export class TooManyProposals extends Schema.TaggedError<TooManyProposals>()("To
     if (this.held !== undefined) {
       return `this node has reached its limit of ${this.pendingCount} running ${this.held}; stop some ${this.held}, or use another node`
     }
-    return `too much is waiting (${this.pendingCount} proposals, ${this.pendingBytes} bytes); slow down and try again`
+    return `too many requests are waiting (${this.pendingCount} proposals, ${this.pendingBytes} bytes); slow down and try again`
   }
 }
 

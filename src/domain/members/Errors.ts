@@ -64,7 +64,7 @@ export class NodeNotIntroduced extends Schema.TaggedError<NodeNotIntroduced>()(
   { nodeName: NodeName, address: Schema.String }
 ) {
   override get message() {
-    return `no node called ${this.nodeName} has asked the leader to be let in; start it first with \`sealog serve --name ${this.nodeName} --join ADDRESS-OF-A-MEMBER --peer-listen ${ShellCommand.word(this.address)}\`, then add it again. A former member needs an empty data directory`
+    return `no node called ${this.nodeName} has asked the leader to join; start it first with \`sealog serve --name ${this.nodeName} --join ADDRESS-OF-A-MEMBER --peer-listen ${ShellCommand.word(this.address)}\`, then add it again. A former member needs an empty data directory`
   }
 }
 

@@ -273,7 +273,10 @@ const lines: Record<NodeEventTag, Line> = {
     message: "could not send a snapshot to a member; retrying"
   },
   Scrubbed: { severity: "Info", message: "scrubbed the log and the state" },
-  SnapshotInstalled: { severity: "Info", message: "a snapshot has replaced log and state" },
+  SnapshotInstalled: {
+    severity: "Info",
+    message: "installed a snapshot in place of the log and the state"
+  },
   SnapshotNotInstalled: {
     severity: "Warn",
     message: "could not install a received snapshot; the leader will send another"
@@ -334,7 +337,7 @@ const lines: Record<NodeEventTag, Line> = {
     severity: "Warn",
     message: "free space is low: handed the leadership to another member"
   },
-  PeerAway: { severity: "Warn", message: "a member cannot be reached any more" },
+  PeerAway: { severity: "Warn", message: "a member has become unreachable" },
   PeerReached: { severity: "Info", message: "a member can be reached again" },
   PeerRefused: {
     severity: "Warn",

@@ -118,7 +118,7 @@ const scopeOf = ({ prefix }: Grant): string =>
 const fileTexts: Readonly<Record<FileState, string>> = {
   current: "up to date",
   outdated: "needs the new fingerprint",
-  both: "an old one is used too",
+  both: "also uses an old file",
   unknown: "not known"
 }
 

@@ -41,13 +41,13 @@ const keysOf = ({ keyCount, stateBytes }: NodeStatus): ReadonlyArray<readonly [s
     : [["keys", `${keyCount}, ${(stateBytes / 2 ** 20).toFixed(1)} MiB on its disk`]]
 
 const invitationOf = ({ address, nodeName }: MemberSurvey.WaitingNode) =>
-  `${nodeName} waits to be let in: ${ShellCommand.of("sealog", "member", "add", `${nodeName}=${address}`)}`
+  `${nodeName} is waiting to join: ${ShellCommand.of("sealog", "member", "add", `${nodeName}=${address}`)}`
 
 /** Returns one line of advice for each newcomer that no member has confirmed. */
 const unconfirmedOf = ({ unconfirmed = [] }: NodeStatus): ReadonlyArray<string> =>
   unconfirmed.map(
     ({ memberId, nodeName }) =>
-      `${nodeName} (member ${memberId}) joined while this node was away, and no known member has confirmed its membership. Start a member that this node knows. Or, if you are sure that ${nodeName} was never removed, run: sealog member accept ${nodeName}`
+      `${nodeName} (member ${memberId}) joined while this node was offline, and no known member has confirmed its membership. Start a member that this node knows. Or, if you are sure that ${nodeName} was never removed, run: sealog member accept ${nodeName}`
   )
 
 export const command = Command.make(

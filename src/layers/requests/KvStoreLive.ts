@@ -154,7 +154,10 @@ const makeWrites = Effect.gen(function* () {
 const answerTo = ({ command }: KvFrame.Write, outcome: Outcome): KvFrame.Answer =>
   !(outcome instanceof Uint8Array) || KvFrame.isAnswerTo(command, outcome)
     ? outcome
-    : new RequestDied({ endpoint: "", cause: "its sequence was that of another write" })
+    : new RequestDied({
+        endpoint: "",
+        cause: "the session already used this sequence for a different write"
+      })
 
 type Outcome = Effect.Success<ReturnType<Coordinator["Service"]["proposeAll"]>>[number]
 

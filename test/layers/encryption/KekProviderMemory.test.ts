@@ -72,7 +72,9 @@ it("a key-encryption key takes redacted bytes, and zeroes them", () => {
   const own = Redacted.make(Buffer.from(bytes))
   expect(new KeyEncryptionKey(own).material.export()).toEqual(bytes)
   expect(Redacted.value(own)).toEqual(Buffer.alloc(32))
-  expect(() => new KeyEncryptionKey(own)).toThrow(/an earlier key already used these bytes/)
+  expect(() => new KeyEncryptionKey(own)).toThrow(
+    /these bytes were zeroed when another key was created/
+  )
 })
 
 it.live("the path of a key file is read from the configuration", () => {

@@ -165,7 +165,9 @@ describe("the calls of a frame", () => {
       yield* app.put(bytes("k"), bytes("1"), { session })
       const failure = yield* Effect.flip(app.delete(bytes("k"), { session }))
       expect(failure).toMatchObject({ _tag: "LeaderLost" })
-      expect(failure.message).toContain("its sequence was that of another write")
+      expect(failure.message).toContain(
+        "the session already used this sequence for a different write"
+      )
     })
   )
 })

@@ -92,7 +92,7 @@ describe("writes that wait", () => {
       assert.instanceOf(yield* Effect.flip(client.get("d")), TooManyProposals)
       const rejection = yield* Effect.flip(client.statusSurvey)
       assert.strictEqual(rejection._tag, "RequestDied")
-      assert.match(rejection.message, /too much is waiting \(3 proposals/)
+      assert.match(rejection.message, /too many requests are waiting \(3 proposals/)
       // A new client's liveness check is still answered.
       yield* RpcClientSocket.connect(at)
       yield* Deferred.succeed(gate, undefined)
