@@ -30,22 +30,22 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, job: sealog }
             exp_annotations:
-              summary: Nobody leads, so writes and linearizable reads wait
-              do: Start nodes until a majority of the voters runs.
+              summary: The cluster has no leader, so writes and linearizable reads wait
+              do: Start nodes until a majority of the voters is running.
       - eval_time: 4m
         alertname: SealogDiskNearlyFull
         exp_alerts:
           - exp_labels: { severity: critical, job: sealog, node: n1 }
             exp_annotations:
               summary: The disk of n1 is nearly full
-              do: Make room. Below 256 MiB the node refuses writes, below 32 MiB it stops.
+              do: Free some disk space. Below 256 MiB the node refuses writes, below 32 MiB it stops.
       - eval_time: 4m
         alertname: SealogDoesNotOpen
         exp_alerts:
           - exp_labels: { severity: critical, job: sealog, node: n1, envelope: raft, reason: AuthenticationFailed }
             exp_annotations:
-              summary: n1 has met an envelope that does not open
-              do: Data or keys are damaged. Read the log of that node, and save no snapshot over a good one.
+              summary: n1 failed to decrypt an envelope
+              do: Data or keys are damaged. Read the node's log, and do not overwrite a good backup.
   # The node saved a snapshot on day 0 and was restarted on day 1; the timer has failed since.
   - interval: 1h
     input_series:
@@ -58,7 +58,7 @@ tests:
           - exp_labels: { severity: warning, job: sealog }
             exp_annotations:
               summary: No snapshot was saved for two days
-              do: Look at the timer that saves them.
+              do: Check the timer that saves the snapshots.
   # No backup timer has been set up. The alert must not fire on the first day.
   - interval: 1h
     input_series:
@@ -71,7 +71,7 @@ tests:
           - exp_labels: { severity: warning, job: sealog }
             exp_annotations:
               summary: No snapshot was saved for two days
-              do: Look at the timer that saves them.
+              do: Check the timer that saves the snapshots.
   # All nodes are dead.
   - interval: 15s
     input_series:
@@ -85,5 +85,5 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, job: sealog }
             exp_annotations:
-              summary: Nobody leads, so writes and linearizable reads wait
-              do: Start nodes until a majority of the voters runs.
+              summary: The cluster has no leader, so writes and linearizable reads wait
+              do: Start nodes until a majority of the voters is running.

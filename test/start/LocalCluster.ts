@@ -41,7 +41,7 @@ const announce = ({ nodes }: Plan.Plan) => {
     say(`  ${name}  clients ${clients}  peers ${peers}  http://${metrics}/metrics`)
   }
   say(`try: npm run -s sealog -- status --endpoint ${endpoints}`)
-  say("Ctrl-C stops them; `npm start -- --reset` begins anew")
+  say("Ctrl-C stops them; `npm start -- --reset` deletes the data and starts again")
 }
 
 /** Runs until it is interrupted or no node is left. */
