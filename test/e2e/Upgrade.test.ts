@@ -26,6 +26,13 @@ const [before, secondBefore, now] = [
   BuiltPrograms.pathOf("src/main.ts")
 ]
 
+/** Runs `upgrade finish`, and runs it again if a member was too busy to answer the leader in time. */
+const finishUpgrade = (...flags: ReadonlyArray<string>) =>
+  Effect.repeat(Process.sealog("upgrade", "finish", ...flags), {
+    while: ({ stderr }) => stderr.includes("did not answer in time"),
+    times: 5
+  })
+
 describe("a cluster of the first release", () => {
   it.live(
     "is upgraded node by node under load, and back, until its upgrade is finished",
@@ -39,7 +46,7 @@ describe("a cluster of the first release", () => {
         const writers = yield* SessionWriters.start([endpoints, endpoints.toReversed()])
         const runs = restartsOf(cluster, writers)
         const at = ["--endpoint", endpoints.map(Endpoint.format).join()]
-        const finish = () => Process.sealog("upgrade", "finish", ...at)
+        const finish = () => finishUpgrade(...at)
         const [first, ...others] = names as unknown as [string, ...ReadonlyArray<string>]
         yield* runs(first, now, "the beginning")
         const tooEarly = yield* finish()
@@ -89,7 +96,7 @@ describe("an encrypted cluster of the second release", () => {
         })
         const [first, ...others] = names as unknown as [string, ...ReadonlyArray<string>]
         const atFirst = ["--endpoint", join(cluster.placeOf(first).directory, "SOCKET"), "--json"]
-        const finish = Process.sealog("upgrade", "finish", ...atFirst)
+        const finish = finishUpgrade(...atFirst)
         yield* runs(first, now, "the beginning")
         // The leader decides, so transfer leadership to the node that may support a newer level.
         Process.json(yield* Process.sealog("leader", "transfer", first, ...atFirst))
@@ -129,7 +136,7 @@ describe("sealog upgrade finish", () => {
       const writers = yield* SessionWriters.start([endpoints, endpoints.toReversed()])
       yield* writers.more(5, "the beginning")
       const at = ["--endpoint", cluster.placeOf(names[2]!).listen]
-      const finished = yield* Process.sealog("upgrade", "finish", "--json", ...at)
+      const finished = yield* finishUpgrade("--json", ...at)
       assert.deepStrictEqual(Process.json(finished), {
         level: Level.newest,
         wasAlreadyActive: true
