@@ -40,7 +40,7 @@ export class PeerRefused extends Schema.TaggedError<PeerRefused>()("PeerRefused"
   }
 }
 
-/** This node cannot store another non-member's opening, because it has reached the limit. */
+/** This node already stores the boot counts of as many non-members as it can, and has no room for another. */
 export class PeerOpeningsFull extends Schema.TaggedError<PeerOpeningsFull>()("PeerOpeningsFull", {
   strangersMax: Schema.Int
 }) {
@@ -134,7 +134,7 @@ export class PeerAddressDiffers extends Schema.TaggedError<PeerAddressDiffers>()
   "PeerAddressDiffers",
   {
     given: Schema.String,
-    /** Empty if the peers know no address. */
+    /** The address that the other members have recorded for this node. Empty if they have none. */
     known: Schema.String
   }
 ) {

@@ -48,7 +48,7 @@ export interface Greeting {
   readonly vouchers?: ReadonlyArray<Signature> | undefined
 }
 
-/** The newest opening that this node has seen for one incarnation of a peer. */
+/** Identifies the latest start ("opening") that this node has seen of a peer's data directory. */
 export interface SeenOpening {
   readonly bootCount: number
   readonly openingId: OpeningId
@@ -66,7 +66,7 @@ export interface Local {
   readonly clusterId: ClusterId
   readonly groupId: GroupId
   readonly memberId: MemberId
-  /** Looks up a member in the configuration. Its incarnation may not be known yet. */
+  /** Looks up a member in the configuration. The id of its data directory (`incarnation`) may be unknown. */
   readonly memberOf: (id: MemberId) => KnownMember | undefined
   /** Whether the id belongs to a member that is newer than this node's configuration. */
   readonly isNewer: (id: MemberId) => boolean
@@ -78,7 +78,10 @@ export interface Local {
     greeting: Greeting,
     shown: Pin | undefined
   ) => PeerRefusedReason | undefined
-  /** Returns the durably stored opening. An accepted opening must be stored before the peer is answered. */
+  /**
+   * Returns the latest start of this data directory that this node has stored durably. When this node accepts
+   * a newer start, it must store that start before it answers the peer.
+   */
   readonly seenOf: (incarnation: Incarnation) => SeenOpening | undefined
 }
 
@@ -121,7 +124,10 @@ export function refusalOf(greeting: Greeting, local: Local, shown?: Pin): PeerRe
   return isRolledBack(node, local.seenOf(node.incarnation)) ? refuse("diskRolledBack") : undefined
 }
 
-/** Whether the opening has a lower boot count than `newest`, or the same count but a different id. */
+/**
+ * Whether a peer's disk was rolled back: its boot count is lower than in `newest`, or is the same with a
+ * different `openingId`.
+ */
 export function isRolledBack(
   { bootCount, openingId }: SeenOpening,
   newest: SeenOpening | undefined
@@ -203,7 +209,7 @@ export function decodeRefusal(bytes: Uint8Array): Decoded<PeerRefused> {
   const reason = reasons[reader.choice(0, reasons.length - 1, "unknownTag")]!
   const memberId = reader.u64()
   const peer = reader.block("u8", 0, nameBytesMax).toString("latin1")
-  // This is a node name, or a placeholder if the node did not send a readable name.
+  // `peer` is the refused node's name, or a placeholder if that node did not send a readable name.
   if (!/^[ -~]*$/.test(peer)) reader.refuse("outOfRange")
   return Result.map(reader.end({ reason, memberId, peer }), (fields) => new PeerRefused(fields))
 }

@@ -84,7 +84,7 @@ export function decode(bytes: Uint8Array): Decoded<Introduction> {
   return reader.end({ nodeName, incarnation, address, listDigest, hasKek, softwareVersion })
 }
 
-/** The address must have a port, and be spelled as `Endpoint.format` spells it. */
+/** Reads an address. It must have a port, and must be in the exact form that `Endpoint.format` produces. */
 function readAddress(reader: ByteReader): Endpoint.Endpoint {
   const text = reader.block("u8", 1, addressBytesMax).toString("latin1")
   const address = Endpoint.parse(text)

@@ -39,7 +39,7 @@ export function answerTo(introduction: Introduction, cluster: Cluster): Admissio
   if (member?.incarnation === introduction.incarnation) {
     const admitted = { _tag: "Admitted", clusterId, memberId: member.id } as const
     if (introduction.pin === undefined) return admitted
-    // Members briefly have no pins: after the founding entries, and before the entry that raises the level.
+    // A new cluster records its members first, and their key hashes (pins) in a later entry. Wait for it.
     if (member.pin === undefined) return { _tag: "Waiting", leader: undefined }
     const pins = PinTable.of(members)
     if (member.pin === introduction.pin) return { ...admitted, pins }
@@ -51,7 +51,7 @@ export function answerTo(introduction: Introduction, cluster: Cluster): Admissio
   if (members.some(({ incarnation }) => incarnation === introduction.incarnation)) {
     return { _tag: "Refused", reason: "directoryCopied" }
   }
-  // The founding entries are applied one by one, so only the leader is sure to know all founders.
+  // A new cluster adds its founders one entry at a time, so only the leader is sure to know them all.
   const isFounded = leader === self
   return isFounded && introduction.listDigest !== undefined
     ? { _tag: "Refused", reason: "foundedWithout" }

@@ -26,7 +26,7 @@ export interface InvitationLimits {
 
 const unclaimed = { claimedBy: undefined, isUsed: false, why: undefined }
 
-/** Mutable. `Host` identifies the caller that requested an invitation. */
+/** The invitations that this member has issued. `Host` identifies an invitation's requester. Mutable. */
 export class InvitationBook<Host> {
   private readonly limits: InvitationLimits
   /** Keyed by the public key in hex, oldest first. */
@@ -49,8 +49,8 @@ export class InvitationBook<Host> {
   }
 
   /**
-   * Returns whether the signer is invited. The first claim binds the invitation to the signer's data
-   * directory. That node can repeat the claim until it learns that it is a member.
+   * Returns whether the node may use the invitation with this public key. The first call binds the invitation
+   * to that node's data directory. The same node can call again until it learns that it is a member.
    */
   claims(
     publicKey: Uint8Array,

@@ -85,7 +85,7 @@ export const pinOfCertificate = (certificate: X509Certificate): Pin | undefined 
 /** Returns the SNI host name of a key. The pin is split because a DNS label has at most 63 characters. */
 export const hostNameOf = (pin: Pin): string => `${pin.slice(0, 32)}.${pin.slice(32)}.sealog`
 
-/** Whether the text has the form that {@link hostNameOf} returns. The key can belong to any cluster. */
+/** Whether the text has the form of a {@link hostNameOf} result. It does not check whose key is named. */
 export const isHostName = (text: string): boolean =>
   /^[0-9a-f]{32}\.[0-9a-f]{32}\.sealog$/.test(text)
 

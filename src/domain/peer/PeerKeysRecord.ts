@@ -17,7 +17,7 @@ import type { Signature } from "./Signature.ts"
 import * as Voucher from "./Voucher.ts"
 
 export interface PeerKeysRecord {
-  /** The pins that this node received when it was admitted, plus any pins that an operator accepted later. */
+  /** The members' key hashes (pins): those received at admission, plus those an operator accepted later. */
   readonly told: ReadonlyMap<MemberId, Pin>
   /** Other members' signatures for this node's key. */
   readonly vouchers: ReadonlyArray<Signature>

@@ -25,9 +25,9 @@ export interface Proven {
 /** The context in which a signature is valid. */
 export interface Place {
   readonly direction: "introduction" | "answer"
-  /** The keying material that the connection exports. */
+  /** Keying material exported from the TLS session. It ties the signature to this connection. */
   readonly binding: Buffer
-  /** The sender's pin. */
+  /** The SHA-256 of the sender's public key. */
   readonly pin: Pin
 }
 

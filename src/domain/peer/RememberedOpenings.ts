@@ -1,9 +1,10 @@
 /**
- * Bounds the set of peer openings that a node remembers (SPEC §3).
+ * Limits how many openings of peers a node remembers (SPEC §3). An *opening* is one start of a node on its
+ * data directory. A node remembers each peer's latest opening in order to detect a rolled-back disk.
  *
  * A *stranger* is a node that is not a member as far as this node knows. This node can accept a stranger that
  * claims to be a newer member, but must store the stranger's opening first. Any node can make that claim,
- * with a new incarnation each time, so only a few strangers are remembered.
+ * each time with a new data directory id (`Incarnation`), so only a few strangers are remembered.
  *
  * A member's opening is never forgotten. A stranger that has connected since this node started is never
  * evicted, because eviction would hide a rollback of the stranger's disk.
@@ -24,14 +25,14 @@ export interface KnownMembers {
   readonly nextMemberId: MemberId
 }
 
-/** The identity and opening that a peer sent in its greeting. */
+/** What a peer sent in its greeting: its identity, and the boot count and id of its current start. */
 export interface Heard {
   readonly incarnation: Incarnation
   readonly memberId: MemberId
   readonly seen: SeenOpening
 }
 
-/** Mutable: one per opening of this node. */
+/** Decides which peers' boot counts to store. Mutable: a node creates one instance each time it starts. */
 export class RememberedOpenings {
   private members: KnownMembers | undefined = undefined
   /** The member ids that strangers have claimed since this node started. Bounded by the stranger limit. */
@@ -46,7 +47,7 @@ export class RememberedOpenings {
     this.members = members
   }
 
-  /** Returns the openings to store, or `undefined` if nothing has changed. */
+  /** Adds the peer's latest start to `openings`. Returns the map to store, or `undefined` if unchanged. */
   with(openings: Openings, peer: Heard): Result.Result<Openings | undefined, PeerOpeningsFull> {
     const { incarnation, seen } = peer
     const previous = openings.get(incarnation)
@@ -70,7 +71,7 @@ export class RememberedOpenings {
     if (!this.isMember(incarnation)) this.claims.set(incarnation, memberId)
   }
 
-  /** Drops the strangers whose claimed id belongs to another node or has been retired. */
+  /** Drops each non-member whose claimed id is already assigned, to another member or to a removed member. */
   private withoutFormer(openings: Openings): Map<Incarnation, SeenOpening> {
     const remaining = new Map(openings)
     for (const [incarnation, memberId] of this.claims) {
@@ -89,7 +90,7 @@ export class RememberedOpenings {
     const strangers = [...remaining.keys()].filter((incarnation) => !this.isMember(incarnation))
     if (strangers.length < Limits.strangersMax) return true
     const leftover = strangers.find((incarnation) => !this.claims.has(incarnation))
-    // If the members are not known yet, do not evict the leftover, because it could be a member.
+    // Evict nothing until the members are known, because `leftover` could turn out to be a member.
     if (leftover === undefined || this.members === undefined) return false
     return remaining.delete(leftover)
   }

@@ -44,7 +44,7 @@ export function keyOf(dek: DataKey): NodeKey.PrivateKey {
   return key
 }
 
-/** `wrapped` is `dek`, wrapped under the KEKs of the cluster. */
+/** Builds the record, with the `previous` node key sealed under `dek`. `wrapped` is `dek` in wrapped form. */
 export function seal(
   dek: DataKey,
   wrapped: Uint8Array,

@@ -38,7 +38,7 @@ export const pinOf = ({ by }: Signature): Pin => NodeKey.pinOfBytes(by)
 export const write = (writer: ByteWriter, { by, proof }: Signature): ByteWriter =>
   writer.bytes(by).bytes(proof)
 
-/** Copies the bytes, because the reader's buffer may be reused. */
+/** Reads a signature. The bytes are copied, because the reader's buffer may be reused. */
 export const read = (reader: ByteReader): Signature => ({
   by: Buffer.from(reader.bytes(keyBytes)),
   proof: Buffer.from(reader.bytes(proofBytes))

@@ -41,7 +41,10 @@ export const of = (subject: Subject, signer: PrivateKey): Signature.Signature =>
 export const isFor = (voucher: Signature.Signature, subject: Subject): boolean =>
   Signature.isOf(voucher, signedBytesOf(subject))
 
-/** The number of newest vouchers to keep. A peer that knows none of their signers must catch up first. */
+/**
+ * A node keeps only this many vouchers, the newest ones. A peer that knows none of the signers must catch up
+ * before it can accept the node.
+ */
 export const countMax = 16
 export const allBytesMax = 1 + countMax * Signature.bytes
 

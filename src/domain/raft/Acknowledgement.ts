@@ -26,7 +26,7 @@ export function handleAppendResponse(state: State, leader: Leader, message: Appe
 }
 
 /**
- * Probes again at an earlier index. Leader and follower each skip the terms in which the logs cannot match.
+ * Handles a rejected append by probing at an earlier index. The search skips terms that cannot match.
  */
 function handleRejection(
   state: State,
@@ -41,7 +41,7 @@ function handleRejection(
   sendAppend(state, leader, from)
 }
 
-/** Updates the member's flow, commits the entries that a quorum holds, and continues sending. */
+/** Handles an accepted append: updates the member's progress, commits what a quorum holds, and sends more. */
 function handleMatch(
   state: State,
   leader: Leader,

@@ -59,7 +59,7 @@ function requestVotes(state: State, reason: Reason): void {
 
 type AnswerTag = (VoteResponse | PreVoteResponse)["_tag"]
 
-/** Grants a vote. A candidate's vote for itself is sent the same way, so it counts only once persisted. */
+/** Grants a vote. A candidate also sends its own vote as a message, so the vote counts only once durable. */
 function grant(
   state: State,
   _tag: AnswerTag,
@@ -68,7 +68,7 @@ function grant(
   send(state, { _tag, from: state.id, to, term, granted: true, committed: undefined })
 }
 
-/** Refuses a vote. The response carries the last committed position, for `learnCommitted`. */
+/** Refuses a vote. The response carries this member's last committed position (see `learnCommitted`). */
 export function refuse(state: State, _tag: AnswerTag, to: MemberId): void {
   const { id: from, log, plantedBug, term } = state
   const committed = plantedBug === "refusesWithoutCommitted" ? undefined : log.lastCommitted

@@ -47,7 +47,10 @@ export function handleInstallSnapshot(state: State, message: InstallSnapshot): v
   acknowledge(state, message, isRestored ? log.lastIndex : log.committed)
 }
 
-/** Returns false if the snapshot is stale, does not list this member, or is already covered by the log. */
+/**
+ * Replaces the log with the snapshot. Returns false instead if the snapshot is stale, does not list this
+ * member, or ends at an entry that the log already holds.
+ */
 function tryRestore(state: State, snapshot: Snapshot): boolean {
   const { log } = state
   if (snapshot.index <= log.committed) return false
@@ -84,13 +87,16 @@ function reject(state: State, { from: leader, previous }: Append): void {
   })
 }
 
-/** Returns the position that the log must hold. The planted bug accepts any entry at that index. */
+/**
+ * Returns the position that the log must hold to accept the append. With the test-only bug
+ * `appendsWithoutMatch`, any entry at that index matches.
+ */
 function previousOf(state: State, { previous }: Append): Position.Position {
   if (state.plantedBug !== "appendsWithoutMatch") return previous
   return { term: state.log.term(previous.index) ?? previous.term, index: previous.index }
 }
 
-/** Planted bug: truncates the log after the last entry of the append. */
+/** A deliberate bug for tests (`PlantedBug`): truncates the log after the last entry of the append. */
 function truncateAfterAppend(state: State, { entries }: Append): void {
   const last = entries.at(-1)
   if (last !== undefined && last.index > state.log.committed) state.log.append([last])

@@ -17,7 +17,7 @@ export interface InflightLimits {
 interface Inflight {
   /** The last index in the message. */
   readonly last: LogIndex
-  /** The data bytes of its entries. */
+  /** The total size of the data of the message's entries. */
   readonly bytes: number
 }
 

@@ -169,7 +169,10 @@ function addVoter(workspace: Workspace, id: MemberId): void {
   workspace.voters.add(id)
 }
 
-/** Adds a learner. An outgoing voter goes to `learnersNext` until the joint configuration ends. */
+/**
+ * Adds a learner. If the member is still an outgoing voter, it waits in `learnersNext` until the joint
+ * configuration ends.
+ */
 function addLearner(workspace: Workspace, id: MemberId): void {
   if (workspace.learners.has(id)) return
   if (!isMember(workspace, id)) workspace.joined.add(id)
@@ -216,7 +219,7 @@ export function encode(change: MembershipChange): Uint8Array {
   return bytes
 }
 
-/** Returns `undefined` if the bytes are not a valid change, or are a non-canonical {@link leaving}. */
+/** Returns `undefined` if the bytes are not a valid change. {@link leaving} is valid only as zero bytes. */
 export function decode(bytes: Uint8Array): MembershipChange | undefined {
   if (bytes.length === 0) return leaving
   if (bytes.length < headerBytes) return undefined

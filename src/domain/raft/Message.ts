@@ -55,7 +55,10 @@ export interface Vote extends Termed {
 export interface VoteResponse extends Termed {
   readonly _tag: "VoteResponse"
   readonly granted: boolean
-  /** If the vote is refused, the voter's last committed position. The candidate might hold that entry too. */
+  /**
+   * Set if the vote is refused: the voter's last committed position. A candidate that holds this entry learns
+   * that it is committed.
+   */
   readonly committed: Position | undefined
 }
 
@@ -72,7 +75,7 @@ export interface PreVote extends Termed {
 export interface PreVoteResponse extends Termed {
   readonly _tag: "PreVoteResponse"
   readonly granted: boolean
-  /** As in {@link VoteResponse}. */
+  /** Set if the pre-vote is refused: the voter's last committed position, as in {@link VoteResponse}. */
   readonly committed: Position | undefined
 }
 

@@ -19,7 +19,7 @@ export interface Probe {
 export interface Replicate {
   readonly _tag: "Replicate"
   readonly inflights: Inflights
-  /** The window is full. One empty append is still sent after each heartbeat response. */
+  /** True if `inflights` is full. The leader still sends one empty append after each heartbeat response. */
   isPaused: boolean
 }
 
@@ -121,7 +121,7 @@ export class Progress {
   }
 
   /**
-   * Returns whether sending `commit` could give the member a higher commit index than earlier messages did.
+   * Returns whether sending `commit` now could raise the member's commit index beyond what was already sent.
    */
   canLearnCommit(commit: LogIndex): boolean {
     return commit > this.commitSent && this.commitSent < Position.before(this.next)
@@ -141,8 +141,9 @@ export class Progress {
   }
 
   /**
-   * Records that the member rejected the append after `rejectedIndex`. The logs might match at `hint`.
-   * Returns false if the rejection is stale, because the append was later acknowledged or was an older probe.
+   * Records that the member rejected an append whose previous index was `rejectedIndex`. The logs might match
+   * at `hint`. Returns false if the rejection is stale: the member has since acknowledged that index, or the
+   * rejection answers an older probe.
    */
   rejected(rejectedIndex: LogIndex, hint: LogIndex): boolean {
     const afterMatch = Position.after(this.match)

@@ -222,7 +222,7 @@ export class Raft {
     return statusOf(this.state)
   }
 
-  /** Returns the small part of the status that the driver reads after every step. */
+  /** Returns the leader, role and term: the part of the status that the driver reads after every step. */
   standing(): SoftState & { readonly term: Term } {
     return { ...State.softStateOf(this.state), term: this.state.term }
   }

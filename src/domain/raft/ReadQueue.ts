@@ -33,7 +33,7 @@ export class ReadQueue {
     return this.unconfirmed.length === 0 ? 0 : this.lastPosition
   }
 
-  /** The highest position a heartbeat has carried. */
+  /** The number of the newest read, confirmed or not. No heartbeat has carried a higher number. */
   get lastPosition(): number {
     return this.confirmedCount + this.unconfirmed.length
   }

@@ -31,9 +31,9 @@ export interface ReadState {
  * 4. `advance` is called with this Ready. A driver that failed in steps 1–3 stops instead.
  */
 export interface Ready {
-  /** Present if it changed. */
+  /** The leader and this member's role, or `undefined` if they have not changed since the last Ready. */
   readonly softState: SoftState | undefined
-  /** Present if it changed. */
+  /** The term, vote and commit index, or `undefined` if they have not changed since the last Ready. */
   readonly hardState: HardState | undefined
   readonly readStates: ReadonlyArray<ReadState>
   readonly entries: ReadonlyArray<Entry>

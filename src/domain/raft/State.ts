@@ -64,8 +64,8 @@ export function make(options: Options.Options, plantedBug: PlantedBug | undefine
 }
 
 /**
- * Queues a message for the next Ready. A message that vouches for durable state waits until that state is
- * persisted. Only such a message may be addressed to this node itself, as its own vote or acknowledgement.
+ * Queues a message for the next Ready. A message that promises durable state (a vote or an acknowledgement)
+ * waits until that state is persisted. These are the only messages that a node may address to itself.
  */
 export function send(state: State, message: Message): void {
   if (isVouching(message)) {

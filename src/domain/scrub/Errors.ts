@@ -2,7 +2,7 @@
 import * as Schema from "effect/Schema"
 import { LogIndex, NodeName } from "../Ids.ts"
 
-/** The log is not cut over, so a new file would receive plaintext entries too. */
+/** The log is not encrypted yet, so the new file that a scrub writes would receive plaintext entries too. */
 export class ScrubTooEarly extends Schema.TaggedError<ScrubTooEarly>()("ScrubTooEarly", {}) {
   override get message() {
     return "the entries of the log are not sealed yet, so a scrubbed file would receive new plaintext entries; run `sealog encryption enable-raft-envelope` first"
@@ -39,7 +39,7 @@ export class ScrubHeldUp extends Schema.TaggedError<ScrubHeldUp>()("ScrubHeldUp"
 export class ScrubSpaceLow extends Schema.TaggedError<ScrubSpaceLow>()("ScrubSpaceLow", {
   nodeName: NodeName,
   neededBytes: Schema.Int,
-  /** The free space beyond the node's reserve. */
+  /** The free disk space, minus the space that the node must keep free. */
   freeBytes: Schema.Int
 }) {
   override get message() {

@@ -11,11 +11,11 @@ import { ScrubHeldUp, ScrubSpaceLow, ScrubTooEarly } from "./Errors.ts"
 
 /** A member's report on its own files. */
 export interface Readiness {
-  /** True if the log and the state were both scrubbed after the cutover, or have never held plaintext. */
+  /** True if both files (log and state) were scrubbed after encryption began, or never held plaintext. */
   readonly isClean: boolean
   /** An estimate of the space that the new files need beside the old files. */
   readonly neededBytes: number
-  /** The free space beyond the node's reserve. */
+  /** The free disk space, minus the space that the node must keep free. */
   readonly freeBytes: number
   /** When the member last served a snapshot file. Absent if it has not served a snapshot since it started. */
   readonly savedAtMillis?: number
@@ -50,7 +50,10 @@ export interface WrittenAnew {
   readonly state: LogIndex | undefined
 }
 
-/** `sealedSince` is the index since which the state has held no plaintext. */
+/**
+ * Returns whether both files were created late enough to hold no plaintext. `cutoverIndex` is the last
+ * plaintext entry of the log. The state has held no plaintext since the index `sealedSince`.
+ */
 export const isClean = (
   { log, state }: WrittenAnew,
   { cutoverIndex, sealedSince }: { readonly cutoverIndex: LogIndex; readonly sealedSince: LogIndex }

@@ -36,7 +36,7 @@ export function seal(key: DataKey, binding: Binding, result: Uint8Array): Buffer
   return envelope
 }
 
-/** Returns the result. Fails unless it was sealed for exactly this write and place. */
+/** Decrypts a result. Fails unless it was sealed for exactly this write and this position in the log. */
 export function open(
   keys: Envelope.KeyLookup,
   binding: Binding,

@@ -28,11 +28,11 @@ export interface Session {
   /** The index of the last entry that opened or used the session. It is used to detect idle sessions. */
   readonly lastIndex: LogIndex
   /**
-   * The highest sequence whose result was dropped. Writes up to the floor might or might not have been
-   * applied.
+   * The highest sequence whose result was dropped. The session no longer knows whether a write with this
+   * sequence or a lower one was applied.
    */
   readonly floor: number
-  /** The number of recorded results, all of which are above the floor. `resultBytes` is their size. */
+  /** The number of stored results. Their sequences are above `floor`, and `resultBytes` is their size. */
   readonly resultCount: number
   readonly resultBytes: number
 }
@@ -69,12 +69,12 @@ export const resultKey = ({ sequence, sessionId }: SessionSequence): Buffer =>
 export const gatheredKey = (sessionId: SessionId): Buffer =>
   ByteWriter.allocate(17).u8(prefixes.gathered).hex128(sessionId).done()
 
-/** Whether the key belongs to a result record or to a record of gathered results. */
+/** Whether the key belongs to a record of results: a single result, or a session's small results. */
 export const isResult = (key: Uint8Array): boolean => key[0]! >= prefixes.result
 /** The lower bound of all result keys in the table. */
 export const resultsFrom: Uint8Array = Buffer.from([prefixes.result])
 
-/** Returns the session and sequence in a result's key. Gathered results use the reserved sequence 0. */
+/** Returns the session and sequence in a result's key. The shared record of small results has sequence 0. */
 export function writeOf(key: Uint8Array): SessionSequence {
   const sessionId = asBuffer(key).toString("hex", 1, 17) as SessionId
   return { sessionId, sequence: sequenceOf(key) }
@@ -130,7 +130,7 @@ export function encodeResult(groupId: GroupId, key: Uint8Array, result: StoredRe
 /** The size that `encodeResult` adds to the result's bytes. */
 export const resultOverheadBytes = resultHeaderBytes + Record.checksumBytes
 
-/** The bytes are a view of the value. */
+/** Decodes a result record. The returned `bytes` are a view of the row's value, not a copy. */
 export const decodeResult = (groupId: GroupId, { key, value }: Row): Decoded<StoredResult> =>
   Record.decodeAs(identityOf(groupId, key), value, (body) => {
     const reader = new ByteReader("recorded result", body)
@@ -142,14 +142,15 @@ export const decodeResult = (groupId: GroupId, { key, value }: Row): Decoded<Sto
   })
 
 /**
- * A gathered result. It is held as a string, because a small buffer would keep its parent buffer in memory.
+ * A small result that shares one record with the session's other small results. It is held as a string,
+ * because a small buffer would keep its parent buffer in memory.
  */
 export interface GatheredResult {
   readonly sequence: number
   readonly latin1: string
 }
 
-/** Returns the encoded size of a gathered result of this length. */
+/** Returns the space that a result of this length takes in the shared record of small results. */
 export const gatheredBytes = (length: number): number => 9 + length
 
 export function encodeGathered(results: ReadonlyArray<GatheredResult>): Buffer {

@@ -24,7 +24,7 @@ export type OpenOutcome =
   | { readonly _tag: "AlreadyOpen" }
   | { readonly _tag: "Refused"; readonly refusal: TooManySessions }
 
-/** Throws `RecordCorrupted`. */
+/** Opens a session, unless it exists or the session limit is reached. Throws `RecordCorrupted`. */
 export function open(
   transaction: StateTransaction,
   groupId: GroupId,

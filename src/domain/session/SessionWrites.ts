@@ -37,7 +37,7 @@ interface CachedResult {
   readonly sequence: number
   /** The bytes that this result adds to `Session.resultBytes`. */
   readonly size: number
-  /** The bytes of a gathered result; `undefined` if the result has its own record. */
+  /** The result as a Latin-1 string if it shares a record with other small results, or else `undefined`. */
   readonly latin1: string | undefined
 }
 
@@ -46,23 +46,26 @@ interface CachedSession {
   session: SessionRecord.Session
   /** Sorted by ascending sequence. */
   readonly results: Array<CachedResult>
-  /** The place of the newest write that is not saved yet. */
+  /** Where in the log the newest unsaved write was applied. */
   place: SessionRecord.Place | undefined
-  /** Whether the state has a record of gathered results for this session. */
+  /** Whether the state holds the record in which this session's small results are stored together. */
   hasGathered: boolean
 }
 
-/** The size limit of a gathered result. A larger result gets its own record, which is not rewritten later. */
+/**
+ * Results up to this size share one record per session. A larger result gets its own record, which later
+ * writes do not rewrite.
+ */
 const gatheredLengthMax = 64
-/** The number of cached sessions. Other sessions are read from the state again. */
+/** The maximum number of cached sessions. A session that is not cached is read from the state again. */
 const cachedSessionsMax = 512
 
-/** Mutable: one per applier. */
+/** Looks up and records the writes of sessions. Mutable: each applier of the log has its own instance. */
 export class SessionWrites {
   private readonly cache = new Map<SessionId, CachedSession>()
   private readonly unsaved = new Set<CachedSession>()
 
-  /** Throws `RecordCorrupted` and `ValueCorrupted`. */
+  /** Looks up whether a write is new, repeated or refused. Throws `RecordCorrupted` and `ValueCorrupted`. */
   find(reader: StateReader, context: StoredResults.Context, write: SessionSequence): Known {
     const { sequence, sessionId } = write
     const cached = this.load(reader, context, sessionId)
@@ -174,7 +177,10 @@ export class SessionWrites {
   }
 }
 
-/** Defers encoding with `putLate`, because a busy session replaces the record in every entry of a commit. */
+/**
+ * Writes the record that holds a session's small results. Encoding is deferred with `putLate`, because a busy
+ * session replaces this record in every entry of a commit.
+ */
 function putGathered(
   transaction: StateTransaction,
   context: StoredResults.Context,

@@ -26,7 +26,7 @@ export interface Context {
 
 type Binding = Omit<ResultEnvelope.Binding, "groupId">
 
-/** Encodes the record of a result, and seals the result if its place in the log requires that. */
+/** Encodes the record of a result. The result is sealed if its entry follows the start of value sealing. */
 export function encode(
   context: Context,
   key: Uint8Array,
@@ -44,7 +44,7 @@ export const encodedBytes = (sidecar: Sidecar.SidecarState, index: LogIndex, byt
   (mustSeal(sidecar, index) ? Envelope.overheadBytes : 0) +
   bytes
 
-/** Captures the active key, so that the context still works after the keystore has dropped that key. */
+/** Returns a context that holds the active storage DEK itself, so it works after the keystore drops it. */
 export function kept({ groupId, keys, sidecar }: Context): Context {
   const key = keys(sidecar.active.storage)
   return { groupId, sidecar, keys: () => key }
@@ -61,7 +61,7 @@ export function sealed(
   return { isSealed: true, bytes: ResultEnvelope.seal(key, { ...binding, groupId }, result) }
 }
 
-/** Throws `ValueCorrupted`. */
+/** Returns a stored result as plaintext. Throws `ValueCorrupted`. */
 export function resultOf(
   stored: SessionRecord.StoredResult,
   { groupId, keys, sidecar }: Context,
@@ -84,7 +84,7 @@ export function resultOf(
 const mustSeal = (sidecar: Sidecar.SidecarState, index: LogIndex): boolean =>
   Sidecar.phase(sidecar) >= 1 && index > sidecar.storageEnvelopeIndex
 
-/** Returns the session's result rows in sequence order, without the gathered results. */
+/** Returns the rows of the session's results in sequence order, except the shared row of small results. */
 export function rowsOf(
   reader: StateReader,
   { floor, sessionId }: { readonly sessionId: SessionId; readonly floor: number }
@@ -94,7 +94,7 @@ export function rowsOf(
   return reader.range("sessions", { from, until: Span.behind(last) })
 }
 
-/** Throws `RecordCorrupted`. */
+/** Reads a session, or returns `undefined` if it does not exist. Throws `RecordCorrupted`. */
 export function sessionOf(
   reader: StateReader,
   groupId: GroupId,
@@ -106,7 +106,7 @@ export function sessionOf(
   return orThrow(SessionRecord.decodeSession(groupId, { key, value }))
 }
 
-/** Throws `RecordCorrupted`. */
+/** Returns the decoded record, or throws its `RecordCorrupted` failure. */
 export function orThrow<A>(record: Result.Result<A, RecordCorrupted>): A {
   if (Result.isFailure(record)) throw record.failure
   return record.success

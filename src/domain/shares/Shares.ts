@@ -13,16 +13,19 @@ const kinds = ["connections", "requests", "bytes", "watches", "audits", "snapsho
 export type Held = (typeof kinds)[number]
 export type Load = Readonly<Partial<Record<Held, number>>>
 
-/** A client with access, identified by its pin. All clients without access count as one holder. */
+/**
+ * The client that a resource is counted against. A client that was granted access is identified by the hash
+ * of its key. All other clients count together as `"strangers"`.
+ */
 export type Holder = Pin | "strangers"
 
-/** A client may hold 1/4 of a limit. All clients without access may hold 1/64 of it together. */
+/** A client that was granted access may use 1/4 of a limit. All other clients together may use 1/64. */
 const clientParts = 4
 const strangerParts = 64
 
 /** Returns one client's share of a limit. */
 export const shareOf = (max: number): number => Math.ceil(max / clientParts)
-/** Returns the share that all clients without access have together. */
+/** Returns the part of a limit that is shared by all clients that were not granted access. */
 export const strangersShareOf = (max: number): number => Math.ceil(max / strangerParts)
 const partOf = (max: number, holder: Holder): number =>
   holder === "strangers" ? strangersShareOf(max) : shareOf(max)
@@ -31,7 +34,7 @@ const partOf = (max: number, holder: Holder): number =>
 export interface Full {
   readonly held: Held
   readonly max: number
-  /** The load of this client. If the total limit was reached, this is the load of all clients instead. */
+  /** The resources in use: by this client if its share is full, or by all clients if the total is full. */
   readonly taken: Load
 }
 
@@ -46,8 +49,8 @@ export class Shares {
   }
 
   /**
-   * Counts a load, or returns the limit that the load would exceed. A load of any size fits if none of that
-   * resource is in use.
+   * Counts the resources in `load` as in use, or returns the limit that they would exceed. Any amount of a
+   * resource is accepted if none of that resource is in use.
    */
   take(load: Load, holder: Holder | undefined): Full | undefined {
     const holderLoad = holder === undefined ? undefined : (this.holderLoads.get(holder) ?? {})
@@ -67,7 +70,7 @@ export class Shares {
     return undefined
   }
 
-  /** Releases a load that {@link take} has counted. */
+  /** Releases resources that {@link take} has counted as in use. */
   give(load: Load, holder: Holder | undefined): void {
     this.all = sum(this.all, load, -1)
     if (holder === undefined) return
@@ -80,7 +83,7 @@ export class Shares {
 const fits = (inUse: number | undefined, amount: number, max: number): boolean =>
   inUse === undefined || inUse + amount <= max
 
-/** Adds or subtracts a load. Kinds that drop to zero are left out of the result. */
+/** Adds `load` to `inUse`, or subtracts it. A resource whose amount drops to zero is left out. */
 function sum(inUse: Load, load: Load, sign: 1 | -1): Load {
   const all: Partial<Record<Held, number>> = { ...inUse }
   for (const held of kinds) {

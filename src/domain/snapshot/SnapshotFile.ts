@@ -36,14 +36,14 @@ export interface Slot {
 
 /** The file's metadata, which can be read without a key. */
 export interface Head {
-  /** The cluster's level when the file was saved. Levels below 10 are all read back as 1. */
+  /** The cluster's feature level (`Level`) when the file was saved. A level below 10 is read back as 1. */
   readonly level: number
   /** The cluster that saved the snapshot. */
   readonly clusterId: ClusterId
   readonly savedAtMillis: number
   readonly index: LogIndex
   readonly revision: Revision
-  /** `undefined` if the file is plaintext. */
+  /** The wrapped key of the file, or `undefined` if the file is plaintext. */
   readonly slot: Slot | undefined
   readonly origin: SnapshotProof.Origin
 }
@@ -55,10 +55,10 @@ const beginBytes = 12
 const kekKind = 0x01
 const proofKind = 0x02
 const signatureKind = 0x03
-/** The limit leaves room for the additional slots of a later release. */
+/** The size limit of the file's head. It leaves room for slots that a later release might add. */
 const headBytesMax = 64 * Limits.kibibyte
 const frameHeadBytes = 5
-/** The limit fits a snapshot chunk with the largest row, plus the overhead of sealing. */
+/** The size limit of a frame's content: a snapshot chunk with the largest row, plus the sealing overhead. */
 const contentBytesMax = 8 * Limits.mebibyte
 const groupId = 0 as GroupId
 
@@ -91,7 +91,10 @@ const slotsOf = ({ origin: { proofs, signature }, slot }: Head): ReadonlyArray<S
   return slots
 }
 
-/** The version equals the level, so that an older release reports an unknown version, not a damaged file. */
+/**
+ * Returns the file's format version. Starting at `Level.sealedKeys` it equals the cluster's level, so that an
+ * older release reports an unknown version instead of a damaged file.
+ */
 const versionOf = (level: number): number => (level < Level.sealedKeys ? firstVersion : level)
 
 const isKnown = (version: number): boolean =>
@@ -117,7 +120,7 @@ function encodeHead(head: Head): Buffer {
 export const provable = (head: Head): Buffer =>
   encodeHead({ ...head, origin: SnapshotProof.unknown })
 
-/** Mutable. It writes one file. */
+/** Writes one snapshot file. Mutable. */
 export class SnapshotFileWriter {
   /** The bytes before the first frame. */
   readonly begin: Buffer
@@ -125,7 +128,7 @@ export class SnapshotFileWriter {
   private readonly key: DataKey | undefined
   private frameNumber = 0
 
-  /** `key` must be the key that is wrapped in the head's slot. */
+  /** `key` encrypts the file. It must be the key that is wrapped in `head.slot`. */
   constructor(head: Head, key: DataKey | undefined) {
     this.begin = encodeHead(head)
     this.digest = digestOf(this.begin)

@@ -1,13 +1,14 @@
 /**
  * Authenticates the origin of a snapshot file (SPEC §16).
  *
- * The slots of a cluster are public keys, so anyone who can read a backup can encrypt a forged file for those
- * slots. A *proof* prevents this, because creating a proof requires a KEK. The proof is HMAC-SHA-256 of the
- * file's head (`SnapshotFile.provable`) under HKDF-SHA-256 of the KEK, with the info `sealog/snapshot-proof`.
+ * A cluster wraps its keys for public keys (`KeySlot`), so anyone who can read a backup can encrypt a forged
+ * file for the same public keys. A *proof* prevents this, because creating a proof requires a KEK. The proof
+ * is HMAC-SHA-256 of the file's head (`SnapshotFile.provable`) under HKDF-SHA-256 of the KEK, with the info
+ * `sealog/snapshot-proof`.
  *
- * No node holds a recovery key, so a file has no proof that a recovery key can check. The file therefore also
- * has a *signature* of the same bytes, made with the cluster's Ed25519 key. The signature is verified against
- * the fingerprint in the clients' access files.
+ * A node cannot create a proof for a recovery key, because no node holds a recovery key. The file
+ * therefore also has a *signature* of the same bytes, made with the cluster's Ed25519 key. The signature is
+ * verified against the fingerprint in the clients' access files.
  *
  * The head contains the file's wrapped key, and every frame is sealed under that key with the head's digest
  * in its AAD. Proof and signature therefore protect the whole file against anyone who cannot decrypt it.
@@ -39,7 +40,7 @@ export interface Origin {
   readonly signature?: Uint8Array
 }
 
-/** An origin without proofs. Plaintext files have this origin, as do files from releases without proofs. */
+/** The origin of a file that has no proofs: a plaintext file, or a file from an older release. */
 export const unknown: Origin = { proofs: [] }
 
 export const proofBytes = 32

@@ -23,7 +23,7 @@ const revisionsAhead = 1_000_000_000
 export const isLarge = (table: Table): boolean =>
   tablesInOrder.indexOf(table) >= tablesInOrder.indexOf("sessions")
 
-/** Mutable. It holds the rows of the small tables. */
+/** Collects the rows of a snapshot's metadata tables (those that are not `isLarge`). Mutable. */
 export class SnapshotState {
   private readonly rows = new Map<Table, Array<TableRow>>()
   private loaded: ReplicatedState.ReplicatedState | undefined
@@ -36,7 +36,7 @@ export class SnapshotState {
     else tableRows.push(row)
   }
 
-  /** Call this only after every row of the small tables has been added. */
+  /** Builds the replicated state. First add every row of the metadata tables (those not `isLarge`). */
   load(
     groupId: GroupId
   ): Result.Result<ReplicatedState.ReplicatedState | undefined, ReplicatedState.LoadFailure> {
@@ -66,7 +66,7 @@ export interface NewLife {
    */
   readonly keepsAccess: boolean
   /**
-   * The minimum level. If the old cluster had a higher level, that level is kept so the data stays readable.
+   * The lowest `Level` of the restored cluster. A higher old level is kept, so that the data stays readable.
    */
   readonly level: number
 }
@@ -92,7 +92,7 @@ export function begun(
     byId: new Map([[id, { ...member, id }]]),
     nextMemberId: 2 as MemberId,
     level: Math.max(level, old.members.level),
-    // A closed cluster stays closed to local users, even if the restore drops its grants.
+    // If the old cluster rejected local users, so does the restored one, even if its grants are dropped.
     isClosed: old.members.isClosed,
     ...(keepsAccess
       ? { access: old.members.access, clusterKeyId: old.members.clusterKeyId }
@@ -112,7 +112,7 @@ export function begun(
   return state
 }
 
-/** Returns the rows of a replicated state in snapshot order. The rows of the store must follow them. */
+/** Returns the rows of a replicated state in snapshot order. In a snapshot they precede the store's rows. */
 export function rowsOf(state: ReplicatedState.ReplicatedState): ReadonlyArray<TableRow> {
   const rows: Array<TableRow> = []
   state.save(

@@ -131,7 +131,7 @@ export class SnapshotDecoder {
     return header === undefined || term === undefined ? undefined : { ...header.is, term }
   }
 
-  /** True once the end has arrived. Only a complete snapshot may be installed. */
+  /** True once the stream's end marker has arrived. Only a complete snapshot may be installed. */
   get isComplete(): boolean {
     return this.ended && this.waiting.length === 0
   }

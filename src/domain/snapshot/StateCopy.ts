@@ -22,7 +22,7 @@ export interface CopiedRow {
 const pageBytesMax = 256 * 1024
 const pageRowsMax = 1024
 
-/** Mutable. */
+/** The progress of one copy of the state. Mutable. */
 export class StateCopy {
   private readonly reader: StateReader
   private tableAt = 0
@@ -42,7 +42,7 @@ export class StateCopy {
     return this.tableAt === tablesInOrder.length
   }
 
-  /** Call this for each commit, before anything else is copied. */
+  /** Notes which copied rows a commit has changed. Call this for each commit, before copying more rows. */
   changed(changes: Changes): void {
     changes.forEach((table, text, { key }) => {
       if (!this.isBehind(table, text)) return

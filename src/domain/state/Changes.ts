@@ -59,7 +59,7 @@ export class LateChange implements Change {
   }
 }
 
-/** A change and the text of its key. */
+/** A change, paired with its key as a string (see `keyText`). */
 type KeyedChange = readonly [text: string, change: Change]
 
 /** Mutable. The changes of one table. Keys are sorted lazily, when a range is read. */
@@ -220,12 +220,12 @@ function* liveRows(entries: Iterable<KeyedChange>): Generator<Row> {
   }
 }
 
-/** The limits of one page read from the base. The byte limit caps the cost of copying rows that go unused. */
+/** The limits of one page read from the store. The byte limit caps the cost of copying unused rows. */
 const pageBytesMax = 256 * Limits.kibibyte
 const pageRowsMax = 1024
 /**
- * The row limit of the second page, which is needed if changes hide rows of the first page. The limit doubles
- * for each later page.
+ * The row limit of the second page of a range read. A second page is needed if pending changes hide rows of
+ * the first page. The limit doubles for each later page.
  */
 const secondPageRows = 4
 

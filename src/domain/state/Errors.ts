@@ -112,7 +112,7 @@ export class EncryptionStateMissing extends Schema.TaggedError<EncryptionStateMi
 /** The format version that marks a log as moved to a database (SPEC §25). No node starts on such a log. */
 export const movedFormat = 0xffff
 
-/** An environment on disk has a layout this release does not know (SPEC §17). */
+/** The log or the state on disk has a format version that this release does not know (SPEC §17). */
 export class FormatVersionUnknown extends Schema.TaggedError<FormatVersionUnknown>()(
   "FormatVersionUnknown",
   { environment: Schema.Literals(["log", "state"]), found: Schema.Int, known: Schema.Int }

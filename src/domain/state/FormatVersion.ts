@@ -16,9 +16,9 @@ import { FormatVersionUnknown, movedFormat } from "./Errors.ts"
 
 export type EnvironmentName = "log" | "state"
 
-/** The version of a newly created environment. */
+/** The format version of a newly created log or state. */
 export const first = 1
-/** The newest versions that this release can read. The log's version rises with the cluster's level. */
+/** The newest format versions that this release can read. The log's version follows the cluster's `Level`. */
 export const newest: Readonly<Record<EnvironmentName, number>> = {
   log: Level.open,
   state: 1

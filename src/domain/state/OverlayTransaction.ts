@@ -35,7 +35,7 @@ export class OverlayTransaction implements StateTransaction {
     return this.reader.range(table, range)
   }
 
-  /** Copies the key, because it is usually a view that would keep a whole entry in memory. */
+  /** Writes a row. The key is copied, because it is usually a view that keeps a whole entry in memory. */
   put(table: Table, key: Uint8Array, value: Uint8Array): void {
     this.change(table, { key: Buffer.from(key), value })
   }

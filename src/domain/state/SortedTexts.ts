@@ -8,7 +8,7 @@
 /** A block that grows beyond this size is split in two. */
 const blockTextsMax = 512
 
-/** The block and offset at which a text is, or would be inserted. */
+/** The position of a text: its block and its offset. For an absent text, this is where to insert it. */
 interface Place {
   readonly block: number
   readonly at: number
@@ -63,7 +63,8 @@ export class SortedTexts {
   }
 
   /**
-   * Finds the text's place in the last block that starts at or before it, or in the first block if none does.
+   * Finds the text's position. Its block is the last block whose first text is not greater than `text`. If
+   * there is no such block, the first block is used.
    */
   private placeOf(text: string): Place {
     const { blocks } = this

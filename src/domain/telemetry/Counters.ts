@@ -79,7 +79,7 @@ export interface Pass {
   readonly rowCount: number
 }
 
-/** Mutable: one per opening. Every number starts at 0 and is kept in memory only. */
+/** The counters of one node. They are kept in memory only, and begin at 0 whenever it starts. Mutable. */
 export class Counters {
   /** Finished user requests, by outcome. */
   readonly proposals: Record<ProposalFate, number> = {
@@ -99,9 +99,9 @@ export class Counters {
     SpaceLow: 0,
     TooManyProposals: 0
   }
-  /** Callers that timed out. Their requests are also counted in `proposals`. */
+  /** The number of callers that timed out. Their requests are also counted in `proposals`. */
   proposalTimeouts = 0
-  /** Requests in each batch that became an entry. */
+  /** The number of requests per batch, for each batch that became a log entry. */
   readonly batchRequests = new Histogram([1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1024])
   /** The duration of each durable write of entries or hard state. */
   readonly logSyncSeconds = new Histogram([
@@ -127,7 +127,7 @@ export class Counters {
     raft: failureReasons(),
     storage: failureReasons()
   }
-  /** Messages of peers. */
+  /** The messages received from peers, by outcome. */
   readonly receivedMessages: Record<ReceivedFate, number> = {
     stepped: 0,
     unknownPeer: 0,
@@ -138,9 +138,9 @@ export class Counters {
   readonly clientHangUps: Record<HangUpReason, number> = { limit: 0, silent: 0, stalled: 0 }
   /** Times this node has become leader. */
   leadershipsGained = 0
-  /** The total time for which cutovers have blocked user requests. */
+  /** The total time for which user requests were blocked by a cutover (the switch to a sealed log). */
   barrierClosedSeconds = 0
-  /** The total time of each step, over all finished cutovers. */
+  /** The total time of each step of the cutover (the switch to a sealed log), over all finished runs. */
   readonly cutoverStepSeconds: Record<Step, number> = {
     gate: 0,
     registration: 0,
@@ -148,7 +148,7 @@ export class Counters {
     append: 0,
     apply: 0
   }
-  /** Runs of the cutover on this node, by how they ended. */
+  /** This node's attempts at the cutover (the switch to a sealed log), by outcome. */
   readonly cutovers: Record<CutoverEndTag, number> = {
     CallerLeft: 0,
     CutOver: 0,
@@ -158,7 +158,7 @@ export class Counters {
     TermLeft: 0
   }
 
-  /** A user request was refused at the intake. */
+  /** Counts a user request that was refused on arrival, before it joined a batch. */
   refused(reason: RefusalReason): void {
     this.proposals.refused += 1
     this.refusals[reason] += 1

@@ -7,10 +7,10 @@
  */
 import { Pace } from "./Pace.ts"
 
-/** Clients notice a stall of this length. */
+/** The shortest stall that is reported. A stall this long is noticeable to clients. */
 export const reportedMillisMin = 500
 
-/** Mutable: one per engine. */
+/** Measures the stalls of the node's thread. Mutable: each engine has its own instance. */
 export class HeldThread {
   private readonly intervalMillis: number
   private readonly pace = new Pace()
@@ -29,7 +29,7 @@ export class HeldThread {
     this.dueAt = startedAt + intervalMillis
   }
 
-  /** The timer has fired. If a report is due, returns the delay and the number of unreported stalls. */
+  /** Records that the timer fired. If a report is due, returns the delay and the unreported stall count. */
   fired(at: number): { readonly millis: number; readonly unreportedCount: number } | undefined {
     const millis = this.lateAt(at)
     this.heldMillis += millis
