@@ -14,15 +14,15 @@ const sentences = {
     "its member id belongs to a node with a different name, so its data directory is a copy; stop it, and use an empty data directory if it should join",
   otherIncarnation: `its data directory has been replaced since the member joined; ${Replacement.stepsOfMember}`,
   notReady:
-    "the refusing node cannot store the boot count of its peer; check the refusing node's disk",
+    "the refusing node cannot store the refused node's boot count; check the refusing node's disk",
   diskRolledBack: `its disk was rolled back to an older copy, so it must not vote; ${Replacement.stepsOfMember}`,
   tooManyStrangers:
-    "the refusing node has reached its limit of unknown nodes; retrying until it learns about this member",
+    "the refusing node has reached its limit of unknown nodes; retrying until it learns that the refused node is a member",
   otherKey: `its key is not the member's key: either another node is at that address, or its NODE-KEY file was lost; restore the file, or ${Replacement.stepsOfMember}`,
   otherAddress:
     "its address differs from its recorded address; the leader records the new address once nothing answers at the old address",
   notVouched:
-    "it claims to be a newer member, but no member known to the refusing node has signed for its key; retrying until the refusing node learns about it",
+    "it claims to be a newer member, but no member known to the refusing node has signed for its key; retrying until the refusing node learns of the new member",
   notConfirmed:
     "it joined while the refusing node was offline, and no known member has confirmed its membership. Start a member that the refusing node knows. Or, if the refused node was never removed, run this on the refusing node: sealog member accept NAME --endpoint DATA-DIRECTORY/SOCKET"
 } as const

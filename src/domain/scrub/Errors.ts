@@ -52,7 +52,7 @@ const failures = {
   disk: "a disk operation failed",
   inProgress: "another scrub is already running on it",
   outpaced:
-    "writes arrive faster than its disk can copy them; run the command again when the load is lower"
+    "its data changes faster than the scrub can copy it; run the command again when the load is lower"
 } as const
 
 /** The scrub did not finish. The node still uses its old log file, its old state file, or both. */
