@@ -1,4 +1,4 @@
-/** Checks that a KEK opens a data directory or a snapshot, for `encryption recovery verify` (SPEC §18). */
+/** Checks that a KEK decrypts a data directory or a snapshot, for `encryption recovery verify` (SPEC §18). */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import * as ReplicatedState from "../../domain/apply/ReplicatedState.ts"
@@ -14,7 +14,7 @@ import * as StoppedNode from "../node/StoppedNode.ts"
 import * as SnapshotReading from "./SnapshotReading.ts"
 import * as SnapshotVerify from "./SnapshotVerify.ts"
 
-/** Returns the number of keys. Fails with the ids of the keys that the KEK does not open. */
+/** Unwraps the data keys and returns their count. Fails with the ids of keys that the KEK cannot unwrap. */
 const openKeys = Effect.fnUntraced(function* (
   path: string,
   keys: ReadonlyArray<WrappedKey>,

@@ -176,7 +176,8 @@ function problemOf(
   }
   if (kek === undefined) return undefined
   const slots = SlottedDek.read(head.slot.wrapped)?.slots
-  // A file without slots has its key wrapped directly under the KEK. That proves the writer had the KEK.
+  // A file without `slots` has its key wrapped by the KEK itself, not by a public key. Only a writer that had
+  // the KEK could have produced such a file.
   if (slots === undefined) return undefined
   if (SnapshotProof.isProven(SnapshotProof.keyOf(kek), provable, head.origin)) return undefined
   const ownSlot = slots.find(({ publicKey }) => publicKey === kek.slotKey)

@@ -1,5 +1,5 @@
 /**
- * Re-encrypts a snapshot that needs an old KEK, so that the current KEKs open the copy (SPEC §16).
+ * Copies a snapshot that needs an old KEK, and re-encrypts the copy for the current KEKs (SPEC §16).
  *
  * Only the old KEK is needed, because the cluster supplies the public halves of the current KEKs. Keys and
  * values do not change. An incomplete copy never looks valid. Proof: `test/e2e/RecoveryKey.test.ts`.
@@ -95,7 +95,7 @@ interface NewHead {
   readonly key: DataKey
 }
 
-/** Returns the head of the new file, with a new key and the cluster's proofs. */
+/** Returns a new key and the new file's header, which includes the cluster's proofs of origin. */
 const makeHead = Effect.fnUntraced(function* (old: Head, { prove, slots }: Options) {
   const key = generateKey(old)
   const slot = { keyId: key.id, wrapped: SlottedDek.seal({ slots, isExposed: false }, key) }

@@ -1,5 +1,5 @@
 /**
- * Verifies a snapshot file by opening every data key and every sealed value in it (SPEC §16). Proof:
+ * Verifies a snapshot file by unwrapping every data key and decrypting every sealed value (SPEC §16). Proof:
  * `test/e2e/Snapshot.test.ts`.
  */
 import * as Data from "effect/Data"

@@ -150,7 +150,8 @@ const makeDoor: Effect.Effect<Introduced.Door, never, Introductions> = Effect.ge
 })
 
 /**
- * In a cluster with pins, only members are answered, because an answer reveals which keys this node holds.
+ * Answers capability challenges. Once the members' keys are pinned, only members get an answer, because the
+ * answer reveals which keys this node holds.
  */
 const makeAnswerChallenge = Effect.fnUntraced(function* (table: PeerTable) {
   const { peerConnectTimeoutMillis } = yield* NodeConfig

@@ -33,8 +33,8 @@ export interface Manners {
   /** Returns this node's vouchers, for peers that do not know it yet. */
   readonly vouchers: () => ReadonlyArray<Signature>
   /**
-   * Checks the peer's welcome. Succeeds only after the peer's opening is stored durably. `shown` is the pin
-   * of the key that the peer authenticated with.
+   * Checks the peer's reply to the greeting. Succeeds only after this node has stored the peer's boot count
+   * and `OpeningId` on disk. `shown` is the pin of the key that the peer authenticated with.
    */
   readonly welcomed: (greeting: Handshake.Greeting, shown?: Pin) => Effect.Effect<void, PeerRefused>
 }

@@ -1,8 +1,9 @@
 /**
  * Presents this node to its peers, and checks the identity that they claim (SPEC §3, §9).
  *
- * A peer is accepted only after its opening is durable. Two openings of the same directory are never accepted
- * together.
+ * A peer's greeting names its `Opening`, which identifies one use of its data directory by one process. This
+ * node stores the opening on disk before it accepts the peer. Two openings of the same directory are never
+ * accepted together.
  * Proof: `test/layers/peer/Identity.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -24,7 +25,8 @@ import * as PeerTrust from "./Trust.ts"
 export interface PeerIdentity extends Manners {
   readonly memberId: MemberId
   /**
-   * Checks the greeting on an inbound connection. Succeeds only after the peer's opening is stored durably.
+   * Checks the greeting on an inbound connection. Succeeds only after this node has stored the peer's boot
+   * count and `OpeningId` on disk.
    */
   readonly judge: (greeting: Handshake.Greeting, shown?: Pin) => Effect.Effect<void, PeerRefused>
   /**
@@ -74,7 +76,7 @@ export const make = Effect.fnUntraced(function* ({ clientEndpoint, table }: Opti
   const judge = Effect.fnUntraced(function* (greeting: Handshake.Greeting, shown?: Pin) {
     yield* check(greeting, shown)
     const { bootCount, incarnation, memberId, nodeName: peer, openingId } = greeting.node
-    // A failed log write stops the node, and the peer is refused.
+    // If the write fails, refuse the peer. A failed log write also stops this node.
     yield* Effect.mapError(
       openings.remember({ incarnation, memberId, seen: { bootCount, openingId } }),
       ({ _tag }) => {
@@ -82,7 +84,7 @@ export const make = Effect.fnUntraced(function* ({ clientEndpoint, table }: Opti
         return new PeerRefused({ reason, peer, memberId })
       }
     )
-    // Two openings with the same boot count may arrive together. Only one of them has been stored.
+    // Check again: two processes with the same boot count may greet at once, and only one of them is stored.
     yield* check(greeting, shown)
   })
   const isTransient = yield* makeIsTransient
@@ -98,8 +100,8 @@ export const make = Effect.fnUntraced(function* ({ clientEndpoint, table }: Opti
     welcomed: (greeting, shown) =>
       Effect.andThen(judge(greeting, shown), trust.keep(greeting, shown)),
     keysFor: ({ id, pin }) => {
-      // Use TLS if the peer dialled with TLS. The peer has a pin, even if this node has not applied that
-      // entry yet.
+      // If the peer dialled with TLS, use TLS too. Such a peer has a pinned key, even if this node has not
+      // yet applied the entry that pins it.
       if (keys === undefined || (pin === undefined && !table().isSecret(id))) return undefined
       return Tls.diallingFor(keys.current(), pin)
     },

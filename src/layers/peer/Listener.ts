@@ -59,7 +59,7 @@ export const listen = Effect.fnUntraced(function* (
   )
   const address = server.address()
   invariant(typeof address === "object" && address !== null, "a TCP server has a port")
-  // Return the requested address, which might be mapped to the bound address. Only port 0 is replaced.
+  // Return the requested host, which can differ from the bound host. Replace port 0 with the bound port.
   return { host: endpoint.host, port: endpoint.port === 0 ? address.port : endpoint.port }
 })
 

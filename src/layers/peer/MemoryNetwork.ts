@@ -20,7 +20,7 @@ import type { InstallSnapshot, Message } from "../../domain/raft/Message.ts"
 import type { Capability } from "../../services/encryption/Capability.ts"
 import type { Receiver } from "../../services/peer/Transport.ts"
 
-/** A node's greeting identity and the pin of its key. */
+/** The identity that a node states in its greeting, and the pin of its key. */
 export interface Caller {
   readonly clusterId: ClusterId
   readonly groupId: GroupId
@@ -39,7 +39,7 @@ export interface Proof {
 export interface Station {
   readonly caller: Caller
   readonly receiver: Receiver
-  /** Whether the node accepts the caller's messages. `seenOf` looks up the openings that it remembers. */
+  /** Whether the node accepts the caller's messages. `seenOf` returns a stored boot count and `OpeningId`. */
   readonly hears: (caller: Caller, proof: Proof, seenOf: Handshake.Local["seenOf"]) => boolean
   /** Returns the node's answer to an inquiry about a newcomer. */
   readonly standingOf: (id: MemberId, shown: Pin) => Standing.Standing
@@ -72,10 +72,10 @@ export class MemoryNetwork {
   /** Whether the operator accepts a newcomer when no member answers the inquiry about it. */
   accepts = (_newcomer: MemberId): boolean => true
   private readonly stations = new Map<MemberId, Station>()
-  /** The newest opening of each node that has ever joined. */
+  /** The identity with which each node last joined. The entry stays after the node has left. */
   private readonly callers = new Map<MemberId, Caller>()
   /**
-   * For each member, the newest opening seen for each peer directory. Simulates the member's local record.
+   * Simulates what each member stores on disk: the latest boot count and `OpeningId` of each peer directory.
    */
   private readonly openings = new Map<MemberId, Map<Incarnation, Handshake.SeenOpening>>()
   /**
@@ -123,7 +123,7 @@ export class MemoryNetwork {
     return isAccepted ? station : undefined
   }
 
-  /** Returns the newest opening that the member has stored for this incarnation. */
+  /** Returns the latest boot count and `OpeningId` that the member has stored for a peer's data directory. */
   seenOf(member: MemberId, incarnation: Incarnation): Handshake.SeenOpening | undefined {
     return this.openings.get(member)?.get(incarnation)
   }
@@ -133,7 +133,7 @@ export class MemoryNetwork {
     this.openings.set(member, openings.set(incarnation, { bootCount, openingId }))
   }
 
-  /** Asks the receiver's members whether the sender is a member. If none answers, `accepts` decides. */
+  /** Asks `members` whether the sender is still a member. If none of them answers, `accepts` decides. */
   isConfirmed(
     { from, to }: Pick<Message, "from" | "to">,
     shown: Pin,

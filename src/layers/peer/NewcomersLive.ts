@@ -41,7 +41,7 @@ const make = Effect.gen(function* () {
   const nowMillis = yield* MonotonicClock.now
   const cases = new Map<string, Case>()
   let ask: Ask | undefined
-  /** The time-out for an answer: twice the time allowed for connecting plus the member's catching up. */
+  /** Twice the total time allowed for connecting to a member and for that member to catch up. */
   const answerMillisMax = 2 * (peerConnectTimeoutMillis + capabilityTimeoutMillis)
 
   const inquire = (entry: Case, members: ReadonlyArray<MemberId>, askMember: Ask) =>

@@ -29,7 +29,7 @@ const noMessages = PeerMessages.encode([])
 export interface Parts extends Dial.Manners {
   readonly settings: NodeSettings
   readonly unreachable: () => void
-  /** Returns the bytes received from the peer, or `undefined` if the peer's opening sends no keep-alives. */
+  /** Returns the bytes received from the peer, or `undefined` if its process sends no keep-alives. */
   readonly heard: (openingId: OpeningId) => number | undefined
   /** Called when the peer falls silent, so that the inbound connection from that peer can be closed too. */
   readonly fellSilent: () => void

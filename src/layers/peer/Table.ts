@@ -36,7 +36,7 @@ export interface Newcomer {
 /** The limit on connected newcomers. It leaves room for a leader and the candidates of an election. */
 const newcomersMax = 8
 
-/** The limit on peers whose reported refusals are tracked by id. It applies only to unconfirmed newcomers. */
+/** Refusals of an unconfirmed newcomer are tracked by its id only while fewer peers than this are tracked. */
 const reportedPeersMax = 64
 /** How long request connections stay open after a key change. A stolen old key stays usable for this long. */
 const answersMillisMax = 2_000
@@ -57,7 +57,7 @@ export class PeerTable {
   private readonly entries = new Map<MemberId, Entry>()
   private readonly inbound = new Map<MemberId, PeerSocket>()
   private readonly receivedBefore = new Map<MemberId, number>()
-  /** The openings of peers that send keep-alives. */
+  /** For each peer that sends keep-alives, the `OpeningId` of the process that sends them. */
   private readonly keepAliveOpenings = new Map<MemberId, OpeningId>()
   /**
    * The refusals already reported, by peer. Unknown nodes can claim any id, so they share the key
@@ -66,9 +66,7 @@ export class PeerTable {
   private readonly reportedRefusals = new Map<MemberId | undefined, Set<PeerRefused["reason"]>>()
   /** The connections on which each peer sends requests to this node. */
   private readonly requestSockets = new Map<MemberId, Set<PeerSocket>>()
-  /**
-   * The addresses that members with pins have announced, where these differ from the addresses in their rows.
-   */
+  /** The address in each pinned member's greeting, if it differs from the address in the membership. */
   private readonly newAddresses = new Map<MemberId, Endpoint.Endpoint>()
   private nextMemberId: number | undefined = undefined
   /** Whether members have pins, as far as this node knows. */
@@ -80,9 +78,9 @@ export class PeerTable {
 
   /**
    * Whether this node can check a greeting from this member yet. Returns false if this node does not know the
-   * membership yet. Also returns false if the member has a pin but still uses plaintext, because it has not
-   * applied that entry. In both cases the connection closes without an answer, so a member redials and a
-   * stranger learns nothing.
+   * membership yet. Also returns false if the member uses plaintext because it has not yet applied the entry
+   * that pins its key. In both cases the connection closes without an answer, so a member redials and an
+   * unknown node learns nothing.
    */
   isReadyFor(id: MemberId, { pin }: PeerSocket): boolean {
     const isLagging = pin === undefined && this.peerOf(id)?.pin !== undefined
@@ -90,8 +88,8 @@ export class PeerTable {
   }
 
   /**
-   * Whether the address in a member's greeting differs from the address in its row. The sender could be a
-   * copy of a running node, so it is refused until the leader has updated the row.
+   * Whether a member's greeting announces a different address than the membership records. The sender could
+   * be a copy of a running node, so it is refused until the leader has recorded the new address.
    */
   isElsewhere({ address, incarnation, memberId }: Handshake.Node, { pin }: PeerSocket): boolean {
     const peer = this.peerOf(memberId)
@@ -201,12 +199,12 @@ export class PeerTable {
     this.entries.set(memberId, { ...this.start(peer), newcomer: greeting })
   }
 
-  /** Notes that this opening of the peer sends keep-alives, so that they can be expected regularly. */
+  /** Records that the peer's current process sends keep-alives, so this node can expect them regularly. */
   beats({ memberId, openingId }: Handshake.Node): void {
     if (this.entries.has(memberId)) this.keepAliveOpenings.set(memberId, openingId)
   }
 
-  /** Returns the bytes received from the peer, or `undefined` if the peer's opening sends no keep-alives. */
+  /** Returns the bytes received from the peer, or `undefined` if its process sends no keep-alives. */
   heard(peer: MemberId, openingId: OpeningId): number | undefined {
     const isBeating = this.keepAliveOpenings.get(peer) === openingId
     return isBeating ? this.receivedOf(peer, this.inbound.get(peer)) : undefined
@@ -232,7 +230,7 @@ export class PeerTable {
     if (this.entries.get(peer)?.newcomer !== undefined) this.remove(peer)
   }
 
-  /** Is this the first refusal of the peer for this reason? */
+  /** Returns true the first time that a peer is refused for this reason. */
   isNews({ memberId, reason }: PeerRefused): boolean {
     // An unconfirmed newcomer's id is backed by a voucher, so its refusals can be tracked by id.
     const isVouched = reason === "notConfirmed" && this.reportedRefusals.size < reportedPeersMax

@@ -2,8 +2,8 @@
  * The transport over TCP: every member listens, and dials each of the others (SPEC §9, §16).
  *
  * Each direction has its own connection, so neither waits for the other. Each snapshot also has its own
- * connection. A peer is accepted only after its identity is verified and its opening is durable. A slow peer,
- * a dead peer or a snapshot never delays the other peers.
+ * connection. This node accepts a peer only after verifying the peer's identity and storing its `OpeningId`
+ * on disk. A slow peer, a dead peer or a snapshot never delays the other peers.
  * Proof: `test/layers/peer/TransportSocket.test.ts`.
  */
 import * as Effect from "effect/Effect"

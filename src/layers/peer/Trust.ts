@@ -24,8 +24,8 @@ type Vouchers = ReadonlyArray<Signature.Signature>
 
 export interface PeerTrust {
   /**
-   * Fills in a missing pin from the pins that this node received when it was admitted. If those pins omit the
-   * peer, returns an empty list, because the peer was removed before this node was admitted.
+   * Returns the peer with its pin. A missing pin is taken from the pins that this node received on joining.
+   * If those omit the peer, the peer was removed before this node joined, so the result is an empty list.
    */
   readonly pinned: (peer: Peer) => ReadonlyArray<Peer>
   readonly newcomerRefusal: Handshake.Local["newcomerRefusal"]

@@ -128,7 +128,8 @@ const makeSweep = Effect.map(KvStore, (store) => {
       }
       continuation = page.continuation
     } while (continuation !== undefined)
-    // Rereading unexpired entries is wasted work, so a large cache waits for their mean remaining lifetime.
+    // Rereading unexpired entries is wasted work. So pause in proportion to their number, but no longer than
+    // their mean remaining lifetime.
     const pauseMillis = Math.min(
       lifeMillisSum / Math.max(1, liveCount),
       liveCount * pauseMillisPerEntry

@@ -1,5 +1,6 @@
 /**
- * Proposes administrative commands. Each gets an entry of its own, and bypasses the queue and the barrier.
+ * Proposes administrative commands. Each command gets its own entry, and bypasses both the queue of user
+ * requests and the cutover's `QuiescenceBarrier`.
  *
  * Proof: `test/layers/requests/Coordinator.test.ts`.
  */
@@ -67,7 +68,10 @@ function answerOf(
 
 export type Unapplied = Exclude<LastEvent, { readonly _tag: "Applied" }>
 
-/** Maps an event to an error. `Covered` becomes `ProposalTimedOut`, because both mean an unknown outcome. */
+/**
+ * Returns the error for a proposal that this node did not apply. If a snapshot replaced the entry
+ * (`Covered`), the outcome is unknown, so the error is `ProposalTimedOut`.
+ */
 export function failureOf(event: Unapplied, timeoutMillis: number): ProposeFailure {
   switch (event._tag) {
     case "Superseded":

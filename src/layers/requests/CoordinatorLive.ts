@@ -1,8 +1,10 @@
 /**
- * Checks user requests against free space and the barrier, and commits the requests in batches (SPEC §9).
+ * Checks user requests against free space and the cutover's `QuiescenceBarrier`, and commits the requests in
+ * batches (SPEC §9).
  *
- * A batch keeps the order of arrival and becomes one entry, with one seal and one sync. Every admitted
- * request is eventually released from the barrier. No request gets the result of another request.
+ * A batch keeps the order of arrival and becomes one entry, which is sealed and synced once. The barrier
+ * counts each admitted request, and every request is eventually released from that count. No request gets
+ * the result of another request.
  * Proof: `test/layers/requests/Coordinator.test.ts`, `CoordinatorClosing.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -119,7 +121,10 @@ const make = Effect.gen(function* () {
   })
 })
 
-/** Limits the wait for one proposal. `isSampled` is false for a call that bypasses the queue. */
+/**
+ * Adds a time-out to one proposal. By default the deadline reuses the clock reading taken when the request
+ * was queued. Pass `isSampled = false` for a call that bypasses the queue.
+ */
 const timingOut =
   (timeoutMillis: number, counters: Counters) =>
   <A>(answer: Effect.Effect<A, ProposeFailure>, isSampled = true) =>
@@ -250,7 +255,7 @@ const makePropose = Effect.gen(function* () {
 
 type Intake = Effect.Success<ReturnType<typeof ProposalIntake.make>>
 
-/** The two ways in which a batch ends. */
+/** Builds the functions that answer a batch's callers when the batch succeeds or fails. */
 const settling = (leave: Intake["leave"], slow: SlowRequests) => ({
   succeed: (batch: ReadonlyArray<TakenIn>, answers: ReadonlyArray<Answer>) => {
     slow.answering(batch)
@@ -358,5 +363,5 @@ const fateOf: Record<Unapplied["_tag"], ProposalFate> = {
   Covered: "unknown"
 }
 
-/** Requires the engine. When the engine stops, it fails the callers that are still waiting. */
+/** Requires `RaftEngine`. Callers that are still waiting when the engine stops get a failure. */
 export const layer = Layer.effect(Coordinator, make)

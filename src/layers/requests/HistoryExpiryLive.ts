@@ -1,8 +1,8 @@
 /**
- * The leader stops keeping the history once no client has watched for a long time, because the history
- * slows every write (SPEC §22).
+ * The leader turns off the change history once no client has watched for a long time, because recording
+ * changes slows every write (SPEC §22).
  *
- * Nodes that have watchers renew the history periodically (`WatchFront`). Proof:
+ * A node that has watchers periodically asks the leader to keep the history (`WatchFront`). Proof:
  * `test/layers/requests/HistoryExpiry.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -20,14 +20,14 @@ const make = Effect.gen(function* () {
   const coordinator = yield* Coordinator
   const engine = yield* RaftEngine
   const { historyIdleMillis, sessionScanMillis } = yield* NodeConfig
-  /** The latest request for the history, and when this leader first saw it. */
+  /** The log index of the latest request to keep the history, and when this leader first saw that request. */
   let lastRenewal: { readonly askedIndex: LogIndex; readonly sinceMillis: number } | undefined
 
   const scan = Effect.gen(function* () {
     const { history } = applied
     if (engine.intake()._tag === "Shut" || !History.isKept(history)) {
       lastRenewal = undefined
-      // A new leader and a new history both begin with an applied entry.
+      // Wait for the next applied entry. This node cannot become leader or start a history without one.
       return yield* engine.appliedBeyond(applied.position.index)
     }
     const now = yield* MonotonicClock.nowMillis

@@ -62,7 +62,7 @@ export const make = Effect.fnUntraced(function* ({ caughtUp, view }: Reader) {
     room.settle(stored?.value.length ?? 0)
     return stored
   })
-  /** Reads the rows of a page in one turn, then decodes and decrypts the rows in as many turns as needed. */
+  /** Fetches a page's rows in one step. Decodes and decrypts them in slices, so that other work can run. */
   const page = Effect.fnUntraced(
     function* ({ continuation, limit, span }: RangeOptions) {
       const bytesMax = Limits.answerBytesMax
@@ -104,7 +104,7 @@ export const make = Effect.fnUntraced(function* ({ caughtUp, view }: Reader) {
   return { ready, inTurn, inRoom, range, getAll }
 })
 
-/** Mutable: the progress of the gets of one frame. */
+/** Tracks which keys of a multi-key read have been answered. Mutable. */
 class FrameGets {
   readonly answers: Array<KvFrame.Answer>
   bytes = 0
@@ -146,7 +146,7 @@ function readOne(applied: AppliedState["Service"], key: Uint8Array): KvFrame.Ans
   }
 }
 
-/** Opens at least one more row. */
+/** Decodes and decrypts the next row, and continues with further rows until `isOver` returns true. */
 function openSome(
   { open, rows }: StoredPage,
   entries: Array<KeyedValue>,

@@ -170,7 +170,7 @@ const makeInRoomForSession = Effect.gen(function* () {
   const opening = new Set<SessionId>()
   const requireRoom = Effect.fnUntraced(function* (sessionId: SessionId) {
     const page = { after: Owner.before(Owner.ownerIn(sessionId)) as SessionId, limit: sessionsMax }
-    // A damaged record is reported to the client that uses that session.
+    // A damaged session record becomes a defect here. The client that uses that session gets its own error.
     const ids = yield* attempt(() => SessionTable.list(reader, groupId, page)).pipe(
       Effect.map((sessions) => sessions.map((session) => session.sessionId)),
       Effect.orDie

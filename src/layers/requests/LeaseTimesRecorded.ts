@@ -1,10 +1,10 @@
 /**
- * Records the remaining time of leases in the log, so that they expire however often the leader changes
+ * Records the remaining time of each lease in the log, so that leases expire even if the leader changes often
  * (SPEC §23).
  *
- * A renewal is confirmed only when every later leader is sure to give the lease its full time. So a record
- * that was decided before a renewal must never come after that renewal in the log. To ensure this, records
- * are proposed one at a time, and only in the term in which they were decided.
+ * A renewal is confirmed only when every later leader is sure to give the lease its full time. A remaining
+ * time that was measured before a renewal must therefore never follow that renewal in the log. To ensure
+ * this, the times are proposed one entry at a time, and only in the term in which they were measured.
  * Proof: `test/layers/requests/LeaseRecords.test.ts`, the simulator.
  */
 import * as Effect from "effect/Effect"

@@ -31,7 +31,7 @@ import * as WatchableLevel from "./WatchableLevel.ts"
 /** The interval between scans. A gap of more than `stepMillisMax` means that the process was paused. */
 const scanMillis = 250
 const stepMillisMax = 4 * scanMillis
-/** All leases are read again after this many scans, because the outcome of some calls is unknown. */
+/** All leases are reloaded after this many scans, in case a call with an unknown outcome changed a lease. */
 const scansPerReading = 20
 const pageLeases = 256
 /** The approximate limit on the keys that one entry removes, because applying an entry blocks the thread. */
@@ -188,7 +188,8 @@ const keepScanning = Effect.fnUntraced(function* (
   const engine = yield* RaftEngine
   const nowMillis = yield* MonotonicClock.now
   const applied = yield* AppliedState
-  // Lower levels have no leases, so do not scan. A process may run many database logs at a lower level.
+  // Do not scan until the cluster's level supports leases. One process may run many database logs that are
+  // below that level.
   while (applied.members.level < Level.watchable)
     yield* engine.appliedBeyond(applied.position.index)
   for (;;) {

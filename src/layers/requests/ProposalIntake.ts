@@ -1,5 +1,6 @@
 /**
- * Admits user requests to the queue, after checking leadership, queue size, free space and the barrier.
+ * Admits user requests to the queue, after checking leadership, queue size, free space and the cutover's
+ * `QuiescenceBarrier`.
  *
  * Every admitted request must eventually be released with `leave` (SPEC §9).
  * Proof: `test/layers/requests/Coordinator.test.ts`.
@@ -38,13 +39,13 @@ export const isOfOne = (outcome: AppliedOutcome): outcome is OutcomeOfOne =>
 /** The result of an applied entry for one caller. */
 export type Answer = RequestOutcome | OutcomeOfOne
 
-/** A user request. With `isAlone`, its bytes are already an encoded payload. */
+/** A user request. If `isAlone` is set, the request's bytes are already an encoded entry payload. */
 export type Asked = Omit<TakenIn, "term" | "resume" | keyof Timed>
 
 /** An admitted request, with the callback of its caller. */
 export interface TakenIn extends Waiting, Timed {
   readonly session: SessionSequence | undefined
-  /** The term in which the request was decided. If set, the request is refused in any other term. */
+  /** If set, the request is valid only in this term, and is refused in any other term. */
   readonly inTerm?: Term | undefined
   readonly resume: (answer: Answered) => void
 }
@@ -53,7 +54,7 @@ export type Answered = Result.Result<Answer, ProposeFailure>
 
 export const shuttingDown = "it is shutting down"
 
-/** A session records the answer of each write in the state, which takes disk space. */
+/** Returns the disk space needed to store a write's answer. Only writes in a session store their answers. */
 const recordedBytesOf = ({ answerBytesMax, session }: Asked): number =>
   session === undefined ? 0 : answerBytesMax
 

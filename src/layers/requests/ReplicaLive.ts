@@ -48,7 +48,7 @@ export const make = Effect.gen(function* () {
         : answerOf(() => read(applied))
     })
   const readNow = (query: Uint8Array) => view((applied) => applied.read(query))
-  /** An entry that the machine cannot apply would stop every node, at every start. */
+  /** Proposes a request only if it can be applied. Any other entry would halt every node, on every start. */
   const ifApplicable = <A, E>(
     request: Uint8Array,
     propose: () => Effect.Effect<A, E>
@@ -58,7 +58,7 @@ export const make = Effect.gen(function* () {
         if (!fiber.getRef(UnprovenRequest)) {
           return applied.canApply(request) ? propose() : inapplicable
         }
-        // A trial run needs the latest state, which only a ready leader has.
+        // A trial run needs the latest state, so it must run on a leader that has applied its noop entry.
         const intake = engine.intake()
         if (intake._tag === "Shut") return Effect.fail(intake.reason)
         return applied.tryApply(request) ? propose() : inapplicable
@@ -74,7 +74,7 @@ export const make = Effect.gen(function* () {
     ): Effect.Effect<Uint8Array, ReplicaWriteFailure | SessionRefusal | SequenceOutOfRange> =>
       ifApplicable(request, () => coordinator.proposeOnce(request, write)),
     openSession: coordinator.openSession,
-    /** Requires a ready leader, because only a ready leader is sure to have applied every answered write. */
+    /** Fails on a follower or with `LeaderNotReady`, because such a node might lack an acknowledged write. */
     closeSession: (sessionId: SessionId): Effect.Effect<void, ProposeFailure> =>
       Effect.suspend((): Effect.Effect<void, ProposeFailure> => {
         const intake = engine.intake()

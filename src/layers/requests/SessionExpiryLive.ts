@@ -40,7 +40,8 @@ const make = Effect.gen(function* () {
       yield* coordinator.expireSessions(expired.slice(from, from + entrySessionsMax))
     }
   })
-  // A scan fails on a temporary refusal or a damaged record. The session's client sees the damage itself.
+  // A scan fails on a temporary refusal or a damaged session record. Logging is enough, because the client
+  // that uses a damaged session gets its own error.
   const scanOrLog = Effect.catch(scan, (cause) =>
     Effect.logDebug("cannot expire sessions now", cause)
   )

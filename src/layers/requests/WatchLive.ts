@@ -35,7 +35,10 @@ import * as WatchableLevel from "./WatchableLevel.ts"
  * The other watchers are woken later, so that they do not delay the entry.
  */
 const atOnceMax = 4
-/** The limit on renewals per idle period. It is low because even read-only clients can cause these writes. */
+/**
+ * The maximum number of history renewals per `historyIdleMillis`. The limit is low because each renewal
+ * writes a log entry, and even read-only clients can cause renewals.
+ */
 const renewalsMax = 8
 
 const make = Effect.gen(function* () {
@@ -56,7 +59,7 @@ const make = Effect.gen(function* () {
     const oldest = History.isKept(history) ? history.since : next
     return from < oldest ? new Compacted({ from, oldest }) : undefined
   }
-  /** Reads changes starting at `from`. Recent changes are read at once. Older changes wait for a turn. */
+  /** Reads changes starting at `from`. Reads of recent changes run at once; others queue in `ThreadTurns`. */
   const page = ({ span }: WatchOptions, from: Revision) => {
     const read = Effect.flatMap(
       view(() => compactedAt(from) ?? applied.readChanges({ span, from })),
@@ -79,7 +82,7 @@ const make = Effect.gen(function* () {
   const from = (options: WatchOptions, first: Revision): Stream.Stream<ChangeSet, WatchFailure> => {
     const mark = (next: Revision): ReadonlyArray<ChangeSet> =>
       options.marks === true ? [{ revision: (next - 1) as Revision, changes: [] }] : []
-    // A watch that starts at a compacted revision fails before it emits a mark.
+    // A watch that starts at a compacted revision must fail before it emits its first progress mark.
     const opening = Stream.suspend(() => {
       const refusal = compactedAt(first)
       return refusal === undefined ? Stream.fromIterable(mark(first)) : Stream.fail(refusal)
@@ -112,7 +115,7 @@ const make = Effect.gen(function* () {
   })
 })
 
-/** Makes the leader start or continue to keep changes. */
+/** Builds `Watch.keep`, which makes the leader start or continue recording the change history. */
 const makeKeep = Effect.gen(function* () {
   const applied = yield* AppliedState
   const coordinator = yield* Coordinator

@@ -60,8 +60,8 @@ const make = Effect.gen(function* () {
   const serveFrame = yield* makeServeFrame(logDenial)
 
   /**
-   * Runs the handler if the request is allowed. If a later check denies the request, `AccessDenied` is a
-   * defect.
+   * Runs the handler if the request is allowed. If the caller loses access while the handler runs, the
+   * handler dies with `AccessDenied`.
    */
   const runIfAllowed = <E>(
     handler: Handler<E>,
@@ -134,8 +134,8 @@ const make = Effect.gen(function* () {
 type LogDenial = Effect.Success<typeof DeniedRequests.make>
 
 /**
- * Provides `CallJudge` to the handler of a frame. The handler uses it to authorize each call as often as a
- * call that is sent alone.
+ * Provides `CallJudge` to the handler of a frame, which is a batch of calls. The handler gives each call the
+ * same authorization checks that the call would get if it were sent alone.
  */
 const makeServeFrame = Effect.fnUntraced(function* (logDenial: LogDenial) {
   const { confirmed, current } = yield* AccessAdmin

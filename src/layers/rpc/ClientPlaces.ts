@@ -14,13 +14,13 @@ export interface Options {
   readonly shares: Shares
   readonly holderOf: (caller: Caller) => Holder | undefined
   readonly connectionsMax: number
-  /** Closes a connection that gets no place or has lost its place. */
+  /** Closes a connection that exceeds a connection limit or was evicted. */
   readonly refuse: (socket: Socket, connectionsMax: number) => void
 }
 
 const oneConnection = { connections: 1 } as const
 
-/** The places of one node. Mutable. */
+/** Tracks the client connections of one node against the connection limits. Mutable. */
 export class ClientPlaces {
   private readonly options: Options
   /** Both `newcomers` and `strangers` are ordered oldest first. */
@@ -66,7 +66,7 @@ export class ClientPlaces {
     return full === undefined
   }
 
-  /** Gives a regular client place to each stranger that was granted access after it connected. */
+  /** Counts a connection as a regular client's if its caller was granted access after connecting. */
   private promoteStrangers(): void {
     for (const [socket, caller] of this.strangers) {
       const holder = this.options.holderOf(caller)

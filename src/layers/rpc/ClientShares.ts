@@ -24,8 +24,8 @@ export class ClientShares extends Context.Service<
   {
     readonly shares: Shares
     /**
-     * Returns the holder whose share the caller uses. Returns `undefined` for callers that are not limited to
-     * a share: the node's operator, and local users of a cluster without access control.
+     * Returns the `Holder` that the caller's resource use is counted against. Returns `undefined` for callers
+     * without a quota: the node's operator, and local users of a cluster without access control.
      */
     readonly holderOf: (caller: Caller) => Holder | undefined
   }

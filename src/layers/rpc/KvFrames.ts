@@ -55,7 +55,8 @@ export const write = (
   })
 
 /**
- * Maps the caller's session ids to ids that the caller owns. In a forwarded frame, they are already mapped.
+ * Scopes each session id to the calling client (`OwnedSession`). A member that forwards a frame has already
+ * done this.
  */
 function ownedBy(
   caller: Judgement.Caller,

@@ -1,8 +1,8 @@
 /**
  * The RPC handlers of the KV store. Each calls one method of `KvStore`, and reserves memory for its response.
  *
- * The handlers make no decisions. In particular, a request can never choose its own proposal source. Proof:
- * `test/layers/rpc/RpcSocket.test.ts`.
+ * The handlers make no decisions. In particular, a request cannot choose its `ProposalSource`, so it cannot
+ * pose as an administrative command. Proof: `test/layers/rpc/RpcSocket.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as OwnedSession from "../../domain/access/OwnedSession.ts"
@@ -70,7 +70,7 @@ const withoutSessionLimit = <A, E>(write: Effect.Effect<A, E>) =>
     return failure as Exclude<E, TooManySessions>
   })
 
-/** Maps a session id to the id that the caller owns. In a forwarded request, the id is already mapped. */
+/** Scopes a session id to the calling client. A member that forwards a request has already done this. */
 const ownSessionId = (sessionId: SessionId) =>
   Effect.gen(function* () {
     const isFromMember = (yield* ConnectionKind) === "member"

@@ -26,7 +26,7 @@ export const layer = LeaseApi.toLayer(
     return LeaseApi.of({
       LeaseGrant: ({ leaseId: requestedId, ttlMillis }, request) =>
         Effect.gen(function* () {
-          // A forwarding member has already mapped the id to its owner.
+          // A member that forwards a request has already scoped the lease id to the calling client.
           const isFromMember = (yield* ConnectionKind) === "member"
           const leaseId = isFromMember
             ? requestedId

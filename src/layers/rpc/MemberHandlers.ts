@@ -74,8 +74,8 @@ export const layer = MemberApi.toLayer(
             isProven && endpoint !== undefined
               ? { ...introduced, nodeName, address: endpoint, listDigest: undefined }
               : undefined
-          // Clients validate the address first. If it is invalid anyway, no node has introduced itself from
-          // it.
+          // Clients validate the address before sending it. Report an invalid address as not introduced,
+          // because no node can have that address.
           return endpoint === undefined
             ? Effect.fail(new NodeNotIntroduced({ nodeName, address }))
             : serve(request, admin.add({ nodeName, learner, address: endpoint, introduction }))

@@ -25,8 +25,8 @@ import * as Requests from "./Requests.ts"
 /** `Authorization` turns this defect into a failure. */
 const clientsRefused = Effect.die(new AccessDenied({ reason: "members" }))
 /**
- * A member uses the client port by mistake if it has not applied the pinned keys yet. This failure makes the
- * member retry, which gives it time to apply them.
+ * A member uses the client port by mistake until it has applied the entries that pin the members' keys. This
+ * failure makes the member retry, which gives it time to apply those entries.
  */
 const onlyBetweenMembers = Effect.fail(new NotLeader({ leader: undefined }))
 

@@ -13,14 +13,14 @@ import { AccessAdmin } from "../../services/administration/AccessAdmin.ts"
 
 const recordMillis = 1_000
 /**
- * The keys of open connections are noted again after this many rounds. The interval is short because several
- * programs may share an access file. After one program switches to a new file, only these notes show that the
- * other programs still need the old key.
+ * After this many rounds, the node notes again which cluster key each open connection uses. The interval is
+ * short because several programs may share an access file. If one program switches to a new file, only the
+ * open connections show that the other programs still need the old key.
  */
 const roundsPerNote = SeenKeys.notedEachMillis / recordMillis
 /**
- * The maximum number of log entries per round, so that renewing the key of many clients does not delay
- * writes.
+ * The maximum number of log entries per round, so that writes are not delayed when many clients switch to a
+ * new cluster key.
  */
 const entriesMax = 32
 

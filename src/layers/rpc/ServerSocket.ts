@@ -150,7 +150,7 @@ const drainFirst = Layer.effectDiscard(
   })
 )
 
-/** Requires the user-facing services of `NodeFront`, which wait out elections and forward to the leader. */
+/** Requires the services of `NodeFront`, which wait for an election to end and forward to the leader. */
 export const layer = (
   listen: Endpoint.Endpoint | undefined,
   options: Omit<Doors.Options, "listen"> = {}

@@ -24,7 +24,7 @@ export const layer = WatchApi.toLayer(
     const { serve } = yield* Requests.make
     const checkAccess = Effect.flatten(stillAllowed)
     const watchEnd = yield* makeWatchEnd
-    /** Pulls directly, without a queue, so that a change with many watchers costs little for each. */
+    /** Pulls without a queue, to keep the cost per watcher low when one change wakes many watchers. */
     const untilEnd = <A, E>(pull: Pull.Pull<ReadonlyArray<A>, E>) =>
       Effect.raceFirst(pull, watchEnd).pipe(
         Effect.flatMap((sets) => Effect.as(checkAccess, [sets] as const)),

@@ -13,7 +13,7 @@ import { ListenFailure } from "../../domain/api/Errors.ts"
 import * as Dial from "./Dial.ts"
 
 export const fileName = "SOCKET"
-/** The longest path that is used directly. It leaves room below 107 bytes for the longer, temporary path. */
+/** Longer paths are shortened. The limit is below 107 bytes to leave room for a temporary suffix. */
 const pathBytesMax = 100
 const ownerOnly = 0o600
 

@@ -19,11 +19,11 @@ import type * as Dial from "./Dial.ts"
 export interface Way {
   readonly at: Endpoint.Endpoint
   readonly connect: Dial.Connect
-  /** `own` is the key that this node presents, compared by identity. `expected` is the peer's pin. */
+  /** `own` is the key that this node presents (compared with `===`). `expected` is the peer's pin. */
   readonly keys?: { readonly own: object | undefined; readonly expected: Pin }
 }
 
-/** Returns true if a connection opened by `one` can be reused for `other`. */
+/** Returns true if both ways have the same address and keys, so that they can share a connection. */
 export const isSame = (one: Way, other: Way): boolean =>
   Endpoint.format(one.at) === Endpoint.format(other.at) &&
   one.keys?.own === other.keys?.own &&

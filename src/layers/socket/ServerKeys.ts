@@ -31,7 +31,8 @@ export class ServerKeys {
   }
 
   /**
-   * The default certificate, or `undefined` if there is none. An unchanged certificate is the same object.
+   * The default certificate, or `undefined` if there is none. Returns the same object until the certificate
+   * changes.
    */
   get shown(): NodeTls.Shown | undefined {
     const key = this.sources.cluster?.current()

@@ -7,7 +7,7 @@
  */
 import * as Effect from "effect/Effect"
 
-/** The number of beats per time-out. A peer that sends once per beat can be late once without timing out. */
+/** The number of sleeps per time-out. A peer that sends once per sleep can be late once and not time out. */
 export const beats = 5
 
 /**

@@ -51,7 +51,7 @@ const lockedPaths = new Set<string>()
 
 const lockName = "LOCK"
 
-/** The files and directories that a node creates. Only their permissions are changed. */
+/** The files and directories that a node creates. The node never changes the permissions of other entries. */
 const ownNames = [
   lockName,
   Ballast.fileName,

@@ -44,8 +44,8 @@ export interface Reading {
 }
 
 /**
- * If the free space exceeds `freeBytesMin` by `bytes`, the value is cached for `keptMillis`. No disk fills
- * that fast.
+ * If the free space is at least `bytes` above `freeBytesMin`, the reading is cached for `keptMillis`. No disk
+ * can write that many bytes in that time.
  */
 const ample = { bytes: 4 * 1024 * Limits.mebibyte, keptMillis: 20 }
 

@@ -51,7 +51,7 @@ export function sayOnce(root: RootDatabase<Uint8Array, Uint8Array>): void {
     inner(address, (status) =>
       status <= statusMax ? callback(status) : withoutConsole(() => callback(status))
     )
-  // The method of the prototype is read-only, so it is shadowed.
+  // The inherited `startWriting` is read-only, so define an own property instead of assigning to it.
   Reflect.defineProperty(env, "startWriting", { value: startWriting })
 }
 

@@ -90,7 +90,10 @@ export function removeUnfinished(path: string): void {
   }
 }
 
-/** Returns whether `path` is an empty mount point. An ordinary empty directory means a lost data file. */
+/**
+ * Returns whether `path` is an empty mount point. An empty directory that is not a mount point has lost its
+ * data file.
+ */
 const isEmptyDisk = (path: string): boolean =>
   readdirSync(path).every((name) => name === "lost+found" || name.endsWith(unfinishedSuffix)) &&
   DataDisks.isApart(path)

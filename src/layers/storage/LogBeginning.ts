@@ -188,7 +188,8 @@ const makeInstall = (
     Effect.suspend(() => {
       const { index } = pointer
       const current = newHardState ?? hardState()
-      // The Ready may hold entries above the snapshot. They and their commit index are written afterwards.
+      // Raft's `Ready` may also hold entries after the snapshot. A later write stores those entries and their
+      // commit index.
       const storedCommit = Position.smaller(current.commit, cursor.last)
       const nextHardState = { ...current, commit: Position.larger(storedCommit, index) }
       const records: Records = [
