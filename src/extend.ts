@@ -12,9 +12,9 @@
 
 // ── The node ─────────────────────────────────────────────────────────────────────────────────────
 
-/** The union of the four parts. */
+/** The four replaceable parts of a node: `Keystore`, `QuiescenceBarrier`, `Sidecar` and `WrapFlag`. */
 export type { NodeParts } from "./layers/node/NodeParts.ts"
-/** `layer`, `layerKv` and their in-memory versions, as in `Sealog`. Each layer requires the four parts. */
+/** `layer`, `layerKv` and their in-memory versions, as in `Sealog`, except that you provide `NodeParts`. */
 export * as NodeWithParts from "./layers/node/NodeWithParts.ts"
 
 // ── The keystore: the data keys (DEKs) of a node, in memory ──────────────────────────────────────

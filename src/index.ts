@@ -66,7 +66,7 @@ export {
 export { type Leader, Leadership } from "./services/administration/Leadership.ts"
 /** The result of starting a rewrite, which seals all stored data under the active key. */
 export type { RewriteBegun } from "./services/cleanup/Resealing.ts"
-/** Moves a running cluster from phase 1 to phase 2, at one exact log index. */
+/** Starts encrypting the log of a running cluster at one exact log index (phase 1 to phase 2). */
 export {
   Cutover,
   type CutoverDone,
@@ -75,7 +75,7 @@ export {
 } from "./services/cutover/Cutover.ts"
 /** One node's answer in a dry run of the cutover. */
 export type { Surveyed } from "./services/encryption/CapabilityGate.ts"
-/** Moves a cluster from phase 0 to phase 1, rotates DEKs, and reports the encryption status. */
+/** Starts encrypting stored values (phase 0 to phase 1), rotates DEKs, and reports the encryption status. */
 export {
   type DekRotated,
   EncryptionAdmin,
@@ -246,7 +246,7 @@ export {
 } from "./domain/engine/Errors.ts"
 /** Errors of sessions. A session ensures that a repeated write is applied only once. */
 export type { SessionRefusal } from "./domain/engine/Outcome.ts"
-/** A member does not allow the request. The reason says why. */
+/** A member denied the request. The error's `reason` says why. */
 export { AccessDenied } from "./domain/grants/Errors.ts"
 /** Errors of requests to the store. Nothing was changed. */
 export {

@@ -16,10 +16,10 @@ import * as Option from "effect/Option"
 import * as MonotonicClock from "./MonotonicClock.ts"
 
 const sampleMillis = 250
-/** The most time that this clock advances between two samples. */
+/** This clock advances by at most this much between two samples. */
 const gapMillisMax = 2 * sampleMillis
 
-/** A pause stops the whole process, so all its nodes and clients share this state and one timer. */
+/** All nodes and clients in the process share this state and one timer, because a pause stops them all. */
 let sampledAtMillis: number | undefined
 let pausedMillis = 0
 
@@ -52,7 +52,7 @@ export const now: Effect.Effect<() => number> = Clock.clockWith((clock) =>
   Effect.succeed(() => nowMillisUnsafe(clock))
 )
 
-/** Returns after the process has run for this time. */
+/** Sleeps for `millis` of this clock, which does not count long pauses of the process. */
 const sleep = (millis: number, isSampled = false): Effect.Effect<void> =>
   Clock.clockWith((clock) => {
     const timer = clock.sleep(Duration.millis(millis))

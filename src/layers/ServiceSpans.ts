@@ -120,7 +120,7 @@ const traced = (
 ): AnyCall =>
   Effect.withFiber((fiber) => (isTraced(fiber) ? recorded(call, name, describe(...args)) : call))
 
-/** Runs the call in a span. The result is passed around the span, so that the tracer never sees the data. */
+/** Runs the call in a span. The result bypasses the span, so that the tracer never sees the data. */
 const recorded = (call: AnyCall, name: string, attributes: Attributes): AnyCall =>
   Effect.suspend(() => {
     let answer: unknown

@@ -9,10 +9,10 @@ import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as MonotonicClock from "./MonotonicClock.ts"
 
-/** The length of a turn. It is far below a noticeable delay, because the last step may overrun a lot. */
+/** How long work runs before it yields. The limit is low because the last step can overrun it by a lot. */
 export const workMillisMax = 10
 
-/** Mutable: one per working fiber. */
+/** Tracks how long a fiber has worked without yielding. Mutable, so each fiber needs its own instance. */
 export class WorkTurn {
   private readonly clock: Clock.Clock
   private workedMillis = 0
@@ -37,7 +37,7 @@ export class WorkTurn {
     }
   }
 
-  /** Run this between portions. It yields the thread if the turn is used up. */
+  /** Run this between portions of work. It yields the thread once the work has taken `workMillisMax`. */
   readonly pause: Effect.Effect<void> = Effect.suspend(() => {
     if (this.workedMillis < workMillisMax) return Effect.void
     this.workedMillis = 0

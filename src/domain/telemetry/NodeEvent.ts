@@ -26,7 +26,7 @@ import type { CutoverEndTag } from "./Counters.ts"
 
 /** The details of a slow write, used in both its log event and its span. */
 export interface SlowRequest extends PhaseMillis {
-  /** `Applied`, `Abandoned` if the caller stopped waiting, or the tag of the error. */
+  /** `Applied` on success, the error's tag on failure, or `Abandoned` if the caller stopped waiting. */
   readonly outcome: string
   /** The phase in which the request ended. */
   readonly lastPhase: Phase
@@ -48,7 +48,7 @@ export type NodeEvent =
       readonly cutoverIndex: LogIndex
       readonly hasKek: boolean
     }
-  /** Not an error, because an ACL for a single user also shows up as group permissions. */
+  /** The KEK file has group permissions. This is not an error, because an ACL for one user looks the same. */
   | { readonly _tag: "KekReadableByGroup"; readonly file: string; readonly mode: string }
   /** The certificate that the node presents to outside clients was reloaded from its files. */
   | { readonly _tag: "CertificateRenewed"; readonly endsAt: string }
@@ -62,7 +62,7 @@ export type NodeEvent =
       /** The node gave up the leadership on request, or because it is shutting down. */
       readonly isRequested?: boolean
     }
-  /** This opening is now allowed to seal entries with the raft DEK `keyId`. */
+  /** This run of the node is now allowed to seal entries with the raft DEK `keyId`. */
   | { readonly _tag: "Registered"; readonly keyId: KeyId; readonly localEpoch: LocalEpoch }
   | { readonly _tag: "CandidacyRenounced"; readonly reason: RenouncedReason }
   | { readonly _tag: "CandidacyResumed"; readonly keyId: KeyId }
@@ -107,7 +107,7 @@ export type NodeEvent =
   | { readonly _tag: "FoundedSealed" }
   /** This node is no longer a member. `index` is absent if another member reported the removal. */
   | { readonly _tag: "Removed"; readonly index?: LogIndex }
-  /** The barrier is closed to user requests. */
+  /** The cutover to an encrypted log has started, and its barrier blocks user requests. */
   | { readonly _tag: "CutoverStarted"; readonly term: Term; readonly inFlightCount: number }
   | { readonly _tag: "CutoverDrained"; readonly afterMillis: number }
   | {
@@ -115,7 +115,7 @@ export type NodeEvent =
       readonly index: LogIndex
       readonly afterMillis: number
     }
-  /** The barrier opens again. */
+  /** The cutover has ended, and its barrier lets user requests through again. */
   | {
       readonly _tag: "CutoverEnded"
       readonly end: CutoverEndTag

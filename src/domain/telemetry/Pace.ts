@@ -7,7 +7,7 @@
 /** The minimum time between two reports. */
 export const reportMillisMin = 10_000
 
-/** Mutable: one per kind of report. */
+/** A mutable rate limiter. Use one instance for each kind of report. */
 export class Pace {
   private reportedAt = Number.NEGATIVE_INFINITY
   private unreportedCount = 0

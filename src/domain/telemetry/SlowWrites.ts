@@ -9,7 +9,7 @@ import { Pace } from "./Pace.ts"
 /** A disk that takes this long for one sync is failing or overloaded. */
 export const slowMillisMin = 500
 
-/** Mutable: one per log. */
+/** A mutable rate limiter for reports of slow writes. Use one instance for each log. */
 export class SlowWrites {
   private readonly pace = new Pace()
 

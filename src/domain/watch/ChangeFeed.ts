@@ -23,19 +23,20 @@ export interface FedChanges {
 /** The feed's memory limit. Older changes are read from the state. */
 export const bytesMax = 8 * Limits.mebibyte
 
-/** Mutable: one per applier, which fills it. */
+/** A mutable buffer of recent changes. Each applier has its own feed and fills it. */
 export class ChangeFeed {
   /** The feed holds every change at this revision or later. */
   since: Revision
   private changes: Array<FedChanges> = []
   private bytes = 0
-  /** The history bytes added since all watchers were last woken. */
+  /** The number of bytes added to the history since the last time that all watchers were woken. */
   private unmarkedBytes = 0
   /** The changes of the commit in progress. */
   private stagedChanges: Array<FedChanges> = []
   private readonly interests = new Interests()
   /**
-   * The watchers to wake. Their callbacks run after the index search, because a callback can register again.
+   * The watchers to wake. Their callbacks run after the search of `interests` has finished, because a
+   * callback can register its watcher again.
    */
   private readonly pendingWakes: Array<(place: number) => void> = []
 

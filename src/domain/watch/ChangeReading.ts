@@ -21,13 +21,13 @@ export interface Source {
   readonly reader: StateReader
   /** The newest applied revision. */
   readonly newest: Revision
-  /** Throws `ValueCorrupted`. */
+  /** Decodes a stored value. Throws `ValueCorrupted` if the value is damaged. */
   readonly open: (stored: Uint8Array, key: Uint8Array) => StoredValue
 }
 
 export interface ChangeQuery {
   readonly span: Span.Span
-  /** Must not be older than the history. */
+  /** The first revision to read. The history must still hold this revision. */
   readonly from: Revision
 }
 
@@ -42,7 +42,7 @@ export interface ChangePage {
 const pageRowsMax = 512
 const pageBytesMax = 512 * Limits.kibibyte
 
-/** Throws `ValueCorrupted`. */
+/** Reads the next page of changes. Throws `ValueCorrupted` if a value is damaged. */
 export function read(source: Source, { from, span }: ChangeQuery): ChangePage {
   const { feed, newest, reader } = source
   const bounds = Span.boundsOf(span, undefined)

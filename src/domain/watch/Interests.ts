@@ -10,7 +10,8 @@ import { keyText } from "../state/Changes.ts"
 import * as IntervalTree from "./IntervalTree.ts"
 
 /**
- * Called with the revision of the change. If that is `undefined`, the watcher reads from its last position.
+ * Wakes a watcher with the revision of the change. Without a revision, the watcher reads from its last
+ * position.
  */
 export type Wake = (revision: Revision | undefined) => void
 
@@ -18,7 +19,7 @@ interface Range extends IntervalTree.Interval {
   readonly waiting: Set<Wake>
 }
 
-/** Mutable. Keys are held as strings with one character per byte, which sort like the bytes. */
+/** A mutable index of watchers. Keys are held as strings of one character per byte, to keep byte order. */
 export class Interests {
   private readonly keys = new Map<string, Set<Wake>>()
   /** Prefixes and all other spans of more than one key. */

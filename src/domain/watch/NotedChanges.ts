@@ -13,7 +13,7 @@ export interface NotedRow {
   readonly stored: Uint8Array
 }
 
-/** Mutable: one per request. */
+/** A mutable collection of changes. Use one instance for each request. */
 export class NotedChanges {
   private readonly byText = new Map<string, NotedRow>()
 

@@ -69,7 +69,7 @@ const make = Effect.gen(function* () {
       const term = yield* leadingTerm
       const outcome = yield* coordinator.changeAccess({ _tag: "GrantAccess", grant }, { term })
       const wasAlready = yield* wasAlreadySo(outcome)
-      // Read after the grant is applied, because the key may have been renewed in the meantime.
+      // Read the cluster key after the grant is applied, because it may have been renewed in the meantime.
       const key = cluster.current()
       invariant(key !== undefined, "a cluster that has data keys has a key for its clients")
       return { fingerprint: NodeKey.pinOf(key), wasAlready }
@@ -120,8 +120,9 @@ const makeSeenKeys = Effect.gen(function* () {
   const nameOf = ({ keyId, pin }: KeyUse) => `${pin} ${keyId}`
   const today = () => SeenKeys.dayOf(clock.currentTimeMillisUnsafe())
   /**
-   * Returns true if recording this use would change the replicated state. Returns false if the client has
-   * lost its access or the DEK is retired, because the state machine would reject the record.
+   * Returns true if recording that the client used this cluster key would change the replicated state.
+   * Returns false if the client has lost its access or the key's DEK has been removed, because the state
+   * machine would reject the record.
    */
   const needsRecording = ({ keyId, pin }: KeyUse): boolean => {
     const { access, level } = applied.members
@@ -146,7 +147,7 @@ const makeSeenKeys = Effect.gen(function* () {
     },
     saw: (pin, hostName) => {
       const keyId = cluster.keyIdOf(hostName)
-      // The name belongs to another cluster, or to a DEK that this node has not applied yet.
+      // The TLS server name belongs to another cluster, or to a DEK that this node has not applied yet.
       if (keyId === undefined && NodeKey.isHostName(hostName)) return
       const use = { pin, keyId: keyId ?? SeenKeys.certificate }
       if (needsRecording(use)) uses.set(nameOf(use), use)

@@ -1,5 +1,5 @@
 /**
- * The administration turn, implemented as a lock in this process.
+ * Implements `AdministrationTurn` as a lock in this process.
  *
  * A fiber checks that the lock is free and takes it in one synchronous step. The lock is never handed
  * directly to a waiting fiber, because that fiber might have been interrupted. So the lock has at most one

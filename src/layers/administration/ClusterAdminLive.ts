@@ -62,7 +62,7 @@ const make = Effect.gen(function* () {
 
   const requireCapable = yield* makeRequireCapable(facts)
 
-  /** Adds or promotes a member. Holds the turn, and decides from the latest configuration. */
+  /** Adds or promotes a member while holding the `AdministrationTurn` lock. Uses the latest configuration. */
   const decideInTurn = <E>(
     decide: (facts: Administration.Facts) => Result.Result<Administration.Step, E>
   ) => {
@@ -141,7 +141,7 @@ const retryAfterOtherChange = <A, E>(change: Effect.Effect<A, E>): Effect.Effect
     while: (failure) => failure instanceof MembershipChangeInProgress
   })
 
-/** Returns a function that reads the current facts on each call. */
+/** Returns a function that reads the current `Administration.Facts`, the input of a membership decision. */
 const makeFacts = Effect.gen(function* () {
   const applied = yield* AppliedState
   const sidecar = yield* Sidecar
@@ -193,8 +193,8 @@ const makeMembers = Effect.fnUntraced(function* (facts: () => Administration.Fac
 })
 
 /**
- * If the cluster has DEKs, checks that the node can use them, and registers it as a writer (SPEC §15).
- * Returns the pin of a joining node if the members have pins.
+ * If the cluster has DEKs, checks that the node can use them, and registers the node as a writer (SPEC §15).
+ * If the cluster identifies members by pins (public key fingerprints), returns the pin of a joining node.
  */
 const makeRequireCapable = Effect.fnUntraced(function* (facts: () => Administration.Facts) {
   const applied = yield* AppliedState
@@ -230,8 +230,8 @@ const makeEngineCalls = Effect.gen(function* () {
   return {
     leading: yield* LeadingTerm.make,
     /**
-     * Proposes the change. Holds the turn until the change is applied or fails, even if the caller is
-     * interrupted.
+     * Proposes the change. Keeps the `AdministrationTurn` lock until the change is applied or fails, even if
+     * the caller is interrupted.
      */
     propose: (
       change: MembershipChange,

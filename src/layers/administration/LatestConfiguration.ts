@@ -10,7 +10,7 @@ import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import * as RunningClock from "../RunningClock.ts"
 
-/** Polls once per tick. Returns at once on a node that is not the leader. */
+/** Builds the wait for a pending membership change. It polls once per tick, and only a leader waits. */
 export const makeApplied = Effect.gen(function* () {
   const engine = yield* RaftEngine
   const { proposalTimeoutMillis, tickMillis } = yield* NodeConfig

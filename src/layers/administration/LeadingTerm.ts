@@ -7,7 +7,7 @@
 import * as Effect from "effect/Effect"
 import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 
-/** The returned effect checks the engine each time it runs. */
+/** Builds an effect that reads the leader's term from the engine each time the effect runs. */
 export const make = Effect.map(RaftEngine, (engine) =>
   Effect.suspend(() => {
     const intake = engine.intake()

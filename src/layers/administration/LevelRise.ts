@@ -1,7 +1,7 @@
 /**
- * Raises the level of the cluster, after every member has confirmed that it can read that level (SPEC §15).
+ * Raises the cluster's format level, after every member has confirmed that it can read that level (SPEC §15).
  *
- * The operation holds the administration turn, so no member can join between check and proposal. Proof:
+ * The operation holds the `AdministrationTurn` lock, so no member can join between check and proposal. Proof:
  * `test/layers/administration/LevelRise.test.ts`, `test/e2e/Upgrade.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -25,7 +25,7 @@ export const make = Effect.gen(function* () {
     const initialLevel = applied.members.level
     const raiseOnce = Effect.gen(function* () {
       const term = yield* leadingTerm
-      // Read the level before the check, so that a concurrent raise cannot push the result past the target.
+      // Read the level before asking the members, so that a concurrent raise cannot make this one overshoot.
       const level = applied.members.level + 1
       const pins = yield* gate.pins(targetLevel)
       return yield* coordinator.raiseLevel({ level, pins }, { term, keep: turn.keep })

@@ -15,7 +15,7 @@ import { NodeIdentity } from "../../services/storage/NodeIdentity.ts"
 export interface Options {
   /** The address at which future peers will reach the node. */
   readonly address?: Endpoint.Endpoint | undefined
-  /** Whether the node's row has a pin from the start. Every cluster level above the first requires pins. */
+  /** Whether to record the node's key fingerprint (pin) at once. Cluster levels above the first need pins. */
   readonly isPinned?: boolean
 }
 

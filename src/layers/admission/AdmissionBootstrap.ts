@@ -65,13 +65,13 @@ const openKey = JoinSecret.make(Buffer.alloc(NodeKey.seedBytes)).key
 /** The options, together with what this node supports. */
 interface ResolvedOptions extends Options {
   readonly ability: FounderAbility.FounderAbility
-  /** Whether the node has a key to present. */
+  /** Whether the node has its own key, with which it identifies itself to peers. */
   readonly hasKey: boolean
 }
 
 const abilityOf = Effect.gen(function* () {
   const slots = Option.getOrUndefined(yield* Effect.serviceOption(Keystore))?.slots
-  // The dummy byte names no KEK, so `slots.of` falls back to the KEK that this node started with.
+  // The dummy byte matches no KEK, so `slots.of` falls back to the KEK that this node started with.
   const [ownSlot] = slots?.of(new Uint8Array(1)).slots ?? []
   return { level: yield* LevelLimit, kekId: ownSlot && FounderAbility.kekIdOf(ownSlot.publicKey) }
 })
@@ -205,7 +205,7 @@ const makeReportRefusal = Effect.gen(function* () {
   const { report } = yield* Telemetry
   const reportedReasons = new Set<string>()
   return (name: string, reason: AdmissionAnswer.AdmissionRefusedReason) => {
-    // Strangers choose their own names, so reports are limited by reason and not by name.
+    // An unknown node can claim any name, so report once per reason instead of once per name.
     if (reportedReasons.has(reason)) return
     reportedReasons.add(reason)
     report({ _tag: "IntroductionRefused", name, reason, detail: AdmissionAnswer.refusals[reason] })

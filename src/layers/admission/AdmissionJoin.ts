@@ -31,12 +31,13 @@ export interface Options {
   /** The address to listen on, if it differs from `address`. */
   readonly listen?: Endpoint.Endpoint | undefined
   readonly hasKek: boolean
-  /** The secret of the invitation. Without it, the node must be local and an operator must add it. */
+  /** The invitation's secret. Without one, the node must be on the same machine and be added by hand. */
   readonly secret?: IntroductionDial.Secret | undefined
 }
 
 /**
- * How long after its start the node retries on `invitationUnknown`. This is longer than an election takes.
+ * How long a newly started node keeps retrying when a member answers `invitationUnknown`. This is longer than
+ * an election takes.
  */
 const graceMillis = 4_000
 
@@ -51,7 +52,7 @@ const make = Effect.fnUntraced(function* (options: Options) {
       ...{ listDigest: undefined, softwareVersion: version }
     }
     const startedAt = yield* MonotonicClock.nowMillis
-    /** A restarted member may not have applied the entry that added this node yet. */
+    /** True during the grace period. A restarted member might not know yet that this node was added. */
     const isEarly = Effect.map(MonotonicClock.nowMillis, (now) => now - startedAt < graceMillis)
     let leader: Endpoint.Endpoint | undefined
     const ask = Effect.fnUntraced(function* (at: Endpoint.Endpoint) {

@@ -37,7 +37,7 @@ const membershipOf = (voters: ReadonlyArray<Member>): ReadonlyArray<Content> =>
     data: MembershipChange.encode(change)
   }))
 
-/** If the voters have no pins, the cluster begins at the first level. */
+/** Returns the entries that raise the cluster level. There are none if the voters have no pinned keys. */
 const levelsOf = (voters: ReadonlyArray<Member>, last: number): ReadonlyArray<Content> => {
   const pins = PinTable.of(voters)
   const levels = pins.size === 0 ? [] : Level.between(Level.pinned, last)

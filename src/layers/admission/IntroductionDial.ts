@@ -54,12 +54,13 @@ export const introduce = Effect.fnUntraced(function* (
 /** The key that signs this node's introduction, and the pin that authenticates the other node. */
 export interface Secret {
   readonly key: JoinKey
-  /** The pin of the inviting member. If it is absent, the other node must sign its answer with `key`. */
+  /** The inviting member's key fingerprint. If absent, the other node must sign its answer with `key`. */
   readonly pin?: Pin | undefined
 }
 
 /**
- * If `secret` has a pin, the introduction is sent only after the other node has authenticated with that key.
+ * Sends a signed introduction over TLS. If the `Secret` has a `pin`, first checks that the other node's key
+ * has that fingerprint.
  */
 const introduceWithProof = Effect.fnUntraced(function* (
   address: Endpoint.Endpoint,

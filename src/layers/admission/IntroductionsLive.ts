@@ -1,5 +1,6 @@
 /**
- * Answers introductions from the applied membership and the current leader (SPEC §15).
+ * Answers the introductions (requests to join) of new nodes. An answer depends on the applied membership and
+ * the current leader (SPEC §15).
  *
  * Proof: `test/layers/admission/Introductions.test.ts`, `test/domain/peer/IntroductionBook.test.ts`.
  */
@@ -51,7 +52,7 @@ const make = Effect.gen(function* () {
         Array.from(cluster?.members() ?? [], ({ incarnation }) => incarnation)
       )
       const introductions = book.all(clock.currentTimeMillisUnsafe())
-      // A node that has proven a key is added automatically, so it is not waiting for an operator.
+      // A node that signed with a secret is added automatically, so it is not waiting for an operator.
       return introductions.filter(
         ({ incarnation, pin }) => pin === undefined && !members.has(incarnation)
       )

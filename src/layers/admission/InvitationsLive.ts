@@ -23,7 +23,7 @@ import { RequestCaller } from "../../services/rpc/RequestCaller.ts"
 import { NodeIdentity } from "../../services/storage/NodeIdentity.ts"
 
 const limits = { countMax: 64, keptMillis: 3_600_000 }
-/** The queue's size limit. A further introduction is dropped, and its node introduces itself again later. */
+/** The maximum number of queued requests to join. Further requests are dropped, and their nodes retry. */
 const waitingMax = 8
 
 interface Waiting {

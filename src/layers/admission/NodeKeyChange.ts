@@ -22,18 +22,19 @@ import { NodeIdentity } from "../../services/storage/NodeIdentity.ts"
 
 /** The pause before the next attempt after sealing has failed. */
 const retryMillis = 60_000
-/** How long the leader polls members every second after the KEKs, the level or the leader have changed. */
+/** How long the leader uses `eagerPollMillis` after the KEKs, the cluster level or the leader change. */
 const eagerMillis = 30_000
 const eagerPollMillis = 1_000
 /**
- * The polling interval after that. Polling never stops, because a member that was down seals its key later.
+ * The polling interval once `eagerMillis` has passed. Polling never stops, because a member that was down
+ * seals its key later.
  */
 const pollMillis = 60_000
 /** How often a sleeping loop checks whether the KEKs, the level or the leader have changed. */
 const checkMillis = 1_000
 
 export interface NodeKeyChange {
-  /** Returns the pin that the member last reported, if it differs from the pin in its row. */
+  /** Returns the key fingerprint (pin) that the member last reported, if it differs from the recorded pin. */
   readonly newestPinOf: (member: Member) => Pin | undefined
 }
 
@@ -123,7 +124,8 @@ const makeSeal = Effect.gen(function* () {
 })
 
 /**
- * Builds the effect that polls each member's pin on the leader. The effect returns the milliseconds to sleep.
+ * Builds the effect with which the leader asks each member for its key fingerprint (pin). The effect returns
+ * the milliseconds to sleep.
  */
 const makeAsk = Effect.fnUntraced(function* (
   newest: Map<MemberId, Pin>,

@@ -1,10 +1,10 @@
 /**
- * Opens a data directory (SPEC §3, §6). The first opening creates the directory's identity and gets the node
- * admitted to a cluster. Every opening increments the boot count, hands out epochs, and stores the openings
- * of peers.
+ * Opens a data directory (SPEC §3, §6). An "opening" is one use of the directory, from start to shutdown. The
+ * first opening creates the directory's identity and gets the node admitted to a cluster. Every opening
+ * increments the boot count, hands out epochs, and records the openings that peers report.
  *
- * This layer owns the local record and writes it one change at a time. An epoch, a boot count or a peer's
- * opening is never used before it is durable, and the identity is never replaced.
+ * This layer owns the `LocalRecord` and writes it one change at a time. An epoch, a boot count or a peer's
+ * opening is written to disk before it is used. The identity is never replaced.
  * Proof: `test/layers/admission/Opening.test.ts`.
  */
 import * as Context from "effect/Context"
@@ -103,7 +103,7 @@ const admit = Effect.fnUntraced(function* (record: LocalRecord) {
     ...admitted
   } = yield* admission.admit(record)
   const pins = limit < Level.pinned ? undefined : receivedPins
-  // Store the pins before the admission, so that they are durable before this node can vote.
+  // Store the members' key fingerprints (pins) first, so that they are durable before this node can vote.
   // They replace any pins from an earlier attempt, which may have come from another cluster.
   const shouldStorePins = pins !== undefined || (keys?.told().size ?? 0) > 0
   if (keys !== undefined && shouldStorePins) yield* keys.admit(pins ?? new Map())
@@ -132,7 +132,8 @@ const foundingKeystore = Effect.gen(function* () {
 type Admitted = LocalRecord & { readonly admitted: AdmittedAs }
 
 /**
- * Durably writes the record that `next` returns, if any. Then calls `then`, before any other change starts.
+ * Durably writes the record that `next` returns, if any. The `then` callback runs afterwards, before any
+ * other change starts.
  */
 type Change = <A, E = never>(
   next: (record: Admitted) => Result.Result<Admitted | undefined, E>,

@@ -1,10 +1,10 @@
 /**
  * Determines the address at which peers reach this node, and the address on which it listens (SPEC §15).
  *
- * The address comes from the node's member row, or from the log entry that adds the node. If neither exists
- * yet, the address comes from the command line. A node can start with a new address if it is the only member
- * or has a pin, and `PeerAddressUpdate` records the change. Any other change of address is refused, because
- * peers would keep dialling the old address.
+ * The address comes from the node's membership record, or from the log entry that adds the node. If neither
+ * exists yet, the address comes from the command line. A node can start with a new address if it is the only
+ * member or has a pin (a recorded key fingerprint). `PeerAddressUpdate` records the change. Any other change
+ * of address is refused, because peers would keep dialling the old address.
  *
  * Without pins, members are identified by address alone, so the node listens only on loopback addresses.
  * Proof: `test/layers/admission/PeerAddress.test.ts`, `test/e2e/Cluster.test.ts`.
@@ -33,7 +33,7 @@ import { attempt } from "../SynchronousFailure.ts"
 export interface Options {
   /** The address at which peers reach the node, according to the command line. */
   readonly given?: Endpoint.Endpoint | undefined
-  /** The value of `--peer-listen`, if it differs from `given`. */
+  /** The value of `--peer-listen`, if it differs from the address at which peers reach the node. */
   readonly listen?: Endpoint.Endpoint | undefined
   /** The node's address in the bootstrap list. */
   readonly listed?: Endpoint.Endpoint | undefined

@@ -1,7 +1,7 @@
 /**
- * Proposes updates to member rows (SPEC §15). It records the new address of a member that has moved, and the
- * pin of a member that has a new key. It also records the address of a sole member, so that other nodes can
- * join.
+ * Proposes updates to the membership records (SPEC §15). An update stores the new address of a member that
+ * has moved, or the fingerprint (pin) of a member's new key. The address of a sole member is stored too, so
+ * that other nodes can join.
  *
  * A member's address is not changed while the member still answers at the old address, because the node at
  * the new address could be a copy.
@@ -32,7 +32,7 @@ const make = Effect.gen(function* () {
   const { address: own } = yield* PeerAddress
   const { newestPinOf } = yield* NodeKeyChange.make
 
-  /** Returns the corrected version of the first row that is out of date. */
+  /** Finds the first membership record that is out of date, and returns its corrected version. */
   const nextUpdatedRow = () => {
     const others = transport.connections().map(({ movedTo, peer }) => ({ id: peer, at: movedTo }))
     return [{ id: self, at: own }, ...others].flatMap(({ at: address, id }) => {

@@ -13,7 +13,8 @@ import { NodeConfig } from "../../services/node/NodeConfig.ts"
 import { Telemetry } from "../../services/telemetry/Telemetry.ts"
 
 /**
- * The longest pause, as a fraction of the longest redial pause. It is kept short because a user is waiting.
+ * The longest pause between attempts, as a fraction of `peerBackoffMillis.max`. The pause is kept short
+ * because a user is waiting.
  */
 const pauseFraction = 0.5
 
@@ -27,7 +28,7 @@ export const makeTell = Effect.gen(function* () {
   }
 })
 
-/** Repeats the attempt until it returns a value. The pause doubles up to half the longest redial pause. */
+/** Repeats the attempt until it returns a value. The pause doubles, up to half of `peerBackoffMillis.max`. */
 export const until = Effect.fnUntraced(function* <A, E, R>(
   attempt: Effect.Effect<A | undefined, E, R>
 ) {

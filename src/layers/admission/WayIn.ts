@@ -218,7 +218,8 @@ const planJoin = Effect.fnUntraced(function* (
   if (Endpoint.format(memberAddress) === Endpoint.format(ownAddress)) {
     const refusal = new JoinOfItself()
     if (!hasLog(directory)) return yield* refusal
-    // Nodes started from one template share the same --join, so the inviting node sees its own address here.
+    // If all nodes are started with the same --join, the node that issued the invitation is given its own
+    // address. That node already has a cluster, so the failure is deferred.
     const failure = new AdmissionRefused({ by: "--join", reason: refusal.message })
     return { admission: deferRefusal(failure), address: { given: ownAddress, listen } }
   }

@@ -110,7 +110,7 @@ const make = Effect.gen(function* () {
   return Audit.of({ read: turn.withPermit(Effect.scoped(read)), confirmed: yield* makeConfirmed })
 })
 
-/** Returns the reasons why the log file and the state file may hold plaintext that the counts miss. */
+/** Returns the reasons why the log and state files might hold plaintext that the audit cannot count. */
 function filesMayKeep(
   { members, resealing, sidecar }: ReplicatedState.ReplicatedState,
   { entries, results, values }: Record<"entries" | "results" | "values", SealCount>,

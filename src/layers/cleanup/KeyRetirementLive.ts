@@ -33,7 +33,8 @@ const make = Effect.gen(function* () {
     ClusterKeyId.clusterKeyIdOf(applied.members, sidecar.state()) === keyId
   /**
    * Renews the cluster key if it is derived from this data key and no client has access. This runs before the
-   * retirement, so a concurrently added client either gets the new fingerprint or is found by the next check.
+   * data key is removed. So a client that is added concurrently either gets the new fingerprint, or is found
+   * by the check that follows.
    */
   const renewUnused = Effect.fnUntraced(function* (keyId: KeyId, term: Term) {
     const { access, level } = applied.members

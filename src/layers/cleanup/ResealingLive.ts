@@ -34,7 +34,8 @@ import * as MonotonicClock from "../MonotonicClock.ts"
 const rowsMax = 1_024
 const bytesMax = 256 * Limits.kibibyte
 /**
- * The share of time that the rewrite can use. The share is higher while it only skips already sealed rows.
+ * The fraction of the node's time that the rewrite can use. `passing` applies while the rewrite only skips
+ * rows that are already sealed.
  */
 const share = { sealing: 0.1, passing: 0.5 }
 const pauseMillis = { min: 10, max: 1_000 }

@@ -62,7 +62,7 @@ const make = Effect.gen(function* () {
       applied.members.isSealedFromStart ||
       ScrubPlan.isClean(scrubIndices(), {
         cutoverIndex: cutoverIndex(),
-        // If no rewrite has recorded when the last plaintext was removed, fall back to the cutover index.
+        // `clearUntil` is the index at which the first rewrite ended. Without one, use the cutover index.
         sealedSince: applied.resealing?.clearUntil || cutoverIndex()
       }),
     neededBytes: neededBytesFor(store.sizeOf().usedBytes),
@@ -191,7 +191,7 @@ const makeScrubFiles = Effect.gen(function* () {
     yield* scrubState
     yield* handOver
     yield* orStopped(compaction.forget(through))
-    // A member that is far behind in applying still has a long log. Copying it would block writes too long.
+    // If this node has many entries left to apply, its log is still long. A copy would block writes too long.
     if (log.bytes() > logBytesMax) return yield* notDone("outpaced")
     yield* orStopped(log.writeAnew)
   })

@@ -24,7 +24,7 @@ import * as WorkTurn from "../WorkTurn.ts"
 
 /** The maximum number of keys for the final copy, which pauses the engine. */
 const restCountMax = 256
-/** Once this many keys must be copied again, they take priority over the scan. */
+/** Once this many copied keys have changed, copying them again takes priority over the scan. */
 const notedCountSoft = 32_768
 /** If more keys than this must be copied again, writes are faster than this disk can copy them. */
 const notedCountMax = 1_048_576
@@ -126,8 +126,8 @@ const scrubState = Effect.fnUntraced(function* (
 })
 
 /**
- * A failure or interruption before the switch leaves the old state in use. `onProgress` receives the number
- * of rows in each page of the scan.
+ * Copies the state into a new file, and switches to that file. A failure or interruption before the switch
+ * leaves the old state in use. `onProgress` receives the number of rows in each page of the scan.
  */
 export const renew = (
   groupId: GroupId,

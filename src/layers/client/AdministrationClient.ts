@@ -136,7 +136,7 @@ interface Failure {
   readonly message: string
 }
 
-/** Passes on the failures that a wait for the read index can have, and turns any other into `NotLeader`. */
+/** Keeps the failures that are expected from a read-index request, and turns all others into `NotLeader`. */
 const toReadIndexFailure = (failure: Failure): ReadRejection | AccessDenied => {
   const isReadIndexFailure =
     failure instanceof AccessDenied ||

@@ -31,7 +31,7 @@ export interface Options {
   readonly deadlineMillis?: number | undefined
 }
 
-/** The retry rules of `Operations`, without `untilKnown`, which needs `Idempotent`. */
+/** The retry rules from `Operations` that this module implements. `Idempotent` implements `untilKnown`. */
 export type Repeat = Exclude<Operations.Repeat, "untilKnown">
 
 /** The transport failures of any call, in addition to the errors that the node returns. */
@@ -48,9 +48,9 @@ const isNodeFailure = (failure: Failure): boolean => {
 }
 
 /**
- * Returns true if the request should be retried. A request is retried during a cutover too, although every
- * node would report the cutover. A request is not retried after an overload, because the caller must reduce
- * its load.
+ * Returns true if the request should be retried. A rejection during a cutover is retried too, even though
+ * every node gives the same answer until the cutover ends. A rejection for overload is not retried, because
+ * the caller must reduce its load.
  */
 const shouldRetry = (failure: Failure, repeat: Repeat): boolean =>
   (isNodeFailure(failure) || FailureMeaning.of(failure).passes === "cutover") &&
@@ -80,7 +80,7 @@ const wayTo = (target: Target.Target, credentials: Credentials | undefined): Soc
     : ClientTls.dialled(credentials, target)
 }
 
-/** Suggests an access file if the node closed a plaintext connection. Nodes on public addresses do that. */
+/** Suggests an access file if the node closed a plaintext connection, as nodes on public addresses do. */
 const hintFor = (
   target: Target.Target,
   credentials: Credentials | undefined,

@@ -37,7 +37,7 @@ export const make = Effect.fnUntraced(function* (way: Way, { deadlineMillis, sta
       )
     },
     settle: (get, answer) => {
-      // Earlier answers filled the message, so send this get again at once.
+      // The response had no room left for this get's answer, so send the get again at once.
       if (answer === undefined) return 0
       const pauseMillis = Outbox.pauseAfter(get.attemptCount)
       const isInTime = nowMillis() + pauseMillis <= get.startedAt + deadlineMillis

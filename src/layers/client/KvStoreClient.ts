@@ -103,7 +103,7 @@ const toGetFailure = (failure: Gets.GetFailure) => {
   }
 }
 
-/** Reserves memory before sending the request, and releases the part that the response does not need. */
+/** Reserves `bytesMax` of memory before sending the request, and releases what the response does not use. */
 const inRoom = <A, E>(
   room: Room | undefined,
   bytesMax: number,

@@ -166,7 +166,8 @@ export async function connect({ access, ...options }: ConnectOptions): Promise<S
     watch: (selection = {}) => Stream.toAsyncIterable(changes(watchOf(selection))),
     subscribe: async (selection = {}) => {
       const watch = watchOf(selection)
-      // The watch can be closed here and reopened on iteration, because the cluster keeps the changes.
+      // Open the watch only to learn its first revision. Iteration reopens the watch at that revision, which
+      // loses nothing because the cluster keeps the changes.
       const start = Effect.provideContext(Effect.scoped(SealogWatch.subscribe(watch)), context)
       const { firstRevision: from } = await run(start, selection)
       return { firstRevision: from, changes: Stream.toAsyncIterable(changes({ ...watch, from })) }

@@ -41,7 +41,7 @@ export type Client = ReturnType<typeof clientOf>
 
 type Way = Effect.Success<ReturnType<typeof Endpoints.make>>
 
-/** Builds the calls that the command line uses on top of `Endpoints`. */
+/** Wraps an `Endpoints` connection in the calls that the command line uses. */
 export const clientOf = ({ ask, endpoint }: Way) => {
   const call = Calls.make({ ask })
   return {
@@ -136,7 +136,7 @@ const membersBy = (call: Calls.Call) => ({
     Effect.map(call("AccessRenewKey", { keyId }), ({ fingerprint }) => fingerprint),
   /** Reads all data of every member, which can take a long time. */
   clusterAudit: call("ClusterAudit"),
-  /** `begin` holds the first bytes of a snapshot file. */
+  /** Returns the proofs that authenticate a rewrapped snapshot file. `begin` holds the file's first bytes. */
   proveSnapshot: (begin: Uint8Array) => call("SnapshotProve", { begin }),
   scrubPlan: (again: boolean) => call("ScrubPlan", { again }),
   /** Returns when the member has scrubbed its files. */

@@ -64,7 +64,7 @@ export class ClientOptionsInvalid extends Data.TaggedError("ClientOptionsInvalid
 
 /** The services that a client has in common with an embedded node, so that either can provide them. */
 export type Services = KvStore | Watch | Leases | Cutover | EncryptionAdmin | ClusterAdmin
-/** Everything that {@link layer} provides. The procedures, such as `encryptEverything`, need a client. */
+/** All services of {@link layer}, including those that procedures such as `encryptEverything` require. */
 export type AllServices = Services | ClusterOperations | ClientWay.ClientWay
 /** Why the client could not be created. Nothing was changed. */
 export type StartFailure = ClientOptionsInvalid | EndpointUnreachable | AccessDenied | NotLeader

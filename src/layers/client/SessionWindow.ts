@@ -23,7 +23,7 @@ export class SessionWindow {
     this.sessionId = sessionId
   }
 
-  /** Opens and returns the next sequence. Returns `undefined` if `sequence - 64` is still open. */
+  /** Opens the next sequence number. Returns `undefined` if the write 64 numbers earlier is still waiting. */
   next(): SessionSequence | undefined {
     const sequence = this.lastSequence + 1
     if (this.open[sequence % openMax] === true) return undefined

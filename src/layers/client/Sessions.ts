@@ -80,7 +80,7 @@ export const make = Effect.fnUntraced(function* <F extends Failed>(options: Opti
     }).pipe(
       Effect.interruptible,
       Effect.timeoutOption(closingMillisMax),
-      // This also ignores the defect that an earlier release returns because it lacks `KvCloseSession`.
+      // Ignore defects too: a node of an earlier release lacks `KvCloseSession` and answers with a defect.
       Effect.ignoreCause
     )
   )

@@ -20,7 +20,7 @@ export interface Failed {
   readonly message: string
 }
 
-/** The maximum number of sessions that one write tries. If each expires immediately, more would not help. */
+/** The maximum number of sessions that one write tries. If sessions expire at once, more would not help. */
 const sessionsMax = 3
 
 /**

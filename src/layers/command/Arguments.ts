@@ -8,7 +8,7 @@ import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import { CommandProcess } from "./Process.ts"
 
-/** Reports only the position, because the argument itself may be a secret. */
+/** An argument is not valid UTF-8. The error gives only its position, because it might be a secret. */
 export class ArgumentNotText extends Data.TaggedError("ArgumentNotText")<{
   readonly position: number
 }> {

@@ -30,7 +30,7 @@ import * as LocksLive from "../locks/LocksLive.ts"
 import * as Flags from "./Flags.ts"
 import * as Output from "./Output.ts"
 
-/** The flag overrides this variable. */
+/** The environment variable that is used if `--access` is omitted. */
 const accessVariable = Flags.variableOf("access")
 
 /** Makes a flag optional. An omitted flag is `undefined`. */
@@ -58,7 +58,7 @@ export interface Given {
   readonly access: string | undefined
 }
 
-/** Uses the same wording as the parser does for a missing flag. */
+/** No node address was passed. The message is worded like the parser's error for a missing flag. */
 export class CommandLineInvalid extends Data.TaggedError("CommandLineInvalid") {
   override get message() {
     return `Missing required flag: --endpoint; pass it, set ${Flags.endpointVariable}, or pass an access file with --access`
@@ -71,7 +71,7 @@ const cures = {
   notMade: "it is not a complete file from `sealog access add`; copy the whole file again"
 }
 
-/** The command fails before it sends any request. */
+/** The access file cannot be used, so the command fails before it sends any request. */
 export class AccessFileUnusable extends Data.TaggedError("AccessFileUnusable")<{
   readonly path: string
   readonly reason: keyof typeof cures

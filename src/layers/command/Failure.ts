@@ -58,7 +58,7 @@ export class ChildEnded extends Data.TaggedError("ChildEnded")<{ readonly code: 
   }
 }
 
-/** A failure that the result on stdout already describes. Only the message on stderr is still printed. */
+/** A failure that the command has already described on stdout. It is reported only on stderr. */
 export class AnswerTellsFailure extends Data.TaggedError("AnswerTellsFailure")<{
   readonly cause: Error
 }> {}
@@ -84,7 +84,7 @@ type Invalid =
   | CliOutput.Presenter.InvalidInvocation
   | (CliOutput.Presenter.Help & { readonly reason: "Implicit" })
 
-/** The parser shows implicit help when the subcommand is missing. */
+/** Whether the command line is invalid. The parser reports a missing subcommand as "implicit" help. */
 const isInvalid = (event: CliOutput.Presenter.Event): event is Invalid =>
   event._tag === "InvalidInvocation" || (event._tag === "Help" && event.reason === "Implicit")
 
@@ -106,7 +106,7 @@ const kvSubcommands: ReadonlySet<string> = new Set([
   ...["txn", "export", "import"]
 ])
 
-/** Some of effect/cli's messages span lines, and all of them lack a full stop. */
+/** Formats a parser error as one line without a full stop. Some of effect/cli's messages span lines. */
 const sentenceOf = (error: CliError.CliError) => {
   if (error._tag === "UnknownSubcommand" && kvSubcommands.has(error.subcommand)) {
     return `Unknown subcommand "${error.subcommand}"; did you mean \`sealog kv ${error.subcommand}\`?`

@@ -43,7 +43,7 @@ const endpointFlag = (name: string, portMin: number) =>
     )
   )
 
-/** The flag overrides this variable. */
+/** The environment variable that is used if `--endpoint` is omitted. */
 export const endpointVariable = variableOf("endpoint")
 
 export const endpoint = textFlag("endpoint").pipe(
