@@ -33,14 +33,14 @@ class AccessFileFailure extends Data.TaggedError("AccessFileFailure")<{
   readonly cause: Error
 }> {
   override get message() {
-    return `cannot write the access file to ${this.path}, which must not exist: ${SystemReason.of(this.cause)}`
+    return `cannot create the access file ${this.path}: ${SystemReason.of(this.cause)}`
   }
 }
 
 /** The access file would contain no address to connect to. */
 class NoClientAddress extends Data.TaggedError("NoClientAddress") {
   override get message() {
-    return "no client address of any node is known yet; try again once the node has been running for a moment"
+    return "the nodes' client addresses are not known yet; try again in a moment"
   }
 }
 
@@ -132,7 +132,7 @@ const list = Command.make(
     const isRenewed = clients.some(({ accessFile = "current" }) => accessFile !== "current")
     const isUnknown = clients.some(({ accessFile }) => accessFile === "unknown")
     const hint = isUnknown
-      ? '; where the table says "not known", compare it with "fingerprint" in that client\'s access file'
+      ? '; where the table says "not known", compare this value with "fingerprint" in that client\'s access file'
       : ""
     const table = Output.columns([
       ["client", "role", "for", "access file"],
@@ -158,7 +158,7 @@ const list = Command.make(
   }, Effect.scoped)
 ).pipe(Command.withDescription("List the clients that have access"))
 
-const openAgain = "every local user of a node's machine has full access there again"
+const openAgain = "every local user of a node's machine has full access through that node again"
 const staysClosed =
   "local users are still denied access; to allow them, run `sealog access open` with --endpoint set to a node's SOCKET file"
 
@@ -199,7 +199,7 @@ const open = Command.make(
     const { wasAlready } = yield* Progress.untilAnswered(client.openAccess)
     yield* Output.answer({
       json: { wasAlready },
-      text: `${wasAlready ? "nothing to do" : "access control is off"}: every local user of a node's machine has full access there`
+      text: `${wasAlready ? "nothing to do" : "access control is off"}: every local user of a node's machine has full access through that node`
     })
   }, Effect.scoped)
 ).pipe(

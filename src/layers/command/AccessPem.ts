@@ -25,7 +25,7 @@ export class PemFileFailure extends Data.TaggedError("PemFileFailure")<{
   readonly cause: Error
 }> {
   override get message() {
-    return `cannot write the PEM file to ${this.path}, which must not exist: ${SystemReason.of(this.cause)}`
+    return `cannot create the PEM file ${this.path}: ${SystemReason.of(this.cause)}`
   }
 }
 

@@ -129,6 +129,6 @@ export const command = Command.make(
   }, Effect.scoped)
 ).pipe(
   Command.withDescription(
-    "Run a command while holding a cluster-wide lock; its fencing number is in SEALOG_FENCING"
+    "Run a command while holding a cluster-wide lock; the command gets the fencing number in SEALOG_FENCING"
   )
 )

@@ -191,7 +191,7 @@ const remove = Command.make(
     ...Client.flags,
     isCompromised: Flag.Boolean("compromised").pipe(
       Flag.withDescription(
-        "Also replace the keys that the member knew; use this if its directory and the KEK have leaked"
+        "Also replace the keys that the member knew; use this if the member's data directory and the KEK have leaked"
       ),
       Flag.withDefault(false)
     )
