@@ -87,7 +87,7 @@ function ownCopy(bytes: Uint8Array): Buffer {
 
 // ── Text ─────────────────────────────────────────────────────────────────────────────────────────
 
-/** A text encoding. Each character takes `step` bytes, and its ASCII byte is at offset `low`. */
+/** A text encoding. Each character takes `step` bytes, and the byte at offset `low` holds its ASCII code. */
 interface Layout {
   readonly mark: ReadonlyArray<number>
   readonly step: 1 | 2

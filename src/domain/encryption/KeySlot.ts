@@ -1,6 +1,6 @@
 /**
- * The key slots of a cluster. Each KEK that opens the data keys has one slot, which holds the public half of
- * a key pair derived from that KEK (SPEC §4).
+ * The key slots of a cluster. Each KEK that can decrypt the data keys has one slot. The slot holds the public
+ * half of a key pair derived from that KEK (SPEC §4).
  *
  * A node that changes the data keys therefore needs only its own KEK. It never needs the other KEKs, such as
  * a recovery key that is kept in a safe. Proof: `SlottedDek.test.ts`.
@@ -22,8 +22,8 @@ export const isSlotName: (text: unknown) => boolean = Schema.is(SlotName)
 export const SlotKey = Schema.String.check(Schema.isPattern(/^[0-9a-f]{64}$/))
 
 /**
- * Nodes start with a `node` KEK. A `recovery` KEK is kept offline, and its slot survives when the node KEKs
- * are replaced.
+ * The kinds of KEK. A node needs a `node` KEK to start. A `recovery` KEK is kept offline, and keeps its slot
+ * when the node KEKs are replaced.
  */
 export const kinds = ["node", "recovery"] as const
 
@@ -71,7 +71,9 @@ export const agreed = (privateKey: KeyObject, publicKey: string): Buffer => {
   })
 }
 
-/** Returns false for an invalid public key, and for a key that yields the same secret with every party. */
+/**
+ * Returns false if the public key is invalid, or if it yields the same shared secret with any private key.
+ */
 export const isUsable = (publicKey: string): boolean =>
   Result.isSuccess(Result.try(() => agreed(probe, publicKey)))
 

@@ -1,6 +1,6 @@
 /**
- * The data of a `registration` entry. A writer announces its epoch under a raft data key before it seals
- * anything with that key (SPEC §6).
+ * The data of a `registration` entry. Before a writer (a node that encrypts log entries) uses a raft data
+ * key, it announces its epoch for that key (SPEC §6).
  *
  * Entries of this kind are always plaintext and hold no user data. Epoch 0 is a registration on behalf of
  * another node, and only allocates that node's writer id.
@@ -16,13 +16,13 @@ import { invariant } from "../Invariant.ts"
 import * as Limits from "../Limits.ts"
 import * as WriterIdentity from "./WriterIdentity.ts"
 
-/** A writer's claim to an epoch. An *opening* is one run of a node, from start to stop. */
+/** A writer's claim to an epoch. `openingId` identifies one run of the node, from start to stop. */
 export interface Registration extends WriterIdentity.WriterIdentity {
   /** The id of the raft data key, never 0. */
   readonly keyId: KeyId
   /** Epoch 0 marks a registration on behalf of another node. */
   readonly epoch: LocalEpoch
-  /** The opening that proposes the registration. */
+  /** Identifies the run of the node (from start to stop) that proposes the registration. */
   readonly openingId: OpeningId
 }
 
@@ -38,7 +38,7 @@ export function encode(registration: Registration): Buffer {
   return writer.u16(epoch).hex128(openingId).done()
 }
 
-/** Fails with `Malformed`. */
+/** Decodes the data of a `registration` entry. Fails with `Malformed`. */
 export function decode(data: Uint8Array): Decoded<Registration> {
   const reader = new ByteReader("registration", data)
   reader.version(version)
@@ -49,7 +49,7 @@ export function decode(data: Uint8Array): Decoded<Registration> {
   return reader.end({ keyId, nodeName, incarnation, epoch, openingId })
 }
 
-/** Returns true if the given opening proposed this registration for itself, not for another node. */
+/** Returns true if the node run `openingId` proposed this registration for itself, not for another node. */
 export const isOf = (
   data: Uint8Array,
   { openingId }: { readonly openingId: OpeningId }

@@ -21,7 +21,10 @@ export interface BeginReseal {
   readonly keyId: KeyId
 }
 
-/** One step of a rewrite. It stops after `rowsMax` rows, or once it has processed `bytesMax` bytes. */
+/**
+ * One step of a rewrite, which re-encrypts stored rows. The step stops after `rowsMax` rows, or once it has
+ * processed `bytesMax` bytes.
+ */
 export interface Reseal {
   readonly _tag: "Reseal"
   readonly keyId: KeyId

@@ -1,5 +1,6 @@
 /**
- * Measures the speed of a rewrite: the mean rate at which a count grew over the last minute.
+ * Measures the speed of a rewrite (the re-encryption of stored rows). The speed is the mean rate at which a
+ * progress counter grew over the last minute.
  *
  * Proof: `test/domain/encryption/RewritePace.test.ts`.
  */
@@ -11,7 +12,7 @@ interface Sample {
 
 const windowMillis = 60_000
 
-/** Mutable. Use one instance per count. */
+/** Mutable. Use one instance for each progress counter. */
 export class RewritePace {
   private samples: ReadonlyArray<Sample> = []
 

@@ -15,7 +15,7 @@ import { keyOf, type SidecarState } from "./SidecarState.ts"
 
 export interface Facts {
   readonly sidecar: SidecarState
-  /** True while a cutover waits for the writes in flight or for its marker. */
+  /** True while the switch to an encrypted log waits for the writes in flight, or for its marker entry. */
   readonly isBarrierClosed: boolean
 }
 
@@ -29,7 +29,7 @@ export interface Asked {
 export interface Rotated {
   /** The key that is active now. */
   readonly keyId: KeyId
-  /** The index of the entry that delivered that key. */
+  /** The index of the log entry that added the active key. */
   readonly index: LogIndex
 }
 
@@ -53,12 +53,15 @@ export function decide(
   if (sidecar.keys.length >= Limits.dataKeysMax) {
     return refuse(new TooManyDeks({ countMax: Limits.dataKeysMax }))
   }
-  // Rotating the raft key during a cutover would invalidate the marker and restart the cutover.
+  // Rotating the raft key while the log switches to encryption would invalidate the cutover marker entry, and
+  // the switch would have to start again.
   if (purpose === "raft" && isBarrierClosed) return refuse(new CutoverInFlight({}))
   return { _tag: "Rotate" }
 }
 
-/** Returns the active key if it has replaced `replaces`, or `undefined` while `replaces` is still active. */
+/**
+ * Returns the active key if the requested rotation is done, or `undefined` if the old key is still active.
+ */
 export function rotatedOf(
   sidecar: SidecarState,
   { purpose, replaces }: Asked

@@ -16,7 +16,7 @@ import type { DataKeyIdentity, KeyPurpose } from "./DataKey.ts"
 /** A data key in the form that every replica stores. */
 export interface WrappedKey extends DataKeyIdentity {
   readonly wrapped: Uint8Array
-  /** The index of the entry that delivered the key. */
+  /** The index of the log entry that added the key. */
   readonly createdIndex: LogIndex
 }
 
@@ -41,7 +41,7 @@ export interface SidecarState {
    * `storageEnvelopeIndex` to tell these cases apart.
    */
   readonly storageEnvelopeRevision: Revision
-  /** The index of the cutover marker; 0 = not cut over, so no entry is sealed. */
+  /** The index of the cutover marker, after which log entries are sealed. 0 means that no entry is sealed. */
   readonly raftEnvelopeCutoverIndex: LogIndex
   /** The index of the last entry that rewrapped the data keys; 0 = never rewrapped. */
   readonly rewrappedIndex: LogIndex
@@ -54,7 +54,7 @@ export type SidecarOutcome =
   | { readonly _tag: "AlreadyBootstrapped" }
   /** The entry at `index` already enabled this envelope. */
   | { readonly _tag: "AlreadyActive"; readonly index: LogIndex }
-  /** The command names a data key that is not the active key of its purpose. */
+  /** The command names a storage key or a raft key that is not the active one. */
   | { readonly _tag: "Stale" }
   | { readonly _tag: "NotBootstrapped" }
   | { readonly _tag: "StorageEnvelopeNotEnabled" }
@@ -68,7 +68,10 @@ export type SidecarOutcome =
   | { readonly _tag: "KeyActive"; readonly keyId: KeyId }
   /** A rewrap does not list exactly the current keys, because a key was added or retired in the meantime. */
   | { readonly _tag: "KeysChanged" }
-  /** The command was built before the last rewrap, so a removed KEK might open its keys. */
+  /**
+   * The command was built before the data keys were last rewrapped, so a KEK that has since been removed
+   * might be able to decrypt the keys in the command.
+   */
   | { readonly _tag: "WrappingChanged" }
 
 /** Unless the outcome is `Applied`, `state` is the same object that was passed in. */
@@ -83,7 +86,7 @@ export interface ApplyContext {
   readonly revision: Revision
 }
 
-/** Returns the sidecar of a new cluster, in phase 0. */
+/** Returns the encryption state of a new cluster, in which everything is plaintext (phase 0). */
 export const initial = (clusterId: ClusterId): SidecarState => ({
   clusterId,
   keys: [],
@@ -94,17 +97,20 @@ export const initial = (clusterId: ClusterId): SidecarState => ({
   rewrappedIndex: 0 as LogIndex
 })
 
-/** Returns the encryption phase (SPEC §2). */
+/** Returns the encryption phase: 0 all plaintext, 1 values sealed, 2 log entries sealed too (SPEC §2). */
 export function phase(state: SidecarState): 0 | 1 | 2 {
   if (state.raftEnvelopeCutoverIndex !== 0) return 2
   return state.storageEnvelopeIndex !== 0 ? 1 : 0
 }
 
-/** An entry is sealed if its index is strictly above a non-zero cutover index (SPEC §11). */
+/** Whether the entry at `index` is sealed: the cutover has happened, at a lower index (SPEC §11). */
 export const isEntrySealed = (state: SidecarState, index: LogIndex): boolean =>
   state.raftEnvelopeCutoverIndex !== 0 && index > state.raftEnvelopeCutoverIndex
 
-/** Returns true if a value of this revision must be sealed (SPEC §5). A rewrite also seals older values. */
+/**
+ * Returns true if a value of this revision must be sealed (SPEC §5). An older value can be sealed too, if a
+ * rewrite has re-encrypted it.
+ */
 export const isValueSealed = (state: SidecarState, revision: Revision): boolean =>
   state.storageEnvelopeIndex !== 0 && revision > state.storageEnvelopeRevision
 
@@ -161,7 +167,7 @@ export function bootstrap(
   })
 }
 
-/** Makes a new data key the active key of its purpose. The replaced key is kept for reading. */
+/** Makes a new data key the active storage key or raft key. The replaced key is kept for reading. */
 export function rotate(
   state: SidecarState,
   delivery: Omit<Command.Rotate, "_tag">,
@@ -204,7 +210,7 @@ export function retire(state: SidecarState, { keyId }: Omit<Command.Retire, "_ta
   return accept({ ...state, keys: state.keys.filter(({ id }) => id !== keyId) })
 }
 
-/** Phase 0 → 1. */
+/** Starts the encryption of stored values (phase 0 → 1). */
 export function enableStorageEnvelope(
   state: SidecarState,
   { storageKeyId }: Omit<Command.EnableStorageEnvelope, "_tag">,
@@ -218,7 +224,10 @@ export function enableStorageEnvelope(
   return accept({ ...state, storageEnvelopeIndex: index, storageEnvelopeRevision: revision })
 }
 
-/** Phase 1 → 2: applies the marker. Its index becomes the cutover index, permanently. */
+/**
+ * Applies the cutover marker, which starts the encryption of log entries (phase 1 → 2). The marker's index
+ * becomes the cutover index, permanently.
+ */
 export function enableRaftEnvelope(
   state: SidecarState,
   { raftKeyId }: Omit<Command.EnableRaftEnvelope, "_tag">,

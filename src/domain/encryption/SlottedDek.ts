@@ -1,5 +1,5 @@
 /**
- * A data key that any of several KEKs can open. Wrapping it needs only the KEKs' public keys (SPEC §4).
+ * A data key that any of several KEKs can decrypt. Wrapping it needs only the KEKs' public keys (SPEC §4).
  *
  * For each slot, the data key is wrapped as a {@link WrappedDek}. The wrapping key comes from a key agreement
  * between the slot's KEK and a second key pair, whose public key is in the header. The second pair is derived

@@ -1,5 +1,5 @@
 /**
- * The identity of a writer, which is a node in one incarnation, and its encoding (SPEC §3, §6).
+ * The identity of a writer (a node that encrypts log entries), and its encoding (SPEC §3, §6).
  *
  * Shape: `length(1) ‖ nodeName ‖ incarnation(16)`. Proof: `Registration.test.ts`.
  */
@@ -8,7 +8,7 @@ import type { ByteWriter } from "../bytes/ByteWriter.ts"
 import type { Incarnation, NodeName } from "../Ids.ts"
 import * as Limits from "../Limits.ts"
 
-/** A wiped node that returns under the same name is a different writer. */
+/** A node's name and the id of its data directory. A wiped node is a new writer, even under its old name. */
 export interface WriterIdentity {
   readonly nodeName: NodeName
   readonly incarnation: Incarnation

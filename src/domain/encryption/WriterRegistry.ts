@@ -19,7 +19,7 @@ export interface Writer extends WriterIdentity.WriterIdentity {
   readonly writerId: WriterId
 }
 
-/** Identifies a row. */
+/** Identifies a {@link Row} by its raft data key and its writer. */
 export interface RowKey {
   readonly keyId: KeyId
   readonly writerId: WriterId
@@ -28,14 +28,14 @@ export interface RowKey {
 /** The epochs that one writer has registered under one raft data key. */
 export interface Row extends RowKey {
   readonly firstEpoch: LocalEpoch
-  /** The greatest registered epoch. `openingId` is the opening that registered it. */
+  /** The highest registered epoch. `openingId` identifies the run of the node that registered this epoch. */
   readonly lastEpoch: LocalEpoch
   readonly openingId: OpeningId
 }
 
 /**
  * **Invariants**
- * 1. `writers` has the ids 1, 2, 3 … in order: an id is a position, plus one.
+ * 1. `writers` has the ids 1, 2, 3 … in order, so each id is the array index plus one.
  * 2. `rows` is ascending by key id, then writer id, without repetitions; each names a known writer.
  * 3. In a row, 1 ≤ `firstEpoch` ≤ `lastEpoch`.
  */
@@ -44,14 +44,17 @@ export interface WriterRegistry {
   readonly rows: ReadonlyArray<Row>
 }
 
-/** The result of a registration. The last two outcomes are rejections and change nothing. */
+/**
+ * The result of a registration. `LocalEpochRollback` and `WriterIdsExhausted` are rejections, and change
+ * nothing.
+ */
 export type RegisterOutcome =
   /** The registration was on behalf of another node. `writerId` is that node's new or existing id. */
   | { readonly _tag: "Allocated"; readonly writerId: WriterId }
   /** The writer registered its first epoch under this data key. */
   | { readonly _tag: "Inserted"; readonly writerId: WriterId }
   | { readonly _tag: "Advanced"; readonly writerId: WriterId }
-  /** The same opening registered again, after it was re-elected. */
+  /** The node was re-elected without a restart, and registered the same epoch again. */
   | { readonly _tag: "Unchanged"; readonly writerId: WriterId }
   | {
       readonly _tag: "LocalEpochRollback"

@@ -1,11 +1,11 @@
 /**
- * The append guard keeps plaintext entries out of the log after a cutover marker, even if requests race
- * with the cutover (SPEC §10).
+ * The append guard keeps plaintext entries out of the log after a cutover marker, even if requests race with
+ * the cutover (SPEC §10). The marker is the entry after which proposals are sealed (encrypted).
  *
- * The guard tracks the markers in `(applied, last]`. A marker "counts" while it is in that range, and for
- * good once the cutover is applied. While a marker counts, the guard accepts only proposals that will be
- * sealed. If no marker counts, the guard accepts only plaintext proposals. The guard must know every marker
- * in the log, so the engine reports every change to the log, no matter which leader made the change.
+ * The guard tracks the markers in `(applied, last]`. If that range has a marker, or once the cutover is
+ * applied, the guard accepts only proposals that will be sealed. In all other cases it accepts only plaintext
+ * proposals. The guard must know every marker in the log, so the engine reports every change to the log, no
+ * matter which leader made the change.
  * Proof: `test/domain/engine/AppendGuard.test.ts`.
  */
 import * as Command from "../encryption/Command.ts"
@@ -15,7 +15,7 @@ import type { Entry } from "../raft/Entry.ts"
 
 /** Mutable: one per engine, driven by its single fiber. */
 export class AppendGuard {
-  /** The indexes of the markers, in ascending order. */
+  /** The log indexes of the cutover markers that are not applied yet, in ascending order. */
   private markers: Array<LogIndex> = []
   private isCutOver: boolean
 
@@ -41,7 +41,10 @@ export class AppendGuard {
     for (const entry of entries) if (isMarker(entry)) this.markers.push(entry.index)
   }
 
-  /** Records a plaintext proposal of this leader. A cutover marker counts even before it is durable. */
+  /**
+   * Records a plaintext proposal of this leader. If the proposal is a cutover marker, later proposals must be
+   * sealed, even before the marker is durable.
+   */
   proposed(index: LogIndex, body: Uint8Array): void {
     if (Command.isEnableRaftEnvelope(body)) this.markers.push(index)
   }

@@ -6,7 +6,7 @@ import * as Schema from "effect/Schema"
 
 /**
  * - `LocalEpochExhausted`: the directory has no epoch left for the active raft DEK. Rotate the DEK to fix it.
- * - `LocalEpochRollback`: another opening used this epoch, so the disk is an old copy or a clone.
+ * - `LocalEpochRollback`: another run of the node used this epoch, so the disk is an old copy or a clone.
  * - `WriterIdsExhausted`: the cluster has assigned all writer ids.
  */
 export const RenouncedReason = Schema.Literals([

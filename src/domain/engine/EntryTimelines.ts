@@ -1,9 +1,9 @@
 /**
- * Advances the timelines of this leader's entries as the rounds write and commit them.
+ * Advances the `Timeline` of each entry that this leader appends, as the engine writes and commits it.
  *
- * The loop reads acknowledgements only between rounds. If a quorum stores an entry while the leader is
- * still syncing or applying, the delay is caused by the leader and not by the quorum. So the last round
- * before a commit is counted as sync or apply time. Nothing here affects what the engine does.
+ * The engine's loop works in rounds, and reads acknowledgements only between rounds. If a quorum stores an
+ * entry while the leader is still syncing or applying, the leader causes the delay, not the quorum. So the
+ * last round before a commit is counted as sync or apply time. Nothing here affects what the engine does.
  * Proof: `test/domain/engine/Timeline.test.ts`, `test/layers/requests/SlowRequests.test.ts`.
  */
 import type { HardState } from "../raft/HardState.ts"
@@ -12,7 +12,7 @@ import type { Timeline } from "./Timeline.ts"
 
 interface Tracked extends Position {
   readonly timeline: Timeline
-  /** The number of the round that wrote the entry. */
+  /** The number of the engine loop's round in which the entry was written. */
   readonly round: number
 }
 
@@ -33,13 +33,13 @@ export class EntryTimelines {
     if (timeline !== undefined) this.unsynced.push({ index, term, timeline, round: this.round + 1 })
   }
 
-  /** Records that the loop is idle. The previous round therefore did not delay any commit. */
+  /** Records that the engine's loop is idle, which means that the previous round did not delay any commit. */
   idled(): void {
     this.lastSyncMillis = 0
     this.lastApplyMillis = 0
   }
 
-  /** Records the start of a round. `term` and `commit` come from the round's Ready. */
+  /** Records the start of a round of the engine's loop. `term` and `commit` come from Raft's `Ready`. */
   roundStarted({ commit, term }: HardState, at: number): void {
     for (let next = this.uncommitted[0]; next !== undefined; next = this.uncommitted[0]) {
       if (next.term === term && next.index > commit) break
@@ -54,7 +54,7 @@ export class EntryTimelines {
     this.idled()
   }
 
-  /** The write of this round is durable. */
+  /** Records that the log write of the current round is durable. */
   synced(at: number): void {
     for (const entry of this.unsynced) {
       const isCommitted = entry.index <= this.commit

@@ -76,7 +76,7 @@ export class ProposalTimedOut extends Schema.TaggedError<ProposalTimedOut>()("Pr
 
 /** The request was sent to the leader, but no answer came. The request may still be applied. */
 export class LeaderLost extends Schema.TaggedError<LeaderLost>()("LeaderLost", {
-  /** The leader's id. A client that creates this error uses 0. Released nodes always send a number. */
+  /** The leader's member id, or 0 if a client created this error. Released nodes always send a number. */
   leader: Schema.Int,
   cause: Schema.String
 }) {

@@ -8,7 +8,7 @@
 import type { KeyId, MemberId, Term } from "../Ids.ts"
 import { NotLeader } from "./Errors.ts"
 
-/** What the driver reads from the core after each round. */
+/** The term and role that the engine reads from the Raft core after each round of its loop. */
 export interface Standing {
   readonly term: Term
   readonly isLeader: boolean
@@ -19,7 +19,7 @@ export interface Standing {
 export class Leadership {
   private standing: Standing = { term: 0 as Term, isLeader: false, leader: undefined }
   private noopTerm: Term | undefined = undefined
-  /** The DEK for which a registration was started in the current term. */
+  /** The DEK for which this leader began to register as a writer in the current term. */
   private registering: KeyId | undefined = undefined
   /** The DEK whose automatic rotation this leader started in the current term. */
   private rotating: KeyId | undefined = undefined
@@ -40,7 +40,7 @@ export class Leadership {
     return this.standing.isLeader
   }
 
-  /** Does this node lead, with its noop applied? */
+  /** Whether this node is the leader and has applied the noop entry of its term. */
   get isReady(): boolean {
     return this.standing.isLeader && this.noopTerm === this.standing.term
   }
@@ -55,7 +55,10 @@ export class Leadership {
     return this.refusal
   }
 
-  /** Records the core's term and role. If this node has just stopped leading, returns the term it led. */
+  /**
+   * Records the Raft core's term and role. If this node has just lost the leadership, returns the term in
+   * which it was the leader.
+   */
   observe(standing: Standing): Term | undefined {
     const before = this.standing
     this.standing = standing
@@ -96,7 +99,10 @@ export class Leadership {
     if (this.isReady) this.notify()
   }
 
-  /** Whether to append a registration for this DEK now. Returns true only once per term and DEK. */
+  /**
+   * Whether this leader should now append its writer registration for this DEK. Returns true only once per
+   * term and DEK.
+   */
   startsRegistration(keyId: KeyId): boolean {
     if (!this.isReady || this.registering === keyId) return false
     this.registering = keyId

@@ -30,10 +30,16 @@ export type AppliedOutcome =
   | { readonly _tag: "LeaseTimesRecorded" }
   | { readonly _tag: "KeysDated" }
 
-/** The state machine's result. A repeated write gets its recorded result, or a refusal if that is missing. */
+/**
+ * The state machine's result for one request. A retried write gets the result that its session recorded, or a
+ * `SessionRefusal` if the session has no such result.
+ */
 export type RequestOutcome = Uint8Array | SessionRefusal
 
-/** This attempt was not applied. With `SequenceForgotten`, an earlier attempt may have been applied. */
+/**
+ * The session rejected this attempt of a write. If the reason is `SequenceForgotten`, an earlier attempt
+ * might have been applied.
+ */
 export type SessionRefusal = SessionUnknown | SequenceForgotten
 
 /** The outcome of a registration. `KeyUnknown` means that the key is not a raft DEK of this cluster. */

@@ -12,7 +12,7 @@ import type { Entry } from "../raft/Entry.ts"
 import type { Position } from "../raft/Position.ts"
 import type { AppliedOutcome } from "./Outcome.ts"
 
-/** An event for the proposer. The handler runs in the driver's fiber, so it must be quick and not throw. */
+/** An event for the proposer. The handler runs in the engine's fiber, so it must be quick and not throw. */
 export type ProposalEvent =
   /** Final event: the proposal was applied. */
   | { readonly _tag: "Applied"; readonly position: Position; readonly outcome: AppliedOutcome }
@@ -68,7 +68,7 @@ export class PendingProposals {
     }
   }
 
-  /** This node no longer leads in any term up to `term`. */
+  /** Reports that this node is no longer the leader of `term` or of any earlier term. */
   termLeft(term: Term): void {
     for (const pending of [...this.byIndex.values()].flat()) {
       if (pending.term <= term) pending.onEvent({ _tag: "TermLeft" })

@@ -2,8 +2,9 @@
  * The linearizable reads that wait at this member (SPEC §9). A read first waits for the leader to confirm a
  * read index, and then for this member to apply that index.
  *
- * All reads of one round share one request. A read is served only at an index that a leader confirmed after
- * the read arrived. No read waits forever: a request or its answer may be lost, so the request is repeated.
+ * Reads that arrive in the same round of the engine's loop share one request to the leader. A read is served
+ * only at an index that a leader confirmed after the read arrived. A request or its answer may be lost, so
+ * the request is repeated. No read waits forever.
  * An unconfirmed read fails with `NotLeader` on a time-out or a change of leader, and the caller retries.
  * Proof: `test/domain/engine/PendingReads.test.ts`.
  */
@@ -13,7 +14,7 @@ import { type LeaderNotReady, NodeStopped, NotLeader, TooManyProposals } from ".
 
 export type ReadFailure = NotLeader | LeaderNotReady | TooManyProposals | NodeStopped
 
-/** Called once, in the driver's fiber. The callback must be quick and must not throw. */
+/** Receives a read's result. It is called once, in the engine's fiber, and must be quick and not throw. */
 export type ReadAnswer = (answer: Result.Result<LogIndex, ReadFailure>) => void
 
 interface Batch {
@@ -30,7 +31,10 @@ interface Confirmed extends Batch {
 }
 
 export interface PendingReadsOptions {
-  /** Random, so that a late answer to a request from before a restart is not taken for a new answer. */
+  /**
+   * The first request id. It is random, so that a late answer to a request from before a restart cannot match
+   * a new request.
+   */
   readonly firstRequestId: bigint
   readonly countMax: number
   /** How long a read waits to be confirmed. After that its caller must retry. */
@@ -73,7 +77,10 @@ export class PendingReads {
     this.newReads.push(answer)
   }
 
-  /** Makes one request for all new reads. `isSent` sends the request, or returns false without a leader. */
+  /**
+   * Asks the leader for one read index for all new reads. The callback `isSent` sends the request, and
+   * returns false if there is no leader.
+   */
   request(isSent: (requestId: bigint) => boolean): void {
     const requestId = this.nextRequestId
     if (!isSent(requestId)) return this.refuse(new NotLeader({ leader: undefined }))
@@ -83,7 +90,7 @@ export class PendingReads {
     this.newReads = []
   }
 
-  /** Fails the new reads without asking the leader. */
+  /** Fails the reads that have not been sent to the leader yet. */
   refuse(reason: ReadFailure): void {
     const answers = this.newReads
     this.newReads = []

@@ -8,7 +8,7 @@
 import * as Schema from "effect/Schema"
 import type { Halt } from "./Halt.ts"
 
-/** Why requests should go to another node. */
+/** The reason why this node is not ready to serve requests. */
 export const Unready = Schema.Struct({
   reason: Schema.Literals(["Halted", "Removed", "RefusedByPeers", "Empty", "NoLeader"]),
   /** A sentence that says what to do. */

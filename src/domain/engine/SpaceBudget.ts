@@ -36,13 +36,19 @@ export const costBytes = (requestBytes: number, recordedBytes = 0): number =>
 export const isAmple = (freeBytes: number, { freeBytesMin }: Pick<SpaceMarks, "freeBytesMin">) =>
   freeBytes >= 1.1 * freeBytesMin
 
-/** Space for writes that are applied but not yet in the state's file. Their reservations have ended. */
+/**
+ * Disk space for writes that are applied but not yet stored in the state's file. These writes no longer hold
+ * a reservation.
+ */
 const behindBytes = 2 * (Limits.stateWaitingBytesMax + Limits.stateRunBytesMax)
 
-/** Mutable: one per opening of a data directory. */
+/** Mutable. A node creates one instance each time it opens its data directory. */
 export class SpaceBudget {
   private readonly marks: SpaceMarks
-  /** Returns the free space. Unless space is plentiful, the value was measured after the last `release`. */
+  /**
+   * Returns the free disk space. If space is scarce, the value was measured after the last call of `release`.
+   * If space is plentiful, the value can be older.
+   */
   private readonly freeBytes: () => number
   private reservedBytes = 0
   /** The node to name in errors. */
@@ -63,7 +69,7 @@ export class SpaceBudget {
     return refusal
   }
 
-  /** Ends the reservation of a request that was written, or never will be. */
+  /** Frees the space reserved for a request, once the request has been written or abandoned. */
   release(requestBytes: number, recordedBytes = 0): void {
     this.reservedBytes -= costBytes(requestBytes, recordedBytes)
     invariant(this.reservedBytes >= 0, "what is released was reserved")

@@ -13,14 +13,14 @@ import { successorsOf } from "../raft/Successor.ts"
 /** The minimum time between two hand-overs by the same node. */
 export const pauseMillis = 60_000
 
-/** How long to wait before asking the members again, if no member could take over. */
+/** If no member could take over the leadership, the leader waits this long before it asks again. */
 export const askAgainMillis = 10_000
 
 /** What a node remembers from one check to the next. */
 export interface Memory {
   /** The last leader that this node followed. */
   readonly followed: MemberId | undefined
-  /** No member is asked before this time. */
+  /** The earliest time at which this node asks other members to take over the leadership. */
   readonly notBeforeMillis: number
 }
 
@@ -33,7 +33,10 @@ export interface Seen {
   readonly nowMillis: number
 }
 
-/** Returns the members to ask whether they can lead, most up-to-date first. Empty if no hand-over is due. */
+/**
+ * Returns the candidates for taking over the leadership, most up-to-date first. The caller asks them whether
+ * they can lead. The list is empty if no hand-over is due.
+ */
 export function look(
   memory: Memory,
   { isLow, nowMillis, status }: Seen

@@ -10,7 +10,7 @@ export type Phase = "queue" | "sync" | "commit" | "apply" | "answer"
 /** Whole milliseconds. The five phases add up to `totalMillis` exactly. */
 export type PhaseMillis = Readonly<Record<`${Phase | "total"}Millis`, number>>
 
-/** Mutable: one per batch. The coordinator creates it, and the engine advances it. */
+/** The mutable timeline of one batch. The coordinator creates the timeline, and the engine advances it. */
 export class Timeline {
   private current: Phase = "queue"
   private enteredAt = 0
@@ -22,7 +22,10 @@ export class Timeline {
     return this.current
   }
 
-  /** Starts a phase. Ignored for an answered batch, because the engine may still track a failed batch. */
+  /**
+   * Starts a phase. Does nothing once the batch is answered or has failed, because the engine might still be
+   * tracking the entry of a failed batch.
+   */
   enter(phase: Exclude<Phase, "queue">, at: number): void {
     if (this.isAnswered) return
     if (this.current !== "queue") this.millis[this.current] += at - this.enteredAt
@@ -50,7 +53,7 @@ export class Timeline {
   millisOf({ startedAt, endedAt }: Interval): PhaseMillis {
     const millis = { ...this.millis }
     if (this.current !== "queue") millis[this.current] += endedAt - this.enteredAt
-    // Rounds the boundaries between the phases instead of the phases, so that the sum is exact.
+    // Round the running sums, not each phase separately, so that the phases add up to the total exactly.
     const totalMillis = Math.round(endedAt - startedAt)
     const rounded = (sum: number) => Math.min(totalMillis, Math.round(sum))
     const fromAnswer = rounded(millis.answer)

@@ -31,7 +31,7 @@ export interface Grant {
   readonly role: Role
   /** The client may read or write only keys with this prefix. An empty prefix allows all keys. */
   readonly prefix: Uint8Array
-  /** The pin of the client's key. */
+  /** The pin (SHA-256 hash) of the client's public key. */
   readonly pin: Pin
   /**
    * The cluster keys that the client relies on. Absent until the first key is recorded, and while the
@@ -51,7 +51,7 @@ export type GrantCommand =
 /** Records that a client has connected and verified the cluster key derived from this storage DEK. */
 export interface ClusterKeySeen extends SeenKey {
   readonly _tag: "ClusterKeySeen"
-  /** The pin of the client's key. */
+  /** The pin (SHA-256 hash) of the client's public key. */
   readonly pin: Pin
 }
 
@@ -60,7 +60,10 @@ export interface OpenAccess {
   readonly _tag: "OpenAccess"
 }
 
-/** `RenewClusterKey` derives a new cluster key from another storage DEK. Clients verify the cluster by it. */
+/**
+ * A command that changes access. `RenewClusterKey` derives a new cluster key from another storage DEK.
+ * Clients use the cluster key to verify the cluster.
+ */
 export type AccessCommand =
   | GrantCommand
   | ClusterKeySeen
@@ -104,7 +107,10 @@ export function apply(
   return { access: next.set(grant.name, grant), outcome: { _tag: "Applied" } }
 }
 
-/** Records which cluster key a client has used. `current` is the DEK behind the current cluster key. */
+/**
+ * Records which cluster key a client has used. `current` is the id of the DEK from which the current cluster
+ * key is derived.
+ */
 export function seen(
   access: Access,
   { day, keyId, pin }: Omit<ClusterKeySeen, "_tag">,

@@ -39,7 +39,9 @@ export class AccessDenied extends Schema.TaggedError<AccessDenied>()("AccessDeni
   ]),
   /** The client's name. */
   name: Schema.optionalKey(Schema.String),
-  /** The role that the request needs, or the prefix that all of the client's keys must have. */
+  /**
+   * What the request did not satisfy: the required role, or the key prefix to which the client is limited.
+   */
   missing: Schema.optionalKey(Schema.String)
 }) {
   override get message() {

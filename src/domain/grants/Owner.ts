@@ -13,15 +13,15 @@ const ownerDigits = 16
 const digits = (...parts: ReadonlyArray<string>): string =>
   createHash("sha256").update(parts.join("/")).digest("hex").slice(0, ownerDigits)
 
-/** Returns the prefix of all ids that belong to this client. */
+/** Returns the prefix that all session ids and lease ids of this client share. */
 export const of = (pin: Pin): string => digits("sealog/owner", pin)
 
 /** Maps an id that the client chose to the id that the cluster uses. The mapping is deterministic. */
 export const idOf = (pin: Pin, kind: string, id: string): string =>
   `${of(pin)}${digits(kind, pin, id)}`
 
-/** Returns the owner prefix of an id. */
+/** Returns the part of a session id or lease id that identifies its client. */
 export const ownerIn = (id: string): string => id.slice(0, ownerDigits)
 
-/** Returns a value that sorts before all ids of this owner and is not itself an id in use. */
+/** Returns a lower bound for this client's ids. The bound sorts before all of them, and is never in use. */
 export const before = (owner: string): string => owner.padEnd(2 * ownerDigits, "0")

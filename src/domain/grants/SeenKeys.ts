@@ -1,7 +1,7 @@
 /**
- * The list of cluster keys that a client relies on, stored in the client's grant. Each cluster key is derived
- * from a data key. The list prevents the retirement of that data key while an access file still depends on it
- * (SPEC §21).
+ * The list of cluster keys that a client relies on, stored in the client's grant. A client verifies the
+ * cluster by a cluster key, which is derived from a data key. The list prevents the deletion of a data key
+ * that an access file still depends on (SPEC §21).
  *
  * The list is written only when it changes. A client with one access file causes one log entry. A client that
  * uses both an old and a new file causes one entry a day. If a client has only one file, the key in that file
@@ -14,7 +14,8 @@ export interface SeenKey {
   /** The DEK's id, or {@link certificate} if the client trusts the operator's certificate instead. */
   readonly keyId: KeyId
   /**
-   * The day of use, in days since 1970 by the leader's clock. 0 means that the access file is still unused.
+   * The day on which the client used this key, in days since 1970 by the leader's clock. 0 means that the
+   * client has not used its access file yet.
    */
   readonly day: number
 }
@@ -24,13 +25,17 @@ export type SeenKeys = ReadonlyArray<SeenKey>
 
 export const certificate = 0 as KeyId
 
-/** A client that has a new key is assumed to need its old key for this many days after the last use. */
+/**
+ * After a client gets a new access file, its old cluster key is assumed to be needed until it has been unused
+ * for this many days.
+ */
 const quietDaysMin = 7
 
-/** The interval at which each node notes the cluster keys that its open connections use. */
+/** How often each node checks which cluster keys its open connections use. */
 export const notedEachMillis = 2_000
 /**
- * Within this time, a node has noted every open connection and recorded any change in the replicated state.
+ * The time that a node needs to check the cluster key of every open connection, and to write any change to
+ * the replicated state.
  */
 export const notedWithinMillis = 3 * notedEachMillis
 const dayMillis = 86_400_000
@@ -68,7 +73,7 @@ interface Moment {
   readonly today: number
 }
 
-/** Returns true if retiring this older key would lock the client out. */
+/** Returns true if the client would be locked out by retiring (deleting) the older data key `keyId`. */
 export function needs(seenKeys: SeenKeys, keyId: KeyId, { current, today }: Moment): boolean {
   const use = seenKeys.find((each) => each.keyId === keyId)
   if (use === undefined) return false

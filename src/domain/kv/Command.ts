@@ -135,7 +135,10 @@ export function isReadOnly(command: Command): boolean {
   }
 }
 
-/** Returns the command's first lease, if any. Releases before `Level.watchable` cannot read leases. */
+/**
+ * Returns the first lease that the command uses, if any. Releases that do not support `Level.watchable`
+ * cannot decode such a command.
+ */
 export function leaseOf(command: Command): LeaseId | undefined {
   if (command._tag === "Put") return command.lease
   if (command._tag !== "Txn") return undefined
@@ -160,7 +163,10 @@ export function refusalOf(command: Command): Errors.Refusal | undefined {
   }
 }
 
-/** The request size needs no check: `Limits` asserts that the largest key and value fit in a request. */
+/**
+ * Checks the key and value sizes of a put. The total size needs no check, because `Limits` asserts that the
+ * largest key and value fit in a request.
+ */
 export const putRefusalOf = ({ key, value }: Omit<Put, "_tag">): Errors.PutRefusal | undefined =>
   Txn.keyRefusalOf(key) ?? Txn.valueRefusalOf(value)
 

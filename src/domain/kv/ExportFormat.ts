@@ -31,7 +31,7 @@ export interface ExportedEntry {
 /** The contents of an export's last line. */
 export interface ExportSummary {
   readonly count: number
-  /** If both revisions are equal, the export is a consistent view of the store. */
+  /** If `firstRevision` equals `lastRevision`, the export is a consistent view of the store. */
   readonly firstRevision: Revision
   readonly lastRevision: Revision
 }

@@ -70,7 +70,9 @@ function get(key: Uint8Array, store: Pick<ValueReader, "get">): KvResult.KeyResu
 }
 
 interface Mutations {
-  /** Checks the branch before anything is changed. */
+  /**
+   * Returns why the branch's leases cannot be used, if there is a reason. Runs before anything is changed.
+   */
   readonly refusalOf: (branch: ReadonlyArray<Operation>) => KvResult.LeaseRefused | undefined
   /** Applies the operation, and returns whether it changed the store. */
   readonly change: (operation: Operation) => boolean
@@ -168,7 +170,10 @@ function change(operation: Operation, store: ValueStore): boolean {
   }
 }
 
-/** A missing key has revision 0. It has no value, so `notEqual` is the only value compare that holds. */
+/**
+ * Evaluates a compare. A missing key has revision 0 and no value, so a value compare on a missing key is true
+ * only for `notEqual`.
+ */
 function holds(compare: Compare, reads: TxnReads): boolean {
   const { _tag, key } = compare
   switch (_tag) {

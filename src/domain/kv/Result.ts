@@ -219,7 +219,7 @@ const writeEntry = (writer: ByteWriter, entry: KeyedValue): ByteWriter =>
 const writeRevisions = (writer: ByteWriter, value: StoredValue): ByteWriter =>
   writer.u64(value.revision).u64(value.createRevision)
 
-/** The create revision is at most the revision. */
+/** Reads a key's two revisions. `createRevision` must not exceed `revision`. */
 function readRevisions(reader: ByteReader): Pick<StoredValue, "revision" | "createRevision"> {
   const revision = readRevision(reader)
   return { revision, createRevision: reader.within("u64", 0, revision) as Revision }

@@ -12,7 +12,7 @@ import type { LeaseId, Revision } from "../Ids.ts"
 import * as Limits from "../Limits.ts"
 import * as Errors from "./Errors.ts"
 
-/** The stored operand is on the left of the operator, and the compare's operand on the right. */
+/** A comparison has the form `stored OPERATOR operand`, where the operand comes from the request. */
 export type Operator = "equal" | "notEqual" | "less" | "greater"
 
 /** A condition on one key. A missing key has revision 0 and equals no value. */

@@ -33,7 +33,10 @@ const prefixes = { count: 0x00, lease: 0x01, key: 0x02 } as const
 const idBytes = 16
 
 export const countKey: Uint8Array = Buffer.from([prefixes.count])
-/** The lowest table key of the lease rows. `keysFrom` is the lowest table key of the attachment rows. */
+/**
+ * The first possible table key of a lease row. `keysFrom` is the first possible table key of an attachment
+ * row, which links a user's key to a lease.
+ */
 export const leasesFrom: Uint8Array = Buffer.from([prefixes.lease])
 export const keysFrom: Uint8Array = Buffer.from([prefixes.key])
 
@@ -43,7 +46,10 @@ export const leaseKey = (leaseId: LeaseId): Buffer =>
     .hex128(leaseId)
     .done()
 
-/** Returns the key of the row that attaches `key` to the lease. Omit `key` to get the lease's row prefix. */
+/**
+ * Returns the table key of the row that attaches the user's `key` to the lease. Omit `key` to get the prefix
+ * of all such rows for this lease.
+ */
 export const attachmentKey = (leaseId: LeaseId, key: Uint8Array = new Uint8Array(0)): Buffer =>
   ByteWriter.allocate(1 + idBytes + key.length)
     .u8(prefixes.key)
@@ -53,7 +59,7 @@ export const attachmentKey = (leaseId: LeaseId, key: Uint8Array = new Uint8Array
 
 export const attached: Uint8Array = Buffer.of(0x01)
 
-/** Returns the store key that an attachment row names, as a view of the row's key. */
+/** Returns the user's key that this row attaches to a lease. The result is a view of the row's table key. */
 export const keyIn = ({ key }: Pick<Row, "key">): Uint8Array => key.subarray(1 + idBytes)
 
 export const leaseIdIn = ({ key }: Pick<Row, "key">): LeaseId =>

@@ -28,7 +28,7 @@ export type GrantOutcome =
   | { readonly _tag: "AlreadyGranted" }
   | { readonly _tag: "Refused"; readonly refusal: TooManyLeases }
 
-/** Throws `RecordCorrupted`. */
+/** Creates the lease, unless it exists or the cluster has too many leases. Throws `RecordCorrupted`. */
 export function grant(
   transaction: StateTransaction,
   groupId: GroupId,
@@ -135,7 +135,7 @@ export interface Attachment {
   readonly key: Uint8Array
 }
 
-/** Throws `RecordCorrupted`. */
+/** Returns the lease, or `undefined` if it does not exist. Throws `RecordCorrupted`. */
 export function find(
   reader: StateReader,
   groupId: GroupId,
@@ -176,7 +176,10 @@ function attachmentsOf(reader: StateReader, leaseId: LeaseId): ReadonlyArray<Uin
   }
 }
 
-/** Omits a remaining time that is 0 or at least the TTL, so that a full TTL has only one encoding. */
+/**
+ * Writes the lease's record. A remaining time of 0, or of the TTL or more, means the full TTL. Such a time is
+ * omitted, so that a full TTL has only one encoding.
+ */
 const put = (
   transaction: StateTransaction,
   groupId: GroupId,

@@ -18,20 +18,26 @@ interface Timer {
   readonly silentFromMillis: number
   /** When the remaining time is next due to be recorded. */
   readonly recordAtMillis: number
-  /** True if a remaining time might be in the log, so that the next leader could start below the full TTL. */
+  /**
+   * True if the log might hold a remaining time for this lease. The next leader would resume from that time
+   * instead of the full TTL.
+   */
   readonly isRecorded: boolean
 }
 
 /**
- * How long a lease can go without a renewal before its remaining time is recorded. A healthy holder renews
- * within half its TTL, so nothing is written for its lease. Until the leader has seen a renewal, it records
- * sooner, because it does not know whether the holder is healthy and leadership might soon change again.
+ * How long a lease can go without a renewal before the leader writes its remaining time to the log. A healthy
+ * holder renews within half the TTL, so nothing is written for its lease. The wait is shorter until this
+ * leader has seen a renewal, because the holder might be down and the leader might soon change again.
  */
 const silenceMillis = {
   afterRenewal: (ttlMillis: number) => Math.min(ttlMillis / 2, gapMillisMax),
   beforeRenewal: (ttlMillis: number) => Math.min(ttlMillis / 4, 2_000)
 }
-/** The longest interval between two recordings of a lease's time. The interval doubles up to this limit. */
+/**
+ * The longest interval between two log writes of a lease's remaining time. The interval doubles up to this
+ * limit.
+ */
 const gapMillisMax = 300_000
 const restsPerLease = 16
 
@@ -45,17 +51,21 @@ export class LeaseTimes {
   private readonly counts = new Map<string, number>()
   private awakeMillis = 0
   /**
-   * The time left in the current rest, which is a planned sleep. Unlike a pause, a rest counts as lease time.
+   * The time left in the current rest (a planned sleep of the caller). Leases keep running down during a
+   * rest, but not during an unexpected pause of the process.
    */
   private restMillis = 0
   private lastLookMillis: number | undefined = undefined
 
-  /** `stepMillisMax` is the longest normal gap between calls of `look`. Time beyond it counts as a pause. */
+  /**
+   * `stepMillisMax` is the longest normal gap between two calls of `look`. If a gap is longer, the excess is
+   * treated as a pause of the process.
+   */
   constructor({ stepMillisMax }: { readonly stepMillisMax: number }) {
     this.stepMillisMax = stepMillisMax
   }
 
-  /** Called when this node stops leading. The next leader renews and expires the leases. */
+  /** Drops all timers. Call this when the node stops leading, because the next leader times the leases. */
   forget(): void {
     this.timers.clear()
     this.counts.clear()
@@ -71,9 +81,9 @@ export class LeaseTimes {
   }
 
   /**
-   * Begins a rest, and returns how long the caller can sleep if no entry is applied. Returns infinity if
-   * there are no leases. A process pause cannot be detected during a rest, so a rest is limited to a small
-   * fraction of each lease's remaining time.
+   * Begins a rest (a planned sleep), and returns how long the caller can sleep if no entry is applied.
+   * Returns infinity if there are no leases. A pause of the process cannot be detected during a rest, so a
+   * rest is limited to a small fraction of each lease's remaining time.
    */
   beginRest(): number {
     const now = this.awakeMillis
@@ -124,7 +134,7 @@ export class LeaseTimes {
     }
   }
 
-  /** Tracks a lease whose grant is in flight. It already counts towards its owner's limit. */
+  /** Tracks a lease whose grant is not applied yet. The lease already counts towards its client's limit. */
   expect({ leaseId, ttlMillis }: Omit<KnownLease, "keyCount">, fromMillis: number): void {
     this.count(leaseId, 1)
     this.timers.set(leaseId, {
@@ -134,9 +144,9 @@ export class LeaseTimes {
   }
 
   /**
-   * Renews the lease for its full TTL, starting at `fromMillis`, which must come from {@link look}. If the
-   * next leader could start the lease below its full TTL, this returns false and changes nothing. In that
-   * case the caller must not confirm the renewal yet.
+   * Renews the lease for its full TTL, starting at `fromMillis`, which must come from {@link look}. Returns
+   * false and changes nothing if the log might hold a remaining time for the lease, because the next leader
+   * would resume from that shorter time. After false, the caller must not confirm the renewal yet.
    */
   keep(
     { leaseId, remainingMillis, ttlMillis }: Omit<KnownLease, "keyCount">,
@@ -171,7 +181,8 @@ export class LeaseTimes {
   }
 
   /**
-   * Notes that the recorded times of these leases were reset, so the next leader starts from the full TTL.
+   * Notes that the log no longer holds a remaining time for these leases, so the next leader gives them their
+   * full TTL.
    */
   recordedFull(leaseIds: ReadonlyArray<LeaseId>): void {
     for (const leaseId of leaseIds) {

@@ -27,14 +27,18 @@ import { ByteWriter } from "../bytes/ByteWriter.ts"
 import * as PinTable from "../peer/PinTable.ts"
 
 /**
- * The lowest level. It applies to clusters that were never upgraded and to the first release's directories.
+ * The lowest level. Clusters that were never upgraded have it, as do data directories of the first release.
  */
 export const first = 1
-/** The newest level whose formats are final. New clusters start at it, and `upgrade finish` reaches it. */
+/**
+ * The newest level whose formats are final. New clusters start at this level, and `upgrade finish` raises
+ * older clusters to it.
+ */
 export const newest = 10
 /**
- * The level whose formats are still changing. Only tests use it (`LevelLimit`), because later versions of the
- * code might be unable to read its data. If no level is in development, `open` equals {@link newest}.
+ * The level that is in development, whose formats can still change. Only tests use this level (`LevelLimit`),
+ * because later code might be unable to read its data. If no level is in development, `open` equals {@link
+ * newest}.
  */
 export const open = 11
 /**
@@ -42,15 +46,15 @@ export const open = 11
  * 2, its members need not confirm their support for these levels.
  */
 export const commonToPinned = 9
-/** At this level or higher, members have pins. */
+/** At this level or higher, each member has a pin, which is the hash of its public key. */
 export const pinned = 2
 /** At this level or higher, the state records which clients have access. */
 export const accessible = 3
 /** At this level or higher, the cluster key can be renewed, and the role `backup` exists. */
 export const renewable = 4
-/** At this level or higher, the state can be rewritten. */
+/** At this level or higher, a rewrite can re-encrypt the stored rows under the active key. */
 export const resealable = 5
-/** At this level or higher, KEKs have slots. */
+/** At this level or higher, several KEKs can decrypt the data keys, each through its own key slot. */
 export const slotted = 6
 /** At this level or higher, the small results of a session share one record. */
 export const gathered = 7
@@ -58,7 +62,7 @@ export const gathered = 7
 export const pieced = 8
 /** At this level or higher, changes are kept for watchers, and keys can expire with leases. */
 export const watchable = 9
-/** At this level or higher, members seal their own keys, and a member's pin can change. */
+/** At this level or higher, each member encrypts its own node key, and a member's pin can change. */
 export const sealedKeys = 10
 
 /** At this level or higher, a grant records which cluster key its client uses. */
@@ -86,7 +90,10 @@ export interface RaiseLevel {
   readonly pins: PinTable.PinTable
 }
 
-/** `Stale` means that the membership has changed, or that the level is not the next level. */
+/**
+ * The result of raising the level. `Stale` means that the membership has changed, or that the requested level
+ * does not directly follow the current level.
+ */
 export type LevelOutcome = { readonly _tag: "Applied" | "AlreadyActive" | "Stale" }
 
 export const opcode = 0x07

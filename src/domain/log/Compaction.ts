@@ -19,7 +19,10 @@ export interface CompactionLimits {
   /** The log is compacted when it exceeds `entriesMax` or `bytesMax`. */
   readonly entriesMax: number
   readonly bytesMax: number
-  /** How many entries to keep below the durable applied index. They are capped at half of `bytesMax`. */
+  /**
+   * How many entries to keep below the last applied index that is durable. Fewer are kept if they would take
+   * more than half of `bytesMax`.
+   */
   readonly tailEntries: number
 }
 
@@ -29,7 +32,9 @@ const countOf = ({ first, last }: LogExtent): number => last - first + 1
 export const isDue = (extent: LogExtent, { bytesMax, entriesMax }: CompactionLimits): boolean =>
   countOf(extent) > entriesMax || extent.bytes > bytesMax
 
-/** Returns the last index to remove, if any. `durable` is the applied index of the durable state. */
+/**
+ * Returns the last index to remove, if any. `durable` is the last applied index that has reached the disk.
+ */
 export function through(
   extent: LogExtent,
   durable: LogIndex,

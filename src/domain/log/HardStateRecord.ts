@@ -24,7 +24,7 @@ export function encode(groupId: GroupId, { term, vote, commit }: HardState): Buf
   return Record.encode({ label, groupId }, body)
 }
 
-/** Decodes the record. Fails with `RecordCorrupted` for the label `hardState`. */
+/** Decodes the record. Fails with a `RecordCorrupted` error whose label is `hardState`. */
 export const decode = (
   groupId: GroupId,
   record: Uint8Array

@@ -45,7 +45,7 @@ export interface LocalRecord {
   readonly groupId: GroupId
   /** `undefined` until the node founds or joins a cluster. Never changes after that. */
   readonly admitted: AdmittedAs | undefined
-  /** How often this directory has been opened, including the current opening. */
+  /** How many times a node has started on this data directory, including the current start. */
   readonly bootCount: number
   /** The last epoch used with each raft DEK. Epochs never decrease. */
   readonly epochs: ReadonlyMap<KeyId, LocalEpoch>
@@ -77,7 +77,7 @@ export function encode(local: LocalRecord): Buffer {
   return Record.encode(identity(local.groupId), writer.done())
 }
 
-/** Decodes the record of this group. Fails with `RecordCorrupted` for the label `local`. */
+/** Decodes the record of this group. Fails with a `RecordCorrupted` error whose label is `local`. */
 export const decode = (
   groupId: GroupId,
   record: Uint8Array

@@ -50,7 +50,7 @@ export interface OpenSession {
   readonly sessionId: Request.SessionId
 }
 
-/** A session, and the index of its last write as of the moment when the leader found the session idle. */
+/** An idle session. `lastIndex` is the index of its last write at the time when the leader found it idle. */
 export interface IdleSession {
   readonly sessionId: Request.SessionId
   readonly lastIndex: LogIndex
@@ -84,7 +84,7 @@ const opcodes = {
   keyDates: KeyDates.opcode,
   ...Command.opcodes
 } as const
-/** The opcodes of key and level commands, which contain no names, values or results. */
+/** The opcodes of the encryption commands and the level command. These commands hold no user data. */
 export const clusterOpcodes: ReadonlyArray<number> = [
   opcodes.level,
   ...Object.values(Command.opcodes)

@@ -12,7 +12,9 @@ import { asBuffer, ByteReader, type Decoded } from "../bytes/ByteReader.ts"
 import { ByteWriter } from "../bytes/ByteWriter.ts"
 import type { ProposalId } from "../Ids.ts"
 
-/** Only the entry's index says whether `body` is a payload or a raft envelope. */
+/**
+ * `body` is a plaintext payload or an encrypted raft envelope. Only the entry's log index determines which.
+ */
 export interface ProposalEnvelope {
   readonly proposalId: ProposalId
   readonly body: Uint8Array

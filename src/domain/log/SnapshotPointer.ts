@@ -8,11 +8,13 @@
 import type { LogIndex, StateGeneration } from "../Ids.ts"
 import * as Position from "../raft/Position.ts"
 
-/** `index` and `term` identify the entry just before the log's first entry, whose term must stay known. */
+/** `index` and `term` identify the last compacted entry. Raft still needs the term of that entry. */
 export interface SnapshotPointer extends Position.Position {
-  /** The cutover index, if the marker is at or below `index`; else 0. */
+  /**
+   * The index of the cutover marker, after which entries are sealed. 0 if no marker is at or below `index`.
+   */
   readonly cutover: LogIndex
-  /** The generation of the state environment that has applied all entries up to `index`, or more. */
+  /** Identifies the copy of the state that belongs to this log. That copy has applied at least `index`. */
   readonly generation: StateGeneration
 }
 

@@ -24,7 +24,7 @@ export const encode = (
     ByteWriter.allocate(32).u64(index).u64(term).u64(cutover).u64(generation).done()
   )
 
-/** Decodes the record. Fails with `RecordCorrupted` for the label `snapshotPointer`. */
+/** Decodes the record. Fails with a `RecordCorrupted` error whose label is `snapshotPointer`. */
 export const decode = (
   groupId: GroupId,
   record: Uint8Array

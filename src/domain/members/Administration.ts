@@ -17,7 +17,7 @@ import * as Lag from "./Lag.ts"
 import type { Member } from "./Member.ts"
 import * as Members from "./Members.ts"
 
-/** What the leader knows when it decides. */
+/** The state from which the leader decides whether a membership change is allowed. */
 export interface Facts {
   readonly members: Members.Members
   readonly self: MemberId
@@ -29,7 +29,9 @@ export interface Facts {
   readonly isEncrypted: boolean
   /** The maximum number of committed entries that a learner can be missing and still be promoted. */
   readonly lagMax: number
-  /** The pin that the joining node has reported, if any. It is used only if the members have pins. */
+  /**
+   * The hash of the joining node's public key, if reported. It is used only if the members have such pins.
+   */
   readonly newcomerPin?: Pin | undefined
 }
 
@@ -42,7 +44,7 @@ export interface Proposal {
 /** The entry to propose, or `Done` if the change has already been made. */
 export type Step = Proposal | { readonly _tag: "Done"; readonly member: Member }
 
-/** A node to add. `introduction` is its request to join, if it has sent that request. */
+/** A node to add. `introduction` is the node's request to join, if the node has sent one. */
 export interface Newcomer {
   readonly nodeName: NodeName
   readonly address: Endpoint.Endpoint
@@ -100,7 +102,10 @@ export const promote = (facts: Facts, nodeName: NodeName): Result.Result<Step, P
     return Result.succeed(propose(member, "addVoter"))
   })
 
-/** The last step of an `add`. Returns `Done` if another caller has promoted the member in the meantime. */
+/**
+ * Promotes the new learner, as the last step of adding a member. Returns `Done` if another caller has
+ * promoted it in the meantime.
+ */
 export const promoteAdded = (facts: Facts, member: Member): Result.Result<Step, PromoteRefusal> =>
   isLearner(facts, member)
     ? promote(facts, member.nodeName)
@@ -160,7 +165,10 @@ const findMember = (
   return Result.fail(new Errors.MemberUnknown({ nodeName, members: names }))
 }
 
-/** Returns how the node differs from the member. Without an introduction, only the address is compared. */
+/**
+ * Returns how the joining node differs from the existing member. If the node has not asked to join yet, only
+ * the address is compared.
+ */
 function differenceOf(
   member: Member,
   { address, introduction }: Newcomer

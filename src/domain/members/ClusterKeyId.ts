@@ -17,8 +17,8 @@ export const storageKeysOf = ({ keys }: SidecarState): ReadonlyArray<WrappedKey>
     .toSorted((a, b) => a.createdIndex - b.createdIndex)
 
 /**
- * Returns the id of the DEK from which the cluster key is derived. Until a renewal, this is the first storage
- * DEK. Returns `undefined` if the cluster has no DEKs.
+ * Returns the id of the DEK from which the cluster key is derived. This is the first storage DEK, unless the
+ * cluster key has been renewed. Returns `undefined` if the cluster has no DEKs.
  */
 export const clusterKeyIdOf = (
   { clusterKeyId }: Pick<Members, "clusterKeyId">,
@@ -27,15 +27,15 @@ export const clusterKeyIdOf = (
 
 /** The names of the clients that would be locked out if an older storage DEK were retired. */
 export interface Locked {
-  /** The clients whose access files name the fingerprint derived from the older DEK. */
+  /** The clients whose access files hold the fingerprint of the cluster key derived from the older DEK. */
   readonly recorded: ReadonlyArray<string>
-  /** The clients whose fingerprint is not recorded. Their access files might name the old fingerprint. */
+  /** The clients whose cluster key is not recorded. Their access files might depend on the older DEK. */
   readonly unrecorded: ReadonlyArray<string>
 }
 
 /**
- * Lists the clients that still need this DEK. Do not pass the current cluster key's DEK, which every client
- * needs.
+ * Lists the clients that still need the DEK `keyId`. That DEK must not be the source of the current cluster
+ * key, because every client needs the current key.
  */
 export function lockedWithout(
   members: Pick<Members, "access" | "clusterKeyId">,
@@ -45,7 +45,7 @@ export function lockedWithout(
   const storageKeys = storageKeysOf(sidecar).map(({ id }) => id)
   const current = clusterKeyIdOf(members, sidecar)
   if (current === undefined || !storageKeys.includes(keyId)) return { recorded: [], unrecorded: [] }
-  // A renewal always moves to a newer DEK, so only DEKs older than the current one can have been in use.
+  // Renewing the cluster key always selects a newer DEK, so clients can have used only earlier DEKs.
   const wasMaybeKnown = storageKeys.indexOf(keyId) < storageKeys.indexOf(current)
   const grants = [...members.access.values()]
   const namesOf = (isLocked: (seen: SeenKeys.SeenKeys | undefined) => boolean) =>

@@ -147,7 +147,7 @@ export class PeerNotEncryptionCapable extends Schema.TaggedError<PeerNotEncrypti
   }
 }
 
-/** The node could not get a writer id, which it needs in order to become leader (SPEC §6). */
+/** The node could not get a writer id, which a leader needs in order to encrypt log entries (SPEC §6). */
 export class PeerNotRegistered extends Schema.TaggedError<PeerNotRegistered>()(
   "PeerNotRegistered",
   { nodeName: NodeName, reason: Schema.Literals(["WriterIdsExhausted", "KeyUnknown"]) }

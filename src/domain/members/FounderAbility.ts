@@ -16,7 +16,7 @@ export interface FounderAbility {
   readonly kekId: string | undefined
 }
 
-/** The default for a node that announces no ability. */
+/** The level and KEK id that are assumed for a founding node that announces neither. */
 export const unsaid: FounderAbility = { level: Level.watchable, kekId: undefined }
 
 const shape = /\+(\d{1,3})(?:\.([0-9a-f]{16}))?$/
@@ -29,8 +29,8 @@ export const format = (version: string, { kekId, level }: FounderAbility): strin
   `${version}+${level}${kekId === undefined ? "" : `.${kekId}`}`
 
 /**
- * Returns `undefined` if the node announced no ability, because it has no node key or runs an earlier
- * release.
+ * Reads the level and KEK id from a node's version string. Returns `undefined` if the string has neither,
+ * because the node has no node key or runs an earlier release.
  */
 export function parse(softwareVersion: string): FounderAbility | undefined {
   const [, level, kekId] = shape.exec(softwareVersion) ?? []

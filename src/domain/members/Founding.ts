@@ -62,7 +62,7 @@ export function introduce(
   )
   if (isCopy) return refuse("directoryCopied")
   const ability = FounderAbility.parse(softwareVersion)
-  // The node has a key but did not present it, which can happen on a busy machine. It will try again.
+  // The node has a node key but did not present it, which can happen on a busy machine. The node will retry.
   if (founder.pin !== undefined && pin === undefined && ability !== undefined) {
     return { founding, answer: waiting }
   }
@@ -79,7 +79,7 @@ export const missing = ({ founder, introduced, list }: Founding): ReadonlyArray<
     .map(({ nodeName }) => nodeName)
     .filter((name) => name !== founder.nodeName && !introduced.has(name))
 
-/** Returns the newest level that all founding nodes can read. */
+/** Returns the highest cluster level (format version) that all founding nodes support. */
 export const levelOf = ({ founder, introduced }: Founding, own: number): number =>
   Math.min(
     founder.ability?.level ?? own,

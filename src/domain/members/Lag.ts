@@ -4,7 +4,7 @@
  * Proof: `test/domain/members/Lag.test.ts`.
  */
 
-/** A log that reaches beyond the commit index has a lag of 0. */
+/** Returns the number of committed entries that the log lacks, or 0 if it extends past the commit index. */
 export const of = (position: {
   readonly commitIndex: number
   readonly lastIndex: number

@@ -19,7 +19,7 @@ export interface Member extends WriterIdentity.WriterIdentity {
   readonly id: MemberId
   /** The peer address; `undefined` for a node that was founded alone and does not listen for peers. */
   readonly address: Endpoint.Endpoint | undefined
-  /** The pin of the node's key; absent below `Level.pinned`. */
+  /** The pin (SHA-256 hash) of the node's public key. Absent if the cluster is below `Level.pinned`. */
   readonly pin?: Pin | undefined
 }
 

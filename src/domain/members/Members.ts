@@ -26,7 +26,7 @@ export interface Members {
   readonly configuration: Membership.Membership
   readonly byId: ReadonlyMap<MemberId, Member>
   readonly nextMemberId: MemberId
-  /** The level of the cluster. Every member supports the formats of this level. */
+  /** The cluster's level (format version). Every member supports the formats of this level. */
   readonly level: number
   readonly access: Access.Access
   /**
@@ -92,7 +92,7 @@ export const founding = (
     changeOf({ transition: "auto", steps: [{ action: "addVoter", member: voter.id }] }, [voter])
   )
 
-/** Returns the change that the Raft core must also apply, or `undefined` if the state has rejected it. */
+/** Returns the change that the Raft core must also apply, or `undefined` if the change was rejected. */
 export function effective(
   data: Uint8Array,
   outcome: MembershipOutcome
@@ -134,7 +134,7 @@ export function apply(
   }
 }
 
-/** Raises the level, and gives every member its pin. */
+/** Raises the cluster's level, and stores the pin (public key hash) of every member. */
 export function raised(
   members: Members,
   { level, pins }: Level.RaiseLevel

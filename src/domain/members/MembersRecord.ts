@@ -30,7 +30,7 @@ import type { Row } from "../state/StateTransaction.ts"
 import * as Member from "./Member.ts"
 import * as Members from "./Members.ts"
 
-/** The record versions: the original format, and the format with the fields of later levels. */
+/** The record versions. `plain` is the original format, and `raised` adds the fields of later levels. */
 const plain = 0x01
 const raised = 0x02
 const configurationKey = Buffer.from([0x00])
@@ -191,7 +191,9 @@ function decodeMember(body: Uint8Array): Decoded<Member.Member> {
   return reader.end(isPlain ? Member.read(reader) : Member.readPinned(reader))
 }
 
-/** A record under the wrong key is corruption, because the table has exactly one valid encoding. */
+/**
+ * The error for a record under the wrong key. This is corruption, because the table has one valid encoding.
+ */
 const misplaced = (groupId: GroupId, key: Uint8Array) =>
   Record.corrupted(identityOf(groupId, key), "malformed")
 

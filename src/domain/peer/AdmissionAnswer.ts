@@ -33,8 +33,8 @@ export const refusals = {
 } as const
 
 /**
- * A joining node logs this while it retries an unknown invitation. It retries because a member that has just
- * restarted might not have applied the node's admission yet.
+ * The text that a joining node logs when a member does not know its invitation. The node retries, because a
+ * member that has just restarted might not have applied the entry that admits the node yet.
  */
 export const invitationNotKnownYet = "does not know the invitation yet"
 
@@ -48,7 +48,10 @@ export type AdmissionAnswer =
       readonly _tag: "Admitted"
       readonly clusterId: ClusterId
       readonly memberId: MemberId
-      /** The pins of all members. Present only if the node has proven its own key. */
+      /**
+       * The pins (public key hashes) of all members. Present only if the node has proven that it owns its
+       * key.
+       */
       readonly pins?: PinTable.PinTable | undefined
     }
   /** The node is not a member yet. It should ask the leader, if the leader is known. */
