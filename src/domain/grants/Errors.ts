@@ -18,7 +18,7 @@ const denials = {
   lease: ({ name }: Denial) =>
     `the lease does not belong to ${name}; create a new lease with this access file, and use the new lease instead`,
   members: () =>
-    "only members of the cluster may send this request; send it through a program that embeds a member",
+    "only members of the cluster may send this request; send it from a program that runs an embedded Sealog node",
   operator: () =>
     "only the operator of this node may do that; connect to the Unix socket in the node's data directory (--endpoint DIRECTORY/SOCKET)",
   noStore: () =>

@@ -160,7 +160,7 @@ export class PeerNotRegistered extends Schema.TaggedError<PeerNotRegistered>()(
 const registrationAdvice = {
   WriterIdsExhausted:
     "every writer id of this cluster is taken; export the data and load it into a new cluster",
-  KeyUnknown: "the raft key is no longer known; try again"
+  KeyUnknown: "the data key for the log no longer exists; try again"
 } as const
 
 /** The leadership transfer failed: the leader is unchanged, or a different member was elected. */
