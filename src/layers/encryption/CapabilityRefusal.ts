@@ -1,5 +1,6 @@
 /**
- * Turns a survey into the gate's error, which lists each node that cannot take part and why (SPEC §14).
+ * Turns the nodes' answers to a capability check into a `CapabilityCheckFailed` error. The error lists each
+ * node that cannot take part in encryption, with the reason (SPEC §14).
  *
  * Proof: `test/layers/encryption/CapabilityGate.test.ts`.
  */

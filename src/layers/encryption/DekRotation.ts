@@ -2,10 +2,10 @@
  * Rotates a data key on the leader. `domain/encryption/Rotation` decides whether to rotate. This module
  * generates the new key and proposes it in the same Raft term (SPEC §18).
  *
- * A rotation skips the capability gate, because every member with data keys has a KEK that opens them
- * (SPEC §17). One request must never rotate twice. The command therefore names the key that it replaces, and
- * has no effect once that key is replaced. If the outcome is unknown, the error names the old key so that the
- * caller can retry safely.
+ * A rotation skips the `CapabilityGate` check, because every member with data keys has a KEK that unwraps
+ * them (SPEC §17). One request must never rotate twice. The command therefore names the key that it replaces,
+ * and has no effect once that key is replaced. If the outcome is unknown, the error names the old key so that
+ * the caller can retry safely.
  * Proof: `test/layers/encryption/DekRotation.test.ts`, `test/layers/encryption/DekRotationCluster.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -92,7 +92,8 @@ const makePropose = Effect.gen(function* () {
           invariant(index !== undefined, "a data key that has just been made active is known")
           return Effect.succeed(answerOf(request, { keyId, index }, false))
         }
-        // The state changed after the first decision, so decide again from the applied state.
+        // The entry had no effect, because the state changed before it was applied. Decide again from the new
+        // state.
         const decision = Rotation.decide({ sidecar: state, isBarrierClosed: false }, request)
         if (decision._tag === "Refused") return Effect.fail(decision.refusal)
         invariant(

@@ -59,7 +59,10 @@ const make = Effect.gen(function* () {
       return coordinator.administer(body, { term, keep: turn.keep })
     }).pipe(Effect.repeat({ while: ({ _tag }) => _tag === "Stale", times: staleTimesMax }))
 
-  /** Runs within one term, because another leader could add a member that the gate has not checked. */
+  /**
+   * Enables the storage envelope within a single Raft term. In a later term, another leader could have added
+   * a member that `CapabilityGate` has not checked.
+   */
   const enableInTurn = Effect.fnUntraced(function* (turn: Turn) {
     const term = yield* leading
     const before = sidecar.state().storageEnvelopeIndex
@@ -75,7 +78,8 @@ const make = Effect.gen(function* () {
     ...rotation,
     ...(yield* SlotChange.make(rotation)),
     rewrite: begin,
-    // Check leadership first, so that a follower reports that it is not the leader instead of a busy turn.
+    // Check leadership before taking the `AdministrationTurn` lock, so that a follower fails with `NotLeader`
+    // instead of reporting that the lock is busy.
     enableStorageEnvelope: Effect.andThen(
       leading,
       Effect.acquireUseRelease(turns.take("encryption"), enableInTurn, ({ end }) =>
@@ -169,7 +173,7 @@ const makeStatus = Effect.gen(function* () {
   }
 })
 
-/** Reports which KEKs open the data keys, as far as the keystore knows. */
+/** Reports which KEKs can unwrap the data keys, as far as the keystore knows. */
 const makeSlots = Effect.gen(function* () {
   const engine = yield* RaftEngine
   const { slots } = yield* Keystore

@@ -1,7 +1,7 @@
 /**
  * The KEKs that a node has loaded from its KEK source, and the data keys that they unwrap (SPEC §4).
  *
- * The source is read at start-up. If none of the loaded KEKs opens a data key, the source is read again,
+ * The source is read at start-up. If none of the loaded KEKs unwraps a data key, the source is read again,
  * because it might hold a new KEK. Proof: `test/layers/encryption/HeldKeks.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -30,8 +30,8 @@ export interface HeldKeks {
   readonly all: () => ReadonlyArray<KeyEncryptionKey>
   readonly unwrap: (rows: ReadonlyArray<AskedKey>) => Effect.Effect<Unwrapped>
   /**
-   * Returns the KEKs that open this wrapped key. If the node lacks the KEK of a `node` slot, it first reads
-   * the source again, because a KEK rotation might have put the new KEK there.
+   * Returns the KEKs that can unwrap this wrapped key. If the node lacks the KEK of a slot of kind `node`,
+   * this function first reloads the KEK source, because a KEK rotation might have put the new KEK there.
    */
   readonly opening: (wrapped: Uint8Array) => Effect.Effect<ReadonlyArray<KeyEncryptionKey>>
 }
@@ -66,7 +66,7 @@ export const make = Effect.fnUntraced(function* (provider: KekProvider["Service"
         const triedKeks = keks
         const result = unwrapAll(triedKeks, rows)
         if (result.mismatched.length === 0 || triedKeks.length === 0) return Effect.succeed(result)
-        // Compare the lists, because a concurrent caller may have loaded the new KEK.
+        // Try again if `keks` has changed. Either this reload or a concurrent caller may have added the KEK.
         return Effect.map(reload, () => (keks === triedKeks ? result : unwrapAll(keks, rows)))
       })
   }

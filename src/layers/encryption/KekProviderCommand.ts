@@ -66,7 +66,7 @@ const killGroup = (pid: number) => {
   try {
     process.kill(-pid, "SIGKILL")
   } catch {
-    // The group has already exited.
+    // The process group has already exited.
   }
 }
 

@@ -1,7 +1,7 @@
 /**
- * The slot operations of {@link KeystoreLive}: which KEKs open the data keys of a cluster (SPEC §4).
+ * The slot operations of {@link KeystoreLive} (SPEC §4). A slot is the named public key of a KEK.
  *
- * A data key that is wrapped for a slot can always be opened by that slot's KEK.
+ * A slot's KEK can always unwrap a data key that is wrapped for that slot.
  * Proof: `test/layers/encryption/SlotChange.test.ts`.
  */
 import type { DataKey, KeyEncryptionKey, KeyPurpose } from "../../domain/encryption/DataKey.ts"

@@ -16,7 +16,7 @@ export interface Unusable<Reason> {
   readonly detail?: string
 }
 
-/** The forbidden mode bits: read by others, and write by the group or by others. */
+/** The mode bits that must not be set: world-readable, group-writable and world-writable. */
 const tooOpenMask = 0o026
 
 export const octal = (mode: number): string => `0${(mode & 0o777).toString(8).padStart(3, "0")}`

@@ -3,10 +3,10 @@
  *
  * Every data key is rewrapped for the new set of slots, which needs only their public keys. Guarantees:
  * - Every node can restart: before a removal, each member proves that it has the KEK of a remaining slot.
- * - Concurrent changes never lose a slot: each entry names the change before it.
- * - A removed KEK has never opened an active data key: both active keys are rotated after a removal.
- * - A removed KEK and an old copy are not enough to impersonate the cluster to clients: the cluster key is
- *   renewed too.
+ * - Concurrent changes never lose a slot: each `Rewrap` entry carries the index of the previous rewrap.
+ * - A removed KEK cannot unwrap the active data keys: both active keys are rotated after a removal.
+ * - An attacker with a removed KEK and an old copy of the data cannot impersonate the cluster to clients:
+ *   the cluster key is renewed too.
  *
  * If a call fails halfway, the next call completes it.
  * Proof: `test/layers/encryption/SlotChange.test.ts`, `test/e2e/RotateKek.test.ts`,
@@ -63,7 +63,10 @@ export const make = Effect.fnUntraced(function* ({
     if (first === undefined) return yield* new EncryptionNotBootstrapped({})
     return slots?.of(first.wrapped).slots ?? []
   })
-  /** Holds the administration turn, so that no member joins with a KEK that is about to be removed. */
+  /**
+   * Runs `change` while holding the `AdministrationTurn` lock. The lock keeps a member from joining with a
+   * KEK that is about to be removed.
+   */
   const inTurn = <A, E, R>(change: (turn: Turn, term: Term) => Effect.Effect<A, E, R>) =>
     Effect.acquireUseRelease(
       turns.take("encryption"),
@@ -122,9 +125,9 @@ export const make = Effect.fnUntraced(function* ({
 })
 
 /**
- * Renews the cluster key if a removed KEK could open the data key behind it. The new cluster key is derived
- * from the active storage key. Clients that use the old cluster key are still served. Returns the current
- * fingerprint.
+ * Renews the cluster key if it derives from a data key that a removed KEK could unwrap. The new cluster key
+ * is derived from the active storage key. Clients that use the old cluster key are still served. Returns the
+ * current fingerprint.
  */
 const makeRenewClusterKey = Effect.gen(function* () {
   const applied = yield* AppliedState

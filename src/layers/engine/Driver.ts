@@ -46,7 +46,7 @@ export interface Parts extends Omit<WriterParts, "leadership">, MembersParts {
     NodeSettings,
     "electionTicks" | "inboxCountMax" | "readTimeoutMillis" | "receivedBytesMax" | "tickMillis"
   >
-  /** Random, so that each opening uses different ids. */
+  /** Chosen at random, so that the node uses different proposal ids each time it starts. */
   readonly firstProposalId: ProposalId
   readonly firstReadId: bigint
 }
@@ -105,7 +105,7 @@ export class Driver {
     return { _tag: "Open", term: this.leadership.term }
   }
 
-  /** Handles one input. The caller is recorded last, so nothing is recorded if the core throws. */
+  /** Handles one input. Its callback is stored last, so no callback is left behind if the core throws. */
   accept(input: Input): void {
     switch (input._tag) {
       case "Tick":
@@ -220,7 +220,8 @@ export class Driver {
     const { appended, awaitingSealing } = this
     this.appended = []
     this.awaitingSealing = []
-    // Notify each proposer once. If its entry is durable, send an event. If not, reject the proposal.
+    // Notify each proposer only once. Proposers of durable entries get a `Stopped` event. All other proposers
+    // get a `NodeStopped` error.
     for (const { position } of appended) this.pending.forget(position)
     this.pending.stopped(reason)
     for (const { resume } of appended) resume(stopped)
@@ -360,7 +361,8 @@ export class Driver {
     }
     this.parts.barrier.enterTerm(term)
     if (endedTerm === undefined) return
-    // The node may have stepped down without a new term. Even so, the node never leads `endedTerm` again.
+    // Move the barrier past `endedTerm`. The node never leads that term again, even if it stepped down
+    // without seeing a higher term.
     this.parts.barrier.enterTerm(Position.nextTerm(endedTerm))
     this.pending.termLeft(endedTerm)
     const notLeader = Effect.fail(this.leadership.notLeader())

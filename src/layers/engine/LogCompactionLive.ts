@@ -49,7 +49,7 @@ const make = Effect.fnUntraced(function* ({ before = Effect.void, groupId }: Opt
     bytes: bytes()
   })
 
-  /** Reads both records synchronously, so that they come from the same commit. */
+  /** Reads the applied index and the cutover synchronously, so that both come from the same commit. */
   const dueCompaction = (
     requests: ReadonlyArray<CompactionRequest>
   ): Result.Result<Due | undefined, RecordCorrupted | SidecarInconsistent> =>

@@ -52,8 +52,8 @@ export class RaftEngineMembers {
   }
 
   /**
-   * Whether this node was a member and no longer is. A joining node does not count as removed, because its
-   * id is not yet assigned in the state that it has applied.
+   * Whether this node has been removed from the cluster. A joining node does not count as removed, because
+   * its applied state has not reached the entry that assigns its member id.
    */
   get isRemoved(): boolean {
     const { applier, opening } = this.parts
@@ -84,7 +84,10 @@ export class RaftEngineMembers {
     })
   }
 
-  /** Called when a snapshot or a new level changes the member rows. A new level can add pins to the rows. */
+  /**
+   * Called when a snapshot or a higher cluster level changes the member records. A higher level can add pins
+   * (hashes of the members' public keys) to the records.
+   */
   replaced(): void {
     this.hasChanged = true
   }
@@ -126,7 +129,7 @@ const peersOf = (members: Iterable<Member>, self: MemberId): ReadonlyArray<Peer>
     id === self || address === undefined ? [] : [{ id, nodeName, incarnation, address, pin }]
   )
 
-/** Turns the first event of a membership change into its caller's answer. */
+/** Converts the outcome of a proposed membership change into the caller's answer. */
 export function changeAnswer(
   index: LogIndex,
   event: ProposalEvent

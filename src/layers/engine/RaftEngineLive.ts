@@ -331,7 +331,10 @@ const makeDriver = Effect.fnUntraced(function* (raft: Raft) {
   return { driver, replay: new Replay({ raft, driver, applier }) }
 })
 
-/** Gives the guard the markers above the applied index (SPEC §10). Reads the log in bounded pieces. */
+/**
+ * Passes the unapplied log entries to the `AppendGuard`, so that it finds any cutover markers (SPEC §10).
+ * Reads the log in batches of limited size.
+ */
 const findMarkers = Effect.fnUntraced(function* (
   driver: Driver,
   reader: RaftLogStore["Service"]["reader"],

@@ -34,7 +34,7 @@ export class RaftEngineReceived {
   step(message: Message): void {
     this.room.taken(message)
     const { raft, telemetry } = this.parts
-    // A real snapshot arrives with its content, as `SnapshotArrived`.
+    // An `InstallSnapshot` message is invalid here. A real snapshot arrives as a `SnapshotArrived` input.
     const isBare = message._tag === "InstallSnapshot"
     const problem = isBare ? "bareSnapshot" : raft.problemOf(message)
     if (problem === undefined) {

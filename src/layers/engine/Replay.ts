@@ -46,7 +46,7 @@ export class Replay {
     if (applier.position.index < commit) return false
     const mayLead = driver.writer.renounced === undefined
     if (!Membership.isAlone(membership, id) || !mayLead) return true
-    // A sole voter that had many entries to apply has not campaigned yet.
+    // A sole voter might not have campaigned yet, if it had many entries to apply at start-up.
     driver.members.campaignIfAlone()
     return driver.leadership.isReady
   }

@@ -3,7 +3,7 @@
  * its entries, it also sends the entries to the followers and applies earlier committed entries.
  *
  * A message or an answer that depends on a write is sent only after that write. No step runs after a failure.
- * If the log holds a membership change, the stored commit index covers the previous membership change.
+ * If the log holds a membership change, the stored commit index is at or past the previous such change.
  * Proof: `test/layers/engine/RaftEngine.test.ts`, `test/simulation/`.
  */
 import * as Clock from "effect/Clock"
@@ -88,7 +88,8 @@ export const makeRound = Effect.fnUntraced(function* (machinery: Machinery) {
     const logWrite = { entries: ready.entries, hardState }
     if (ready.snapshot !== undefined) yield* install(ready.snapshot, hardState)
     const { durable, rest } = split(ready)
-    // Appends can be sent early, because the leader counts its own copy only once written (thesis §10.2.1).
+    // Appends can be sent before the local write, because the leader counts itself towards the quorum only
+    // after that write (Raft thesis §10.2.1).
     const early =
       ready.mustSync && hardState.term === termBefore ? ready.messages.filter(isAppend) : []
     if (early.length > 0) transport.send(early)
@@ -128,7 +129,7 @@ function split({ committedEntries, entries }: Ready) {
   return { durable: committedEntries.slice(0, at), rest: committedEntries.slice(at) }
 }
 
-/** Yields first so that the write starts. Applying then overlaps with the wait for the disk. */
+/** Runs both effects concurrently. `writing` starts first, so `applying` overlaps the wait for the disk. */
 const together = <E, F>(writing: Effect.Effect<void, E>, applying: Effect.Effect<void, F>) =>
   Effect.all([writing, Effect.andThen(Effect.yieldNow, applying)], {
     concurrency: "unbounded",

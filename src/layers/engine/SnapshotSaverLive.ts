@@ -61,7 +61,7 @@ const saveDurable = Effect.gen(function* () {
   )
 })
 
-/** Returns the proofs and the signature for a file. A plaintext file gets neither. */
+/** Returns the HMAC proofs and the signature that authenticate a snapshot file. A plaintext file has none. */
 const originOf = Effect.fnUntraced(function* (head: SnapshotFile.Head) {
   if (head.slot === undefined) return SnapshotProof.unknown
   const { proveFile } = yield* Keystore

@@ -18,13 +18,13 @@ import { StateStore } from "../../services/storage/StateStore.ts"
 
 export interface SnapshotSource {
   readonly of: SnapshotOf
-  /** What the `InstallSnapshot` message must announce. The core may know only an older snapshot. */
+  /** The metadata to send in `InstallSnapshot`. The Raft core's own metadata may be older. */
   readonly snapshot: Snapshot
   /** The revision of the state machine in this snapshot. */
   readonly revision: Revision
   /** The cluster's level in this snapshot. A reader must support that level. */
   readonly level: number
-  /** The keys in this snapshot. */
+  /** The encryption state in this snapshot, including the wrapped data keys. */
   readonly sidecar: SidecarState
   /** The header, then the chunks, each built on demand. Every run of the stream starts from the header. */
   readonly bytes: Stream.Stream<Uint8Array>
@@ -51,7 +51,7 @@ export const open = (
     return { of, snapshot, revision, level: members.level, sidecar, bytes }
   })
 
-/** Runs one Effect per chunk. */
+/** Converts the chunks to a stream that builds each chunk on demand, in its own Effect. */
 const streamOf = (chunks: SnapshotChunks): Stream.Stream<Uint8Array> =>
   Stream.unfold(chunks, () =>
     Effect.sync(() => {

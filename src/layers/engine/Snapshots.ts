@@ -74,8 +74,9 @@ type Ask = <A, E>(
 ) => Effect.Effect<A, E | TooManyProposals>
 
 /**
- * Receives a snapshot from the leader, and passes the snapshot to the loop. The wait for the loop continues
- * even if the connection closes, because closing the scope would delete the state before it is installed.
+ * Receives a snapshot from the leader, and passes it to the engine's loop. The receiver keeps waiting for the
+ * loop even if the connection closes, because closing the scope would delete the staged snapshot before it is
+ * installed.
  */
 export const makeReceive = Effect.fnUntraced(function* (driver: Driver, ask: Ask) {
   const { clusterId, groupId } = yield* Opening
@@ -106,7 +107,10 @@ export const makeReceive = Effect.fnUntraced(function* (driver: Driver, ask: Ask
   return receive
 })
 
-/** Installs a snapshot that the core accepted: first the keys, then the log and the state, then the rest. */
+/**
+ * Installs a snapshot that the core accepted. Unwraps the snapshot's data keys, then replaces the stored log
+ * and state, and finally updates the state in memory.
+ */
 export const makeInstall = Effect.fnUntraced(function* (driver: Driver) {
   const applier = yield* Applier
   const keystore = yield* Keystore
@@ -122,7 +126,8 @@ export const makeInstall = Effect.fnUntraced(function* (driver: Driver) {
       keys.length === 0 ? Effect.void : keystore.unwrap(keys),
       ({ message: reason }) => new EncryptionApplyFailed({ groupId, index, term, reason })
     )
-    // Raise the format first, so that a release without support for this level cannot open the directory.
+    // Raise the log's format version first, so that a release that does not support the snapshot's cluster
+    // level cannot open the directory.
     const { level } = received.state.members
     if (level > log.format()) yield* log.raiseFormat(level)
     yield* SnapshotInstall.install(received, hardState).pipe(

@@ -1,8 +1,9 @@
 /**
- * Registers this opening as a writer of the active raft DEK, and seals the bodies of entries (SPEC §6, §10).
+ * Registers this node as a writer of the active raft DEK, and seals the bodies of entries (SPEC §6, §10).
  *
- * No body is sealed before the registration of this opening is applied. A node that can never seal must not
- * lead. Proof: `test/layers/engine/RaftEngine.test.ts`.
+ * A registration is valid for one `Opening`, which lasts from opening the data directory to closing it. No
+ * body is sealed before the current registration is applied. A node that can never seal must not lead. Proof:
+ * `test/layers/engine/RaftEngine.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as RaftEnvelope from "../../domain/encryption/RaftEnvelope.ts"
@@ -63,7 +64,7 @@ export class Writer {
     return this.refusedFor ?? (this.judged.isExhausted ? "LocalEpochExhausted" : undefined)
   }
 
-  /** Whether this opening is registered to seal entries with the active raft DEK. */
+  /** Whether this node has registered, since it started, to seal entries with the active raft DEK. */
   get isRegistered(): boolean {
     return this.registeredEpoch() !== undefined
   }
@@ -86,7 +87,10 @@ export class Writer {
     return this.worn.isWorn
   }
 
-  /** Appends this opening's registration (SPEC §6). The entry is plaintext and bypasses the barrier. */
+  /**
+   * Appends this node's writer registration (SPEC §6). The entry is plaintext and bypasses the quiescence
+   * barrier.
+   */
   register(keyId: KeyId, epoch: LocalEpoch): void {
     const { incarnation, nodeName, openingId } = this.parts.opening
     const data = Registration.encode({ keyId, nodeName, incarnation, epoch, openingId })
@@ -127,8 +131,9 @@ export class Writer {
   }
 
   /**
-   * Handles an applied registration of this opening, from any term. A refusal means that the disk is an old
-   * copy or a clone, or that no writer id is left. The node then stays a follower until it closes.
+   * Handles an applied writer registration, from any term, if this node has proposed it since starting. A
+   * refused registration means that the disk is an old copy or a clone, or that no writer id is left. After a
+   * refusal, the node stays a follower until it closes.
    */
   registrationApplied({ data, term }: Entry, outcome: RegistrationOutcome): void {
     const { leadership, opening } = this.parts
@@ -165,7 +170,7 @@ export class Writer {
     return data
   }
 
-  /** Returns this opening's epoch under the active raft DEK, once its registration is applied. */
+  /** Returns this node's current epoch for the active raft DEK, if the epoch's registration is applied. */
   private registeredEpoch(): LocalEpoch | undefined {
     const { applier, opening } = this.parts
     const keyId = applier.sidecar.active.raft
@@ -179,7 +184,7 @@ export class Writer {
   }
 }
 
-/** Turns the first event of a registration into its caller's answer. The caller can safely retry. */
+/** Converts the outcome of a proposed registration into the caller's answer. A retry is always safe. */
 export function registrationAnswer(
   event: ProposalEvent
 ): Effect.Effect<RegistrationOutcome, RegisterWriterFailure> {

@@ -29,7 +29,7 @@ const unansweredOf = (failure: Failure): Unanswered => {
   if (reason === "NotLeader") {
     return { reason: "OtherNode", message: "another node answers at its address" }
   }
-  // Earlier releases cannot decode a more specific reason.
+  // Report `TooManyProposals` as `RequestDied`, because earlier releases cannot decode a new reason.
   if (reason === "TooManyProposals") return { reason: "RequestDied", message }
   if (failure instanceof RequestDied && RpcConnection.isUnknownRequest(failure)) {
     return {

@@ -1,7 +1,7 @@
 /**
- * Provides `ClusterAdmin` on any member. Changes are forwarded to the leader, and wait out an election
- * (SPEC §9, §13). The list of members comes from this node. Proof: `test/layers/front/Forwarding.test.ts`,
- * `test/layers/administration/ClusterAdmin.test.ts`.
+ * Provides `ClusterAdmin` on any member. Changes are forwarded to the leader. During an election, they wait
+ * until there is a leader (SPEC §9, §13). The list of members comes from this node. Proof:
+ * `test/layers/front/Forwarding.test.ts`, `test/layers/administration/ClusterAdmin.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"

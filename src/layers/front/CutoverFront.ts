@@ -1,8 +1,8 @@
 /**
- * Provides `Cutover` on any member. The leader runs the whole cutover, and a call waits out an election.
- * While a cutover runs, a second cutover is rejected at once (SPEC §9, §12, §13).
+ * Provides `Cutover` on any member. The leader runs the whole cutover. During an election, a call waits until
+ * there is a leader. While a cutover runs, a second cutover is rejected at once (SPEC §9, §12, §13).
  *
- * If the caller disconnects, the leader continues the cutover under the release rule of SPEC §12. If the
+ * If the caller disconnects, the leader continues the cutover as SPEC §12 ("Release rule") describes. If the
  * leader is lost, the call fails with `CutoverOutcomeUnknown`, because the cutover marker may already be in
  * the logs of other members. Proof: `test/layers/front/Forwarding.test.ts`, `CutoverCluster.test.ts`.
  */

@@ -1,6 +1,6 @@
 /**
- * Provides `EncryptionAdmin` on any member. Changes are forwarded to the leader, and wait out an election
- * (SPEC §9, §13). The status comes from this node.
+ * Provides `EncryptionAdmin` on any member. Changes are forwarded to the leader. During an election, they
+ * wait until there is a leader (SPEC §9, §13). The status comes from this node.
  *
  * An idempotent change is retried until its outcome is known. A retry never rotates a second DEK. Proof:
  * `test/layers/front/Forwarding.test.ts`, `test/layers/front/ForwardingLeftOpen.test.ts`.

@@ -2,8 +2,8 @@
  * Adds invited nodes to the cluster. It sends the leader the same request as `sealog member add` (SPEC §15).
  *
  * If the request fails, the invited node introduces itself again, which starts a new attempt. A node that
- * dies while joining does not block other nodes. A node is not added if the caller that invited it has lost
- * the permission to add members. Proof: `test/e2e/Invited.test.ts`, `test/e2e/Access.test.ts`.
+ * dies while joining does not block other nodes. An invitation stops working if its issuer loses the
+ * permission to add members. Proof: `test/e2e/Invited.test.ts`, `test/e2e/Access.test.ts`.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"

@@ -59,7 +59,7 @@ const make = Effect.gen(function* () {
 
 type WriteAll = Together["writeAll"]
 
-/** Tries the writes once on this node, and forwards those that need the leader in one frame. */
+/** Tries each write once on this node. Writes that need the leader are forwarded together in one message. */
 const makeWriteAll =
   (writeHere: WriteAll, orAtLeader: Effect.Success<ReturnType<typeof Forwarding.make>>): WriteAll =>
   (writes, judge) =>
@@ -78,7 +78,8 @@ const makeWriteAll =
       return Effect.andThen(
         fill(allowed, writeHere),
         Effect.suspend(() => {
-          // Include `NotLeader` errors that name no leader, so that a removed member can add its explanation.
+          // Include `NotLeader` errors that name no leader. If this node was removed, `orAtLeader` replaces
+          // them with an error that says so.
           const elsewhere = placesOf((answer) => answer instanceof NotLeader)
           const refusals = elsewhere.map((place) => answers[place])
           const refusal = refusals.find(Forwarding.isElsewhere) ?? refusals[0]

@@ -1,9 +1,9 @@
 /**
  * Translates the outcome of a forwarded request for the original caller.
  *
- * If the leader rejects the request, the rejection passes through unchanged. If the connection or the leader
- * itself fails, the error becomes `LeaderLost` or `NotLeader`, because the caller did not send its request to
- * the leader's node. Proof: `test/contracts/MemberConnection.ts`,
+ * If the leader rejects the request, the rejection passes through unchanged. A failure of the connection or
+ * of the leader's node becomes `LeaderLost` or `NotLeader`. The original error would mislead the caller,
+ * which is connected only to this node. Proof: `test/contracts/MemberConnection.ts`,
  * `test/layers/front/FramesForwarded.test.ts`.
  */
 import * as Effect from "effect/Effect"
@@ -43,7 +43,7 @@ export const ask = <A, E>(
 
 type Rejection<E> = Exclude<E, RpcClientError | AccessDenied>
 
-/** Translates the answer to one call of a frame, as {@link ask} does for a whole request. */
+/** Translates the answer to one call in a batch (`KvFrame`), as {@link ask} does for a whole request. */
 export const ofCall = (leader: MemberId, answer: KvFrame.Answer): KvFrame.Answer =>
   isForwardingFailure(answer) ? translate(leader, answer) : answer
 

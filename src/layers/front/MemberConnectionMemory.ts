@@ -122,6 +122,6 @@ export const served = ({
       LeaseHandlers.layer,
       RpcJudged.layer
     ]),
-    // Provided below the handlers, which capture these services when they are built.
+    // The handlers capture these services when they are built, so provide the services to the handlers.
     Layer.provide([RpcDrain.layer, ClientShares.layer, Layer.succeed(ConnectionKind, "member")])
   )

@@ -33,7 +33,7 @@ interface Failure {
   readonly _tag: string
 }
 
-/** The answer to a call in a frame is either bytes or an error. */
+/** The answer to one call in a batch (`KvFrame`) is either bytes or an error. */
 const isFailure = (answer: unknown): answer is Failure => answer instanceof Error
 
 const pauseMillisMax = 50
@@ -115,7 +115,7 @@ export const make = Effect.gen(function* () {
     isTemporary(error, "cutover", "election") && !isOpen(error)
 
   return {
-    /** Waits out an election or a cutover. Reads and writes use this. */
+    /** Retries while an election or a cutover is in progress. Reads and writes use this policy. */
     duringCutover: retryWhile(passesWithCutover),
     eachDuringCutover: retryEachWhile((answer) => isFailure(answer) && passesWithCutover(answer)),
     /** Also retries a request whose outcome is unknown. Only for idempotent requests. */
@@ -125,7 +125,7 @@ export const make = Effect.gen(function* () {
     ),
     /** Like `untilKnown`, but fails at once while a cutover is in flight. */
     acrossLeaders: retryWhile((error) => isTemporary(error, "election")),
-    /** Waits out an election only. */
+    /** Retries only while an election is in progress. */
     duringElection: retryWhile((error) => isTemporary(error, "election") && !isOpen(error))
   }
 })

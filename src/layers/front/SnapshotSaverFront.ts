@@ -1,4 +1,7 @@
-/** Waits out an election before it starts a snapshot file (SPEC §9). Proof: `test/e2e/Snapshot.test.ts`. */
+/**
+ * Provides `SnapshotSaver` on any member. During an election, a save waits until there is a leader (SPEC §9).
+ * Proof: `test/e2e/Snapshot.test.ts`.
+ */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier.ts"

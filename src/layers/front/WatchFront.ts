@@ -1,7 +1,7 @@
 /**
- * Provides `Watch` on any member. Before a watch starts, this layer waits out an election and asks the leader
- * to keep the history of changes. The layer renews that request for as long as this node has watchers
- * (SPEC §9, §22).
+ * Provides `Watch` on any member. Before a watch starts, this layer asks the leader to keep the history of
+ * changes. If there is no leader, it waits until one is elected. The layer renews the request for as long as
+ * this node has watchers (SPEC §9, §22).
  *
  * Proof: `test/contracts/Watch.ts`, `test/e2e/Watch.test.ts`.
  */

@@ -79,8 +79,8 @@ const spaceOf = Effect.fnUntraced(function* (
 })
 
 /**
- * Returns the members that need a scrub. The list is empty before the cutover, and while a member blocks the
- * scrub.
+ * Returns the members that need a scrub. Returns an empty list if no scrub can be planned, as happens before
+ * the cutover or while a member blocks the scrub.
  */
 const unscrubbedOf = ({ scrubPlan }: Options["client"]) =>
   inTime(scrubPlan(false)).pipe(

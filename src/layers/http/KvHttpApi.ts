@@ -59,8 +59,8 @@ export type Failure = InstanceType<(typeof failures)[number]>
 export class CallerToken extends Context.Service<CallerToken, Token>()("sealog/http/CallerToken") {}
 
 /**
- * Authenticates the caller by its token. A token is either read-write or read-only, and is limited to a share
- * of the concurrent requests. A watch also accepts a ticket, because `EventSource` cannot send a token.
+ * Authenticates the caller by its token. A token is either read-write or read-only, and has its own limit on
+ * concurrent requests. A watch also accepts a ticket, because `EventSource` cannot send a token.
  */
 export class Caller extends HttpApiMiddleware.Service<Caller, { provides: CallerToken }>()(
   "sealog/http/Caller",

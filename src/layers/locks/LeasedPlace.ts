@@ -61,9 +61,9 @@ export const make = Effect.gen(function* () {
 
   return {
     /**
-     * Renews the lease and waits for the lock, for at most half the TTL. So if the call succeeds, the lock
-     * was held with at least half the TTL remaining. After `LockHeld`, the caller keeps its place in line
-     * while the lease lives. If `value` is omitted, the place keeps its current value.
+     * Renews the lease and waits for the lock, for at most half the TTL. On success, the lease therefore had
+     * at least half its TTL left when the lock was acquired. After a `LockHeld` error, the caller keeps its
+     * place in line until the lease ends. If `value` is omitted, the place keeps its current value.
      */
     take: Effect.fnUntraced(function* (place: Place, value?: Uint8Array) {
       const { ttlMillis } = yield* leases.keepAlive(place.leaseId)

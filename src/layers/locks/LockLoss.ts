@@ -33,7 +33,7 @@ export const report = Effect.fnUntraced(function* (
     isNotified ||= taker.pollUnsafe() === undefined
     taker.interruptUnsafe(undefined, Context.make(Reason, reason))
   })
-  // Subscribe to `lost` before the holder can, so that the loss is logged before the scope closes.
+  // Subscribe to `lost` before the lock's holder does, so that the loss is logged before the scope closes.
   yield* Effect.forkScoped(Effect.andThen(lost, Effect.uninterruptible(notify)), {
     startImmediately: true
   })

@@ -68,7 +68,10 @@ export const make = Effect.fnUntraced(function* (
     })
   )
 
-  /** Waits to reach the front, and stays there until the scope closes. Once in line, survives outages. */
+  /**
+   * Waits until the caller is first in line, and holds that place until the scope closes. After the caller
+   * has joined the line, a cluster outage does not make the wait fail.
+   */
   const front = (
     name: string,
     value: Uint8Array,
@@ -145,7 +148,7 @@ const makePlaces = Effect.fnUntraced(function* (drawId: () => LeaseId) {
   const addDoubtful = yield* makeDoubtfulPlaces((lease) =>
     [...localPlaces.values()].some((place) => place.lease === lease)
   )
-  /** Ids are reused, because a range read has to skip over every recently deleted key. */
+  /** Key ids to reuse. New ids would leave many deleted keys behind, which range reads must skip. */
   const freeIds: Array<string> = []
 
   const enter = Effect.fnUntraced(function* (name: string, value: Uint8Array, lease: Lease) {
@@ -205,7 +208,7 @@ const makePlaces = Effect.fnUntraced(function* (drawId: () => LeaseId) {
         Effect.andThen(Effect.sync(() => freeIds.push(id))),
         Effect.catch(() => Effect.ignore(retryDelete)),
         Effect.ensuring(Effect.sync(() => localPlaces.delete(fencing))),
-        // Start in the next turn, so that the delete can share a log entry with the caller's next write.
+        // Fork the delete, so that it starts later and can share a log entry with the caller's next write.
         Effect.forkIn(scope)
       )
     })
@@ -213,7 +216,7 @@ const makePlaces = Effect.fnUntraced(function* (drawId: () => LeaseId) {
   return { enter, moveUp, leave }
 })
 
-/** If more puts than this have an unknown outcome, the lease is given up even while it is in use. */
+/** The maximum number of puts with an unknown outcome. Beyond it, even a lease in use is given up. */
 const doubtfulPlacesMax = 64
 const pollMillis = 1_000
 
@@ -256,7 +259,7 @@ const makeAhead = Effect.fnUntraced(function* (localPlaces: ReadonlyMap<Revision
   /** Returns the places ahead of this place. The list may be stale, but no place can be missing from it. */
   const of = Effect.fnUntraced(function* (name: string, { fencing }: Place) {
     const localLine = yield* readLocalLine(name)
-    // The stale read may predate the place's own put.
+    // The local read is stale, so it might not include this place's own key yet.
     const isRecentEnough = localLine.revision >= fencing
     const { entries, revision } = isRecentEnough ? localLine : yield* lineOf(store, name, false)
     const isBefore = ({ createRevision }: KeyedValue) => {
@@ -284,7 +287,7 @@ const makeAhead = Effect.fnUntraced(function* (localPlaces: ReadonlyMap<Revision
 type Line = Effect.Success<ReturnType<typeof lineOf>>
 type LineFailure = Effect.Error<ReturnType<typeof lineOf>>
 
-/** Reads the line from the node's local state. Calls in the same turn share one read. */
+/** Reads the line from the node's local state. Calls made before the read starts share that read. */
 const makeReadLocalLine = Effect.gen(function* () {
   const store = yield* KvStore
   const scope = yield* Effect.scope
@@ -306,7 +309,7 @@ const makeReadLocalLine = Effect.gen(function* () {
     })
 })
 
-/** Returns the places in line, front first. Every place that joined by `revision` and remains is listed. */
+/** Returns the places in line, front first. The list is complete as of the returned `revision`. */
 export const lineOf = Effect.fnUntraced(function* (
   store: KvStore["Service"],
   name: string,

@@ -179,8 +179,8 @@ const openMember = <A, E, R>(options: Options, assembly: Assembly<A, E, R>) =>
   ).pipe(Node.isolatedAs(options))
 
 /**
- * Returns a default client address for a member with a loopback peer address. Such members might have no
- * keys, and members without keys forward requests to each other's client addresses.
+ * Returns a default client address for a member with a loopback peer address. Such a member might have no key
+ * for peer authentication. Members without that key forward requests to each other's client addresses.
  */
 const defaultListenOf = (peerAddress: PeerAddressLive.Options) => {
   const address = peerAddress.given ?? peerAddress.listed

@@ -55,7 +55,7 @@ export class MemoryCluster {
   private readonly members = new MemoryMembers()
   private readonly disks = new Map<string, MemoryDisk>()
   private readonly identities = new Map<string, NodeIdentity["Service"]>()
-  /** The latest introduction of each node, by name. */
+  /** The details that each node last sent when it asked to found or join the cluster, by node name. */
   private readonly introduced = new Map<string, Newcomer>()
   private readonly ids = new Map<string, MemberId>()
   private readonly doors = new Set<Introductions["Service"]>()
@@ -157,7 +157,9 @@ export class MemoryCluster {
     })
   }
 
-  /** Founds the cluster when the last founder has arrived. The first founder writes the first entries. */
+  /**
+   * Creates the cluster once all founding nodes have started. The first founder writes the initial entries.
+   */
   private foundCluster({ nodeName }: Newcomer, csprng: Csprng["Service"]): Effect.Effect<Admitted> {
     const all = this.founders.flatMap((name) => this.introduced.get(name) ?? [])
     if (all.length === this.founders.length) {

@@ -286,7 +286,8 @@ const member = <E>(options: MemberOptions<E>) =>
         ...options,
         log: ownLog,
         peers: peers(options),
-        // A joining node proves its keys with the node's own keystore, so the KEK is loaded only once.
+        // A joining node uses its regular keystore to prove that it has the keys, so the KEK is loaded only
+        // once.
         opening: openingOf(options).pipe(Layer.provide(options.admission))
       })
     ),

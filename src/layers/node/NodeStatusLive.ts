@@ -106,9 +106,9 @@ const makeUnready = Effect.gen(function* () {
       .connections()
       .flatMap(({ refusal }) => (refusal?.memberId === memberId ? [refusal] : []))
   /**
-   * A node that was offline when it was removed has not applied its removal. It learns of the removal when a
-   * peer rejects it with `notAMember`. That rejection is reliable, because a peer never sends it to a node
-   * that joined after the peer's latest configuration.
+   * A node that was offline during its removal has not applied that entry. The node learns of the removal
+   * when a peer rejects it with `notAMember`. The rejection is reliable, because a peer never sends
+   * `notAMember` to a node that joined after the peer's latest configuration.
    */
   const wasRemoved = () =>
     engine.isRemoved() || refusals().some(({ reason }) => reason === "notAMember")

@@ -104,7 +104,7 @@ const handOverAtEnd = Effect.gen(function* () {
   const { report } = yield* Telemetry
   const context = yield* Effect.context<RaftEngine>()
   yield* Effect.addFinalizer((exit) => {
-    // A halt has been reported already.
+    // Skip the hand-over after a failure. The node has halted, and the halt is already logged.
     const isOrderlyStop = exit._tag === "Success" || Cause.hasInterruptsOnly(exit.cause)
     if (!isOrderlyStop) return Effect.void
     report({ _tag: "Draining" })

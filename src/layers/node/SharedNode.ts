@@ -97,7 +97,7 @@ const foundation = ({ sealing, ...options }: Options) => {
   )
 }
 
-/** Builds `node` under the name that the log was created with, on whichever machine the log is opened. */
+/** Builds `node` with the node name that the log was created with. The name is the same on every machine. */
 const openNode = <A, E, R>(
   options: Options,
   node: (nodeName: NodeName) => Layer.Layer<A, E, R | NodeIdentity | Transport | Admission>

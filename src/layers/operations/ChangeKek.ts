@@ -95,7 +95,7 @@ const change = Effect.fnUntraced(function* (
   return result
 })
 
-/** Removes slots. The cluster replaces both data keys, so the removed KEKs open nothing sealed later. */
+/** Removes slots. The cluster replaces both data keys, so the removed KEKs cannot decrypt later data. */
 export const removeSlots = Effect.fnUntraced(function* (
   client: Client,
   names: ReadonlyArray<string>,
@@ -163,6 +163,9 @@ export const waitsFor = (
     .filter(({ status }) => status === undefined || !isPast(status, index))
     .map(({ nodeName }) => nodeName)
 
-/** Compares the index too, because a lagging member reports `isPast` for an earlier change. */
+/**
+ * Whether the member has completed the KEK change at `index`. `kek.isPast` alone is not enough, because a
+ * lagging member reports that flag for an earlier change.
+ */
 export const isPast = ({ kek }: EncryptionStatus, index: number): boolean =>
   kek !== undefined && kek.index >= index && kek.isPast

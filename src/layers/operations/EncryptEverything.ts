@@ -115,7 +115,10 @@ const rehearse = (client: Client) =>
 const hasEnded = (rewrite: RewriteStatus | undefined): rewrite is RewriteStatus =>
   rewrite !== undefined && rewrite.endedIndex !== 0
 
-/** Skips the rewrite if one has already ended, because a later key rotation cannot bring back plaintext. */
+/**
+ * Runs the rewrite, unless a rewrite has already finished. One rewrite is enough, because a later key
+ * rotation cannot bring back plaintext.
+ */
 const rewriteOnce = Effect.fnUntraced(function* (
   client: Client,
   report: Procedure.Report<RewriteProgress>

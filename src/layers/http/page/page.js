@@ -303,7 +303,7 @@ const follow = async () => {
   const answer = await session.get("/state")
   if (answer.status === 403) return (await answer.text()).trim()
   const reader = answer.body?.pipeThrough(new TextDecoderStream()).getReader()
-  // A new stream repeats all samples and the latest run.
+  // Clear the page's data, because a new stream resends all samples and the latest encryption run.
   samples.splice(0)
   receive({ run: undefined })
   let text = ""
