@@ -26,7 +26,7 @@ const problems = {
   ...SecretFile.cures,
   unreadable: "it cannot be read",
   noCertificate: "it contains no PEM certificate, which begins with -----BEGIN CERTIFICATE-----",
-  noKey: "it contains no PEM private key that opens without a password",
+  noKey: "it contains no PEM private key, or the key is protected by a password",
   otherKey: "this private key does not match the certificate"
 }
 

@@ -150,7 +150,7 @@ export const kekOf = (key: Pkcs11Key): Effect.Effect<Uint8Array, Unusable> =>
 export const generate = (key: Pkcs11Key): Effect.Effect<void, Unusable> =>
   withSession(key, (tokenSession) => {
     if (findKeys(tokenSession, key.object).length > 0) {
-      return Result.fail(unusable("unreachable", `the token already has a key ${key.object}`))
+      return Result.fail(unusable("unreachable", `the token already has a key named ${key.object}`))
     }
     const { constants: is, library, session } = tokenSession
     const mechanism = { mechanism: is.CKM_GENERIC_SECRET_KEY_GEN!, parameter: null }

@@ -101,7 +101,7 @@ const storedOf = ({ createRevision, revision, value }: StoredValue) => ({
 
 const requireValue = ({ value, valueBase64 }: { value?: string; valueBase64?: Uint8Array }) =>
   (value === undefined) === (valueBase64 === undefined)
-    ? refuse("ValueNotGiven", "give exactly one of value and valueBase64")
+    ? refuse("ValueNotGiven", "the request must have either value or valueBase64, but not both")
     : Effect.succeed(DescribedBytes.bytesOf(value, valueBase64))
 
 const eventOf = ({ changes, revision }: ChangeSet) => ({

@@ -49,8 +49,9 @@ const whyFile: Record<FileHistory.Reason, string> = {
   holdsClear: "it still holds data that is not sealed",
   notWrittenAnew:
     "it has never been scrubbed, and the audit cannot check free pages; run `encryption scrub`",
-  lastClearUnknown: "no rewrite has recorded when the last plaintext value was removed",
-  writtenAnewTooEarly: "it was scrubbed while it still held plaintext"
+  lastClearUnknown:
+    "the audit cannot tell whether the file was scrubbed too early, because it cannot find a rewrite that recorded the removal of the last plaintext value",
+  writtenAnewTooEarly: "it was scrubbed too early, before all plaintext had been removed"
 }
 
 const whyRemain: Record<MemberAudit.Remain["kind"], string> = {
@@ -88,7 +89,9 @@ const memberReasonsOf = (members: ReadonlyArray<AuditedMember>): ReadonlyArray<s
   for (const { audit, nodeName, unanswered } of members) {
     const sentences =
       audit === undefined
-        ? [`not audited, because it did not answer: ${unanswered?.message ?? "no reason given"}`]
+        ? [
+            `not audited, because the member did not answer: ${unanswered?.message ?? "no reason given"}`
+          ]
         : MemberAudit.leftOf(audit).map((finding) => whyOf(finding, audit))
     for (const sentence of sentences) {
       names.set(sentence, (names.get(sentence) ?? new Set()).add(nodeName))
