@@ -19,7 +19,7 @@ type Table = LmdbEnvironment.TableDatabase
 export interface Tables {
   /** The record or its first piece, keyed by index. */
   readonly entries: Table
-  /** The remaining pieces, keyed by index and piece number. */
+  /** All pieces of a split record except the first, keyed by index and piece number. */
   readonly pieces: Table
 }
 
@@ -45,7 +45,10 @@ function pieceKey(index: number, number: number): Buffer {
   return pieceScratch
 }
 
-/** Returns the key at which an entry's pieces begin. Allocates a buffer, because ranges read keys lazily. */
+/**
+ * Returns the key at which an entry's pieces begin. The key needs its own buffer, because a range query reads
+ * its bounds lazily.
+ */
 const piecesFrom = (index: number): Buffer => indexInto(Buffer.alloc(indexBytes), index)
 
 function indexOf(key: Uint8Array): LogIndex {
@@ -54,7 +57,7 @@ function indexOf(key: Uint8Array): LogIndex {
   return (bytes.readUInt32BE(0) * 2 ** 32 + bytes.readUInt32BE(4)) as LogIndex
 }
 
-/** The bytes belong to the caller. */
+/** Reads the record of an entry. The caller owns the returned bytes. */
 export function read({ entries, pieces }: Tables, index: LogIndex): Uint8Array | undefined {
   const first = entries.get(entryKey(index))
   if (first?.length !== pieceBytes) return first

@@ -22,13 +22,13 @@ export interface LogChanges {
   readonly entries: ReadonlyArray<{ readonly index: LogIndex; readonly record: Buffer }>
   /** Whether the backend may store large entries in pieces, which earlier releases cannot read. */
   readonly mayCut: boolean
-  /** Applied last. */
+  /** The named records to write. They are written after `remove` and `entries` are applied. */
   readonly records: ReadonlyArray<{ readonly name: RecordName; readonly record: Buffer }>
 }
 
 /** A backend that stores bytes under keys. Reads are synchronous and see the last commit. */
 export interface LogTables {
-  /** The bytes belong to the caller. */
+  /** Reads the record of an entry. The caller owns the returned bytes. */
   readonly entry: (index: LogIndex) => Uint8Array | undefined
   /** Returns the first index, last index and number of the stored entries; `undefined` if there are none. */
   readonly extent: () =>
@@ -40,7 +40,7 @@ export interface LogTables {
         readonly bytes: number
       }
     | undefined
-  /** The bytes belong to the caller. */
+  /** Reads a named record. The caller owns the returned bytes. */
   readonly record: (name: RecordName) => Uint8Array | undefined
   /** Issues all changes synchronously, and returns when they are durable. */
   readonly commit: (changes: LogChanges) => Effect.Effect<void, unknown>

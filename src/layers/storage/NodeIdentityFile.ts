@@ -35,12 +35,12 @@ export interface Options {
 
 type Failure = DataDirectoryFailure | KekMismatch | KekUnavailable
 
-/** Mutable: the keys of one directory. */
+/** Holds the node's key pairs for one data directory. Mutable. */
 class Keys {
   /** The current and the previous key pair, newest first. */
   pairs: readonly [KeyPair, KeyPair?]
   sealed: SealedNodeKey.SealedNodeKey | undefined
-  /** The pin in this node's member row, as of the applied state. */
+  /** The pin (public key hash) that the applied member list holds for this node. */
   memberPin: Pin | undefined
 
   constructor(pairs: Keys["pairs"], sealed?: SealedNodeKey.SealedNodeKey) {
@@ -130,7 +130,7 @@ const make = Effect.fnUntraced(function* ({ directory }: Options) {
         if (sealed === undefined) return renew(clusterId, wrappedDek)
         const change = kekChange(sealed, wrappedDek)
         if (change._tag === "Removed") {
-          // Only two keys are kept, so renew only after the members have switched to the newest key.
+          // Only two keys are kept, so create another key only after the members have switched to the newest.
           return keys.memberPin === keys.pairs[0].pin ? renew(clusterId, wrappedDek) : Effect.void
         }
         if (change._tag === "None") return Effect.void
@@ -156,7 +156,7 @@ const isPlain = (content: Buffer): boolean =>
 
 type KeystoreOf = Keystore["Service"]
 
-/** Unwraps the file's key into the keystore, so that it can be wrapped for other KEKs. */
+/** Unwraps the key that seals the key file into the keystore, so that it can be wrapped for other KEKs. */
 const unwrapFileKey = (keystore: KeystoreOf, sealed: SealedNodeKey.SealedNodeKey) =>
   keystore.unwrap([{ ...sealed, createdIndex: 0 as LogIndex }])
 

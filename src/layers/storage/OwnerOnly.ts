@@ -23,7 +23,7 @@ const fileMode = 0o600
 const readByOthers = 0o044
 const traversedByOthers = 0o011
 
-/** A directory that the file system keeps in its root for its own use. */
+/** The directory that a file system keeps at its root for recovered files. */
 const lostAndFound = "lost+found"
 
 /** Throws file system errors, including when the directory already exists. */
@@ -32,7 +32,7 @@ export function makeDirectory(path: string): void {
   chmodSync(path, directoryMode)
 }
 
-/** Creates an empty owner-only file unless it exists. The mode stays when a library opens the file later. */
+/** Creates an empty owner-only file unless the file exists. A library that opens it later keeps that mode. */
 export function makeFile(path: string): void {
   if (existsSync(path)) return
   closeSync(openSync(path, "wx", fileMode))

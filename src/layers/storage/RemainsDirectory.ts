@@ -29,7 +29,10 @@ const ownNames = [
   "state"
 ]
 const environmentNames = ["data.mdb", "lock.mdb"]
-/** The directory in which fsck puts recovered files on a separate disk. Those files can contain anything. */
+/**
+ * The directory for files that fsck recovers, present if the data directory is on its own disk. Those files
+ * can contain anything.
+ */
 const lostAndFound = "lost+found"
 
 const kindOf = (folder: string, name: string): Remain["kind"] => {

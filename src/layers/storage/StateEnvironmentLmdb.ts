@@ -102,8 +102,8 @@ export class StateEnvironment {
   get reading(): Effect.Effect<StateReader, never, Scope.Scope> {
     const begin = Effect.sync(() => {
       const reading = { transaction: this.root.useReadTransaction() }
-      // lmdb-js shares a read transaction among all reads of one turn, and keeps its cursors for the next
-      // turn. Reset it, so that later reads do not use this transaction.
+      // lmdb-js shares one read transaction among all reads in a turn of the event loop, and keeps the
+      // cursors for the next turn. Reset the shared transaction, so that later reads do not use this one.
       this.root.resetReadTxn()
       this.readings.add(reading)
       return reading
@@ -209,7 +209,7 @@ const checkFormat = (
 /** Matches the directory name of a complete or unfinished generation. */
 const generationName = /^\d+(\.unfinished)?$/
 
-/** Returns whether the directory holds any state. If it does, a log must have existed too. */
+/** Returns whether the directory holds any state. A directory with state must once have had a log too. */
 export const isThere = (directory: string): boolean => {
   const path = join(directory, "state")
   return existsSync(path) && readdirSync(path).some((name) => /^\d+$/.test(name))

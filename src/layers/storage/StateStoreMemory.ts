@@ -164,7 +164,7 @@ const makeGenerations = (
       yield* Effect.addFinalizer(() =>
         Effect.sync(() => {
           const isInstalled = !staged.delete(staging)
-          // After a crash, a restarted node might already have reopened the disk.
+          // Remove nothing after a crash, because a restarted node might already have reopened the disk.
           if (!isInstalled && !writing.isOver) disk.removeState(generation)
         })
       )

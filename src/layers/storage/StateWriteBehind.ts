@@ -151,7 +151,7 @@ export class WriteBehind {
     })
   }
 
-  /** Issues all waiting changes in one turn, which makes them one LMDB transaction. */
+  /** Issues all waiting changes in one turn of the event loop, so that they form one LMDB transaction. */
   private write(): void {
     const changes = this.waiting
     this.isUrgent = false
@@ -181,7 +181,10 @@ export class WriteBehind {
     this.notifyListeners()
   }
 
-  /** The unwritten changes stay visible. The node stops, and replays them from the log at its next start. */
+  /**
+   * Handles a failed write. The unwritten changes stay visible. The node stops, and replays those changes
+   * from the log at its next start.
+   */
   private fail(cause: unknown): void {
     this.failure ??= new StateWriteFailure({ operation: "commit", cause })
     Deferred.doneUnsafe(this.broken, Exit.fail(this.failure))
@@ -221,7 +224,7 @@ export const readerOfTables = (
   }
 }
 
-/** lmdb-js copies keys and values out of the map. */
+/** Reads a range of rows. lmdb-js copies the keys and values out of its memory map. */
 function rangeOf(
   database: TableDatabase,
   range: KeyRange,

@@ -40,7 +40,7 @@ const unlabelled = <Value>(read: () => Value): ReadonlyArray<Series<Value>> => [
   { labels: {}, read }
 ]
 
-/** A family of one series. */
+/** Returns a counter that has a single series. */
 export const counter = (name: string, help: string, read: () => number): Family => ({
   ...{ name, help, type: "counter" },
   series: unlabelled(read)
@@ -105,8 +105,9 @@ const removeOnClose = (all: ReadonlyArray<Registered>) =>
   )
 
 /**
- * Keeps a registration alive only while a registry holds its hook. All logs in a database have the same
- * labels, so each new log replaces the series of the previous log. Replaced series must not stay in memory.
+ * Keeps a registration alive only while a metric registry holds the registration's `get` hook. All Raft logs
+ * in a database use the same labels, so each newly opened log replaces the series of the previous log.
+ * Replaced series must not stay in memory.
  */
 const byHook = new WeakMap<object, Metric.Registration>()
 

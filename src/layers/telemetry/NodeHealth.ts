@@ -18,7 +18,7 @@ export interface Verdict {
 const good: Verdict = { isGood: true, text: "ok" }
 const bad = (text: string): Verdict => ({ isGood: false, text: PrintableText.inLine(text) })
 
-/** Mutable: one per process of `sealog serve`. */
+/** The mutable health state of the node. Each `sealog serve` process has one instance. */
 export class NodeHealth {
   private waitsFor: string | undefined = undefined
   private node: NodeStatus["Service"] | undefined = undefined
@@ -30,7 +30,7 @@ export class NodeHealth {
     this.waitsFor = detail
   }
 
-  /** Every start-up guard has passed. */
+  /** Records that the node has passed all of its start-up checks. */
   opened(node: NodeStatus["Service"]): void {
     this.node = node
   }

@@ -308,7 +308,7 @@ const certificate = Effect.gen(function* () {
     )
   ] satisfies Families
 })
-/** All families of the node in this context. */
+/** Returns all metric families of the node in the current Effect context. */
 export const families = Effect.gen(function* () {
   const telemetry = yield* Telemetry
   const groups: ReadonlyArray<Families> = [

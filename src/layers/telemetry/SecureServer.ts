@@ -19,7 +19,7 @@ export interface Options {
 const handshakeMillisMax = 10_000
 
 export const make = ({ keys }: Options): Server => {
-  /** A temporary key. The cluster gets its own key only once the cluster has data keys. */
+  /** A temporary key, presented until the cluster has data keys from which to derive the cluster key. */
   const throwaway = NodeTls.shownOf(NodeKey.ofSeed(randomBytes(NodeKey.seedBytes)))
   let current = throwaway
   const server = createServer({

@@ -159,7 +159,7 @@ export const marked = <A, E>(
       [CallerHeader.name]: CallerHeader.encode(caller)
     })
   ).pipe(
-    // `Authorization` catches this defect and turns it back into a failure.
+    // `AccessDenied` becomes a defect here. `Authorization` catches it and turns it back into a failure.
     Effect.catch((failure) =>
       failure instanceof AccessDenied
         ? Effect.die(failure)

@@ -12,7 +12,7 @@ import * as KvFrame from "../../domain/api/KvFrame.ts"
 import * as KvResult from "../../domain/kv/Result.ts"
 import * as RpcConnection from "./Connection.ts"
 
-/** Connections to nodes that do not support frames. A new connection tries frames again. */
+/** Connections to nodes that do not support frames (batched calls). A new connection tries frames again. */
 const withoutFrames = new WeakSet<RpcConnection.Rpc>()
 
 const isUnknown = (defect: unknown): boolean =>
@@ -37,7 +37,7 @@ const framedOr = <E>(
         )
   )
 
-/** Converts the outcome of a call that was sent on its own into the form that it has in a frame. */
+/** Converts the outcome of a single call into the form that answers have in a frame (a batch of calls). */
 const toFrameAnswer = <A, E>(
   call: Effect.Effect<A, E>,
   resultOf: (answer: A) => KvResult.KvResult

@@ -24,18 +24,24 @@ export interface Granted {
 }
 
 export interface Revoked {
-  /** No client had that name. */
+  /** True if no client had that name, so there was nothing to revoke. */
   readonly wasAlready: boolean
   /** Clients that still have access. */
   readonly clientCount: number
-  /** If true, local users are rejected even when no client is left. If false, they then have full access. */
+  /**
+   * If true, local users are rejected even when no client has access. If false, local users have full access
+   * once the last client is removed.
+   */
   readonly isClosed?: boolean
-  /** The number of leases that the removed client had. They expire within a minute, deleting their keys. */
+  /**
+   * The number of leases that the removed client had. The leases expire within a minute, which deletes their
+   * keys.
+   */
   readonly leaseCount?: number
   readonly leasedKeyCount?: number
 }
 
-/** A client has used the cluster key that is derived from this DEK. */
+/** Records that the client with this `pin` has used the cluster key derived from the DEK `keyId`. */
 export interface KeyUse {
   readonly pin: Pin
   readonly keyId: KeyId
@@ -75,7 +81,7 @@ export class AccessAdmin extends Context.Service<
     >
     /** Returns the fingerprint of the current cluster key, or `undefined` before there are data keys. */
     readonly fingerprint: () => Pin | undefined
-    /** Returns which cluster key the client's access file names, as far as this node knows. */
+    /** Returns whether the client's access file names the current cluster key, as far as this node knows. */
     readonly fileOf: (grant: Grant) => FileState
     /**
      * Notes that a client has connected to this node. `hostName` is its SNI name, or empty if it sent no
@@ -83,16 +89,19 @@ export class AccessAdmin extends Context.Service<
      */
     readonly saw: (pin: Pin, hostName: string) => void
     /**
-     * Returns the key uses noted by {@link saw} that are not yet replicated, at most one per client and key.
+     * Returns the `KeyUse` records that {@link saw} has noted but that are not replicated yet. There is at
+     * most one record for each client and cluster key.
      */
     readonly unrecorded: () => ReadonlyArray<KeyUse>
-    /** Removes the key use from {@link unrecorded}, even if this node has not applied its log entry yet. */
+    /**
+     * Removes `use` from {@link unrecorded}, even if this node has not yet applied the entry that records it.
+     */
     readonly recorded: (use: KeyUse) => void
-    /** Writes the key use to the log, unless the state has already recorded it. */
+    /** Writes to the log that a client has used a cluster key, unless the state already records that. */
     readonly record: (use: KeyUse) => Effect.Effect<void, LeaderLost | ProposeFailure>
     /** Revokes a client's access. This takes effect at once, also on open connections. */
     readonly remove: (name: string) => Effect.Effect<Revoked, LeaderLost | ProposeFailure>
-    /** Allows local users again. Fails while any client has access. */
+    /** Lets local users access the cluster again. Fails while any client still has a grant. */
     readonly open: Effect.Effect<
       { readonly wasAlready: boolean },
       AccessRefused | LeaderLost | ProposeFailure

@@ -13,13 +13,15 @@ import type * as Effect from "effect/Effect"
 import type { CutoverInFlight } from "../../domain/encryption/Errors.ts"
 import type { MembershipChangeInProgress } from "../../domain/members/Errors.ts"
 
-/** The kind of operation that holds the turn. */
+/**
+ * The kind of operation that holds the administration turn (the leader's lock for administrative changes).
+ */
 export type TurnHolder = "cutover" | "encryption" | "membership"
 
 export interface Turn {
-  /** Releases the caller's hold on the turn. Calling it again does nothing. */
+  /** Releases the caller's hold on the lock. A second call does nothing. */
   readonly end: () => void
-  /** Extends the turn until the returned function is called. Use it while an entry is in flight. */
+  /** Keeps the lock held until the returned function is called. Use this while an entry is in flight. */
   readonly keep: () => () => void
 }
 
@@ -27,10 +29,10 @@ export class AdministrationTurn extends Context.Service<
   AdministrationTurn,
   {
     /**
-     * Takes the turn. Use this as the acquire step of a resource. If the turn is held, waits interruptibly
-     * for up to the proposal time-out. After a time-out, fails with `MembershipChangeInProgress` if a
-     * membership change holds the turn, and with `CutoverInFlight` in other cases. A cutover fails
-     * immediately if another cutover holds the turn.
+     * Takes the turn, that is, acquires the lock. Use this as the acquire step of a resource. If the lock is
+     * held, waits interruptibly for up to the proposal time-out. After a time-out, fails with
+     * `MembershipChangeInProgress` if a membership change holds the lock, and with `CutoverInFlight` in other
+     * cases. A cutover fails immediately if another cutover holds the lock.
      */
     readonly take: (
       holder: TurnHolder

@@ -36,7 +36,7 @@ export interface MemberStatus {
   readonly id: MemberId
   readonly nodeName: NodeName
   readonly incarnation: Incarnation
-  /** The peer address, `HOST:PORT`. A node that was founded alone has none. */
+  /** The peer address, `HOST:PORT`. A node that founded its cluster alone has no peer address. */
   readonly address: string | undefined
   /** The client address that the member last announced, or `undefined` if unknown. */
   readonly endpoint: string | undefined
@@ -55,7 +55,7 @@ export interface AddRequest {
   readonly address: Endpoint
   /** If true, the node stays a learner. If false, the node is promoted once it has caught up. */
   readonly learner: boolean
-  /** For an invited node: the introduction that the inviting member has verified. */
+  /** Set for an invited node: the node's description of itself, which the inviting member has verified. */
   readonly introduction?: Introduction | undefined
 }
 

@@ -17,9 +17,14 @@ import type { PinTable } from "../../domain/peer/PinTable.ts"
 export interface Admitted extends AdmittedAs {
   /** The first voters, in order. Set only if this node founds the cluster. */
   readonly founding: ReadonlyArray<Member> | undefined
-  /** The newest level that all founders can read. Absent if this node founds the cluster alone. */
+  /**
+   * The newest format level that all founding nodes can read. Absent if this node founds the cluster alone.
+   */
   readonly level?: number | undefined
-  /** The members' pins, used until this node's log provides them. Absent in a cluster without pins. */
+  /**
+   * The members' pins (public key hashes), used until this node's log provides them. Absent in a cluster
+   * without pins.
+   */
   readonly pins?: PinTable | undefined
 }
 
@@ -29,7 +34,7 @@ export type AdmissionFailure = AdmissionRefused | ListenFailure
 export class Admission extends Context.Service<
   Admission,
   {
-    /** May wait indefinitely for other nodes. */
+    /** Founds or joins a cluster. The call might wait indefinitely for other nodes. */
     readonly admit: (node: WriterIdentity) => Effect.Effect<Admitted, AdmissionFailure>
   }
 >()("sealog/Admission") {}

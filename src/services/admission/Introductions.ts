@@ -10,7 +10,7 @@ import type { AdmissionAnswer } from "../../domain/peer/AdmissionAnswer.ts"
 import type { Introduction } from "../../domain/peer/Introduction.ts"
 import type { KnownMember } from "../../domain/peer/IntroductionBook.ts"
 
-/** The cluster state from which answers are derived. */
+/** The cluster state that this member uses to answer nodes that ask to join. */
 export interface ClusterView {
   /** The members in the applied state. */
   readonly members: () => Iterable<KnownMember>
@@ -21,17 +21,17 @@ export class Introductions extends Context.Service<
   Introductions,
   {
     /**
-     * Answers an introduction. `isLetIn` is false for a remote node without a valid invitation. Such a node
-     * is refused unless it is already a member.
+     * Answers a node that asks to join. `isLetIn` is false for a remote node without a valid invitation. Such
+     * a node is refused unless it is already a member.
      */
     readonly answer: (introduction: Introduction, isLetIn?: boolean) => AdmissionAnswer
-    /** Returns the newest introduction under this name, if it is recent. */
+    /** Returns the latest request to join from the node with this name, if the request is recent. */
     readonly newest: (nodeName: NodeName) => Introduction | undefined
     /** Called when the member is removed. The next node with this name must introduce itself again. */
     readonly forget: (nodeName: NodeName) => void
     /** Returns the non-members that recently introduced themselves and are waiting for `member add`. */
     readonly waiting: () => ReadonlyArray<Introduction>
-    /** Called once. Until then, every node is answered `Waiting`. */
+    /** Supplies the cluster state. Called once. Before this call, every node gets the answer `Waiting`. */
     readonly attach: (cluster: ClusterView) => void
   }
 >()("sealog/Introductions") {}

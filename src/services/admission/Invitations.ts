@@ -21,7 +21,7 @@ export interface Guest {
   readonly invitedBy: Caller
   /** Reports that the node is a member now. This uses up the invitation. */
   readonly isIn: () => void
-  /** Reports why the node was not added. The node receives the reason with its next answer. */
+  /** Reports why the node was not added. The node receives the reason in the answer to its next retry. */
   readonly isNotIn: (why: string) => void
 }
 
@@ -41,7 +41,9 @@ export class Invitations extends Context.Service<
     readonly letIn: (by: Buffer, introduction: Introduction) => string | undefined
     /** Waits for the next queued node whose invitation is still unused. */
     readonly next: Effect.Effect<Guest>
-    /** The key of the cluster's founding secret, if this node was started with that secret. */
+    /**
+     * The signing key derived from the secret that founding nodes share, if this node was given that secret.
+     */
     readonly foundingKey: JoinKey | undefined
   }
 >()("sealog/Invitations") {}

@@ -1,5 +1,6 @@
 /**
- * The identity of this node, and of this opening of its data directory (SPEC §1, §3).
+ * The identity of this node and of the current *opening* (SPEC §1, §3). An opening lasts from when a node
+ * acquires its data directory until the node releases the directory.
  *
  * This service is built once the boot count is durable, and before the rest of the node.
  */
@@ -30,17 +31,18 @@ export class Opening extends Context.Service<
     /** How often this directory has been opened, including this time. */
     readonly bootCount: number
     /**
-     * Returns this opening's epoch for a raft DEK. The epoch is incremented once per opening, and is durable
-     * before it is returned (SPEC §6). Repeated calls for the same key return the same number.
+     * Returns this node's epoch for a raft DEK. The epoch is incremented once each time the data directory is
+     * opened, and is durable before it is returned (SPEC §6). Repeated calls for the same key return the same
+     * number.
      */
     readonly epochFor: (
       keyId: KeyId
     ) => Effect.Effect<LocalEpoch, LocalEpochExhausted | LogWriteFailure>
-    /** Returns the epoch that `epochFor` has already returned for this key in this opening, if any. */
+    /** Returns the key's epoch, if `epochFor` has returned it since the data directory was last opened. */
     readonly currentEpoch: (keyId: KeyId) => LocalEpoch | undefined
     /**
-     * Returns the key's newest epoch, or 0 if there is none. `takenBy` is set if this opening created the
-     * epoch.
+     * Returns the key's newest epoch, or 0 if there is none. `takenBy` is set if the epoch was created since
+     * the data directory was last opened.
      */
     readonly newestEpoch: (keyId: KeyId) => {
       readonly epoch: number

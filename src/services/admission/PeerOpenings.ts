@@ -1,9 +1,10 @@
 /**
- * Durably stores the newest opening that this node has seen of each peer incarnation (SPEC §3).
+ * Durably stores the newest *opening* that this node has seen for each peer incarnation (SPEC §3). An opening
+ * is one use of a data directory, identified by a boot count and a random id.
  *
- * The stored openings reveal a rolled-back disk, whose node presents a lower boot count, or the same count
- * with a different opening id. Only a bounded number of non-members is stored. A peer is never accepted
- * before its opening is durable.
+ * The records reveal a peer whose disk was rolled back: the peer presents a lower boot count, or the same
+ * count with a different id. Only a bounded number of non-members is stored. A peer is never accepted before
+ * its record is durable.
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
@@ -17,9 +18,12 @@ export class PeerOpenings extends Context.Service<
   PeerOpenings,
   {
     readonly seenOf: (incarnation: Incarnation) => SeenOpening | undefined
-    /** Sets the members, whose openings are never forgotten. The next write drops former members. */
+    /** Sets the current members, whose records are always kept. The next write drops former members. */
     readonly know: (members: KnownMembers) => void
-    /** Returns once the opening is durable. Never replaces a newer opening. */
+    /**
+     * Stores a peer's boot count and opening id, and returns once they are durable. Never replaces a newer
+     * record.
+     */
     readonly remember: (heard: Heard) => Effect.Effect<void, LogWriteFailure | PeerOpeningsFull>
   }
 >()("sealog/PeerOpenings") {}

@@ -1,5 +1,5 @@
 /**
- * Collects the audits of all members. It works on any node (SPEC §18).
+ * Collects the audits of all members. Any node can run this survey (SPEC §18).
  *
  * A member that does not answer is still listed. Proof: `test/layers/front/AuditSurvey.test.ts`.
  */

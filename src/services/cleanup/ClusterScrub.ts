@@ -20,14 +20,14 @@ interface Options {
 export class ClusterScrub extends Context.Service<
   ClusterScrub,
   {
-    /** Returns the readiness of this node. */
+    /** Returns whether this node's files are clean, the space that a scrub needs, and the free space. */
     readonly readiness: () => Readiness
     /** Plans the scrub. This runs on the leader, which knows which entries each member still needs. */
     readonly plan: (options: Options) => Effect.Effect<
       {
         readonly cutoverIndex: LogIndex
         readonly members: ReadonlyArray<Planned>
-        /** The time of the newest snapshot file that any member knows of. */
+        /** The most recent time at which any member reports having served a snapshot file. */
         readonly savedAtMillis?: number
       },
       LeaderLost | NodeStopped | NotLeader | Refusal

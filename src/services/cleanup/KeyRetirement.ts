@@ -13,7 +13,7 @@ import type { ProposeFailure } from "../requests/Coordinator.ts"
 export type RetireFailure = DekNeeded | DekUnknown | LeaderLost | ProposeFailure
 
 export interface RetireOptions {
-  /** Retires the key even if some access files still name the fingerprint that is derived from it. */
+  /** Retires the data key even if some clients' access files still name the cluster key derived from it. */
   readonly locksOutClients?: boolean
 }
 
@@ -23,8 +23,8 @@ export class KeyRetirement extends Context.Service<
     /** Fails if the data key does not exist or is active. It does not contact other members. */
     readonly requireReplaced: (keyId: KeyId) => Effect.Effect<void, RetireFailure>
     /**
-     * Retires the data key. The node-level implementation does not check whether other members need the key,
-     * so its caller must check. The front layer, which users call, asks every member first.
+     * Retires the data key. The implementation in `layers/front/`, which users call, first asks every member
+     * whether it still needs the key. The node's own implementation does not ask, so its caller must do so.
      */
     readonly retire: (keyId: KeyId, options?: RetireOptions) => Effect.Effect<void, RetireFailure>
   }

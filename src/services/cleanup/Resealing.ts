@@ -1,6 +1,6 @@
 /**
- * The rewrite, which uses the active storage key to seal every row that is plaintext or under an old key
- * (SPEC §18). An operator begins the rewrite, and the current leader continues it.
+ * Runs the *rewrite*: every row that is plaintext or sealed under an old key is sealed under the active
+ * storage key (SPEC §18). An operator begins the rewrite, and the current leader continues it.
  *
  * Proof: `test/layers/cleanup/Resealing.test.ts`.
  */
@@ -35,7 +35,10 @@ export class Resealing extends Context.Service<
      * cluster to `Level.resealable`.
      */
     readonly begin: Effect.Effect<RewriteBegun, RewriteFailure>
-    /** Returns the progress that this node has applied, or `undefined` if no rewrite has begun. */
+    /**
+     * Returns the rewrite's progress according to this node's applied state, or `undefined` if none has
+     * begun.
+     */
     readonly status: () => RewriteStatus | undefined
   }
 >()("sealog/Resealing") {}

@@ -12,13 +12,13 @@ import type { LogIndex } from "../../domain/Ids.ts"
 import type { ScrubNotDone, ScrubSpaceLow, ScrubTooEarly } from "../../domain/scrub/Errors.ts"
 import type { Readiness } from "../../domain/scrub/ScrubPlan.ts"
 
-/** The result of a scrub. The indices are those recorded in the files. */
+/** The result of a scrub. The two indices are read from the log file and the state file. */
 export interface Scrubbed {
   /** The files were already clean, so nothing was done. */
   readonly wasClean: boolean
-  /** The first index that the log file has held. */
+  /** The first index that the current log file ever held. */
   readonly logIndex: LogIndex
-  /** The applied index at which the state file was started. */
+  /** The applied index at which copying to the current state file began. */
   readonly stateIndex: LogIndex
 }
 
@@ -30,8 +30,8 @@ export class Scrub extends Context.Service<
     readonly readiness: () => Readiness
     /**
      * Compacts the log up to the cutover, then copies the state and the log into new files. Every member must
-     * already have the compacted entries. A leader transfers leadership first. A clean node is skipped unless
-     * `again` is set. It is safe to interrupt and repeat the call.
+     * already have the entries that the compaction removes. A leader transfers leadership first. If the files
+     * are already clean, nothing is done unless `again` is set. It is safe to interrupt and repeat the call.
      */
     readonly run: (options: { readonly again: boolean }) => Effect.Effect<Scrubbed, ScrubFailure>
   }

@@ -38,7 +38,7 @@ export interface CutoverDone {
 
 /** The result of a dry run. */
 export interface CutoverRehearsal {
-  /** Set if the cutover has already happened. No member is surveyed in that case. */
+  /** Set if the cutover has already happened. In that case, the dry run checks no member. */
   readonly cutoverIndex: LogIndex | undefined
   /** Every member, with its response. */
   readonly nodes: ReadonlyArray<Surveyed>
@@ -57,7 +57,10 @@ export type CutoverFailure =
   | MembershipChangeInProgress
   | DrainTimedOut
   | RaftDekChanged
-  /** The marker might be in some node's log. The cluster will resolve it. Call again to learn the outcome. */
+  /**
+   * The cutover marker might be in some node's log, and the cluster will either commit or discard it. Call
+   * again to learn the outcome.
+   */
   | CutoverOutcomeUnknown
   /** Occurs only when the service is called through a client. */
   | AccessDenied
@@ -68,9 +71,9 @@ export class Cutover extends Context.Service<
     /** Starts sealing log entries (phase 1 → 2). Idempotent. Interruption never opens the barrier early. */
     readonly enableRaftEnvelope: Effect.Effect<CutoverDone, CutoverFailure>
     /**
-     * Runs the checks that precede the barrier, and proposes nothing. Fails with the same errors as the
-     * cutover, with one exception: a node that cannot take part is listed in the result and causes no
-     * failure.
+     * Runs the checks that the cutover makes before it blocks user proposals, and proposes nothing. Fails
+     * with the same errors as the cutover, with one exception: a node that cannot take part is listed in the
+     * result and causes no failure.
      */
     readonly dryRun: Effect.Effect<CutoverRehearsal, CutoverFailure | LeaderLost>
     /**

@@ -35,7 +35,7 @@ export class QuiescenceBarrier extends Context.Service<
     readonly enterTerm: (term: Term) => void
     readonly close: () => void
     readonly open: () => void
-    /** Returns once the barrier is closed and no counted proposal is in flight. */
+    /** Returns once the barrier is closed and no admitted user proposal is in flight. */
     readonly drained: Effect.Effect<void>
     /** Returns once the barrier is open. */
     readonly opened: Effect.Effect<void>

@@ -17,8 +17,8 @@ export class SharedLead extends Context.Service<
     /** Completes once a new database query confirms that this process is still the leader. */
     readonly confirmed: Effect.Effect<void, NodeStopped>
     /**
-     * Saves a snapshot next to the log. Once this returns, the entries in the snapshot may be trimmed. While
-     * the log is still in a directory, `snapshot` is not run.
+     * Saves a snapshot in the database. Once this call returns, the entries that the snapshot covers may be
+     * trimmed. If the log has not moved to the database yet, the `snapshot` effect is not run.
      */
     readonly keep: <R>(
       snapshot: Effect.Effect<Snapshot<never>, never, R>

@@ -24,14 +24,16 @@ import type { LogIndex, Term } from "../../domain/Ids.ts"
 import type { Entry } from "../../domain/raft/Entry.ts"
 import type { Position } from "../../domain/raft/Position.ts"
 
-/** Identifies a leader: one opening of the log, in one term. */
+/** Identifies a leader of the log by its term, and by a name that it chose when it opened the log. */
 export interface Lead {
   /**
    * Chosen by `nextTerm`, so that a term and an index always identify one entry. This must hold even if the
    * database has lost some entries and the record of the leader that wrote them.
    */
   readonly term: Term
-  /** A random name for this opening. The name distinguishes two openings that chose the same term. */
+  /**
+   * A random name, chosen each time the log is opened. It distinguishes two leaders that chose the same term.
+   */
   readonly leader: string
 }
 
@@ -52,15 +54,15 @@ export interface Head {
 export interface Append {
   readonly lead: Lead
   /**
-   * The sequence number of the append, starting at 1 for each lead. The number identifies a retry even if
+   * The sequence number of the append, starting at 1 for each leader. The number identifies a retry even if
    * the append has only records and no entries.
    */
   readonly commit: number
   /** The last entry of the log before this append. */
   readonly after: Position
   /**
-   * Contiguous entries, whose terms must not exceed the lead's term. May be empty, to write only records.
-   * Entries and records together must not exceed `sharedCommitBytesMax`.
+   * Contiguous entries, whose terms must not exceed `lead.term`. May be empty, to write only records. Entries
+   * and records together must not exceed `sharedCommitBytesMax`.
    */
   readonly entries: ReadonlyArray<Entry>
   /** Small records that the leader stores by name. A record replaces the previous record of that name. */
@@ -73,13 +75,16 @@ export interface Page {
   readonly entries: ReadonlyArray<Entry>
 }
 
-/** The state after the entry `at`. The log treats the bytes as opaque. */
+/** The state after applying the log up to and including position `at`. The log treats the bytes as opaque. */
 export interface Snapshot<E> {
   readonly at: Position
   readonly bytes: Stream.Stream<Uint8Array, E>
 }
 
-/** The name of the record that marks an unfinished move. The record is empty once the move is complete. */
+/**
+ * The name of the record that is set while a log is being moved from a directory into the database. The
+ * record is empty once the move is complete.
+ */
 export const moving = "moving"
 
 /** How often an idle node checks that it is still the leader of the log. */
@@ -90,21 +95,23 @@ export class SharedLog extends Context.Service<
   {
     readonly head: Effect.Effect<Head, SharedLogUnavailable>
     /**
-     * Waits up to {@link idleMillis} for the next periodic read of the head. Several logs may share that
-     * read. The result does not confirm the lead, because a replaced database primary can still answer it.
-     * If this field is absent, an idle node calls `confirm` instead.
+     * Waits up to {@link idleMillis} for the next periodic read of the log's `Head`. Several logs may share
+     * that read. The result does not confirm leadership, because a database primary can still answer after it
+     * has been replaced. If this field is absent, an idle node calls `confirm` instead.
      */
     readonly nextHead?: Effect.Effect<Head, SharedLogUnavailable> | undefined
     /** How long a node retries `SharedLogUnavailable` before it stops. Default: five minutes. */
     readonly patienceMillis?: number | undefined
     /**
-     * Takes over the log in a term above that of every earlier leader and entry. Repeating the same lead is
-     * harmless. Fails with `SharedLogFenced` if another process has taken this term or a later term.
+     * Takes over the log in a term above that of every earlier leader and entry. Repeating the call with the
+     * same `Lead` is harmless. Fails with `SharedLogFenced` if another process has taken this term or a later
+     * term.
      */
     readonly lead: (lead: Lead) => Effect.Effect<Head, SharedLogFenced | SharedLogUnavailable>
     /**
-     * Starts a move. Empties the log, sets its start to the entry after `after`, and marks the log as
-     * {@link moving}. Fails with `SharedLogInUse` if the log has entries, except from an unfinished move.
+     * Starts moving a log into the database. Empties the database's log, makes it start just past position
+     * `after`, and marks it as {@link moving}. Fails with `SharedLogInUse` if the database's log has entries,
+     * unless an unfinished move left them.
      */
     readonly begin: (
       lead: Lead,
@@ -114,14 +121,17 @@ export class SharedLog extends Context.Service<
       SharedLogFenced | SharedLogInUse | SharedLogRolledBack | SharedLogUnavailable
     >
     /**
-     * Checks that `lead` is still the leader, and that the database still has the entry `seen`. The check
-     * runs after the call begins. A database primary that was replaced by its standby cannot pass the check.
+     * Checks that `lead` is still the leader, and that the database still has the entry at position `seen`.
+     * The result is never older than the call. A database primary that was replaced by its standby cannot
+     * pass the check.
      */
     readonly confirm: (
       lead: Lead,
       seen: Position
     ) => Effect.Effect<void, SharedLogFenced | SharedLogRolledBack | SharedLogUnavailable>
-    /** The latest record of each name. */
+    /**
+     * Reads the named records that leaders have stored. Only the latest record with each name is returned.
+     */
     readonly records: Effect.Effect<ReadonlyMap<string, Uint8Array>, SharedLogUnavailable>
     /**
      * Returns once the database has committed the append. After `SharedLogFenced`, an earlier unanswered
@@ -131,7 +141,10 @@ export class SharedLog extends Context.Service<
     readonly append: (
       append: Append
     ) => Effect.Effect<void, SharedLogFenced | SharedLogRolledBack | SharedLogUnavailable>
-    /** Reads the entries that follow the entry `after`. Fails if the database has lost the entry `after`. */
+    /**
+     * Reads the entries that follow position `after`. Fails if the database has lost the entry at that
+     * position.
+     */
     readonly read: (options: {
       readonly after: Position
       readonly bytesMax: number

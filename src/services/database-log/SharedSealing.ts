@@ -1,5 +1,5 @@
 /**
- * Decides how one opening of a log in a database treats plaintext in that database (SPEC §25).
+ * Decides how a node treats the plaintext that it finds when it opens a log in a database (SPEC §25).
  *
  * Proof: `test/layers/node/SharedSealing.test.ts`.
  */
@@ -13,7 +13,10 @@ export class SharedSealing extends Context.Service<
   SharedSealing,
   {
     readonly mode: Mode | undefined
-    /** Opens once the stored log is accepted. An earlier snapshot could make rejected rows look valid. */
+    /**
+     * Opens once the stored log has passed the check for plaintext. Snapshots wait for this latch, because a
+     * snapshot taken before the check could make rejected rows look valid.
+     */
     readonly accepted: Latch.Latch
     /** What the database held when the log was opened. `database-log/Stores` sets both fields. */
     readonly stored: { hasSealedSnapshot: boolean; firstIndex: number }

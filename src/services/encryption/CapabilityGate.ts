@@ -1,6 +1,7 @@
 /**
- * Checks that every member can take part in encryption (SPEC §14). The check runs before the bootstrap and
- * before either envelope is enabled. If it fails, nothing is proposed.
+ * Checks that every member can take part in encryption (SPEC §14). The check runs before the first data keys
+ * are created, and before encryption of values or of the log is enabled. If the check fails, nothing is
+ * proposed.
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
@@ -25,7 +26,7 @@ export interface Surveyed {
   readonly nodeName: NodeName
   /** `undefined` if the node did not answer. */
   readonly softwareVersion: string | undefined
-  /** `undefined` if the node can take part. */
+  /** Why the node cannot take part in encryption, or `undefined` if it can. */
   readonly reason: CapabilityReason | undefined
 }
 
@@ -43,11 +44,11 @@ export class CapabilityGate extends Context.Service<
     readonly surveyOf: (
       keys: Challenge["keys"]
     ) => Effect.Effect<ReadonlyArray<Surveyed>, MembershipChangeInProgress>
-    /** Challenges a single node: a member, or a node that is waiting to join. */
+    /** Checks that one node can take part in encryption. The node is a member, or is waiting to join. */
     readonly checkNode: (node: Candidate) => Effect.Effect<void, PeerNotEncryptionCapable>
     /**
      * Checks that the members of the latest configuration can read the formats of `level`, and returns their
-     * pins. It needs neither data keys nor a KEK.
+     * pins (public key hashes). The check needs neither data keys nor a KEK.
      */
     readonly pins: (
       level: number
@@ -57,7 +58,7 @@ export class CapabilityGate extends Context.Service<
     >
     /** Like `pins`, for a single joining node and the cluster's current level. */
     readonly pinOf: (node: Candidate) => Effect.Effect<Pin, PeerNotEncryptionCapable>
-    /** Runs the survey, and fails if any member cannot take part. */
+    /** Runs `survey`, and fails if any member cannot take part in encryption. */
     readonly check: Effect.Effect<void, CapabilityCheckFailed | MembershipChangeInProgress>
   }
 >()("sealog/CapabilityGate") {}

@@ -13,11 +13,15 @@ export class ClusterKey extends Context.Service<
     /** Returns `undefined` until there are data keys. Returns the same object until the key changes. */
     readonly current: () => PrivateKey | undefined
     /**
-     * Returns the current cluster key and all earlier ones. Clients that use an old key are served until they
-     * have new access files. Serving them does not help an attacker who has stolen the old key.
+     * Returns the current cluster key and all earlier cluster keys. Nodes still serve clients that expect an
+     * old key, until those clients have new access files. This gives no advantage to an attacker who has
+     * stolen the old key.
      */
     readonly all: () => ReadonlyArray<PrivateKey>
-    /** Clients select a cluster key by host name. Returns the id of that cluster key's data key, if any. */
+    /**
+     * Returns the id of the data key from which a cluster key is derived, if any. `hostName` is the name by
+     * which a client selects that cluster key.
+     */
     readonly keyIdOf: (hostName: string) => KeyId | undefined
   }
 >()("sealog/ClusterKey") {}

@@ -53,14 +53,14 @@ export type RotateFailure =
   | AccessDenied
 
 export interface SlotAdded {
-  /** The index of the last entry that changed the slots. */
+  /** The index of the last entry that changed the cluster's list of KEKs (slots). */
   readonly index: LogIndex
   readonly wasAlreadyThere: boolean
 }
 
 export interface SlotsRemoved {
   readonly index: LogIndex
-  /** The names of the slots that this call removed. */
+  /** The names of the KEK slots that this call removed. */
   readonly removed: ReadonlyArray<string>
   /** The fingerprint that clients must use after the removal. Earlier releases do not return it. */
   readonly fingerprint?: Pin
@@ -78,7 +78,9 @@ export type SlotFailure =
 export class EncryptionAdmin extends Context.Service<
   EncryptionAdmin,
   {
-    /** Phase 0 → 1. Generates the data keys first if there are none. Idempotent. */
+    /**
+     * Starts encrypting values (phase 0 → 1). Generates the data keys first if there are none. Idempotent.
+     */
     readonly enableStorageEnvelope: Effect.Effect<
       StorageEnvelopeEnabled,
       | ProposeFailure
@@ -89,28 +91,32 @@ export class EncryptionAdmin extends Context.Service<
       | AccessDenied
     >
     /**
-     * Makes a new data key the active key of its purpose, in any phase that has data keys. Data sealed under
-     * the old key stays readable (SPEC §18). Idempotent if the request names the key to replace.
+     * Generates a new data key and makes it the active raft or storage key. Works in any phase that has data
+     * keys. Data sealed under the old key stays readable (SPEC §18). Idempotent if the request names the key
+     * to replace.
      */
     readonly rotateDek: (request: RotateRequest) => Effect.Effect<DekRotated, RotateFailure>
-    /** Returns the active data key as of a read index. Pass it to a rotation as the key to replace. */
+    /** Reads the active data key linearizably. Pass the result to `rotateDek` as the key to replace. */
     readonly activeDek: (
       purpose: KeyPurpose
     ) => Effect.Effect<KeyId, ReadRejection | EncryptionNotBootstrapped | AccessDenied>
-    /** Adds a KEK to the cluster by its public key, so that nodes can also start with it. Idempotent. */
+    /**
+     * Adds a KEK to the cluster by its public key, so that nodes can also start with that KEK. Idempotent.
+     */
     readonly addSlot: (slot: KeySlot) => Effect.Effect<SlotAdded, SlotFailure>
     /**
-     * Removes these slots, so that their KEKs cannot open new data. Rewraps the data keys for the other
-     * slots, rotates both active data keys, and renews the cluster key. Fails unless every member can start
-     * with a remaining slot. After a failure, call it again to complete the removal.
+     * Removes the KEKs in these slots from the cluster, so that they cannot decrypt new data. Rewraps the
+     * data keys for the remaining KEKs, rotates both active data keys, and renews the cluster key. Fails
+     * unless every member can start with a remaining KEK. After a failure, repeat the call to complete the
+     * removal.
      */
     readonly removeSlots: (
       names: ReadonlyArray<string>
     ) => Effect.Effect<SlotsRemoved, SlotFailure | RotateFailure | SlotNeeded>
     /**
-     * Begins a rewrite, which uses the active storage key to seal every row that is plaintext or under an old
-     * key. The rewrite continues in the background, and the status shows its progress. Calling this again
-     * does nothing unless the active key has changed.
+     * Begins a rewrite: every row that is plaintext or sealed under an old key is sealed under the active
+     * storage key. The rewrite continues in the background, and the status shows its progress. Calling this
+     * again does nothing unless the active key has changed.
      */
     readonly rewrite: Effect.Effect<RewriteBegun, RewriteFailure | LeaderLost | AccessDenied>
     /**

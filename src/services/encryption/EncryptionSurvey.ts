@@ -16,7 +16,7 @@ export class EncryptionSurvey extends Context.Service<
      * ascending by id. Takes at most `NodeConfig.surveyTimeoutMillis`.
      */
     readonly read: Effect.Effect<ReadonlyArray<SurveyedNode>>
-    /** Returns the status reported by each other member that answers within the same time-out. */
+    /** Returns the node status of each other member that answers within `NodeConfig.surveyTimeoutMillis`. */
     readonly statuses: Effect.Effect<ReadonlyArray<NodeStatus>>
   }
 >()("sealog/EncryptionSurvey") {}

@@ -42,19 +42,27 @@ export interface FileKey {
   readonly wrapped: Uint8Array
 }
 
-/** Manages which KEKs open the data keys (SPEC §4). The methods never contact the KEK source. */
+/**
+ * Manages the slots of the data keys (SPEC §4). A slot is the named public key of a KEK that can unwrap the
+ * data keys. The methods never contact the KEK source.
+ */
 export interface KeystoreSlots {
   readonly of: (wrapped: Uint8Array) => Slotted
-  /** Returns this node's slot. If several loaded KEKs have slots, the most recently loaded KEK wins. */
+  /**
+   * Returns the slot in `wrapped` that belongs to this node's KEK. If several loaded KEKs have slots, the
+   * most recently loaded KEK wins.
+   */
   readonly own: (wrapped: Uint8Array) => KeySlot | undefined
-  /** Wraps these data keys for exactly these slots. The keystore must already hold all of the keys. */
+  /**
+   * Wraps these data keys for exactly the KEKs in `slots`. The keystore must already hold all of the keys.
+   */
   readonly wrap: (
     keys: ReadonlyArray<WrappedKey>,
     slots: ReadonlyArray<KeySlot>
   ) => ReadonlyArray<NewKey>
   /**
-   * Generates a throwaway data key for these slots. If a node can unwrap the key, it can start with one of
-   * them.
+   * Generates a throwaway data key, wrapped for the KEKs in `slots`. A node that can unwrap this key can
+   * start with one of those KEKs.
    */
   readonly probe: (
     clusterId: ClusterId,
@@ -71,19 +79,20 @@ export class Keystore extends Context.Service<
     readonly encryption: CapabilityAnswer["encryption"]
     readonly get: (keyId: KeyId) => DataKey | undefined
     /**
-     * Unwraps these keys under the KEK and keeps them. If any key does not unwrap, it keeps none, and fails
-     * with the ids of all keys that did not unwrap.
+     * Unwraps these keys under the KEK and keeps them. If any key cannot be unwrapped, the call keeps no key,
+     * and fails with the ids of all keys that could not be unwrapped.
      */
     readonly unwrap: (
       keys: ReadonlyArray<WrappedKey>
     ) => Effect.Effect<void, KekMismatch | KekUnavailable>
     /** Drops a retired key. If a keystore omits this method, retired keys stay in memory until a restart. */
     readonly forget?: (keyId: KeyId) => void
-    /** Support for KEK slots. If a keystore omits this, the cluster can have only one KEK. */
+    /** Support for several KEKs. If a keystore omits this field, the cluster can have only one KEK. */
     readonly slots?: KeystoreSlots
     /**
-     * Returns a proof for each of these keys that this node can use. If the keystore holds a key with that id
-     * and purpose, it uses the held key. Otherwise it unwraps the key temporarily (SPEC §14).
+     * Proves which of these keys this node can use, and returns one proof for each usable key. If the
+     * keystore holds a key with the same id and purpose, the proof uses the held key. If not, the key is
+     * unwrapped temporarily (SPEC §14).
      */
     readonly prove: (
       subject: Subject,
@@ -97,7 +106,7 @@ export class Keystore extends Context.Service<
     ) => Effect.Effect<ReadonlySet<KeyId>>
     /**
      * Generates a key for one file that is stored outside the cluster. By default the key is wrapped for the
-     * node's KEK. If `beside` is set, the key is wrapped for the same KEKs as `beside`.
+     * node's KEK. If an existing wrapped key is passed as `beside`, the new key is wrapped for the same KEKs.
      */
     readonly drawFileKey: (
       clusterId: ClusterId,
@@ -120,7 +129,9 @@ export class Keystore extends Context.Service<
       readonly purpose: KeyPurpose
       readonly clusterId: ClusterId
       readonly taken: ReadonlySet<KeyId>
-      /** An existing wrapped key of the cluster. Every KEK that opens it must also open the new key. */
+      /**
+       * An existing wrapped key of the cluster. Every KEK that unwraps this key must also unwrap the new key.
+       */
       readonly beside?: Uint8Array
     }) => Effect.Effect<NewKey, KekUnavailable>
   }

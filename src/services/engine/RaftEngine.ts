@@ -37,7 +37,7 @@ export interface Proposal {
   readonly term: Term
   readonly toBeSealed: boolean
   readonly onEvent: (event: ProposalEvent) => void
-  /** The timeline on which the engine records the times of the entry's write and commit. */
+  /** Where the engine records when the entry was written and when it was committed. */
   readonly timeline?: Timeline
 }
 
@@ -100,9 +100,9 @@ export class RaftEngine extends Context.Service<
       term?: Term
     ) => Effect.Effect<MembershipApplied, ChangeMembershipFailure>
     /**
-     * Registers another node with epoch 0, which gives that node a writer id (SPEC §6). This works only in
-     * `term`, and only if a raft DEK exists. If the term ends first, a retry is safe, because a writer never
-     * gets a second id.
+     * Registers another node as a writer of sealed entries, with epoch 0, which gives that node a writer id
+     * (SPEC §6). This works only in `term`, and only if a raft DEK exists. If the term ends first, a retry is
+     * safe, because a writer never gets a second id.
      */
     readonly registerWriter: (
       writer: WriterIdentity,
@@ -114,13 +114,13 @@ export class RaftEngine extends Context.Service<
      */
     readonly transferLeadership: (to: MemberId) => Effect.Effect<void, TransferFailure>
     /**
-     * Runs `work` between two rounds. Nothing is appended, persisted or applied meanwhile, so keep it short.
-     * If `work` fails, the node stops. The call is uninterruptible.
+     * Runs `work` between two iterations of the engine's loop. Nothing is appended, persisted or applied
+     * meanwhile, so keep `work` short. If `work` fails, the node stops. The call is uninterruptible.
      */
     readonly betweenRounds: <A>(
       work: Effect.Effect<A, EngineFailure>
     ) => Effect.Effect<A, NodeStopped>
-    /** Returns once this leader's writer registration is applied, which allows the leader to seal entries. */
+    /** Returns once this leader's registration as a writer is applied. From then on, it can seal entries. */
     readonly sealingReady: Effect.Effect<void, NotLeader | NodeStopped | TooManyProposals>
     /** Whether this leader's log holds a membership change that is not applied here yet. */
     readonly isMembershipPending: () => boolean

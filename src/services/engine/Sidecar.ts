@@ -25,7 +25,7 @@ export type AppliedEncryption = Pick<Applier, "sidecar" | "registry">
 export class Sidecar extends Context.Service<
   Sidecar,
   {
-    /** Called once while the node starts, before the first read. */
+    /** Connects this service to the applier's state. Called once at start-up, before the first read. */
     readonly follow: (applied: AppliedEncryption) => void
     readonly state: () => SidecarState
     /** The writers of sealed entries, and their epochs. */

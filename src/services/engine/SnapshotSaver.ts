@@ -16,8 +16,9 @@ export class SnapshotSaver extends Context.Service<
   SnapshotSaver,
   {
     /**
-     * Streams the bytes of the file (`snapshot/SnapshotFile`), sealed if this node has a KEK. The store keeps
-     * the saved version of the state until the scope closes, which costs disk space.
+     * Streams the bytes of a snapshot file (`snapshot/SnapshotFile`), sealed if this node has a KEK. The
+     * store keeps the version of the state that is being saved until the scope closes, which costs disk
+     * space.
      */
     readonly save: Effect.Effect<
       Stream.Stream<Uint8Array>,
@@ -27,8 +28,9 @@ export class SnapshotSaver extends Context.Service<
     /** Like `save`, but needs no quorum: saves this node's durable state, which may lack recent writes. */
     readonly saveOwn: Effect.Effect<Stream.Stream<Uint8Array>, KekUnavailable, Scope.Scope>
     /**
-     * Returns this cluster's KEK proofs and signature for a snapshot file that was created elsewhere. `begin`
-     * is the start of the file. Bytes that are not a snapshot header get no proof. For administrators only.
+     * Returns evidence that a snapshot file created elsewhere comes from this cluster: proofs made with the
+     * KEKs, and a signature. `begin` holds the first bytes of the file. If those bytes are not a snapshot
+     * header, no proof is returned. For administrators only.
      */
     readonly prove: (begin: Uint8Array) => Effect.Effect<Origin>
   }

@@ -45,9 +45,9 @@ export class Locks extends Context.Service<
     ) => Effect.Effect<A, E | LockFailure | LockLost, R>
     /**
      * Holds the lock until the scope closes. If the lock is lost, the loss is logged, the calling fiber is
-     * interrupted, and the scope closes with the defect `LockLost`. Inside a layer, the calling fiber may
-     * already have ended, so race your work against {@link Held.lost}. If no fiber learned of the loss, the
-     * defect appears when the scope eventually closes.
+     * interrupted, and the scope closes with the defect `LockLost`. Inside a layer, the calling fiber might
+     * already have ended, so race your work against {@link Held.lost}. If no fiber notices the loss, the
+     * defect still appears when the scope eventually closes.
      */
     readonly take: (name: string) => Effect.Effect<Held, LockFailure, Scope.Scope>
   }

@@ -21,7 +21,8 @@ export interface NodeSettings {
   /** How long the caller waits for a cutover to finish, once the cutover marker may be in the log. */
   readonly cutoverTimeoutMillis: number
   /**
-   * How long the cutover waits for the leader to register as a writer. After this time, the cutover fails.
+   * How long the cutover waits for the leader to register as a writer of sealed entries. After this time, the
+   * cutover fails.
    */
   readonly registrationTimeoutMillis: number
   /** How long the capability check waits for a member's answer. The default is one election time-out. */
@@ -80,13 +81,13 @@ export interface NodeSettings {
   /** How long a client may leave an answer unread before it is disconnected. */
   readonly clientStallMillis: number
   /**
-   * The maximum bytes of values that clients have requested but not yet received. Further reads wait. Both
-   * limits must be at least `Limits.answerBytesMax`.
+   * The maximum bytes of values that clients have requested but not yet received. Further reads wait. The
+   * limits per connection and per node must both be at least `Limits.answerBytesMax`.
    */
   readonly answerBytesMax: { readonly connection: number; readonly node: number }
   /**
-   * Like `answerBytesMax`, for transactions that may write. Each reserves the size of its largest possible
-   * answer.
+   * Like `answerBytesMax`, for transactions that might write. Each such transaction reserves the size of its
+   * largest possible answer.
    */
   readonly writtenAnswerBytesMax: { readonly connection: number; readonly node: number }
   /**

@@ -1,8 +1,9 @@
 /**
- * Decides whether to accept a member that joined while this node was offline. It asks the known members
- * (SPEC §9).
+ * Decides whether to accept a member that joined while this node was offline. To decide, this node asks the
+ * members that it already knows (SPEC §9).
  *
- * A removed member is never accepted as leader merely because it still holds old vouchers.
+ * A removed member is never accepted as leader merely because it still holds old vouchers (other members'
+ * signatures for its key).
  * Proof: `test/layers/peer/Newcomers.test.ts`, `test/security/RemovedMember.test.ts`.
  */
 import * as Context from "effect/Context"
@@ -11,7 +12,9 @@ import type { Incarnation, MemberId, NodeName, Pin } from "../../domain/Ids.ts"
 import type { NewcomerUnknown } from "../../domain/members/Errors.ts"
 import type { Standing } from "../../domain/members/Standing.ts"
 
-/** A node that is not in this node's configuration, but has a voucher from a known member. */
+/**
+ * A node that is not in this node's configuration, but has a voucher: a known member's signature for its key.
+ */
 export interface Newcomer {
   readonly id: MemberId
   /** The name that the node claims. The name is unverified, because vouchers do not sign it. */
@@ -20,7 +23,10 @@ export interface Newcomer {
   readonly pin: Pin
 }
 
-/** `asking`: no inquiry has finished yet. `unanswered`: the last inquiry got no answer. */
+/**
+ * What the known members say about a newcomer. `asking` means that the first round of questions has not
+ * finished. `unanswered` means that the last round got no answer.
+ */
 export type Decision = Exclude<Standing, "unknown"> | "asking" | "unanswered"
 
 /** Asks one member about a newcomer; `undefined` if the member does not answer. */
@@ -29,17 +35,24 @@ export type Ask = (member: MemberId, newcomer: Newcomer) => Effect.Effect<Standi
 export class Newcomers extends Context.Service<
   Newcomers,
   {
-    /** Returns the current decision at once. Starts an inquiry unless one is running or has decided. */
+    /**
+     * Returns the current decision without waiting. Starts asking `members` about the newcomer, unless they
+     * are already being asked or a decision has been made.
+     */
     readonly decide: (newcomer: Newcomer, members: ReadonlyArray<MemberId>) => Decision
     /** Returns the nodes that connected recently and are waiting for a member's answer or an operator. */
     readonly unanswered: () => ReadonlyArray<Newcomer>
     /**
-     * Forgets newcomers with ids below `nextMemberId`, because the configuration now shows their membership.
+     * Forgets newcomers with ids below `nextMemberId`, because the configuration now shows whether they are
+     * members.
      */
     readonly forgetBelow: (nextMemberId: MemberId) => void
-    /** Durably trusts the key of an unanswered newcomer. `id` is required if several have this name. */
+    /**
+     * Durably trusts the key of a newcomer that no member has answered for. `id` is required if several
+     * newcomers have this name.
+     */
     readonly accept: (nodeName: NodeName, id?: MemberId) => Effect.Effect<Newcomer, NewcomerUnknown>
-    /** Sets the function that asks members. Called once. No inquiry starts before this call. */
+    /** Sets the function that asks a member about a newcomer. Called once, before any member is asked. */
     readonly askedBy: (ask: Ask) => void
   }
 >()("sealog/Newcomers") {}

@@ -18,10 +18,13 @@ import type { InstallSnapshot, Message } from "../../domain/raft/Message.ts"
 export interface Peer {
   readonly id: MemberId
   readonly nodeName: NodeName
-  /** `undefined` if not known yet. Once the incarnation is known, any other incarnation is refused. */
+  /**
+   * Identifies the peer's data directory. `undefined` if not known yet. Once the incarnation is known, any
+   * other incarnation is refused.
+   */
   readonly incarnation: Incarnation | undefined
   readonly address: Endpoint
-  /** The pin of the key that the peer must authenticate with. `undefined` in a cluster without pins. */
+  /** The hash of the public key that the peer must authenticate with. `undefined` if keys are not pinned. */
   readonly pin?: Pin | undefined
 }
 
@@ -47,7 +50,10 @@ export interface Receiver {
 export interface Known {
   /** The lowest id that was still unassigned in this node's configuration. */
   readonly nextMemberId: MemberId
-  /** Whether members have pins. If so, a node that claims to be a newer member must present a voucher. */
+  /**
+   * Whether the members' keys are pinned. If so, a node that claims to be a newer member must present a
+   * voucher: a member's signature for that node's key.
+   */
   readonly isPinned?: boolean
 }
 
@@ -72,7 +78,7 @@ export class Transport extends Context.Service<
   {
     /** Queues a batch synchronously. Messages for the same peer keep their order. */
     readonly send: (messages: ReadonlyArray<Message>) => void
-    /** Called once, before anything can arrive. */
+    /** Registers the receiver of incoming messages. Called once, before any message can arrive. */
     readonly attach: (receiver: Receiver) => void
     /**
      * Replaces the set of peers, and closes the connections to all other nodes. The exception is a newcomer:

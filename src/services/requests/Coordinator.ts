@@ -24,13 +24,14 @@ import type { ProposeRejection } from "../engine/RaftEngine.ts"
 /** After `ProposalTimedOut` or `NodeStopped` the outcome is unknown. Other errors mean "not applied". */
 export type ProposeFailure = ProposeRejection | ProposalSuperseded | ProposalTimedOut | SpaceLow
 
-/** The term and the turn in which an administrative command is proposed. */
+/** The term in which an administrative command is proposed, and the caller's `AdministrationTurn` lock. */
 export interface Administering {
   /** The term in which the command was decided. In any other term the command fails with `NotLeader`. */
   readonly term: Term
   /**
-   * Keeps the caller's turn, even if the caller is interrupted. The turn is released when this node applies
-   * the command, when the term ends, or when the command is known not to be in the log.
+   * Keeps the caller's `AdministrationTurn` lock held, even if the caller is interrupted. The lock is
+   * released when this node applies the command, when the term ends, or when the command is known not to be
+   * in the log.
    */
   readonly keep?: Turn["keep"]
 }
@@ -57,8 +58,9 @@ export class Coordinator extends Context.Service<
       answerBytesMax?: number
     ) => Effect.Effect<Uint8Array, ProposeFailure | SessionRefusal | SequenceOutOfRange>
     /**
-     * Proposes many requests with small answers at once. Returns their outcomes in order, when all are known
-     * or the time-out expires. The caller must have checked their sequences.
+     * Proposes many requests at once. Use this for requests with small answers. Returns the outcomes in
+     * order, once all are known or the time-out expires. The caller must have checked the requests' session
+     * sequence numbers.
      */
     readonly proposeAll: (
       requests: ReadonlyArray<Request>
@@ -86,8 +88,8 @@ export class Coordinator extends Context.Service<
       term?: Term
     ) => Effect.Effect<number, ProposeFailure>
     /**
-     * Proposes an encryption command in its own entry, even while the barrier is closed. Returns the outcome
-     * once the command is applied.
+     * Proposes an encryption command in its own entry, even while a cutover blocks user proposals. Returns
+     * the outcome once the command is applied.
      */
     readonly administer: (
       body: Uint8Array,
@@ -98,17 +100,19 @@ export class Coordinator extends Context.Service<
       command: Omit<RaiseLevel, "_tag">,
       administering: Administering
     ) => Effect.Effect<LevelOutcome, ProposeFailure>
-    /** Like `administer`, for a step of a rewrite. */
+    /** Like `administer`, for one step of sealing the stored rows under the active key. */
     readonly reseal: (
       command: ResealCommand,
       administering: Administering
     ) => Effect.Effect<ResealOutcome, ProposeFailure>
-    /** Like `administer`, for recording the remaining time of leases for the next leader. Needs level 11. */
+    /**
+     * Like `administer`, but records each lease's remaining time, for use by the next leader. Needs level 11.
+     */
     readonly recordLeaseTimes: (
       leases: ReadonlyArray<LeaseTime>,
       administering: Administering
     ) => Effect.Effect<void, ProposeFailure>
-    /** Like `administer`, for the creation times of keys. Needs level 11. */
+    /** Like `administer`, but records when the data keys were created. Needs level 11. */
     readonly dateKeys: (
       command: Omit<DateKeys, "_tag">,
       administering: Administering

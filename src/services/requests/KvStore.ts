@@ -154,7 +154,7 @@ export class KvStore extends Context.Service<
     readonly closeSession: (
       sessionId: SessionId
     ) => Effect.Effect<void, ProposeFailure | LeaderLost | AccessDenied>
-    /** Present only in the store of a node. */
+    /** Serves batches of client calls. Present only in a node's `KvStore`, not in a client's. */
     readonly together?: Together | undefined
   }
 >()("sealog/KvStore") {}

@@ -31,8 +31,8 @@ export class Leases extends Context.Service<
   Leases,
   {
     /**
-     * Grants a lease. The time to live starts no earlier than this call. Use the returned id for later calls,
-     * because the id of a client's lease is changed to include the owner.
+     * Grants a lease. The time to live starts no earlier than this call. Use the returned id for later calls:
+     * for a client's lease, it differs from the requested id because it includes the owner.
      */
     readonly grant: (
       options: GrantOptions
@@ -42,7 +42,8 @@ export class Leases extends Context.Service<
     >
     /**
      * Restarts the lease's time to live, counted from this call. The keys stay for at least that long, even
-     * if the leader changes. A renewal writes to the log only if the log records a shorter remaining time.
+     * if the leader changes. A renewal writes to the log only if the remaining time recorded there is shorter
+     * than the renewed time.
      */
     readonly keepAlive: (
       leaseId: LeaseId

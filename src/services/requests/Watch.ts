@@ -19,8 +19,9 @@ export interface WatchOptions {
   /** To watch one key, use `{ _tag: "Between", from: key, until: key ‖ 0x00 }`. */
   readonly span: Span
   /**
-   * The first revision to deliver. To miss nothing after a read, pass its revision plus one. If absent, the
-   * watch starts shortly after its stream is run. Use `SealogWatch.subscribe` to wait until it has started.
+   * The first revision to deliver. To miss nothing after a read, pass the read's revision plus one. If
+   * absent, the watch starts shortly after its stream is run. Use `SealogWatch.subscribe` to wait until the
+   * watch has started.
    */
   readonly from?: Revision | undefined
   /**

@@ -17,17 +17,19 @@ export interface KeyPair {
   readonly pin: Pin
 }
 
-/** The operations that seal a key which is stored on disk. */
+/** The operations that encrypt (seal) the node's private key on disk. */
 export interface KeySealing {
-  /** Returns whether the key is sealed for the same KEKs as this wrapped DEK. True if it is not sealed. */
+  /** Returns true if the node's key is sealed for the same KEKs as `wrappedDek`, or is not sealed at all. */
   readonly isSealedFor: (wrappedDek: Uint8Array) => boolean
-  /** Returns the pin of the newest key, which this node's member row should have. */
+  /**
+   * Returns the pin (public key hash) of the newest key. The member list should hold this pin for this node.
+   */
   readonly newestPin: () => Pin
-  /** Reports the pin that this node's member row has now. */
+  /** Reports the pin (public key hash) that the member list currently holds for this node. */
   readonly knownBy: (pin: Pin) => void
   /**
-   * Seals the key under the KEKs that open `wrappedDek`, a DEK of the cluster. Creates a new key if the
-   * current key was stored in plaintext, or was sealed for a KEK that has been removed.
+   * Seals the node's key under the same KEKs as `wrappedDek`, a DEK of the cluster. Creates a new node key if
+   * the current key was stored in plaintext, or was sealed for a KEK that has been removed.
    */
   readonly seal: (
     clusterId: ClusterId,
@@ -38,7 +40,9 @@ export interface KeySealing {
 export class NodeIdentity extends Context.Service<
   NodeIdentity,
   KeyPair & {
-    /** The previous or the next key. A member that is behind or ahead of this node might expect that key. */
+    /**
+     * This node's previous or next key. A member whose log is behind or ahead might expect this key instead.
+     */
     readonly other?: KeyPair | undefined
     readonly sealing?: KeySealing
   }

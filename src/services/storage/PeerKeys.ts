@@ -13,13 +13,20 @@ import type { DataDirectoryFailure } from "../../domain/state/Errors.ts"
 export class PeerKeys extends Context.Service<
   PeerKeys,
   {
-    /** Returns the members' pins as of this node's admission. Pins in the node's own log take precedence. */
+    /**
+     * Returns the members' pins (public key hashes) from the time when this node joined. Pins in the node's
+     * own log take precedence.
+     */
     readonly told: () => PinTable
-    /** Returns the vouchers that this node presents to peers that do not know it yet. */
+    /**
+     * Returns other members' signatures for this node's key, to present to peers that do not know this node.
+     */
     readonly vouchers: () => ReadonlyArray<Signature>
     /** Replaces the stored pins, and returns when they are durable. */
     readonly admit: (pins: PinTable) => Effect.Effect<void, DataDirectoryFailure>
-    /** Stores a voucher durably. Only the newest voucher of each signer is kept. */
+    /**
+     * Durably stores a member's signature for this node's key. Only each signer's newest signature is kept.
+     */
     readonly keep: (voucher: Signature) => Effect.Effect<void, DataDirectoryFailure>
   }
 >()("sealog/PeerKeys") {}

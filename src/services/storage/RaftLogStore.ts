@@ -58,7 +58,10 @@ export class RaftLogStore extends Context.Service<
     readonly raiseFormat: (format: number) => Effect.Effect<void, LogWriteFailure>
     /** Returns the approximate size of the entries on disk, tracked as they are added and removed. */
     readonly bytes: () => number
-    /** Returns where the log begins and which state belongs to it. A new log has the initial pointer. */
+    /**
+     * Returns where the log begins and which state generation goes with it. A new log returns the initial
+     * value.
+     */
     readonly snapshotPointer: () => SnapshotPointer
     /**
      * Removes the entries up to and including `through`, and keeps the term of the last one. The caller must

@@ -108,8 +108,8 @@ export class StateStore extends Context.Service<
      */
     readonly watch: (listener: (changes: Changes) => void) => () => void
     /**
-     * Returns the applied index at which this file was copied or installed, or `undefined` for the first
-     * file.
+     * Returns the applied index at which the current state file was copied or installed, or `undefined` if
+     * the node still uses its first state file.
      */
     readonly writtenAnew: () => LogIndex | undefined
     /**
