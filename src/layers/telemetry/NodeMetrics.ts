@@ -55,7 +55,7 @@ const proposals = ({ counters, depths }: Telemetry["Service"]): Families => [
   ),
   counter(
     "sealog_batches_total",
-    "Batches of user requests that became an entry",
+    "Batches of user requests that were appended as a log entry",
     () => counters.batchRequests.state().count
   ),
   histogram("sealog_batch_requests", "User requests in one batch", () =>
@@ -209,7 +209,7 @@ const cutover = Effect.gen(function* () {
   return [
     {
       name: "sealog_cutovers_total",
-      help: "Runs of the cutover on this node, by how they ended",
+      help: "Cutover attempts on this node, by outcome",
       type: "counter",
       series: seriesOf("end", counters.cutovers)
     },
@@ -218,17 +218,17 @@ const cutover = Effect.gen(function* () {
     ),
     gauge(
       "sealog_barrier_closed_for_seconds",
-      "How long the barrier has been closed so far; 0 while it is open",
+      "How long the current cutover has blocked user requests; 0 if none are blocked",
       () => (barrier.closedForMillis() ?? 0) / 1_000
     ),
     counter(
       "sealog_barrier_closed_seconds_total",
-      "Total time for which finished cutovers kept the barrier closed",
+      "Total time that user requests were blocked by finished cutovers",
       () => counters.barrierClosedSeconds
     ),
     {
       name: "sealog_cutover_step_seconds_total",
-      help: "Total time of each step of the finished cutovers on this node",
+      help: "Total time that finished cutovers on this node spent in each step",
       type: "counter",
       series: seriesOf("step", counters.cutoverStepSeconds)
     },
@@ -281,7 +281,7 @@ const space = Effect.gen(function* () {
     gauge("sealog_free_bytes", "Free bytes on the disk that holds the data directory", freeBytes),
     {
       name: "sealog_free_bytes_mark",
-      help: "Free space limits. Below the refuse mark, writes are refused. Below the halt mark, the node stops.",
+      help: "Free space limits. Writes are refused below mark=refuse, and the node stops below mark=halt.",
       type: "gauge",
       series: [
         { labels: { mark: "refuse" }, read: () => freeBytesMin },

@@ -25,12 +25,12 @@ const families: ReadonlyArray<MetricFamily.Family> = [
   ),
   gauge(
     "process_start_time_seconds",
-    "Start of the process, in seconds since 1970",
+    "Time at which the process started, in seconds since 1970",
     () => performance.timeOrigin / 1_000
   ),
   counter(
     "nodejs_eventloop_active_seconds_total",
-    "Total time for which the event loop was busy. The rate is the load on the main thread.",
+    "Total time for which the event loop was busy. The rate of increase shows the load on the main thread.",
     () => performance.eventLoopUtilization().active / 1_000
   )
 ]
