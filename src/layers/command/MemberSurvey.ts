@@ -27,7 +27,7 @@ export interface Surveyed {
 
 export type WaitingNode = NonNullable<NodeStatus["waiting"]>[number]
 
-/** Returns the nodes that have introduced themselves to any member, without duplicates. */
+/** Returns the nodes that any member reports as waiting to join, without duplicates. */
 export const waitingOf = (survey: ReadonlyArray<Surveyed>): ReadonlyArray<WaitingNode> => {
   const all = survey.flatMap(({ status }) => status?.waiting ?? [])
   return [...new Map(all.map((node) => [`${node.nodeName}=${node.address}`, node])).values()]

@@ -63,7 +63,7 @@ export const bytes = (content: Uint8Array): Effect.Effect<void, OutputFailure> =
     )
   )
 
-/** Writes one chunk of an export or a snapshot. Unlike `bytes`, this fails if the reader closed the pipe. */
+/** Writes one chunk of an export or snapshot to stdout. Unlike `bytes`, fails if the pipe was closed. */
 export const part = (content: string | Uint8Array): Effect.Effect<void, Error> =>
   Effect.flatMap(CommandProcess, ({ stdout }) =>
     Effect.callback<void, Error>((resume) => {

@@ -17,7 +17,7 @@ export interface Output extends NodeJS.WritableStream {
 export interface CommandProcess {
   /** Begins with the paths of Node and of the program. */
   readonly argv: ReadonlyArray<string>
-  /** Mutable: `--config` adds variables, and a KEK is deleted once it is read. */
+  /** Commands modify this object: `--config` adds variables, and reading a KEK deletes its variable. */
   readonly env: NodeJS.ProcessEnv
   readonly stdin: NodeJS.ReadableStream & { readonly isTTY?: boolean }
   readonly stdout: Output
@@ -25,7 +25,10 @@ export interface CommandProcess {
   exitCode?: number | string | null | undefined
 }
 
-/** Access a stream only when you need it, because Node's getters can change an inherited pipe's mode. */
+/**
+ * The process of the current command. Access `stdin`, `stdout` or `stderr` only when you need the stream,
+ * because Node's getters can change the mode of an inherited pipe.
+ */
 export const CommandProcess: Context.Reference<CommandProcess> = Context.Reference(
   "sealog/CommandProcess",
   { defaultValue: (): CommandProcess => process }

@@ -151,7 +151,7 @@ export const wait = Effect.fnUntraced(function* <E>(
   yield* keepDrawing(line, lookMillis)
 })
 
-/** Shows the line of {@link wait} while `work` runs. */
+/** Shows a progress line for the activity `what` while `work` runs. See {@link wait}. */
 export const during =
   <F>(what: string, look?: Effect.Effect<Seen | undefined, F>) =>
   <A, E, R>(work: Effect.Effect<A, E, R>): Effect.Effect<A, E, Exclude<R, Scope.Scope>> =>
@@ -162,7 +162,7 @@ const waitingForAnswer = "waiting for an answer"
 /** Shows a waiting line if a normally fast request is delayed by an election, a cutover or a hung node. */
 export const untilAnswered = during(waitingForAnswer)
 
-/** Shows the line of {@link untilAnswered} until the scope closes. */
+/** Shows the line "waiting for an answer" until the scope closes. See {@link untilAnswered}. */
 export const waitForAnswer = wait(waitingForAnswer)
 
 /** Shows on the terminal what `work` reports to its `ProgressMeter`. */

@@ -13,13 +13,13 @@ import * as MemberSurvey from "./MemberSurvey.ts"
 import * as Output from "./Output.ts"
 import * as Progress from "./Progress.ts"
 
-/** Adds a row only if the node has renounced its candidacy. */
+/** Returns a `candidacy` row if the node has stopped standing for election, with reason and remedy. */
 const candidacyOf = ({
   candidacyRenounced: reason
 }: NodeStatus): ReadonlyArray<readonly [string, string]> =>
   reason === undefined ? [] : [["candidacy", `renounced (${reason}): ${candidacyAdvice[reason]}`]]
 
-/** This row is rare, because `sealog serve` exits when its node halts. */
+/** Returns a `halted` row if the node has halted. This is rare, because `sealog serve` exits on a halt. */
 const haltOf = ({ halted }: NodeStatus): ReadonlyArray<readonly [string, string]> =>
   halted === undefined ? [] : [["halted", `${halted.reason} (${halted.error})`]]
 
@@ -43,7 +43,7 @@ const keysOf = ({ keyCount, stateBytes }: NodeStatus): ReadonlyArray<readonly [s
 const invitationOf = ({ address, nodeName }: MemberSurvey.WaitingNode) =>
   `${nodeName} is waiting to join: ${ShellCommand.of("sealog", "member", "add", `${nodeName}=${address}`)}`
 
-/** Returns one line of advice for each newcomer that no member has confirmed. */
+/** Returns one line of advice for each node whose membership no known member has confirmed. */
 const unconfirmedOf = ({ unconfirmed = [] }: NodeStatus): ReadonlyArray<string> =>
   unconfirmed.map(
     ({ memberId, nodeName }) =>

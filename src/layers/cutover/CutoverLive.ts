@@ -71,8 +71,8 @@ const make = Effect.gen(function* () {
     // 3. Propose the marker, in plaintext.
     yield* proposeMarker(run, ready)
 
-    // 4. Wait until the marker is applied. The machine then sets the wrap flag (5) and opens the
-    // barrier (6), whether or not this caller is still waiting.
+    // 4. Wait until the marker is applied. `CutoverMachine` then sets the wrap flag (step 5) and opens the
+    //    barrier (step 6), whether or not this caller is still waiting.
     const answer = yield* awaitAnswer(run)
     const barrierClosedMillis = barrier.closedMillis() ?? 0
     return yield* resultOf(answer, { barrierClosedMillis, drainTimeoutMillis })

@@ -58,7 +58,7 @@ export const make = Effect.fnUntraced(function* (state: () => CutoverState) {
   })
   return {
     decided,
-    /** Waits for the capability check and for this leader's registration. Returns how long each took. */
+    /** Waits for the capability check, and for this leader to register its epoch. Returns both durations. */
     gateTimings: Effect.gen(function* (): Effect.fn.Return<
       CutoverTimings.Preceding,
       CutoverFailure

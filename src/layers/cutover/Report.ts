@@ -46,7 +46,7 @@ export class CutoverReport {
     }
   }
 
-  /** Call this just before the barrier opens, in the same turn. */
+  /** Reports the end of a cutover. Call this just before the barrier opens, in the same synchronous step. */
   ended({ _tag: end }: Machine.CutoverEnd): void {
     const { barrier, telemetry } = this
     const barrierClosedMillis = barrier.closedForMillis() ?? 0

@@ -17,9 +17,9 @@ import type { QuiescenceBarrier } from "../../services/cutover/QuiescenceBarrier
 import type { WrapFlag } from "../../services/cutover/WrapFlag.ts"
 import type { CutoverReport } from "./Report.ts"
 
-/** The handle through which the caller and the engine send events to one run. */
+/** One attempt at a cutover. The caller and the engine use this handle to send events to that attempt. */
 export class CutoverRun {
-  /** The answer to the run's caller. */
+  /** The result of this cutover attempt, which the caller waits for. */
   readonly answer = Deferred.makeUnsafe<Machine.CutoverAnswer>()
   private readonly runs: CutoverRuns
 
@@ -27,18 +27,18 @@ export class CutoverRun {
     this.runs = runs
   }
 
-  /** Sends an event to the machine. Does nothing once the run is over. */
+  /** Sends an event to `CutoverMachine`. Does nothing once this cutover attempt has ended. */
   tell(event: Machine.CutoverEvent): void {
     this.runs.dispatch(this, event)
   }
 
-  /** Forwards the engine's event about the marker to the machine. */
+  /** Tells `CutoverMachine` what the engine reported about the proposal of the cutover marker. */
   tellOfMarker(event: ProposalEvent): void {
     const isApplied = event._tag === "Applied"
     this.tell(isApplied ? { _tag: "MarkerApplied", outcome: markerOutcomeOf(event) } : termLeft)
   }
 
-  /** Returns whether this run is current and its marker should be proposed. */
+  /** Returns true if this is the current cutover attempt, and the cutover marker should be proposed now. */
   isAppending(): boolean {
     return this.runs.isCurrent(this) && this.runs.state._tag === "Appending"
   }

@@ -85,7 +85,8 @@ const withConnection = (
           if (sentAtMillis === undefined) {
             return noAnswer(`no connection within ${answerMillis} ms: ${pool.shortage}`)
           }
-          // Leave out the wait for a connection. If it counted, load would cancel every statement midway.
+          // Measure the time limit from when the statement was sent. If the wait for a connection counted
+          // too, every statement would be cancelled midway under load.
           const remainingMillis = sentAtMillis + answerMillis - now()
           return remainingMillis >= 1
             ? wait(answer, remainingMillis)

@@ -11,7 +11,7 @@ import { LogCompaction } from "../../services/engine/LogCompaction.ts"
 import * as LogCompactionLive from "../engine/LogCompactionLive.ts"
 import * as Snapshot from "./Snapshot.ts"
 
-/** Reports a lost lead as a compaction failure, so that the engine stops at once. */
+/** Reports the loss of leadership as a compaction failure, so that the engine stops at once. */
 const withLeadFailure = Layer.effect(
   LogCompaction,
   Effect.gen(function* () {

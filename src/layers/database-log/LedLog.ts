@@ -87,14 +87,14 @@ const entriesOf = Effect.fnUntraced(function* (
 })
 
 interface Options {
-  /** Whether the log was moved from the directory being opened, judging by the log's `local` record. */
+  /** Checks the log's `local` record. Returns true if the log was moved here from this node's directory. */
   readonly isOfDirectory: (local: Uint8Array | undefined) => boolean
   readonly groupId: GroupId
   /** The generation of this machine's state. A generation stored by another machine is meaningless here. */
   readonly generation: () => StateGeneration
 }
 
-/** Each opening has one mutable instance. */
+/** The leader's mutable view of the log. A new instance is created each time the log is opened. */
 export class LedLog {
   readonly failure = Deferred.makeUnsafe<never, LogWriteFailure>()
   private readonly shared: SharedLog["Service"]
@@ -161,7 +161,8 @@ export class LedLog {
     operation: string,
     work: Effect.Effect<A, SharedLogFenced | SharedLogRolledBack | SharedLogUnavailable>
   ): Effect.Effect<A, LogWriteFailure> {
-    // A failed append may have committed. The next append would reuse its number and be taken for a retry.
+    // Never write after a failure. A failed append may have committed, and the database would mistake the
+    // next append, which has the same sequence number, for a retry.
     return Effect.suspend(() =>
       Deferred.isDoneUnsafe(this.failure)
         ? Deferred.await(this.failure)
@@ -176,7 +177,10 @@ export class LedLog {
     )
   }
 
-  /** Waits for the next periodic read of the head. Returns false if the head is as this process expects. */
+  /**
+   * Waits for the next periodic read of the log's head row. Returns false if the row shows the leader and
+   * the last entry that this process expects.
+   */
   readonly needsCheck: Effect.Effect<boolean, LogWriteFailure> = Effect.suspend(() => {
     const { nextHead } = this.shared
     if (nextHead === undefined) return Effect.as(Effect.sleep(idleMillis), true)
@@ -192,7 +196,7 @@ export class LedLog {
     return this.asLeader(
       "check the lead",
       Effect.catchTag(this.shared.confirm(own, this.last), "SharedLogFenced", (failure) =>
-        // This process may have fenced itself by moving to a later term. If so, confirm the new term.
+        // The refusal may be caused by this process's own move to a later term. If so, confirm the new term.
         own === this.own && failure.leader !== own.leader
           ? Effect.fail(failure)
           : this.oneAtATime(Effect.suspend(() => this.shared.confirm(this.own, this.last)))
@@ -222,8 +226,9 @@ export class LedLog {
   }
 
   /**
-   * Adapts a stored record to this opening. The hard state is changed so that the core campaigns for exactly
-   * the lead's term. The snapshot pointer is changed to name the generation of the local state.
+   * Adjusts a record read from the database for use by this process. The hard state is changed so that the
+   * Raft core campaigns for exactly the term in which this process took over the log. The snapshot pointer is
+   * changed to name the generation of the local state.
    */
   private adaptToOpening(name: RecordName, record: Buffer): Buffer {
     const { generation, groupId } = this.options
@@ -268,7 +273,7 @@ export class LedLog {
     })
   }
 
-  /** Moves the lead to a later term, after the core has campaigned again. */
+  /** Records a later term for this leader in the database, after the Raft core has campaigned again. */
   private leadOn(term: Term): Effect.Effect<void, LogWriteFailure> {
     const next: Lead = { ...this.own, term }
     return Effect.map(this.asLeader("lead", this.shared.lead(next)), () => {
@@ -310,7 +315,10 @@ export class LedLog {
     })
   }
 
-  /** A new commit index alone need not be written, because every entry in the database is committed. */
+  /**
+   * Whether this hard state changes the term or the vote. A change to only the commit index need not be
+   * written, because every entry in the database is committed.
+   */
   private changesTermOrVote(record: Buffer): boolean {
     const storedRecord = this.records.get("hardState")
     if (storedRecord === undefined) return true
@@ -375,7 +383,8 @@ export const open = Effect.fnUntraced(function* (options: Options) {
   const records = yield* patiently(shared, shared.records)
   const log = new LedLog(options, { shared, own, last: head.last, entries, records })
   if ((records.get(moving)?.length ?? 0) === 0) return log
-  // The source directory may finish the move, because it gave up its log only after everything was copied.
+  // The move is unfinished. The node with the source directory may finish it, because that directory is
+  // marked as moved only after everything was copied.
   if (!options.isOfDirectory(records.get("local")))
     return yield* new SharedLogMoving({ leader: own.leader })
   yield* log.finish

@@ -17,7 +17,7 @@ import { newHead } from "./Rules.ts"
 /** The immutable state of one log between two commits. */
 export interface StoredLog {
   readonly head: Head
-  /** The number of appends under the current lead. */
+  /** The number of appends that the current leader has made in its term. */
   readonly commits: number
   /** The entries after `head.trimmed`. */
   readonly entries: StoredEntries

@@ -22,7 +22,7 @@ interface Destination {
   readonly lastIndex: LogIndex
 }
 
-/** Each opening of a directory has one mutable instance. */
+/** Tracks the current location of a log. A new instance is created each time a directory is opened. */
 export class MovableLog {
   private readonly groupId: GroupId
   private readonly oneAtATime = Semaphore.makeUnsafe(1).withPermits(1)
@@ -73,7 +73,7 @@ export class MovableLog {
     Deferred.doneUnsafe(this.whenMoved, Effect.succeed(destination))
   }
 
-  /** Behaves like a sole voter until the log moves, and then delegates to the database's lead. */
+  /** Confirms leadership: locally, as a sole voter does, until the log moves, and then with the database. */
   readonly lead: SharedLead["Service"] = {
     confirmed: Effect.suspend(() => this.destination?.lead.confirmed ?? Effect.void),
     keep: (snapshot) => Effect.suspend(() => this.destination?.lead.keep(snapshot) ?? Effect.void),

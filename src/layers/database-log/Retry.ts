@@ -15,8 +15,8 @@ const pauseMillisMin = 10
 const pauseMillisMax = 1_000
 
 /**
- * Retries until the process has run for `patienceMillis` since the first attempt, then fails with the last
- * error. The time includes the attempts themselves, so nesting two retries does not add their limits.
+ * Retries `call` for `patienceMillis`, then fails with the last error. Only time in which the process runs
+ * is counted. The time includes the attempts themselves, so nesting two retries does not add their limits.
  */
 export const retry = <A, E>(
   call: Effect.Effect<A, E>,

@@ -72,7 +72,7 @@ export const mayBegin = ({ last }: Head, moving: Uint8Array | undefined): boolea
 /** The current state of the log in the database. */
 export interface Found {
   readonly head: Head
-  /** The term of the entry at the index that the caller has seen, or `undefined` if there is no entry. */
+  /** The term of the stored entry at the caller's `seen` index, or `undefined` if there is no such entry. */
   readonly termThere: Term | undefined
 }
 
@@ -86,7 +86,7 @@ function isGone({ head, termThere }: Found, seen: Position.Position): boolean {
 export const rolledBack = (log: string, head: Head, seen: Position.Position): SharedLogRolledBack =>
   new SharedLogRolledBack({ log, seen, last: head.last })
 
-/** Returns the error for a read after `seen`, or `undefined` if the read may proceed. */
+/** Returns the error for reading the entries after position `seen`, or `undefined` if the read is allowed. */
 export function refusalToReader(
   log: string,
   current: Found,
@@ -113,7 +113,10 @@ export function refusalToLeader(
   return isSameLead(head.lead, lead) ? undefined : fenced(log, head)
 }
 
-/** Decides whether an append is new, already written, or refused. `commits` counts the lead's appends. */
+/**
+ * Decides whether an append is new, already written, or refused. `commits` is the number of appends that the
+ * current leader has made in its term.
+ */
 export function fateOf(
   log: string,
   current: Found & { readonly commits: number },

@@ -1,6 +1,6 @@
 /**
- * Confirms the lead with the database, using one query for all waiting readers. An idle log is checked
- * periodically too, so that a replaced process stops even if it gets no requests.
+ * Confirms with the database that this process still leads, using one query for all waiting readers. An idle
+ * log is checked periodically too, so that a replaced process stops even if it gets no requests.
  *
  * A reader accepts only a confirmation that began after the reader's request. A plain read of the head does
  * not count as a confirmation.

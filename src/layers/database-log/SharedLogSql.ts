@@ -118,7 +118,7 @@ const makeAppend = (
       const [row] = yield* ask("confirm an append", statements.confirm, [log, index])
       const fate = Rules.fateOf(log, Rows.storedOf(row), append)
       if (fate === "written") return
-      // The database was rolled back between the two statements, and this append is the next one again.
+      // The database was rolled back between the two statements, and now accepts this append. Send it again.
       if (fate === "write") return yield* send(append, last)
       return yield* fate
     })
@@ -185,7 +185,7 @@ const createTables = Effect.fnUntraced(function* (
   statements: Statements.Statements
 ) {
   for (const statement of statements.create) yield* ask("make the tables", statement)
-  // The log is correct without these settings.
+  // Ignore errors in tuning the tables, because the log is correct without these settings.
   for (const statement of statements.tune) yield* Effect.ignore(ask("tune the tables", statement))
   yield* ask("set the format", statements.setFormat, [Statements.format])
 })

@@ -17,7 +17,10 @@ import { RaftEngine } from "../../services/engine/RaftEngine.ts"
 import { Sidecar } from "../../services/engine/Sidecar.ts"
 import { StateStore } from "../../services/storage/StateStore.ts"
 
-/** A log founded as sealed starts with four entries without user data: voter, keys, envelope and marker. */
+/**
+ * A log that is sealed from the start begins with four entries that hold no user data. They add the voter,
+ * create the keys, enable the storage envelope and mark the cutover.
+ */
 const foundingEntryCount = 4
 
 const make = Effect.fnUntraced(function* (mode: Mode | undefined) {

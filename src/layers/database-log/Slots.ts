@@ -30,7 +30,10 @@ const make = Effect.gen(function* () {
     orElse: () => Effect.fail(new ProposalTimedOut({ timeoutMillis }))
   })
   const oneAtATime = Semaphore.makeUnsafe(1).withPermits(1)
-  /** Waits for a snapshot both before and after the call, because the previous change may have timed out. */
+  /**
+   * Runs a KEK change, and waits until a snapshot includes it. Also waits before the change, because the
+   * previous change may have timed out before its snapshot was saved.
+   */
   const change = <A, E>(call: Effect.Effect<A, E>) =>
     oneAtATime(Effect.andThen(awaitSnapshot, Effect.tap(call, awaitSnapshot)))
   return EncryptionAdmin.of({

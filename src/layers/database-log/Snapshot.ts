@@ -1,8 +1,8 @@
 /**
  * Encodes snapshots for a database, either as the plaintext stream or as a sealed file (SPEC §16, §25).
  *
- * A sealed file has its own key, so retiring a DEK never affects the file. The KEKs that open the saved
- * state always open the file too. Proof: `test/layers/node/SharedSealing.test.ts`.
+ * A sealed file has its own key, so retiring a DEK never affects the file. Any KEK that can decrypt the
+ * saved state can also decrypt the file. Proof: `test/layers/node/SharedSealing.test.ts`.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -108,7 +108,7 @@ const unwrapKey = Effect.fnUntraced(function* (
   keystore: Keystore["Service"],
   { clusterId, index, slot }: SnapshotFile.Head
 ) {
-  // No release stores a file without a key in a database.
+  // Every release stores snapshot files in a database with a wrapped key, so a file without one was altered.
   if (slot === undefined) return yield* new SnapshotCorrupted({ reason: "altered" })
   const { keyId: id, wrapped } = slot
   yield* keystore.unwrap([{ id, purpose: "storage", clusterId, wrapped, createdIndex: index }])

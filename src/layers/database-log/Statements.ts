@@ -105,8 +105,10 @@ export function make(prefix: string) {
 
     /**
      * Returns the head, and the term of the entry at index $2. The row lock is written to the WAL, so the
-     * commit waits until the standby has caught up. Three alternatives were rejected. A plain read would
-     * succeed on a replaced primary. An update would leave a dead row. A shared lock would leave a multixact.
+     * commit waits until the standby has caught up.
+     *
+     * A plain read is not enough, because it would succeed on a replaced primary. An update is not used
+     * because it would leave a dead row. A shared lock is not used because it would leave a multixact.
      */
     confirm: `WITH head AS (
         SELECT head.name, ${headColumns} FROM ${log} AS head WHERE head.name = $1 FOR NO KEY UPDATE
@@ -116,7 +118,8 @@ export function make(prefix: string) {
 
     /**
      * Returns the term at index $2, and up to $3 bytes of the entries after $2. If there are no entries, one
-     * row is still returned. The query bounds the index, because LIMIT might sort all later entries.
+     * row is still returned. The query uses an upper bound on the entry index instead of LIMIT, because with
+     * LIMIT PostgreSQL might sort all later entries.
      */
     read: `SELECT ${headColumns}, there.term AS term_there,
         page."index", page.term AS entry_term, page.kind, page.body
@@ -133,7 +136,10 @@ export function make(prefix: string) {
 
     records: `SELECT name, body FROM ${record} WHERE log = $1`,
 
-    /** Empties the log to start after term $4, index $5. $6 is the `moving` record. No row if refused. */
+    /**
+     * Empties the log, so that it starts after the entry with term $4 and index $5. $6 is the `moving`
+     * record. Returns no row if the change is refused.
+     */
     begin: `WITH emptied AS (
         UPDATE ${log} AS head SET commits = 0,
           last_term = $4, last_index = $5, trimmed_term = $4, trimmed_index = $5,
@@ -159,7 +165,10 @@ export function make(prefix: string) {
       ON CONFLICT (log, snapshot, number) DO UPDATE SET body = excluded.body
       RETURNING piece.number`,
 
-    /** Activates snapshot $4, which ends at term $5, index $6 and has $7 pieces. No row if refused. */
+    /**
+     * Activates snapshot $4, which has $7 pieces and ends at the entry with term $5 and index $6. Returns no
+     * row if the change is refused.
+     */
     countSnapshot: `UPDATE ${log} AS head SET
         snapshot = $4, snapshot_term = $5, snapshot_index = $6, snapshot_pieces = $7
       WHERE ${isLed} AND head.snapshot_index < $6 AND head.last_index >= $6

@@ -31,7 +31,10 @@ import { patiently } from "./Patience.ts"
 import * as SharedLeadLive from "./SharedLeadLive.ts"
 import * as SharedSnapshot from "./Snapshot.ts"
 
-/** Fills in `SharedSealing.stored`, and returns the snapshot that was checked so that a restore uses it. */
+/**
+ * Records in `SharedSealing.stored` where the log starts and whether its snapshot is sealed. Returns that
+ * snapshot, so that a restore uses the same snapshot that was checked here.
+ */
 const inspect = Effect.fnUntraced(function* (log: LedLog.LedLog) {
   const shared = yield* SharedLog
   const { mode, stored } = yield* SharedSealing

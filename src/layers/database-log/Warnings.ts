@@ -26,13 +26,13 @@ export interface Warnings {
 
 interface Tap {
   cancelledWaits: number
-  /** `undefined` until the test message was sent. */
+  /** Whether the hook received the test message. `undefined` until that message has been sent. */
   isWorking: boolean | undefined
 }
 
 const taps = new WeakMap<Session, Tap>()
 
-/** INFO reaches the client at every `client_min_messages`, and stays out of the server's log. */
+/** Sends the test message. INFO reaches the client at any `client_min_messages`, and is not logged. */
 const probe = "DO $$ BEGIN RAISE INFO 'sealog'; END $$"
 
 /** Returns `undefined` if the warnings of this reserved connection cannot be observed. */

@@ -10,8 +10,8 @@
 export const countMax = 1_024
 
 /**
- * Unused numbers are assigned from the highest down. This avoids earlier releases, which take the lowest free
- * number and do not record it in the history.
+ * Unused numbers are assigned from the highest down. This avoids collisions with runners of earlier releases,
+ * which take the lowest free number and do not record it in the history.
  */
 const descending = Array.from({ length: countMax }, (_, at) => countMax - 1 - at)
 

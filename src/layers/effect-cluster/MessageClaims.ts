@@ -24,7 +24,7 @@ type Address = Envelope.PartialRequestEncoded["address"]
 export const idOf = (envelope: Envelope.Encoded): string =>
   envelope._tag === "Request" ? envelope.requestId : envelope.id
 
-/** Each program has one mutable instance. */
+/** Tracks the messages that were delivered to this program. Each program has one mutable instance. */
 export class MessageClaims {
   private readonly claims = new Map<string, Claim>()
   /** Requests that were answered or removed during a poll. That poll might still read them as pending. */

@@ -29,7 +29,7 @@ export const piecesMax = Math.ceil(replyBytesMax / pieceBytes)
 /** The record that is stored under the reply's key when the reply is split into pieces. */
 interface Head {
   readonly id: string
-  /** Set only for a chunk. It makes an earlier release fail the stream instead of skipping the chunk. */
+  /** Set only for a chunk, so that an earlier release fails the stream instead of skipping the chunk. */
   readonly requestId?: string
   readonly sequence?: number
   readonly pieces: { readonly count: number; readonly digest: string }
@@ -42,7 +42,7 @@ interface Piece {
 
 /** A reply, ready to be written. */
 export interface Split {
-  /** The whole reply if there are no pieces, or the head if there are pieces. */
+  /** The value for the reply's key: the whole reply, or the `Head` record if the reply is split. */
   readonly value: Uint8Array
   readonly pieces: ReadonlyArray<Uint8Array>
 }

@@ -56,8 +56,8 @@ export const makeReplies = Effect.fnUntraced(function* (keys: Keys) {
     )
   })
   /**
-   * The large exit takes precedence. Both keys can exist, because a release that does not know about large
-   * exits can store a second exit later.
+   * The keys that can hold a request's exit (its final reply), in order of precedence. Both can exist,
+   * because a release that does not read the `largeExit` key can store a second exit later.
    */
   const exitKeys = (id: string) => [keys.largeExit(id), keys.exit(id)]
   const exitsIn = (id: string, values: ReadonlyArray<Value>) =>

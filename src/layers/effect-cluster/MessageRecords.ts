@@ -107,7 +107,7 @@ export const keysUnder = (prefix: string) => {
     chunk: (id: string, replyId: string) => key("chunk", idText(id), idText(replyId)),
     /** The key prefix shared by a request's chunks, pieces and large exit. */
     chunks: (id: string) => key("chunk", idText(id), ""),
-    /** Sorts after all chunks of a request, and before its pieces and its large exit. */
+    /** A key that sorts after all chunks of a request, and before the `piece` and `largeExit` keys. */
     chunksEnd: (id: string) => key("chunk", idText(id), ":"),
     /**
      * The key for the head of an exit that is split into pieces. It is also the prefix of those pieces.

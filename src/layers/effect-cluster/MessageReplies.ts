@@ -100,7 +100,7 @@ const makeSaveExit = Effect.fnUntraced(function* (keys: Keys, parts: Parts) {
     if (isSmall && (yield* write({ compares: [...guards, noPieces], operations }))) {
       return claims.end(id)
     }
-    // An attempt that crashed may have written more pieces than this reply has.
+    // Remove leftover pieces, because an attempt that crashed may have written more than this reply has.
     const leftovers = Array.from({ length: MessagePieces.piecesMax }, (_, index) =>
       remove(keys.piece(id, { index }))
     ).slice(split.pieces.length)

@@ -10,12 +10,12 @@ import type { Keys } from "./MessageRecords.ts"
 
 /** A list with at most this many rows is always read in full, with no pause between passes. */
 const longRows = 2_048
-/** The pause after a full pass, per row. It is about ten times the time needed to read a row. */
+/** After a full pass, the next pass waits this long per row read: about ten times the cost of reading it. */
 const restMillisPerRow = 0.1
-/** The maximum age of a recent request. It allows for the sender's clock skew and for the write's latency. */
+/** A request counts as recent up to this age, which allows for the sender's clock skew and write latency. */
 const recentMillis = 10_000
 
-/** Each program has one mutable instance. */
+/** A program's position in the list of pending requests. Each program has one mutable instance. */
 export class MessageScan {
   private readonly keys: Keys
   private readonly nowMillis: () => number

@@ -97,7 +97,10 @@ type Exits = Effect.Success<ReturnType<Parts["replies"]["exitsOf"]>>
 const makeReplyRemoval = Effect.fnUntraced(function* (keys: Keys) {
   const { write } = yield* Writes.make
   const store = yield* KvStore
-  /** Removes chunks and pieces page by page, until `compares` fail. Returns the keys that `isSpared` kept. */
+  /**
+   * Removes a request's chunks and pieces page by page, and stops if `compares` fail. Keys that match
+   * `isSpared` are not removed, and are returned.
+   */
   const removeChunks = Effect.fnUntraced(function* (
     id: string,
     compares: ReadonlyArray<Compare>,
@@ -188,7 +191,7 @@ const makeRemoveRequest = Effect.fnUntraced(function* (keys: Keys, parts: Parts)
     const { compares, exits } = storedExits
     const replyIds = exits.map((exit) => decodeJson<Exit>(exit).id)
     if (doneKey !== undefined && !replyIds.includes(MessageRecords.idIn(doneKey, 1))) {
-      // The key is stale. Releases that do not support large exits can leave such a key behind.
+      // `doneKey` is stale. A release that cannot read exits split into pieces can leave such a key behind.
       return (yield* write({ compares, operations: [remove(doneKey)] }))
         ? { done: false }
         : undefined

@@ -19,7 +19,7 @@ export interface Item {
 export interface Place {
   readonly itemName: string
   readonly attempts: number
-  /** The time of queueing, for an item without a delay. Used only to order it against delayed items. */
+  /** When the item was queued. Set for items without a delay, only to order them against delayed items. */
   readonly queuedAtMillis?: number
 }
 
@@ -38,8 +38,8 @@ export const keysUnder = (prefix: string) => {
       at: { readonly millis: number; readonly count: number }
     ) => key("place", digestOf(queue), timeText(at.millis), countText(at.count), itemName),
     /**
-     * The place of an item without a delay. The due time is 0, so the item is due regardless of clock skew.
-     * These items are ordered by a recent revision of the store.
+     * The queue position key of an item without a delay. Its due time is 0, so the item is due regardless of
+     * clock skew. Such items are ordered by a store revision that was recent when they were queued.
      */
     readyPlace: (
       queue: string,
@@ -53,7 +53,7 @@ export const keysUnder = (prefix: string) => {
         timeText(at.revision) + countText(at.count),
         itemName
       ),
-    /** Sorts after the places of items without a delay, and before the places of delayed items. */
+    /** A key that sorts after the positions of items without a delay, and before those of delayed items. */
     readyPlacesEnd: (queue: string) => key("place", digestOf(queue), timeText(1)),
     placesEnd: (queue: string) => key("place", digestOf(queue), ":"),
     places: (queue: string) => key("place", digestOf(queue), ""),

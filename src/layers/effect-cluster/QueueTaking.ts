@@ -39,10 +39,10 @@ const batchItemsMax = 40
 const largeBatchItemsMax = Math.floor(
   Limits.answerBytesMax / (Limits.keyBytesMax + Limits.valueBytesMax)
 )
-/** The maximum number of places to read in one page. */
+/** The maximum number of queue positions (`Place` records) to read in one page. */
 const pageRows = 1_024
 
-/** Returns the operations that finish an item and remove its place. A failed item keeps its element. */
+/** Returns the operations that finish an item and dequeue it. Only a failed item keeps its element. */
 export const ended = (
   keys: Keys,
   {
@@ -53,7 +53,8 @@ export const ended = (
   }: Omit<Taken, "lease" | "revision">,
   over: NonNullable<Item["over"]>
 ): ReadonlyArray<Operation> => {
-  // Earlier releases accepted items with no room for `over`. Drop such an element, or it blocks the queue.
+  // Earlier releases accepted items so large that the `over` field no longer fits in the value. Drop the
+  // element of such an item, or the item would block the queue.
   const keepsElement =
     over.isFailed && encodeJson({ id, element, over }).length <= Limits.valueBytesMax
   return [

@@ -17,7 +17,7 @@ export class RunnerDeparture {
   private waitMillis = waitMillisMax
 
   readonly begin = this.isLeaving.open
-  /** Needed because Effect also unregisters a runner during a long outage, and then registers it again. */
+  /** Cancels the departure. In a long outage, Effect unregisters a runner and later registers it again. */
   readonly cancel = this.isLeaving.close
 
   /**

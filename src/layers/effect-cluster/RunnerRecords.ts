@@ -167,7 +167,8 @@ const makeListing = Effect.fnUntraced(function* (keys: Keys) {
       [store.get(keys.history), scan(keys.machine("")), scan(keys.runner(""))],
       { concurrency: 3 }
     )
-    // Count the records too. An earlier release reuses its recorded number after the machine key expires.
+    // Numbers in runner records count as taken too, because a runner of an earlier release reuses the number
+    // in its record after its machine key has expired.
     const takenNumbers = new Set([
       ...machines.map(({ name }) => Number(name)),
       ...runners.map(({ entry }) => recordOf(entry).machineId)

@@ -12,7 +12,7 @@ import * as RunnerRecords from "./RunnerRecords.ts"
 
 interface Registration {
   lease?: RunnerLeases.Lease | undefined
-  /** The number that `register` has returned. */
+  /** The machine number that `register` returned for this runner. */
   machineId?: number
 }
 
@@ -58,8 +58,9 @@ export const make = Effect.fnUntraced(function* (prefix: string) {
   }, failing)
 
   /**
-   * Hides a runner of this process until `register` has returned the runner's stored machine number. This is
-   * needed because Effect registers a runner, and sets its number, only if the list lacks that runner.
+   * Lists the live runners. A runner of this process is omitted until `register` has returned its stored
+   * machine number. The reason is that Effect registers a runner, and sets the runner's machine number, only
+   * if the runner is missing from this list.
    */
   const getRunners = Effect.map(failing(records.list), (liveRunners) =>
     liveRunners.flatMap(({ address, isHealthy, machineId, runner }) => {

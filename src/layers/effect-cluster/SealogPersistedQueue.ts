@@ -55,7 +55,7 @@ const failing = <A, E extends { readonly message: string }, R>(effect: Effect.Ef
     (cause) => new PersistedQueue.PersistedQueueError({ message: cause.message, cause })
   )
 
-/** Leaves room to record that the item has failed. */
+/** The size limit of an item. It leaves room in the stored value to record that the item has failed. */
 const itemBytesMax = Limits.valueBytesMax - 64
 const removalsMax = 100
 const waitMillisMax = 3_000

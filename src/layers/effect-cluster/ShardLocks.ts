@@ -47,7 +47,8 @@ export const make = Effect.fnUntraced(function* (prefix: string) {
   const release = yield* makeRelease(leases, keyOf)
   /**
    * Renews the leases, and releases each shard that the runner has not requested for a whole TTL. The runner
-   * might not know that it holds such a shard. Renewing the shared lease would then keep the lock forever.
+   * might not know that it holds such a shard. Without this release, the lock would never expire, because it
+   * shares a lease with the runner's other locks.
    */
   const keepNamed = Effect.fnUntraced(function* (address: string, shardIds: ReadonlyArray<string>) {
     yield* leases.keepAlive(address)
@@ -217,8 +218,8 @@ const makeShardLeases = Effect.gen(function* () {
       return lease
     }),
     /**
-     * Frees all locks of a runner by revoking its leases. The leases are retired first, because a revocation
-     * that reports a failure might still be applied.
+     * Frees all locks of a runner by revoking its leases. This process stops using the leases first, because
+     * a revocation that reports a failure might still be applied.
      */
     revoke: Effect.fnUntraced(function* (address: string) {
       for (const lease of of(address)) {
@@ -236,7 +237,7 @@ const makeShardLeases = Effect.gen(function* () {
  */
 class ShardMemory {
   private readonly seenAt = new Map<string, number>()
-  /** Includes shards whose lock attempt has an unknown outcome. */
+  /** When the runner last requested each shard, even if the outcome of the lock attempt is unknown. */
   private readonly namedAt = new Map<string, number>()
   /** Shards whose release was reported to Effect as done, but has not been confirmed by the store. */
   readonly pendingReleases = new Set<string>()

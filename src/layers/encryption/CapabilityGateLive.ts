@@ -95,7 +95,7 @@ const make = Effect.gen(function* () {
   })
 })
 
-/** Checks that nodes can read the formats of a level, and collects their pins. */
+/** Checks that nodes can read the formats of a cluster level, and collects their pins (public key hashes). */
 const makePins = Effect.gen(function* () {
   const applied = yield* AppliedState
   const csprng = yield* Csprng
@@ -103,8 +103,8 @@ const makePins = Effect.gen(function* () {
   const ask = yield* makeAsk
   const latestApplied = yield* LatestConfiguration.makeApplied
   /**
-   * Sends two challenges. The first omits the pin request, so that a release without pins can still decode it
-   * and report its formats.
+   * Sends two challenges. Only the second asks for the node's pin, so that a release that does not support
+   * pins can still decode the first challenge and report its formats.
    */
   const pinReport = Effect.fnUntraced(function* (node: Candidate, level: number) {
     const sendChallenge = Effect.fnUntraced(function* (asksPin: boolean) {

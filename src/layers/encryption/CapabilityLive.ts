@@ -20,7 +20,7 @@ import { NodeIdentity } from "../../services/storage/NodeIdentity.ts"
 interface Responder extends WriterIdentity {
   readonly member: CapabilityAnswer["member"]
   readonly newestEpoch: Opening["Service"]["newestEpoch"]
-  /** Returns `undefined` for a node that never has peers. */
+  /** Returns the hash of the node's public key, or `undefined` for a node that never has peers. */
   readonly pin: () => Pin | undefined
 }
 
@@ -55,7 +55,7 @@ export const ofNewcomer = Effect.gen(function* () {
     answering(keystore, { ...node, pin, member: undefined, newestEpoch: () => noEpoch })
 })
 
-/** Returns the pin of the node's newest key. The node's member record must hold this pin. */
+/** Returns the pin (hash) of the node's newest public key. The node's member record must hold this pin. */
 const ownPin = Effect.map(Effect.serviceOption(NodeIdentity), (service) => {
   const identity = Option.getOrUndefined(service)
   return () => identity?.sealing?.newestPin() ?? identity?.pin

@@ -48,7 +48,7 @@ const status = Command.make(
   Command.withDescription("Show phase, keys, epochs, barrier and the last cutover of every node")
 )
 
-/** Uses the address that this client dialled, because a node does not know how its clients reach it. */
+/** Shows the node under the address that this client dialled, because the node does not know that address. */
 const reachedAt = (node: SurveyedNode, endpoint: string | undefined): SurveyedNode =>
   endpoint === undefined ? node : { ...node, endpoint }
 

@@ -1,6 +1,6 @@
 /**
- * `sealog encryption recovery verify` checks that a KEK opens everything, without a running node (SPEC
- * §18).
+ * `sealog encryption recovery verify` checks that a KEK can decrypt every data key, without a running node
+ * (SPEC §18).
  *
  * Use it to test a recovery key on a copy of a data directory or on a snapshot file. It changes nothing.
  * Proof: `test/e2e/RecoveryKey.test.ts`.

@@ -1,6 +1,6 @@
 /**
- * `sealog encryption slot list|add|remove` and `sealog encryption rotate-kek` manage the KEKs that open the
- * cluster (SPEC §18).
+ * `sealog encryption slot list|add|remove` and `sealog encryption rotate-kek` manage the KEKs that can
+ * decrypt the cluster's data keys (SPEC §18).
  *
  * A KEK never leaves the machine that runs the command: the cluster receives only its public half. The
  * operator is warned while a member might still need an old KEK. If a recovery slot might have been added,

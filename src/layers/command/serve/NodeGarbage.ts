@@ -15,7 +15,7 @@ import * as Limits from "../../../domain/Limits.ts"
 /** A heap counts as small below this size, including garbage. */
 const smallBytesMax = 512 * Limits.mebibyte
 
-/** Whether V8 has the flag that counts buffers with the heap. Earlier versions would warn about it. */
+/** Whether V8 has the flag that counts buffers as heap memory. An older V8 warns about the unknown flag. */
 const countsBuffers = Number.parseInt(process.versions.v8, 10) >= 13
 
 /** Returns how far the heap may grow, in percent of the live data. 0 leaves the choice to V8. */
@@ -24,7 +24,7 @@ export const growthPercentOf = (heapBytes: number): number => (heapBytes < small
 /** Sets V8's flags, and updates them when the heap crosses the threshold. Affects the whole process. */
 export const ofProcess: Effect.Effect<void, never, Scope.Scope> = Effect.gen(function* () {
   if (countsBuffers) setFlagsFromString("--external-memory-accounted-in-global-limit")
-  // Freeing buffers on another thread contends with allocating them. This flag halves the sealing time.
+  // Do not free buffers on another thread, which contends with allocation. This halves the sealing time.
   setFlagsFromString("--no-concurrent-array-buffer-sweeping")
   let currentPercent: number | undefined
   const adjustGrowth = Effect.sync(() => {
