@@ -22,7 +22,7 @@ export class ReportNotWritten extends Data.TaggedError("ReportNotWritten")<{
   readonly cause: Error
 }> {
   override get message() {
-    return `cannot write the report to ${this.path}, which must not exist: ${SystemReason.of(this.cause)}`
+    return `cannot create the report file ${this.path}: ${SystemReason.of(this.cause)}`
   }
 }
 

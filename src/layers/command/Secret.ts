@@ -20,7 +20,7 @@ class SecretFileFailure extends Data.TaggedError("SecretFileFailure")<{
   readonly cause: Error
 }> {
   override get message() {
-    return `cannot write the secret to ${this.path}, which must not exist: ${SystemReason.of(this.cause)}`
+    return `cannot create the secret file ${this.path}: ${SystemReason.of(this.cause)}`
   }
 }
 

@@ -31,8 +31,8 @@ export class SnapshotNotWritten extends Data.TaggedError("SnapshotNotWritten")<{
     if (SystemReason.isReaderGone(this.cause)) {
       return "the snapshot is incomplete: the program that was reading it stopped before the end"
     }
-    const condition = this.to === "stdout" ? "" : ", which must not exist"
-    return `the snapshot could not be written to ${this.to}${condition}: ${SystemReason.of(this.cause)}`
+    const action = this.to === "stdout" ? "write the snapshot to" : "create the snapshot file"
+    return `cannot ${action} ${this.to}: ${SystemReason.of(this.cause)}`
   }
 }
 
@@ -111,7 +111,7 @@ const save = Command.make(
     ...Client.flags,
     out: Flag.String("out").pipe(
       Flag.withMetavar("FILE"),
-      Flag.withDescription("File to create; must not exist. - is stdout")
+      Flag.withDescription("New file to create, or - for stdout")
     )
   },
   Effect.fnUntraced(function* ({ out, ...flags }) {
@@ -129,7 +129,7 @@ export const fingerprint: Flag.Flag<string | undefined> = Client.given(
     ),
     Flag.withMetavar("DIGITS"),
     Flag.withDescription(
-      "Fingerprint of the cluster that must have signed the snapshot, as in its access files; the first 32 digits are enough"
+      "Require that the cluster with this fingerprint signed the snapshot. The fingerprint is in the cluster's access files; the first 32 digits are enough"
     )
   )
 )
@@ -260,12 +260,12 @@ const rewrap = Command.make(
         ...{ out, slots: names, revision: result.revision },
         ...{ authenticated: result.wasAuthenticated, proven: result.isProven }
       },
-      text: `${out} holds the same snapshot and opens with the KEKs in the slots ${names.join(", ")}; you can delete the old file${result.wasAuthenticated ? "" : `\n${unauthenticatedNote}: ${out} is only as trustworthy as the place where the old file was kept`}`
+      text: `${out} holds the same snapshot and can be decrypted with the KEKs in the slots ${names.join(", ")}; you can delete the old file${result.wasAuthenticated ? "" : `\n${unauthenticatedNote}: ${out} is only as trustworthy as the place where the old file was kept`}`
     })
   }, Effect.scoped)
 ).pipe(
   Command.withDescription(
-    "Copy a snapshot to a new file that opens with the cluster's current KEKs"
+    "Copy a snapshot to a new file that the cluster's current KEKs can decrypt"
   )
 )
 

@@ -29,9 +29,9 @@ const readinessOf = ({ halted, unready }: NodeStatus): ReadonlyArray<readonly [s
     : [["ready", `no (${unready.reason}): ${unready.detail}`]]
 
 const candidacyAdvice: Record<RenouncedReason, string> = {
-  LocalEpochExhausted: "it cannot lead until the raft key is rotated",
-  LocalEpochRollback: "it cannot lead until it is restarted",
-  WriterIdsExhausted: "it cannot lead until it is restarted"
+  LocalEpochExhausted: "this node cannot lead until the raft key is rotated",
+  LocalEpochRollback: "this node cannot lead until it is restarted",
+  WriterIdsExhausted: "this node cannot lead until it is restarted"
 }
 
 /** Omits the row for a node of an earlier release, which reports neither key count nor size. */

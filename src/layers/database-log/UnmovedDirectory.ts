@@ -23,7 +23,7 @@ const check = Effect.fnUntraced(function* (groupId: GroupId) {
   const records = yield* shared.records.pipe(RunningClock.timeout(answerMillisMax), Effect.option)
   if (Option.isNone(records)) {
     return yield* Effect.logWarning(
-      "cannot check whether this log has moved: the database does not answer; using the log in the directory"
+      "cannot check whether this log has moved to the database, because the database does not answer. This node uses the log in its directory"
     )
   }
   const storedRecord = records.value.get("local")
@@ -36,7 +36,7 @@ const check = Effect.fnUntraced(function* (groupId: GroupId) {
     directoryRecord.incarnation === databaseRecord?.incarnation
   ) {
     const expected =
-      "the directory from which the log has moved, but this is a copy from before the move; use the original directory, or open the log with SharedNode and an empty directory"
+      "the original directory of the log, not a copy made before the log moved to the database. Use the original directory, or open the log with SharedNode and an empty directory"
     return yield* new SettingRefused({ setting: "directory", reason: "invalid", expected })
   }
   yield* Effect.logError(

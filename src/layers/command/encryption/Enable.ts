@@ -47,7 +47,7 @@ const textOf = (event: Exclude<EncryptEverything.StepDone, { readonly step: "aud
     case "cutover":
       return Phases.raftEnvelope(event.outcome).text
     case "rewrite":
-      return `the state has held no plaintext since index ${event.outcome.endedIndex}`
+      return `the rewrite ended at index ${event.outcome.endedIndex}, so the state holds no plaintext`
     case "scrub":
       return Scrub.textOf(event.outcome)
   }
@@ -59,7 +59,7 @@ const rendererOf = (client: Client) => {
   const showStep = Effect.fnUntraced(function* (step: Step) {
     const note =
       step === "scrub" && hasAudited
-        ? ", again: some members were scrubbed while plaintext values remained"
+        ? ", repeated because some members were scrubbed before all values were sealed"
         : ""
     yield* Output.log(`[${names.indexOf(step) + 1}/${names.length}] ${steps[step][0]}${note}`)
     if (step === "storageEnvelope" || step === "cutover") yield* Progress.waitForAnswer

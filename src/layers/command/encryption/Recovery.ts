@@ -49,12 +49,12 @@ const verify = Command.make(
     const note = authenticated === false ? `; ${Snapshot.unauthenticatedNote}` : ""
     yield* Output.answer({
       json: result,
-      text: `the KEK opens all ${dataKeys} data keys of cluster ${clusterId}${note}`
+      text: `the KEK decrypts all ${dataKeys} data keys of cluster ${clusterId}${note}`
     })
   })
 ).pipe(
   Command.withDescription(
-    "Check that a KEK opens every data key in a copied directory or a snapshot"
+    "Check that a KEK can decrypt every data key in a copied directory or a snapshot"
   )
 )
 

@@ -76,7 +76,7 @@ const list = Command.make(
   }, Effect.scoped)
 ).pipe(
   Command.withDescription(
-    "Show the KEKs that open the cluster, and the KEK that each node loaded last"
+    "Show the KEKs that can decrypt the cluster's data, and the KEK that each node loaded most recently"
   )
 )
 
@@ -138,7 +138,7 @@ const addRecovery = Effect.fnUntraced(function* (client: Client, name: KeySlot["
   const waitsFor = yield* Effect.onError(awaitMembers(client, outcome.index), () => keyAlone)
   yield* Output.answer({
     json: { ...outcome, waitsFor, ...key },
-    text: `slot ${name} was added: its recovery key opens the cluster${waitsText(waitsFor)}`
+    text: `slot ${name} was added: its recovery key can decrypt the cluster's data${waitsText(waitsFor)}`
   })
 })
 
@@ -156,7 +156,11 @@ const add = Command.make(
       text: `nodes can start with the KEK in slot ${name}${waitsText(waitsFor)}`
     })
   }, Effect.scoped)
-).pipe(Command.withDescription("Add a KEK that opens the cluster; the existing KEKs stay"))
+).pipe(
+  Command.withDescription(
+    "Add a KEK that can decrypt the cluster's data; the existing KEKs stay valid"
+  )
+)
 
 /** Returns the lines that say what remains to do after slots were removed. */
 const adviceOf = ({ clients = [], exposedKeys, fingerprint, waitsFor }: ChangeKek.Removal) => {
@@ -185,12 +189,12 @@ const remove = Command.make(
   }, Effect.scoped)
 ).pipe(
   Command.withDescription(
-    "Remove a KEK by its slot name, so that it cannot open new data; the KEK itself is not required"
+    "Remove a KEK by its slot name, so that it cannot decrypt new data; you do not need to have that KEK"
   )
 )
 
 export const command = Command.make("slot").pipe(
-  Command.withDescription("Manage the KEKs that open the cluster"),
+  Command.withDescription("Manage the KEKs that can decrypt the cluster's data"),
   Command.withSubcommands([list, add, remove])
 )
 

@@ -81,7 +81,7 @@ export const importation = Command.make(
     ),
     format: Flag.Literals("format", ["export", "jsonl"]).pipe(
       Flag.withDescription(
-        `export: the format of kv export; jsonl: one line for each key, {"key":"…","value":"…"}, with keyBase64 and valueBase64 for bytes`
+        `Input format. Use export for the output of kv export. Use jsonl for one {"key":"…","value":"…"} per line, with keyBase64 and valueBase64 for binary data`
       ),
       Flag.withDefault("export" as const)
     )
