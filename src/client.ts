@@ -19,15 +19,15 @@ export {
   type TxnOptions,
   type WatchOptions as ClientWatchOptions
 } from "./layers/client/PromiseClient.ts"
-/** `layer` and `layerConfig`, with their options and errors. */
+/** The Effect client: the layers `layer` and `layerConfig`, with their options and errors. */
 export * as SealogClient from "./layers/client/SealogClient.ts"
 /** `layer` provides `Locks`, and `elections` provides `Elections`. */
 export * as SealogLocks from "./layers/locks/LocksLive.ts"
 /** Stores values of a schema in `KvStore`. */
 export * as KvValues from "./layers/program/KvValues.ts"
-/** Effect's `KeyValueStore` on `KvStore`. */
+/** Implements Effect's `KeyValueStore` on top of Sealog's `KvStore`. */
 export * as SealogKeyValueStore from "./layers/program/SealogKeyValueStore.ts"
-/** `subscribe` returns a watch that is already established. */
+/** Provides `subscribe`, which returns only after its watch is established. */
 export * as SealogWatch from "./layers/program/SealogWatch.ts"
 
 // ── What you call ────────────────────────────────────────────────────────────────────────────────
@@ -58,7 +58,7 @@ export { Watch, type WatchFailure, type WatchOptions } from "./services/requests
 // ── Procedures ───────────────────────────────────────────────────────────────────────────────────
 
 export { KeyEncryptionKey } from "./domain/encryption/DataKey.ts"
-/** The client's connections, which procedures require. `SealogClient.layer` provides them. */
+/** The client's connections. Procedures such as `changeKek` need them. `SealogClient.layer` provides them. */
 export type { ClientWay } from "./layers/client/ClientWay.ts"
 export {
   type Event as ChangeKekEvent,

@@ -77,8 +77,8 @@ export const WriterId = Schema.Int.check(Schema.isBetween({ minimum: 1, maximum:
 export type WriterId = typeof WriterId.Type
 
 /**
- * A u16 counter per node and raft data key. It increases once in each run of the node that might seal
- * entries. 0 means "registered by another node".
+ * A u16 counter per node and raft data key. It increases once between each start and stop of the node, if the
+ * node might seal entries in that time. 0 means that another node registered this node as a writer.
  */
 export const LocalEpoch = unsigned(0xffff).pipe(Schema.brand("LocalEpoch"))
 export type LocalEpoch = typeof LocalEpoch.Type

@@ -56,14 +56,17 @@ export const revisionMax = 2 ** 48 - 1
 
 /** The maximum number of open sessions. */
 export const sessionsMax = 4096
-/** The maximum results kept per session. A client's pending writes span at most half this number. */
+/**
+ * The maximum number of results kept per session. The sequence numbers of a client's pending writes span at
+ * most half this number.
+ */
 export const sessionResultsMax = 128
 /** The maximum bytes of results kept per session. The newest result is always kept. */
 export const sessionResultBytesMax = mebibyte
 
 // ── Watching, and leases (SPEC §22, §23) ─────────────────────────────────────────────────────────
 
-/** The allowed sizes of the watch history. Even the minimum has room for the largest transaction. */
+/** The bounds of the watch history's size. Even the minimum has room for the largest transaction. */
 export const historyBytesMin = 8 * mebibyte
 export const historyBytesMax = 64 * 1024 * mebibyte
 export const historyBytesDefault = 64 * mebibyte
@@ -87,7 +90,7 @@ export const stateValueBytesMax = 8 * mebibyte
 
 /** The bytes that a proposal envelope and a raft envelope add to a payload. */
 export const proposalOverheadBytes = 9 + 34
-/** The maximum data in one entry. The largest request fits, and a batch is closed before it exceeds this. */
+/** The maximum data size of one entry. The largest request fits, and a batch ends before it exceeds this. */
 export const entryDataBytesMax = 8 * mebibyte
 
 /** The maximum total size of the responses to one batch. */
@@ -113,33 +116,36 @@ export const lmdbPageBytes = 8 * kibibyte
 export const stateWaitingBytesMax = 16 * mebibyte
 /**
  * The maximum number of keys that wait for the next state commit. Passing these keys to LMDB blocks the
- * thread. A run of entries that starts below the limit can exceed it.
+ * thread. Entries are applied in groups, and a group that starts below the limit can exceed the limit.
  */
 export const stateWaitingCountMax = 8_192
 /**
- * The maximum bytes that one run of entries adds to the next state commit. This is the sum of the entries'
- * values and the responses that sessions record. A run can overshoot `runAnswerBytesMax` by the responses of
- * its last entry, so the sum includes one more batch.
+ * The maximum bytes that one run (a group of entries applied together) adds to the next state commit. These
+ * bytes are the entries' values and the responses that sessions record. The responses to the last entry can
+ * overshoot `runAnswerBytesMax`, so the sum also allows for the responses to one batch.
  */
 export const stateRunBytesMax = entryDataBytesMax + runAnswerBytesMax + batchAnswerBytesMax
 /** The bytes of snapshot rows written in one commit. The same amount can be buffered during the commit. */
 export const stagedBatchBytes = 4 * mebibyte
-/** The minimum for the free-space threshold that stops commits. It lets a commit copy 1,000 pages. */
+/**
+ * Commits stop when free disk space falls below a threshold. This is the lowest allowed threshold. It leaves
+ * room for a commit to copy 1,000 pages.
+ */
 export const freeBytesHaltMin = 8 * mebibyte
 
 // ── Between members ──────────────────────────────────────────────────────────────────────────────
 
-/** The maximum size of a frame. A message with only the largest entry fits. */
+/** The maximum size of a frame between members. A message that holds one entry of the maximum size fits. */
 export const frameBytesMax = entryDataBytesMax + 64 * kibibyte
 /**
- * The maximum size of the entries in one append. All founding entries fit, so a node receives all of them or
- * none. A node with only some of them would know too few voters, and could help elect a leader that lacks the
- * remaining entries.
+ * The maximum size of the entries in one append. The founding entries, which name a cluster's first voters,
+ * fit in one append, so a node receives all of them or none. A node with only some of them would know too few
+ * voters, and could help elect a leader that lacks the remaining entries.
  */
 export const appendBytesMax = mebibyte
 /** The maximum number of voters in a new cluster. More voters can be added later. */
 export const foundingVotersMax = 7
-/** The maximum number of unknown nodes that this node tracks before it learns that they are members. */
+/** The maximum number of nodes that this node tracks while it does not yet know them as members. */
 export const strangersMax = 64
 /** The maximum number of sessions for one authenticated client. */
 export const ownedSessionsMax = 256

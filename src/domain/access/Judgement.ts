@@ -113,7 +113,7 @@ function leasesIn(payload: unknown): ReadonlyArray<LeaseId> {
 /** Returns true for a frame of calls. Each call in a frame is authorized as if it had been sent alone. */
 export const isFrame = (tag: string): boolean => Operations.roleOf(tag) === "call"
 
-/** Returns the RPC tag that a write from a frame would have if it were sent alone. */
+/** Takes one write from a `KvFrame`, and returns the RPC tag that the write would have if sent alone. */
 export const tagOf = ({ _tag }: { readonly _tag: "Put" | "Delete" | "Txn" }): string => `Kv${_tag}`
 
 function grantRefusalOf(grant: Grant, tag: string, payload: unknown): AccessDenied | undefined {

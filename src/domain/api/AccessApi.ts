@@ -60,7 +60,7 @@ export class AccessApi extends RpcGroup.make(
       MembershipChangeInProgress
     ])
   }),
-  /** A member reports that a client has used this cluster key. Earlier releases do not support it. */
+  /** Records that a client has used the cluster key `keyId`. Sent by members. Earlier releases lack it. */
   Rpc.make("AccessSeen", {
     payload: { pin: Pin, keyId: KeyId },
     error: Schema.Union([...proposeFailures, LeaderLost])

@@ -16,7 +16,7 @@ import * as Ids from "../Ids.ts"
 import { MembershipChangeInProgress } from "../members/Errors.ts"
 import { proposeFailures, rejections } from "./ProposeFailures.ts"
 
-/** The progress of a pass over all data of a node. */
+/** The progress of an audit or a scrub, each of which reads all data of a node. */
 const Pass = Schema.Struct({
   seenCount: Schema.Int,
   /** The approximate total. */
@@ -38,7 +38,7 @@ export const NodeStatus = Schema.Struct({
   appliedIndex: Ids.LogIndex,
   revision: Ids.Revision,
   phase: Schema.Literals([0, 1, 2]),
-  /** The cluster's level. Earlier releases omit it. */
+  /** The cluster's level, which states the formats that all members can read. Earlier releases omit it. */
   level: Schema.optionalKey(Schema.Int),
   /** Why this node does not campaign. Absent if it may campaign. */
   candidacyRenounced: Schema.optionalKey(RenouncedReason),
@@ -128,7 +128,7 @@ export const RewriteStatus = Schema.Struct({
   /** The number of values and session results visited so far. `rowCount` is the approximate total. */
   seenCount: Schema.Int,
   rowCount: Schema.Int,
-  /** This estimate and the next are absent until they can be computed, and after the rewrite has ended. */
+  /** `rowsPerSecond` and `secondsLeft` are absent until they can be estimated, and after the rewrite ends. */
   rowsPerSecond: Schema.optionalKey(Schema.Finite),
   secondsLeft: Schema.optionalKey(Schema.Finite)
 })
@@ -142,8 +142,8 @@ export const SlotsStatus = Schema.Struct({
   /** The index of the entry that last changed the slots, or 0 if they never changed. */
   index: Ids.LogIndex,
   /**
-   * True if this node no longer depends on the earlier slots: its log starts after `index`, and its own key
-   * is sealed for the current KEKs.
+   * True if this node no longer depends on the KEKs of earlier slots. In that case, the node's log starts
+   * after `index`, and the node's own key is sealed for the current KEKs.
    */
   isPast: Schema.Boolean
 })
@@ -164,18 +164,19 @@ export const EncryptionStatus = Schema.Struct({
   cutoverIndex: Ids.LogIndex,
   isBarrierClosed: Schema.Boolean,
   /**
-   * How long the barrier was closed most recently. Absent if it has not been closed since the node started.
+   * How long a cutover last blocked user writes by closing the barrier. Absent if the barrier has not been
+   * closed since the node started.
    */
   barrierClosedMillis: Schema.optionalKey(Schema.Finite),
   isWrapFlagSet: Schema.Boolean,
-  /** The writer id of this incarnation. */
+  /** The node's id in the writer registry. A node with a new data directory gets a new id. */
   writerId: Schema.optionalKey(Ids.WriterId),
   /**
-   * The epoch that the node has taken under the active raft DEK since it started. Absent until the node has
-   * been the leader.
+   * The node's current `LocalEpoch` under the active raft DEK. Absent if the node has not been the leader
+   * since it started.
    */
   localEpoch: Schema.optionalKey(Ids.LocalEpoch),
-  /** This writer's newest epoch in the registry, under the active raft DEK. */
+  /** The newest `LocalEpoch` that the writer registry holds for this node, under the active raft DEK. */
   registeredEpoch: Schema.optionalKey(Ids.LocalEpoch),
   lastCutover: Schema.optionalKey(LastCutover),
   /** Absent if no rewrite was ever requested. Earlier releases omit it. */
@@ -228,7 +229,7 @@ export const CutoverRehearsal = Schema.Struct({
   )
 })
 
-/** The state of the cutover that a node runs, and the durations of its steps. */
+/** The state of a node's cutover, and how long each step of the cutover took. */
 export const CutoverProgress = Schema.Struct({
   state: Schema.Union([
     Schema.TaggedStruct("Idle", {}),

@@ -9,7 +9,7 @@ import * as Schema from "effect/Schema"
 /** The cause that is reported when a node's key does not match the fingerprint in the access file. */
 export const otherFingerprint = "it does not have the fingerprint in this access file"
 
-/** The connection failed, or the node does not respond on it. No request that changes anything was sent. */
+/** The connection failed, or the node does not respond. The client sent no request that changes anything. */
 export class EndpointUnreachable extends Schema.TaggedError<EndpointUnreachable>()(
   "EndpointUnreachable",
   { endpoint: Schema.String, cause: Schema.String }

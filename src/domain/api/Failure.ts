@@ -14,11 +14,11 @@ type Meanings = typeof meanings
 type TagsLike<Row> = { [T in Tag]: Meanings[T] extends Row ? T : never }[Tag]
 type PassingTag = TagsLike<{ readonly passes: string }>
 
-/** The tags after which a write may have been applied. */
+/** The tags of the failures which mean that a write may have been applied. */
 export type OpenTag = TagsLike<{ readonly write: "open" | "earlier" }>
-/** The tags after which a write was certainly not applied, and a retry may succeed. */
+/** The tags of the failures which mean that a write was certainly not applied, and a retry may succeed. */
 export type RepeatableTag = Extract<PassingTag, TagsLike<{ readonly write: "none" }>>
-/** The tags after which a write was certainly not applied, and a retry does not help. */
+/** The tags of the failures which mean that a write was certainly not applied, and a retry does not help. */
 export type RefusedTag = Exclude<Tag, OpenTag | PassingTag>
 
 /** The errors in `E` that have one of the tags `T`. */
@@ -31,8 +31,9 @@ const meaningOf = (failure: unknown): Meaning | undefined => {
 }
 
 /**
- * The write may have been applied, or may still be. Read before you retry it, or retry it in its session.
- * After `SessionUnknown` and `SequenceForgotten`, it is an earlier attempt that may have been applied.
+ * The write may have been applied, or may be applied later. Read before you retry the write, or retry it in
+ * its session. `SessionUnknown` and `SequenceForgotten` mean that this attempt did nothing, but an earlier
+ * attempt may have been applied.
  */
 export const isOpen = <E>(failure: E): failure is Tagged<E, OpenTag> => {
   const meaning = meaningOf(failure)

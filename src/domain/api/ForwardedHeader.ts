@@ -1,8 +1,8 @@
 /**
  * The header that marks a forwarded request and names the member that it is meant for (SPEC §9).
  *
- * Another node that has since taken over the member's endpoint never serves the request. Proof:
- * `test/layers/front/ForwardingAddressee.test.ts`.
+ * If a different node now listens at that member's endpoint, that node never serves the request.
+ * Proof: `test/layers/front/ForwardingAddressee.test.ts`.
  */
 import type { ClusterId, MemberId } from "../Ids.ts"
 
@@ -16,7 +16,7 @@ export interface Addressee {
 }
 
 /**
- * Returns the header's value for this addressee. A node compares the received value with its own instead of
- * parsing it, so each addressee has exactly one spelling.
+ * Returns the header's value for this addressee. The receiving node does not parse the value, but compares it
+ * with the value computed for itself. Each addressee therefore has exactly one spelling.
  */
 export const valueFor = ({ clusterId, memberId }: Addressee): string => `${clusterId}/${memberId}`

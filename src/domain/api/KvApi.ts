@@ -137,7 +137,7 @@ const Writes = framed({ encode: KvFrame.encodeWrites, decode: KvFrame.decodeWrit
 const Keys = framed({ encode: KvFrame.encodeKeys, decode: KvFrame.decodeKeys })
 const Answers = framed({ encode: KvFrame.encodeAnswers, decode: KvFrame.decodeAnswers })
 
-/** The failures of a whole frame. None of its calls was started. */
+/** The failures that reject a whole `KvFrame`. None of the calls in the frame was started. */
 const FrameFailure = Schema.Union([NotLeader, NodeStopped, TooManyProposals])
 
 export class KvApi extends RpcGroup.make(

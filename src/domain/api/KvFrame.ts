@@ -57,7 +57,7 @@ export type Answer = Uint8Array | CallFailure | undefined
 export const countMax = 1_024
 /** The maximum size of the requests or keys in one frame. The largest request always fits on its own. */
 export const contentBytesMax = Limits.requestBytesMax
-/** The maximum size of the results in one response to gets. */
+/** The maximum total size of the results in the response to one frame of gets. */
 export const resultBytesMax = Limits.answerBytesMax
 
 const headerBytes = 3
@@ -72,7 +72,7 @@ const kinds = { result: 0, failure: 1, later: 2 } as const
 export const isSmall = (command: Write["command"]): boolean =>
   command._tag !== "Txn" || (Txn.answerBytesMax(command) === 0 && !Txn.isReadOnly(command))
 
-/** The size of the largest `TxnDone` without gets: a header, and a length and a result for each operation. */
+/** The maximum size of a `TxnDone` without gets. Each operation adds a length and a result to the header. */
 const txnDoneBytes = 11 + 14 * Limits.transactionOperationsMax
 
 /**
@@ -100,7 +100,7 @@ export function encodeWrites(writes: ReadonlyArray<Write>): Buffer {
   return writer.done()
 }
 
-/** Contents, keys and values are views of `bytes`. */
+/** Decodes a frame of writes. The returned contents, keys and values are views of `bytes`. */
 export function decodeWrites(bytes: Uint8Array): Decoded<ReadonlyArray<Write>> {
   const reader = new ByteReader("frame of writes", bytes)
   const count = readCount(reader, 4 + Request.bytesMin)
@@ -130,7 +130,7 @@ export function encodeKeys(keys: ReadonlyArray<Uint8Array>): Buffer {
   return writer.done()
 }
 
-/** Keys are views of `bytes`. */
+/** Decodes a frame of gets. The returned keys are views of `bytes`. */
 export function decodeKeys(bytes: Uint8Array): Decoded<ReadonlyArray<Uint8Array>> {
   const reader = new ByteReader("frame of keys", bytes)
   const count = readCount(reader, 3)
@@ -163,7 +163,7 @@ export function encodeAnswers(answers: ReadonlyArray<Answer>): Buffer {
   return writer.done()
 }
 
-/** Results are views of `bytes`. */
+/** Decodes a frame of answers. The returned results are views of `bytes`. */
 export function decodeAnswers(bytes: Uint8Array): Decoded<ReadonlyArray<Answer>> {
   const reader = new ByteReader("frame of answers", bytes)
   const count = readCount(reader, 5)
@@ -195,7 +195,7 @@ const decodeJson = Schema.decodeUnknownResult(failureCodec)
 const encodeFailure = (failure: CallFailure): Buffer =>
   Buffer.from(JSON.stringify(encodeJson(failure)))
 
-/** A failure that only a later release knows becomes `RequestDied`, so the call's outcome is unknown. */
+/** An unknown failure from a later release is decoded as `RequestDied`, so the call's outcome is unknown. */
 function decodeFailure(body: Buffer): CallFailure {
   const failure = Result.flatMap(parseJson(body), decodeJson)
   if (Result.isSuccess(failure)) return failure.success

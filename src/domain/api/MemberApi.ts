@@ -52,7 +52,7 @@ const MemberChanged = Schema.Struct({
   wasAlready: Schema.Boolean
 })
 
-/** The details that an invited node has proven to its inviting member, which passes them to the leader. */
+/** The details that a new node proved to the member that invited it. That member sends them to the leader. */
 const Introduced = Schema.Struct({
   incarnation: Ids.Incarnation,
   pin: Ids.Pin,
@@ -83,8 +83,8 @@ export class MemberApi extends RpcGroup.make(
     error: Schema.Union([Engine.NotLeader, Engine.NodeStopped])
   }),
   /**
-   * Lets this node's operator accept a newcomer whose membership no known member has confirmed. Names are not
-   * signed, so two nodes can claim the same name. In that case, `id` selects the node.
+   * Lets this node's operator accept another node as a member, although no known member has confirmed that
+   * membership. Names are not signed, so two nodes can claim the same name. If so, `id` selects the node.
    */
   Rpc.make("MemberAccept", {
     payload: { ...byName, id: Schema.optionalKey(Ids.MemberId) },

@@ -106,7 +106,7 @@ const administration = {
   takes: "change",
   repeat: "untilKnown"
 } as const
-/** A membership change is not retried after the leader is lost, because that leader may have made it. */
+/** A membership change is not retried after the leader is lost, because the change may already be made. */
 const membership = {
   ...administration,
   waitsFor: "election",
@@ -245,12 +245,12 @@ export const operations = {
 
 type Operations = typeof operations
 
-/** The operations that clients offer. */
+/** The operations that the client libraries offer. */
 export type ClientTag = {
   [T in Tag]: Operations[T] extends { readonly isBetweenMembers: true } ? never : T
 }[Tag]
 
-/** The tags of the operations that clients offer. */
+/** The tags of the operations that the client libraries offer. */
 export const clientTags = (Object.keys(operations) as ReadonlyArray<Tag>).filter(
   (tag): tag is ClientTag => !("isBetweenMembers" in operations[tag])
 )

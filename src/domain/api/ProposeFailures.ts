@@ -7,7 +7,7 @@
 import { CutoverInFlight } from "../encryption/Errors.ts"
 import * as Engine from "../engine/Errors.ts"
 
-/** The request cannot be proposed on this node now, or its leader was lost. */
+/** The failures which mean that this node cannot propose the request now, or that the leader was lost. */
 export const rejections = [
   Engine.NotLeader,
   Engine.LeaderNotReady,

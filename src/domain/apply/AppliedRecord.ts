@@ -2,7 +2,8 @@
  * Records the last entry that was applied to the state (SPEC §8, table `applied`). Each state has one such
  * record. The record is written in the same commit as the changes of the applied entries.
  *
- * The record also stores the sidecar record's checksum, so that a sidecar from another commit is detected.
+ * The record also stores the checksum of the encryption state (the sidecar record). This checksum reveals a
+ * sidecar that was written by a different commit.
  *
  * Shape of the body: `version 0x02 ‖ index(8) ‖ term(8) ‖ revision(8) ‖ sidecarChecksum(4)`.
  * Proof: `AppliedRecord.test.ts`.

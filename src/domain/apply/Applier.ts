@@ -1,10 +1,10 @@
 /**
  * Applies committed entries to the state, in order and each atomically (SPEC §11).
  *
- * One commit covers several consecutive entries (a run). It writes their values, the sidecar, the registry
- * and the applied index. The applied index never passes an entry that failed. An entry's index alone
- * determines whether its payload is sealed.
- * The wrap flag is set before an applied cutover marker becomes visible.
+ * One commit covers several consecutive entries (a run). The commit writes their values, the encryption state
+ * (the sidecar), the writer registry and the applied index. The applied index never passes an entry that
+ * failed. An entry's index alone determines whether its payload is sealed. `WrapFlag`, which makes the node
+ * seal new proposals, is set before an applied cutover marker becomes visible.
  * Proof: `Applier.test.ts`.
  */
 
@@ -100,8 +100,9 @@ export class Applier {
   }
 
   /**
-   * Replaces the applied state with a snapshot's state. Call this once the store has installed the snapshot
-   * and its keys are unwrapped. Sets the wrap flag before the new applied index is visible (SPEC §13).
+   * Replaces the applied state with a snapshot's state. Call this after the snapshot is installed and its
+   * keys are unwrapped. For a snapshot past the cutover, sets `WrapFlag` before the new applied index is
+   * visible (SPEC §13).
    */
   restore(state: ReplicatedState): void {
     invariant(state.applied.index > this.position.index, "a snapshot is above the applied index")
@@ -140,7 +141,7 @@ export class Applier {
     return { counters, keys, groupId, sidecar: this.state.sidecar, revision: this.revision }
   }
 
-  /** Returns a client session with the index of the last applied entry that used it. */
+  /** Returns a client session, together with the index of the last applied entry that used the session. */
   session(sessionId: SessionId): Payload.IdleSession | undefined {
     return SessionTable.seen(this.parts.store.reader, this.parts.groupId, sessionId)
   }
@@ -186,8 +187,8 @@ export class Applier {
       }
       until = attempt.offset
       stoppedBy = attempt
-      // Retry without the time limit, because these entries already fit within it once. If the retry ended
-      // early, the next call would have to repeat the failed attempt.
+      // Retry the entries before the one that stopped this attempt. They already fit in the time limit once,
+      // so ignore the limit. A retry that ended early would make the next call repeat the failed attempt.
       endsRun = never
     }
     return { outcomes: [], ...stoppedBy }

@@ -20,6 +20,6 @@ export interface Parts {
   readonly counters: Counters
   /** Returns the format version of this node's log. */
   readonly logFormat: () => number
-  /** Called when the cutover has been applied, before the marker's applied index becomes visible. */
+  /** Called when the cutover has been applied, before the new applied index becomes visible. */
   readonly onCutOver: (cause: "markerApplied" | "snapshotInstalled") => void
 }

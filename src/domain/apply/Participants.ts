@@ -89,7 +89,7 @@ export function changeEncryption(
   const missingKeys = sidecar.keys.filter(({ id }) => keys(id) === undefined)
   if (missingKeys.length > 0) throw new NeedsKeys(missingKeys)
   state.changeSidecar(sidecar)
-  // Below this level, the members record has no field for `isSealedFromStart`.
+  // Below `Level.closable`, the members record has no field for `isSealedFromStart`.
   if (command._tag === "EnableRaftEnvelope" && state.members.level >= Level.closable) {
     state.members = { ...state.members, isSealedFromStart: term === Founding.term }
   }

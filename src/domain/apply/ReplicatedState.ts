@@ -32,7 +32,7 @@ export class ReplicatedState {
   registry: WriterRegistry.WriterRegistry
   members: Members.Members
   applied: AppliedRecord.Applied
-  /** How often each active DEK has sealed data. `undefined` until the cluster reaches `Level.resealable`. */
+  /** The number of items sealed under each active DEK. `undefined` below `Level.resealable`. */
   seals: SealsRecord.Seals | undefined
   /** The progress of the rewrite. `undefined` if no rewrite was ever started. */
   resealing: ResealingRecord.Resealing | undefined
@@ -92,7 +92,8 @@ export class ReplicatedState {
   }
 
   /**
-   * Starts counting seals. Earlier seals were not counted, so they are estimated from the number of writes.
+   * Starts counting the items sealed under each active DEK. The initial counts are estimated from the number
+   * of earlier writes.
    */
   beginCounting(): void {
     const { index, revision } = this.applied

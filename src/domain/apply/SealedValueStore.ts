@@ -58,7 +58,7 @@ interface Place {
   readonly lease?: LeaseId | undefined
 }
 
-/** The store as one request sees it. When the request is done, the next request starts from `revision`. */
+/** The store as one request sees it. The next request starts from this store's final `revision`. */
 export class SealedValueStore implements ValueStore {
   private readonly transaction: StateTransaction
   private readonly reading: Reading
@@ -138,7 +138,7 @@ export class SealedValueStore implements ValueStore {
     return this.ownRevision
   }
 
-  /** Encodes a value for storage, and seals it if its revision requires that. */
+  /** Encodes a value for storage. Seals the value if storage encryption is enabled at its revision. */
   private encode(place: Place, value: Uint8Array): Buffer {
     const { createRevision, lease, revision } = place
     if (!Sidecar.isValueSealed(this.reading.sidecar, revision)) {

@@ -1,5 +1,5 @@
 /**
- * The number of seals under the active DEKs, stored in the table `sidecar` (SPEC §6, §8).
+ * The number of items sealed under each active DEK, stored in the table `sidecar` (SPEC §6, §8).
  *
  * Counting starts at `Level.resealable`, and every replica keeps the same count. The count lets the cluster
  * rotate a key before a nonce collision becomes likely. Proof: `test/domain/apply/Resealing.test.ts`.

@@ -29,7 +29,7 @@ export interface Changing {
   readonly state: ReplicatedState
 }
 
-/** Runs one request. */
+/** Runs `body` against the store as one request, and records the new revision and the changes. */
 export function change<A>(changing: Changing, body: (store: SealedValueStore) => A): A {
   const { counters, feed, groupId, keys, state, transaction } = changing
   const { history, sidecar } = state

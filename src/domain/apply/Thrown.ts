@@ -67,8 +67,8 @@ export class NeedsKeys {
 }
 
 /**
- * Thrown inside a commit to stop before an entry that needs a newer log format. The format is raised first,
- * so that earlier releases cannot open the directory after the entry is applied.
+ * Thrown inside a commit to stop before an entry that needs a newer log format. The node upgrades the format
+ * before it applies the entry, so that earlier releases cannot open a directory that has applied the entry.
  */
 export class NeedsFormat {
   readonly format: number

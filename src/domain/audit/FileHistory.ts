@@ -2,8 +2,8 @@
  * Decides whether the free pages of a store's file might still hold old plaintext (SPEC §18).
  *
  * LMDB does not erase a page that it frees, and plaintext in a free page cannot be distinguished from sealed
- * bytes. So only its history can show that a file is clean: the file must have been scrubbed after the last
- * plaintext was removed. A file that has ever held plaintext is never reported as clean.
+ * bytes. So only a file's history can show that the file is clean: a scrub must have replaced the file after
+ * the last plaintext was removed. A file that has itself held plaintext is never reported as clean.
  * Proof: `test/domain/audit/FileHistory.test.ts`.
  */
 import type { LogIndex } from "../Ids.ts"
@@ -16,7 +16,7 @@ export const reasons = [
   "holdsClear",
   /** The file has never been scrubbed, so its earlier content is unknown. */
   "notWrittenAnew",
-  /** No rewrite has recorded the index at which the last plaintext value was removed. */
+  /** It is unknown when the last plaintext value was removed, because no rewrite has recorded that index. */
   "lastClearUnknown",
   /** The file was scrubbed while it still held plaintext. */
   "writtenAnewTooEarly"
@@ -35,7 +35,7 @@ interface History {
   readonly writtenAnew: LogIndex | undefined
 }
 
-/** `cleanSince` is the index since which the state has held no plaintext values or results. */
+/** Checks the state file. Starting at index `cleanSince`, the state holds no plaintext values or results. */
 export function whyStateMayKeep({
   clearCount,
   cleanSince,

@@ -30,9 +30,9 @@ export const MemberAudit = Schema.Struct({
   /** When the audit read the state, by the member's clock. */
   atMillis: Schema.Finite,
   appliedIndex: Ids.LogIndex,
-  /** 0 = not enabled. */
+  /** The index at which storage encryption was enabled, or 0 if it is not enabled. */
   storageEnvelopeIndex: Ids.LogIndex,
-  /** 0 = not cut over. */
+  /** The index of the cutover marker, or 0 if the cutover has not happened. */
   cutoverIndex: Ids.LogIndex,
   /**
    * The log's bounds during the audit. `entries` counts only `normal` entries, because other kinds hold no

@@ -119,14 +119,14 @@ export class ByteReader {
     return this.#refuseAt(reason, at)
   }
 
-  /** Reads `length ‖ bytes`. The length has the width of `read`, and must lie in `[min, max]`. */
+  /** Reads `length ‖ bytes`. `read` is the integer type of the length, which must lie in `[min, max]`. */
   block(read: "u8" | "u16" | "u32", min: number, max: number): Buffer {
     return this.bytes(this.within(read, min, max))
   }
 
   /**
    * Reads an item count. Refuses it as `truncated` unless the remaining input can hold that many items of
-   * `itemBytesMin` bytes. This bounds every list that a decoder allocates by the size of its input.
+   * `itemBytesMin` bytes. The size of the input therefore limits every list that a decoder allocates.
    */
   count(read: "u8" | "u16" | "u32", itemBytesMin: number): number {
     const at = this.#offset

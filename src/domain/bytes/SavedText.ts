@@ -39,7 +39,7 @@ export function decode(bytes: Uint8Array): Result.Result<string, TextUnreadable>
 export class SavedTextReader {
   private readonly utf8 = new Utf8Converter()
   private readonly bytes = new ByteQueue()
-  /** The size of each complete line, including its line feed. `next` has returned the first `linesTaken`. */
+  /** The size of each complete line, with its line feed. The first `linesTaken` were already returned. */
   private lines: Array<number> = []
   private linesTaken = 0
   /** The total size of the complete lines that have not been returned yet. */

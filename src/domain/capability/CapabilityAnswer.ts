@@ -8,7 +8,8 @@
  * nodeName ‖ incarnation(16) ‖ encryption(1: 0 off, 1 without a KEK, 2 ready) ‖ epoch(4) ‖
  * epochTakenBy(16) ‖ versionLength(1) ‖ softwareVersion ‖ formatCount(1)`, ascending `id(1) ‖ version(1)`
  * each, `proofCount(1)`, ascending `keyId(4) ‖ proof(32)` each. The cluster and member ids are zero for a
- * non-member, and `epochTakenBy` is zero if this opening has taken no epoch. Version 0x02 appends `pin(32)`.
+ * non-member. `epochTakenBy` is zero if the node has taken no epoch since it started. Version 0x02 appends
+ * `pin(32)`.
  */
 import { ByteReader, type Decoded } from "../bytes/ByteReader.ts"
 import { ByteWriter } from "../bytes/ByteWriter.ts"
@@ -27,11 +28,11 @@ export interface CapabilityAnswer extends WriterIdentity.WriterIdentity {
   /** `undefined` for a node that is still waiting to join. */
   readonly member: { readonly clusterId: ClusterId; readonly id: MemberId } | undefined
   readonly encryption: "off" | "withoutKek" | "ready"
-  /** The node's newest epoch under the challenge's raft key. The field is wider than a valid epoch. */
+  /** The node's newest `LocalEpoch` under the challenge's raft key. The value might be out of range. */
   readonly epoch: number
   /**
-   * The id of the current opening, if it has taken `epoch`. If `undefined`, the opening will take a greater
-   * epoch later.
+   * The `OpeningId` of the running node, if the node has taken `epoch` since it started. If `undefined`, the
+   * node will take a greater epoch later.
    */
   readonly epochTakenBy: OpeningId | undefined
   readonly softwareVersion: string
@@ -39,7 +40,7 @@ export interface CapabilityAnswer extends WriterIdentity.WriterIdentity {
   readonly formats: ReadonlyMap<number, number>
   /** A proof for each requested key that the node can use. */
   readonly proofs: ReadonlyArray<KeyProof>
-  /** The pin of the node's own key, if the challenge requested it. */
+  /** The hash of the node's public key, if the challenge requested it. */
   readonly pin?: Pin | undefined
 }
 

@@ -1,10 +1,11 @@
 /**
  * The challenge that a leader sends to a node before the next encryption step or a join (SPEC §14).
  *
- * The challenge carries the wrapped data keys that the node must be able to use. These are the active keys,
- * or a throwaway key if the cluster has no keys yet. A lagging node or a non-member can therefore answer too.
- * If the node already holds a key with that id, it computes its proof with that key. Otherwise it unwraps the
- * key in the challenge. A challenge is never reused, because reuse would let an attacker replay an old proof.
+ * The challenge carries the wrapped data keys that the node must be able to use, so even a lagging node or a
+ * non-member can answer. These keys are the active keys, or a throwaway key if the cluster has no keys yet.
+ * If the node already holds a key with the same id, the node computes its proof with the key that it holds.
+ * Otherwise it unwraps the key in the challenge. A challenge is never reused, because reuse would let an
+ * attacker replay an old proof.
  * Proof: `Challenge.test.ts`.
  *
  * Shape: `"SEALOGQ" ‖ version(1) 0x01, or 0x02 to ask for a pin ‖ requestId(8) ‖ nonce(32) ‖ clusterId(16)
@@ -31,7 +32,7 @@ export interface Challenge {
   readonly clusterId: ClusterId
   /** At most one key per purpose, ascending by id. The list is empty if no proof is needed. */
   readonly keys: ReadonlyArray<AskedKey>
-  /** Requests the node's pin. Releases without pins cannot decode a challenge that sets this. */
+  /** Requests the node's `Pin` (its public key's hash). Releases without pins cannot decode this request. */
   readonly asksPin?: boolean
 }
 

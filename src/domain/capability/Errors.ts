@@ -3,7 +3,7 @@ import * as Schema from "effect/Schema"
 import { NodeName } from "../Ids.ts"
 import { CapabilityReason, sentenceOf } from "./Reason.ts"
 
-/** Some node cannot take part, or did not answer in time. Nothing was proposed. */
+/** A node failed the capability check, or did not answer in time. Nothing was proposed. */
 export class CapabilityCheckFailed extends Schema.TaggedError<CapabilityCheckFailed>()(
   "CapabilityCheckFailed",
   { nodes: Schema.Array(Schema.Struct({ nodeName: NodeName, reason: CapabilityReason })) }
@@ -16,7 +16,10 @@ export class CapabilityCheckFailed extends Schema.TaggedError<CapabilityCheckFai
   }
 }
 
-/** These nodes did not prove that they have the KEK of a remaining slot. Nothing was proposed. */
+/**
+ * A KEK slot cannot be removed, because these nodes did not prove that they have the KEK of any remaining
+ * slot. Nothing was proposed.
+ */
 export class SlotNeeded extends Schema.TaggedError<SlotNeeded>()("SlotNeeded", {
   nodes: Schema.Array(Schema.Struct({ nodeName: NodeName, reason: CapabilityReason }))
 }) {

@@ -34,7 +34,7 @@ export interface Report {
   readonly nodeName: NodeName
   /** `undefined` if the node did not answer. */
   readonly answer: CapabilityAnswer | undefined
-  /** `undefined` if the node can take part. */
+  /** Why the node failed the capability check, or `undefined` if it passed. */
   readonly reason: CapabilityReason | undefined
 }
 
@@ -50,14 +50,14 @@ export const judge = (node: Asked, answer: CapabilityAnswer, facts: Facts): Repo
   reason: identityReason(node, answer) ?? keysReason(answer, facts) ?? epochReason(answer, facts)
 })
 
-/** Checks that the node can read the formats of this level. The check needs no keys. */
+/** Checks that the node can read the formats that the cluster uses at `level`. The check needs no keys. */
 export const judgeLevel = (node: Asked, answer: CapabilityAnswer, level: number): Report => ({
   nodeName: node.nodeName,
   answer,
   reason: identityReason(node, answer, Formats.ofLevel(level))
 })
 
-/** Returns the nodes that cannot take part. */
+/** Returns the nodes that failed the capability check. */
 export const refused = (reports: ReadonlyArray<Pick<Report, "nodeName" | "reason">>) =>
   reports.flatMap(({ nodeName, reason }) => (reason === undefined ? [] : [{ nodeName, reason }]))
 

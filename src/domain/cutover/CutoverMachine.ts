@@ -80,7 +80,7 @@ export type CutoverAnswer =
    */
   | { readonly _tag: "OutcomeUnknown" }
 
-/** The actions that `CutoverLive` performs, in the order listed here. */
+/** The actions that `CutoverLive` performs. It performs them in the order of this list. */
 export type CutoverAction =
   | { readonly _tag: "CloseBarrier" }
   | { readonly _tag: "ProposeMarker"; readonly term: Term }
@@ -120,8 +120,8 @@ export function transition(state: CutoverState, event: CutoverEvent): Transition
 }
 
 /**
- * Handles an event while the barrier drains. The cutover can still be abandoned at any time. A term change
- * needs no special case, because it drains the barrier and the engine then refuses the marker.
+ * Handles an event while admitted proposals drain. The cutover can still be abandoned at any time. A term
+ * change needs no special case: the barrier then counts as drained, and the engine refuses the marker.
  */
 function whileDraining(
   state: CutoverState & { readonly _tag: "Draining" },

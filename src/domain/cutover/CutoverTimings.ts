@@ -60,7 +60,7 @@ export function ended(
   const isApplied = end === "CutOver" || end === "RaftDekChanged"
   return {
     ...timings,
-    // If the append and the apply are reported in the same turn, the apply step has no duration yet.
+    // If the marker is appended and applied in the same event-loop turn, the apply step has no duration yet.
     stepMillis: isApplied ? { ...stepMillis, apply: stepMillis.apply ?? 0 } : stepMillis,
     ended: { end, barrierClosedMillis: at }
   }

@@ -1,9 +1,10 @@
 /**
  * The checks that can refuse a cutover before it has any side effect, in the order of SPEC §12.
  *
- * The capability gate takes time, so the checks run twice: before the gate, and again just as the barrier
- * closes. A cutover never starts while another cutover is in progress. It also does not start if the term or
- * the raft DEK has changed since the first check. Proof: `test/domain/cutover/Preflight.test.ts`.
+ * Asking every member whether it can use encryption (`CapabilityGate`) takes time. So the checks run twice:
+ * before the members are asked, and again just as the barrier closes. A cutover never starts while another
+ * cutover is in progress. It also does not start if the term or the raft DEK has changed since the first
+ * check. Proof: `test/domain/cutover/Preflight.test.ts`.
  */
 import {
   CutoverInFlight,
@@ -35,7 +36,7 @@ export interface Facts {
   readonly spaceLow: SpaceLow | undefined
 }
 
-/** The checks passed. The marker is proposed in this term, for this key. */
+/** The checks passed. The cutover marker will be proposed in `term`, and will name `raftKeyId`. */
 export interface Ready {
   readonly _tag: "Ready"
   readonly term: Term
@@ -69,7 +70,7 @@ export function decide({ intake, markerCounts, sidecar, spaceLow, state }: Facts
   return { _tag: "Ready", term: intake.term, raftKeyId: active.raft }
 }
 
-/** Repeats the checks after the gate, and also refuses if the term or the raft DEK has changed. */
+/** Repeats the checks after `CapabilityGate`, and also refuses if the term or the raft DEK has changed. */
 export function decideAgain(before: Ready, facts: Facts): Decision {
   const decision = decide(facts)
   if (decision._tag !== "Ready") return decision

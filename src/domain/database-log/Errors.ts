@@ -15,7 +15,7 @@ export class SharedLogFenced extends Schema.TaggedError<SharedLogFenced>()("Shar
   }
 }
 
-/** The target of a move already contains a log. */
+/** A log cannot be moved to the database, because the database already has a log with that name. */
 export class SharedLogInUse extends Schema.TaggedError<SharedLogInUse>()("SharedLogInUse", {
   log: Schema.String
 }) {
@@ -70,7 +70,7 @@ export class SharedLogUnavailable extends Schema.TaggedError<SharedLogUnavailabl
   }
 }
 
-/** A later release created the tables. */
+/** The log's tables have an unknown format, because a later release created them. */
 export class SharedLogFormatUnknown extends Schema.TaggedError<SharedLogFormatUnknown>()(
   "SharedLogFormatUnknown",
   {

@@ -1,4 +1,7 @@
-/** The error of the option `sealing` (SPEC §25). Proof: `test/layers/node/SharedSealing.test.ts`. */
+/**
+ * The error for a log in a database that does not satisfy the `sealing` option (SPEC §25).
+ * Proof: `test/layers/node/SharedSealing.test.ts`.
+ */
 import * as Schema from "effect/Schema"
 
 const restore = "If the log was sealed before, its rows have been replaced, so restore the database"

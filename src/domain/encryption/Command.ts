@@ -25,7 +25,7 @@ import * as Limits from "../Limits.ts"
 import { type KeyPurpose, purposeByte } from "./DataKey.ts"
 import * as WriterIdentity from "./WriterIdentity.ts"
 
-/** The index of the last rewrap when the command was built. It is absent if there was no rewrap. */
+/** Holds the index of the latest `Rewrap` at the time this command was built. Absent if there was none. */
 interface Since {
   readonly since?: LogIndex
 }
@@ -52,7 +52,7 @@ export interface Bootstrap {
 export interface Rotate extends KeyDelivery, Since {
   readonly _tag: "Rotate"
   readonly purpose: KeyPurpose
-  /** The command is stale unless this is the active data key of that purpose. */
+  /** The key to replace. The command has no effect unless this is still the active key for `purpose`. */
   readonly replaces: KeyId
 }
 

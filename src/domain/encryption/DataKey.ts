@@ -139,7 +139,7 @@ export class KeyEncryptionKey extends SecretKey {
     return this.#slotKey
   }
 
-  /** Returns the secret shared with the owner of `publicKey`. Throws if that is not a valid key. */
+  /** Returns the secret shared with the owner of `publicKey`. Throws if `publicKey` is invalid. */
   agreed(publicKey: string): Buffer {
     return KeySlot.agreed(this.pair, publicKey)
   }

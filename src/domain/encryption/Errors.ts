@@ -33,7 +33,7 @@ const reasonInWords: Record<EnvelopeReason, string> = {
   tagMismatch: "it was changed, moved, or sealed under another key; restore it from a peer"
 }
 
-/** An envelope outside the log does not open. `keyId` is 0 if the envelope is shorter than 6 bytes. */
+/** An envelope outside the log cannot be decrypted. `keyId` is 0 if the envelope is shorter than 6 bytes. */
 export class EnvelopeRefused extends Schema.TaggedError<EnvelopeRefused>()("EnvelopeRefused", {
   envelope: Schema.Literals(["storage", "wrappedDek"]),
   keyId: Schema.Int,
@@ -44,7 +44,7 @@ export class EnvelopeRefused extends Schema.TaggedError<EnvelopeRefused>()("Enve
   }
 }
 
-/** A committed entry above the cutover index does not open. The node halts at that entry (SPEC §11). */
+/** A committed entry above the cutover index cannot be decrypted. The node halts at that entry (SPEC §11). */
 export class RaftUnwrapFailed extends Schema.TaggedError<RaftUnwrapFailed>()("RaftUnwrapFailed", {
   groupId: Schema.Int,
   index: Schema.Int,
@@ -67,7 +67,10 @@ export class EncryptionApplyFailed extends Schema.TaggedError<EncryptionApplyFai
   }
 }
 
-/** The sidecar contradicts itself (SPEC §17). `keyId` is the affected key, or 0 if no key is affected. */
+/**
+ * The replicated encryption state (the sidecar) contradicts itself (SPEC §17). `keyId` is the affected key,
+ * or 0 if no key is affected.
+ */
 export class SidecarInconsistent extends Schema.TaggedError<SidecarInconsistent>()(
   "SidecarInconsistent",
   {
@@ -86,7 +89,7 @@ export class SidecarInconsistent extends Schema.TaggedError<SidecarInconsistent>
   }
 }
 
-/** The sidecar and the applied index were not written in the same commit (SPEC §17). */
+/** The encryption state (the sidecar) and the applied index were written in different commits (SPEC §17). */
 export class SidecarOfAnotherCommit extends Schema.TaggedError<SidecarOfAnotherCommit>()(
   "SidecarOfAnotherCommit",
   { appliedIndex: Schema.Int }
@@ -96,7 +99,7 @@ export class SidecarOfAnotherCommit extends Schema.TaggedError<SidecarOfAnotherC
   }
 }
 
-/** The state holds a sealed value or a writer, but its sidecar says that encryption is off (SPEC §17). */
+/** The state holds a sealed value or a registered writer, but records that encryption is off (SPEC §17). */
 export class SealedStateNotEnabled extends Schema.TaggedError<SealedStateNotEnabled>()(
   "SealedStateNotEnabled",
   { found: Schema.Literals(["value", "writer"]), appliedIndex: Schema.Int }
@@ -158,7 +161,7 @@ export class CutoverOutcomeUnknown extends Schema.TaggedError<CutoverOutcomeUnkn
   }
 }
 
-/** The marker was applied, but its raft data key had already been rotated. Nothing changed. */
+/** The cutover marker was applied, but it named a raft data key that was already rotated. Nothing changed. */
 export class RaftDekChanged extends Schema.TaggedError<RaftDekChanged>()("RaftDekChanged", {}) {
   override get message() {
     return "the raft key was rotated while the cutover was under way; nothing has changed, so run enable-raft-envelope again"
@@ -177,7 +180,7 @@ export const DekPlace = Schema.Struct({
   detail: Schema.optionalKey(Schema.String),
   /** For reason `clients`, the clients whose access files still name this key's fingerprint. */
   clients: Schema.optionalKey(Schema.Array(Schema.String)),
-  /** The cluster does not know which fingerprint these clients use. They may already have new files. */
+  /** True if the cluster does not know which fingerprint `clients` use. They may already have the new one. */
   isUnrecorded: Schema.optionalKey(Schema.Boolean)
 })
 export type DekPlace = typeof DekPlace.Type
@@ -287,8 +290,8 @@ export class KekMismatch extends Schema.TaggedError<KekMismatch>()("KekMismatch"
   keyIds: Schema.Array(Schema.Int),
   nodeName: Schema.optionalKey(NodeName),
   /**
-   * The file that failed to open: a snapshot or directory copy that was passed to a command, or the node's
-   * own key. The field is absent if the node failed to unwrap its data keys.
+   * The file that could not be decrypted. This is a snapshot or a directory copy that was passed to a
+   * command, or the file with the node's own key. Absent if the node failed to unwrap its data keys.
    */
   opening: Schema.optionalKey(
     Schema.Struct({
@@ -360,7 +363,7 @@ export class LocalEpochExhausted extends Schema.TaggedError<LocalEpochExhausted>
 
 // ── Membership, gate and start-up (SPEC §14, §15, §17) ───────────────────────────────────────────
 
-/** The newest snapshot and the sidecar disagree about the cutover (SPEC §17). */
+/** The newest snapshot and the node's encryption state disagree about the cutover index (SPEC §17). */
 export class EnvelopeCutoverDivergence extends Schema.TaggedError<EnvelopeCutoverDivergence>()(
   "EnvelopeCutoverDivergence",
   {
