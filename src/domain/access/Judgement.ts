@@ -33,7 +33,7 @@ export const isRead = (tag: string, payload: unknown): boolean =>
 /** Returns the caller's name for the log. */
 export const nameOf = (access: Access, caller: Caller): string => {
   if (caller._tag === "Operator") return "the operator of a node"
-  if (caller._tag !== "Client") return "somebody on the machine of a node"
+  if (caller._tag !== "Client") return "a local user on a node's machine"
   return grantOf(access, caller.pin)?.name ?? `key ${caller.pin}`
 }
 

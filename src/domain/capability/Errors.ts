@@ -12,7 +12,7 @@ export class CapabilityCheckFailed extends Schema.TaggedError<CapabilityCheckFai
     const details = this.nodes
       .map(({ nodeName, reason }) => `${nodeName}: ${sentenceOf(reason)}`)
       .join("; ")
-    return `not every node can take part, so nothing was proposed (${details}); fix these nodes and try again`
+    return `nothing was proposed, because some nodes failed the capability check (${details}); fix these nodes and try again`
   }
 }
 

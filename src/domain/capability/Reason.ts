@@ -10,8 +10,9 @@ import * as Replacement from "../Replacement.ts"
 const keyIds = { keyIds: Schema.Array(Schema.Int) }
 
 const unreachable = {
-  noAddress: "its peers have no address for it; remove it, or start it with --peer-listen",
-  noConnection: "no connection could be made; start it, or remove it",
+  noAddress:
+    "the other members have no address for this node; remove the node, or start it with --peer-listen",
+  noConnection: "no connection could be made; start the node, or remove it from the cluster",
   otherKey: "another node answers at its address; check what is running there",
   silent: "it did not answer in time; check that it is running and not overloaded",
   unreadable: "its answer cannot be read; run compatible releases on all nodes"
@@ -67,12 +68,12 @@ export function sentenceOf(reason: CapabilityReason): string {
     case "KeyNotHeld":
       return `its KEK does not unwrap the keys ${reason.keyIds.join(", ")}; restart it with the KEK of the other nodes`
     case "ProofWrong":
-      return `it holds different keys under the key ids ${reason.keyIds.join(", ")}; ${Replacement.stepsOfMember}`
+      return `its keys ${reason.keyIds.join(", ")} differ from the cluster's keys with the same ids; ${Replacement.stepsOfMember}`
     case "LocalEpochOutOfRange":
       return `it reports local epoch ${reason.epoch}, which is not within 0..65535; it is damaged or runs an incompatible release`
     case "EpochBelowRegistry":
       return `its local epoch ${reason.epoch} is behind the registered epoch ${reason.registered}, which means that its disk was restored or cloned; ${Replacement.stepsOfMember}`
     case "EpochExhausted":
-      return `it has used its last local epoch ${reason.epoch}; rotate the raft key, or ${Replacement.stepsOfMember}`
+      return `its restart counter (local epoch) has reached the maximum, ${reason.epoch}; rotate the raft key, or ${Replacement.stepsOfMember}`
   }
 }

@@ -11,7 +11,7 @@ export class SharedLogFenced extends Schema.TaggedError<SharedLogFenced>()("Shar
   term: Schema.Int
 }) {
   override get message() {
-    return `the log ${this.log} was opened elsewhere, by ${this.leader} in term ${this.term}; writes that this process has not acknowledged may be lost. Open the log again to continue here`
+    return `the log ${this.log} was opened elsewhere, by ${this.leader} in term ${this.term}; writes that this process has not acknowledged may be lost. To continue in this process, open the log again`
   }
 }
 

@@ -4,13 +4,14 @@
  */
 import * as Schema from "effect/Schema"
 
-const restore = "If the log was sealed before, its rows have been replaced, so restore the database"
+const restore =
+  "If the log used to be sealed, then its rows in the database were replaced, and you must restore the database"
 const convert = 'open the log once with sealing: "convert"'
 const advice = {
   noKek: "the program provides no KEK. Provide a KekProvider that has a KEK",
   notCutOver: `it is not encrypted. ${restore}. If the log was never sealed, open it without the sealing option, encrypt it with EncryptionAdmin and Cutover, then ${convert}`,
-  plaintextEntries: `it has plaintext entries from before its cutover. ${restore}. If not, ${convert}`,
-  plaintextSnapshot: `its snapshot is plaintext. ${restore}. If not, ${convert}`
+  plaintextEntries: `it has plaintext entries from before its cutover. ${restore}. If the log was never opened as sealed, ${convert}`,
+  plaintextSnapshot: `its snapshot is plaintext. ${restore}. If the log was never opened as sealed, ${convert}`
 } as const
 
 /** The node did not start, because its options require a sealed log and the log is not sealed. */

@@ -95,7 +95,7 @@ export class SidecarOfAnotherCommit extends Schema.TaggedError<SidecarOfAnotherC
   { appliedIndex: Schema.Int }
 ) {
   override get message() {
-    return `the replicated encryption state of this node does not match its applied index ${this.appliedIndex}; restore \`state\` as a whole, or restore the node from its peers`
+    return `the replicated encryption state of this node does not match its applied index ${this.appliedIndex}; restore all of \`state\` from the same copy, or restore the node from its peers`
   }
 }
 
@@ -266,7 +266,7 @@ export class RotationOutcomeUnknown extends Schema.TaggedError<RotationOutcomeUn
   { purpose: Schema.Literals(["storage", "raft"]), replaces: Schema.Int, cause: Schema.String }
 ) {
   override get message() {
-    return `the ${this.purpose} key ${this.replaces} may or may not be rotated (${this.cause}); run rotate-dek --purpose ${this.purpose} --replaces ${this.replaces}, which rotates the key only if it is still active`
+    return `the ${this.purpose} key ${this.replaces} may or may not have been rotated (${this.cause}); run rotate-dek --purpose ${this.purpose} --replaces ${this.replaces}, which rotates the key only if it is still active`
   }
 }
 
@@ -307,10 +307,10 @@ export class KekMismatch extends Schema.TaggedError<KekMismatch>()("KekMismatch"
         return `the key-encryption key${ofNode(this)} does not open the node's own key, ${path}; start the node with the KEK that it used last`
       }
       return kind === "snapshot"
-        ? `the KEK does not open the snapshot ${path}: it is the wrong KEK, or the file was changed. Pass the KEK that the snapshot was saved with, or use another copy of the file. With that KEK, \`sealog snapshot rewrap\` creates a snapshot that the current KEKs can open`
+        ? `the KEK does not open the snapshot ${path}: it is the wrong KEK, or the file was changed. Pass the KEK that the snapshot was saved with, or use another copy of the file. To make the snapshot readable with the current KEKs, run \`sealog snapshot rewrap\` with the KEK that it was saved with`
         : `the KEK does not open the data keys ${this.keyIds.join(", ")} in ${path}: it is the wrong KEK, or the files were changed. Pass a KEK that the cluster had when that copy was made`
     }
-    return `the key-encryption key${ofNode(this)} does not unwrap data keys ${this.keyIds.join(", ")}; start the node with the KEK they were wrapped under`
+    return `the key-encryption key${ofNode(this)} does not unwrap data keys ${this.keyIds.join(", ")}; start the node with the KEK that wrapped these keys`
   }
 }
 
@@ -335,14 +335,16 @@ export class KekUnavailable extends Schema.TaggedError<KekUnavailable>()("KekUna
   override get message() {
     const advice = {
       notConfigured: "configure a KEK source and start the node again",
-      missing: "put the KEK there and start the node again",
-      unreadable: "let the node's user read it and start the node again",
+      missing: "put the KEK into that source and start the node again",
+      unreadable:
+        "give the user that runs the node read access to that source, and start the node again",
       unreachable: "make sure that the key service is reachable and start the node again",
       tooOpen:
-        "other users can read or change it; set its mode to 0600, or 0440 for a group, and if they may have read it, replace it with `sealog encryption rotate-kek`",
+        "other users can read or change the file; set its mode to 0600, or to 0440 if a group must read it. If other users might have read the KEK, replace the KEK with `sealog encryption rotate-kek`",
       wrongSize: "a KEK has exactly 32 bytes; provide only those bytes, or their base64 encoding",
-      notBase64: "a KEK has exactly 32 bytes; provide their base64 encoding",
-      mistyped: "this group of digits is mistyped; compare it with your written copy"
+      notBase64: "a KEK has exactly 32 bytes; provide those bytes encoded as base64",
+      mistyped:
+        "this group of digits is mistyped; check the digits against your written copy of the recovery key"
     }
     const detailText = this.detail === undefined ? "" : `${this.detail}; `
     return `no key-encryption key${ofNode(this)} from ${this.source} (${this.reason}): ${detailText}${advice[this.reason]}`
@@ -357,7 +359,7 @@ export class LocalEpochExhausted extends Schema.TaggedError<LocalEpochExhausted>
   { keyId: Schema.Int }
 ) {
   override get message() {
-    return `this node has used all its epochs under raft key ${this.keyId} and does not campaign; rotate the raft key`
+    return `this node does not campaign for leader, because its restart counter (local epoch) for raft key ${this.keyId} has reached the maximum; rotate the raft key`
   }
 }
 
