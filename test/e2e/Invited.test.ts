@@ -28,7 +28,7 @@ describe("a cluster that was founded by a secret", () => {
       ]
       const { flags, nodes, secret } = yield* founded(all.slice(0, 3))
       const again = yield* sealog("secret", "generate", "--out", secret)
-      assertRefused(again, /must not exist/)
+      assertRefused(again, /cannot create the secret file .*EEXIST/)
       yield* put([two], "greeting", "hello")
       const status = yield* sealog("status", "--json", "--endpoint", two.listen)
       expect(json(status)).toMatchObject({ level: Level.newest })

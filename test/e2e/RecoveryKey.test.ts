@@ -42,7 +42,7 @@ it.live("a recovery key opens a copy, a snapshot and a restored cluster, alone",
     const opened = yield* drill("--file", saved, "--kek-file", paper)
     assert.match(
       opened.stdout,
-      /opens all 2 data keys .*; the origin of the snapshot is not verified/
+      /decrypts all 2 data keys .*; the origin of the snapshot is not verified/
     )
     const known = ["--fingerprint", added.fingerprint, "--json"]
     const signed = yield* drill("--file", saved, "--kek-file", paper, ...known)
@@ -82,7 +82,7 @@ it.live("a recovery key opens a copy, a snapshot and a restored cluster, alone",
     const copy = near("copy")
     yield* Effect.promise(() => cp(directory, copy, { recursive: true }))
     const copied = yield* drill("--data-dir", copy, "--kek-file", paper)
-    assert.match(copied.stdout, /opens all 4 data keys/)
+    assert.match(copied.stdout, /decrypts all 4 data keys/)
     Process.assertRefused(yield* drill("--data-dir", copy, "--kek-file", before), /KekMismatch/)
 
     // Everything but the paper is lost.

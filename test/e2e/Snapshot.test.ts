@@ -50,7 +50,7 @@ describe("a snapshot of an encrypted cluster", () => {
       expect(bytes.includes("canary")).toBe(false)
       expect(bytes.includes("of phase 0")).toBe(false)
       const again = yield* sealog("snapshot", "save", "--out", out, ...socketOf(two))
-      assertRefused(again, /must not exist/)
+      assertRefused(again, /cannot create the snapshot file .*EEXIST/)
 
       yield* succeed("kv", "put", "canary-after", "too late", ...socketOf(one))
       for (const node of nodes) node.kill("SIGKILL")

@@ -118,7 +118,7 @@ run("an operator accepts the one that is meant, durably", (peers) =>
   Effect.gen(function* () {
     const { accept, decide, forgetBelow, unanswered } = yield* Newcomers
     const name = "n5" as NodeName
-    expect((yield* Effect.flip(accept(name))).message).toMatch(/no node called n5 waits/)
+    expect((yield* Effect.flip(accept(name))).message).toMatch(/no node called n5 is waiting/)
     const [four, five] = [newcomerOf(4, "n5"), newcomerOf(5)]
     for (const newcomer of [four, five]) decide(newcomer, known)
     yield* soon

@@ -114,7 +114,9 @@ describe("slot add --recovery", () => {
       const first = yield* run(...line)
       expect([first.code, first.stderr]).toEqual([0, ""])
       expect(first.stdout).toMatch(digits)
-      expect(first.stdout).toMatch(/slot safe was added: its recovery key opens the cluster\n$/)
+      expect(first.stdout).toMatch(
+        /slot safe was added: its recovery key can decrypt the cluster's data\n$/
+      )
       const again = yield* run(...line)
       Process.assertRefused(again, /choose another name/)
       expect([early.stdout, again.stdout]).toEqual(["", ""])
