@@ -25,7 +25,7 @@ export class EndpointUnreachable extends Schema.TaggedError<EndpointUnreachable>
 /** The member's client address is not known yet. Nothing was sent. */
 export class EndpointUnknown extends Schema.TaggedError<EndpointUnknown>()("EndpointUnknown", {}) {
   override get message() {
-    return "the member's client address is unknown, because the node that received this request has not connected to that member since starting; send the request to that member directly"
+    return "the node does not know that member's client address, because it has not connected to the member yet; send the request directly to the member"
   }
 }
 

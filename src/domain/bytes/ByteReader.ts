@@ -71,7 +71,7 @@ export class ByteReader {
     return high * 2 ** 32 + this.#bytes.readUInt32BE(at + 4)
   }
 
-  /** Reads 8 bytes, and accepts every value. */
+  /** Reads an unsigned 64-bit integer, without a range check. */
   u64BigInt(): bigint {
     const at = this.#take(8)
     return at < 0 ? 0n : this.#bytes.readBigUInt64BE(at)

@@ -5,7 +5,7 @@
 import * as Schema from "effect/Schema"
 
 const restore =
-  "If the log used to be sealed, then its rows in the database were replaced, and you must restore the database"
+  "If the log was sealed before, something has overwritten its rows: restore the database"
 const convert = 'open the log once with sealing: "convert"'
 const advice = {
   noKek: "the program provides no KEK. Provide a KekProvider that has a KEK",

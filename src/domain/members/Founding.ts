@@ -112,7 +112,7 @@ export function kekConflict({ founder, introduced }: Founding): string | undefin
   ]
   return problems.length === 0
     ? undefined
-    : `cannot found the cluster: its nodes must have the same KEK (${problems.join("; ")}); restart the listed nodes so that all nodes have the same KEK, or restart ${founder.nodeName} with --begin-in-plaintext`
+    : `cannot create the cluster: its nodes must have the same KEK (${problems.join("; ")}). Restart the listed nodes with the right KEK, or restart ${founder.nodeName} with --begin-in-plaintext`
 }
 
 /**

@@ -35,6 +35,6 @@ export class SequenceOutOfRange extends Schema.TaggedError<SequenceOutOfRange>()
   { sequence: Schema.Number }
 ) {
   override get message() {
-    return `the sequence of a write must be 1..${Number.MAX_SAFE_INTEGER}, not ${this.sequence}; start at 1 and increase it by one for each write`
+    return `a write's sequence number must be between 1 and ${Number.MAX_SAFE_INTEGER}, but is ${this.sequence}; start at 1 and add 1 for each write`
   }
 }

@@ -20,7 +20,7 @@ export interface Expected {
   readonly of: SnapshotOf
 }
 
-/** Loads the replicated state from these rows, and returns it if it matches. */
+/** Loads the replicated state from `reader`, and checks that it has the expected cluster and position. */
 export function check(
   reader: StateReader,
   { clusterId, groupId, of }: Expected

@@ -32,7 +32,7 @@ export class StateCopy {
   /** The number of keys that must be copied again. */
   notedCount = 0
 
-  /** `reader` must show the current state at each call. */
+  /** `reader` must return the latest state every time it is read. */
   constructor(reader: StateReader) {
     this.reader = reader
   }

@@ -57,7 +57,7 @@ export class PeerListenNotListed extends Data.TaggedError("PeerListenNotListed")
   readonly listed: string
 }> {
   override get message() {
-    return `--peer-listen ${this.given} differs from this node's address in --bootstrap (${this.listed}); omit --peer-listen, or fix the list on every node. If the listed address forwards to the --peer-listen address, pass --peer-advertise ${this.listed}`
+    return `--peer-listen ${this.given} differs from this node's address in --bootstrap (${this.listed}). Omit --peer-listen, or correct --bootstrap on every node. If ${this.listed} forwards to ${this.given}, pass --peer-advertise ${this.listed}`
   }
 }
 

@@ -83,7 +83,7 @@ const generateInToken = Effect.fnUntraced(function* (key: Pkcs11Key) {
   yield* Effect.mapError(Pkcs11Token.generate(key), Pkcs11Token.failure(key))
   yield* Output.answer({
     json: { token: key.token ?? null, object: key.object },
-    text: `created the ${Pkcs11Token.sourceOf(key)}, which cannot be copied; add a recovery key to the cluster, because without one the data is lost if the token is lost`
+    text: `created the ${Pkcs11Token.sourceOf(key)}, which cannot be copied. Add a recovery key to the cluster, or losing the token means losing the data`
   })
 })
 

@@ -2,8 +2,8 @@
  * Loads the applied state, checks it against the log and the keystore, and makes the applier
  * (SPEC §11, §13, §17).
  *
- * The node must not open if it cannot unwrap a key, or if the state belongs to another cluster. The wrap
- * flag must be set exactly when the state has passed the cutover.
+ * The node must not start if it cannot unwrap a key, or if the state belongs to another cluster. The wrap
+ * flag must be set if the state has passed the cutover, and unset otherwise.
  * Proof: `test/layers/admission/StartUpGuards.test.ts`.
  */
 import * as Effect from "effect/Effect"

@@ -15,7 +15,7 @@ interface Moment {
   readonly refuse: (stopped: NodeStopped) => void
 }
 
-/** Mutable: one per engine. */
+/** Mutable, so each engine has its own instance. */
 export class Moments {
   /** Wakes the engine's timer, which may be paused. */
   onAsked: () => void = () => {}

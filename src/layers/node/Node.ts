@@ -232,7 +232,7 @@ export const storesOffline = (options: { readonly directory: string }) =>
 
 /** How a node finds its cluster and its peers. */
 export interface Peering<E> {
-  /** How a new directory founds or joins a cluster. */
+  /** How a node with a new data directory creates or joins a cluster. */
   readonly admission: Layer.Layer<Admission, E, Csprng | Keystore | NodeConfig | Telemetry>
   /** The peer address options from the command line. */
   readonly address: PeerAddressLive.Options

@@ -52,9 +52,7 @@ export interface RequestRooms {
 }
 
 const unlimited: Room = { take: () => Effect.void, settle: () => {} }
-/**
- * The default, which has no limit. It applies outside requests, and before a request gets its reservations.
- */
+/** Unlimited reservations. They apply until a request has its own, and when no request is being served. */
 export const endlessRooms: RequestRooms = { read: unlimited, written: unlimited }
 
 /** The reservations of the request that the current fiber serves. */

@@ -154,7 +154,7 @@ export class StateEnvironment {
 
 type OpenFailure = DataDirectoryFailure | FormatVersionUnknown | RecordCorrupted | StateWriteFailure
 
-/** Opens the environment of a generation. It must exist, unless `isMade` allows creating it. */
+/** Opens the LMDB environment of a generation. A missing environment is created only if `isMade` is true. */
 export const open = (
   options: Options,
   { generation, isMade }: { readonly generation: StateGeneration; readonly isMade: boolean }

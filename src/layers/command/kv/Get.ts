@@ -77,7 +77,7 @@ export const command = Command.make(
     out: Flag.String("out").pipe(
       Flag.withMetavar("FILE"),
       Flag.withDescription(
-        "Write the value to this new file, readable only by its owner; - means --raw"
+        "Write the value to this new file, readable only by its owner. Pass - for stdout, like --raw"
       ),
       Flag.optional
     )
