@@ -114,7 +114,7 @@ describe("sealog encryption enable", () => {
       yield* cluster.end(away, "SIGKILL")
       const out = join(yield* Process.temporaryDirectory, "backup")
       const early = yield* onTerminal(`yes\n${out}`, command)
-      assert.match(early.stdout, /New file for a backup.*saved revision .* to /s)
+      assert.match(early.stdout, /Path of a new backup file.*saved revision .* to /s)
       assert.match(early.stdout, new RegExp(`${away}.*\\(CapabilityCheckFailed\\)`))
       const verified = ["snapshot", "verify", out, "--kek-file", cluster.kekFile]
       yield* Process.succeed(...verified, "--allow-unauthenticated")

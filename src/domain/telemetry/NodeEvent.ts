@@ -246,7 +246,7 @@ const lines: Record<NodeEventTag, Line> = {
   },
   LeadershipGained: { severity: "Info", message: "became leader" },
   LeadershipLost: { severity: "Warn", message: "no longer the leader" },
-  Registered: { severity: "Info", message: "registered as a writer of the raft DEK" },
+  Registered: { severity: "Info", message: "registered to seal log entries with the raft key" },
   CandidacyRenounced: {
     severity: "Error",
     message: "this node cannot become the leader, because it cannot register as a writer"

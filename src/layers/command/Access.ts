@@ -204,7 +204,7 @@ const open = Command.make(
   }, Effect.scoped)
 ).pipe(
   Command.withDescription(
-    "Give local users full access again; remove all clients first, and set --endpoint to a node's SOCKET file"
+    "Give local users full access again. Before you run this, remove all clients. --endpoint must be a node's SOCKET file"
   )
 )
 

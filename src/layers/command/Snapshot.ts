@@ -186,7 +186,7 @@ export const keepsAccess: Flag.Flag<boolean> = Flag.Boolean("keep-access").pipe(
   Flag.withDefault(false)
 )
 
-/** Warns that every local user has access to a restored cluster, unless it keeps the old access files. */
+/** Returns a warning that every local user can access the restored cluster, or "" if it keeps its grants. */
 export const accessNote = (keepsAccess: boolean): string =>
   keepsAccess
     ? ""

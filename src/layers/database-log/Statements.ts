@@ -175,7 +175,10 @@ export function make(prefix: string) {
         AND $7 = (SELECT count(*) FROM ${piece} WHERE log = $1 AND snapshot = $4)
       RETURNING head.name, ${showWarnings}`,
 
-    /** Removes some pieces of inactive snapshots. Returns no row if none remain or another process leads. */
+    /**
+     * Deletes one batch of the pieces of inactive snapshots. Returns no row if there was nothing to delete, or
+     * if another process leads.
+     */
     removePieces: `DELETE FROM ${piece} WHERE log = $1 AND (snapshot, number) IN (
         SELECT old.snapshot, old.number FROM ${piece} AS old
         JOIN ${log} AS head ON head.name = old.log AND head.snapshot <> old.snapshot

@@ -62,7 +62,7 @@ export const makeReplies = Effect.fnUntraced(function* (keys: Keys) {
   const exitKeys = (id: string) => [keys.largeExit(id), keys.exit(id)]
   const exitsIn = (id: string, values: ReadonlyArray<Value>) =>
     exitKeys(id).flatMap((key, at) => (values[at] ? [{ ...values[at], key }] : []))
-  /** Returns the stored exits, and compares that fail if those exits change. */
+  /** Returns the stored `Exit` values, with transaction conditions that fail if those values change. */
   const exitsOf = Effect.fnUntraced(function* (id: string) {
     const values = yield* Effect.forEach(exitKeys(id), get, { concurrency })
     const compares = exitKeys(id).flatMap((key, at) => Writes.unchanged(key, values[at]))

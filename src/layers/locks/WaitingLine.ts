@@ -253,7 +253,7 @@ const makeDoubtfulPlaces = Effect.fnUntraced(function* (isInUse: (lease: Lease) 
 const makeAhead = Effect.fnUntraced(function* (localPlaces: ReadonlyMap<Revision, Place>) {
   const store = yield* KvStore
   const readLocalLine = yield* makeReadLocalLine
-  /** The entry that was last in line when this program most recently reached the front. */
+  /** The last waiter in the line, recorded whenever this program acquires a lock. */
   let lastTail: { name: string; entry: KeyedValue; revision: Revision } | undefined
 
   /** Returns the places ahead of this place. The list may be stale, but no place can be missing from it. */
@@ -273,7 +273,7 @@ const makeAhead = Effect.fnUntraced(function* (localPlaces: ReadonlyMap<Revision
     return { entries: predecessors, revision }
   })
 
-  /** Returns a remembered predecessor, so that a program that rejoins the line need not read the line. */
+  /** Returns `lastTail` if that waiter is ahead of this place. This saves a read of all waiters. */
   const rememberedPredecessor = (name: string, { fencing }: Place) => {
     const tail = lastTail
     lastTail = undefined

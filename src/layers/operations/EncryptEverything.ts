@@ -22,7 +22,7 @@ import * as RollingScrub from "./RollingScrub.ts"
 export const steps = ["storageEnvelope", "dryRun", "cutover", "rewrite", "scrub", "audit"] as const
 export type StepName = (typeof steps)[number]
 
-/** The result of each step. If a step was already completed, its result has the original indexes. */
+/** The result of each step. A step that an earlier run completed reports the log indexes of that run. */
 export type Outcomes = {
   readonly storageEnvelope: SuccessOf<"EnableStorageEnvelope">
   readonly dryRun: SuccessOf<"CutoverDryRun">

@@ -58,7 +58,7 @@ export class AccessAdmin extends Context.Service<
      * Waits until this node has applied all committed entries. Returns early if no leader can confirm that.
      */
     readonly confirmed: Effect.Effect<void>
-    /** Grants access. If necessary, first raises the cluster's level, which cannot be undone. */
+    /** Grants access. First raises the cluster's format level if it is too low. A level is never lowered. */
     readonly add: (
       grant: Grant
     ) => Effect.Effect<

@@ -97,7 +97,7 @@ const hasChangesLeft = (completed: ReadonlySet<Step>) =>
 
 /** An empty answer means that the operator already has a backup. */
 const askForBackup = Effect.map(
-  Confirmation.typed("New file for a backup (leave empty if you have a backup):"),
+  Confirmation.typed("Path of a new backup file (leave empty if you have a backup):"),
   (answer) => answer.trim() || undefined
 )
 
