@@ -176,8 +176,8 @@ export function make(prefix: string) {
       RETURNING head.name, ${showWarnings}`,
 
     /**
-     * Deletes one batch of the pieces of inactive snapshots. Returns no row if there was nothing to delete, or
-     * if another process leads.
+     * Deletes one batch of the pieces of inactive snapshots. Returns no row if there was nothing to delete,
+     * or if another process leads.
      */
     removePieces: `DELETE FROM ${piece} WHERE log = $1 AND (snapshot, number) IN (
         SELECT old.snapshot, old.number FROM ${piece} AS old

@@ -120,7 +120,7 @@ it.live("a closed client fails with a typed error", () =>
   })
 )
 
-// Checked by the compiler. Released programs give a node, or doubles, the type `Layer<SealogClient.Services>`.
+// The compiler checks this. Released programs give a node the type `Layer<SealogClient.Services>`.
 it("names in `Services` only what an embedded node provides too", () => {
   expectTypeOf<SealogClient.Services>().toExtend<Sealog.Services | Sealog.Store>()
 })
