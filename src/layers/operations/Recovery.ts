@@ -9,7 +9,7 @@
  */
 import { constants, existsSync, rmSync } from "node:fs"
 import { cp } from "node:fs/promises"
-import { basename } from "node:path"
+import { basename, resolve } from "node:path"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as References from "effect/References"
@@ -72,7 +72,7 @@ const notCopied = [Ballast.fileName, LocalSocket.fileName, "LOCK"]
 
 export const recover = Effect.fnUntraced(function* ({ directory, into, keepsAccess }: Options) {
   yield* SnapshotRestore.requireUnused(into)
-  const copy = `${into}.recovering-${process.pid}`
+  const copy = `${resolve(into)}.recovering-${process.pid}`
   yield* Effect.acquireRelease(copyDirectory(directory, copy), () =>
     Effect.sync(() => rmSync(copy, { recursive: true, force: true }))
   )

@@ -7,7 +7,7 @@
  */
 import { randomBytes } from "node:crypto"
 import { existsSync, readdirSync, renameSync, rmSync } from "node:fs"
-import { dirname } from "node:path"
+import { dirname, resolve } from "node:path"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -26,6 +26,7 @@ import * as SnapshotCheck from "../../domain/snapshot/SnapshotCheck.ts"
 import type { Head } from "../../domain/snapshot/SnapshotFile.ts"
 import * as SnapshotState from "../../domain/snapshot/SnapshotState.ts"
 import type { TableRow } from "../../domain/snapshot/SnapshotStream.ts"
+import { DataDirectoryFailure } from "../../domain/state/Errors.ts"
 import { LevelLimit } from "../../services/administration/LevelLimit.ts"
 import type { KekProvider } from "../../services/encryption/KekProvider.ts"
 import { Keystore } from "../../services/encryption/Keystore.ts"
@@ -38,6 +39,7 @@ import * as KeystoreLive from "../encryption/KeystoreLive.ts"
 import * as CsprngNode from "../node/CsprngNode.ts"
 import * as Node from "../node/Node.ts"
 import * as NodeConfigLive from "../node/NodeConfigLive.ts"
+import * as NodeOptions from "../node/NodeOptions.ts"
 import * as LmdbFile from "../storage/LmdbFile.ts"
 import * as NodeIdentityFile from "../storage/NodeIdentityFile.ts"
 import * as InputFile from "./InputFile.ts"
@@ -70,12 +72,23 @@ export class DirectoryInUse extends Data.TaggedError("DirectoryInUse")<{
   }
 }
 
-export const requireUnused = (directory: string): Effect.Effect<void, DirectoryInUse> =>
-  Effect.suspend(() =>
-    existsSync(directory) && readdirSync(directory).length > 0
-      ? Effect.fail(new DirectoryInUse({ directory }))
-      : Effect.void
-  )
+const attempt = <A>(directory: string, operation: string, work: () => A) =>
+  Effect.try({
+    try: work,
+    catch: (cause) => new DataDirectoryFailure({ directory, operation, cause })
+  })
+
+export const requireUnused: (
+  directory: string
+) => Effect.Effect<void, DataDirectoryFailure | DirectoryInUse> = Effect.fnUntraced(function* (
+  directory: string
+) {
+  const hasFiles = yield* attempt(directory, "check that it is empty", () => {
+    if (directory === "") throw new Error("the path is empty")
+    return existsSync(directory) && readdirSync(directory).length > 0
+  })
+  if (hasFiles) return yield* new DirectoryInUse({ directory })
+})
 
 export type Event = Procedure.Step<"copy" | "check" | "install"> | InputFile.Read
 
@@ -129,13 +142,16 @@ export const restore = Effect.fnUntraced(function* (
   report: Report = ignoreEvents
 ) {
   const { directory } = options
+  yield* NodeOptions.checkName(options)
   yield* requireUnused(directory)
+  // With a slash at its end, the path would put the temporary directory inside the target.
+  const target = resolve(directory)
   // The random suffix lets one process run several restores at once.
-  const temporary = `${directory}.restoring-${process.pid}-${randomBytes(4).toString("hex")}`
-  const moveIntoPlace = Effect.sync(() => {
-    if (existsSync(directory)) rmSync(directory, { recursive: true })
-    renameSync(temporary, directory)
-    LmdbFile.syncDirectory(dirname(directory))
+  const temporary = `${target}.restoring-${process.pid}-${randomBytes(4).toString("hex")}`
+  const moveIntoPlace = attempt(directory, "move the restored files into place", () => {
+    if (existsSync(target)) rmSync(target, { recursive: true })
+    renameSync(temporary, target)
+    LmdbFile.syncDirectory(dirname(target))
   })
   return yield* restoreHere(options, report).pipe(
     // A program may run a node of its own, whose keystore and stores must not be reused here.

@@ -80,6 +80,31 @@ describe("restoreSnapshot", () => {
     }).pipe(Effect.provide(kek))
   )
 
+  it.live("fails with a typed error for a bad directory or node name, and changes nothing", () =>
+    Effect.gen(function* () {
+      const { options, parent } = yield* setUp
+      const tagOf = (changes: object) =>
+        Effect.map(
+          Effect.flip(runProcedure(restoreSnapshot({ ...options, ...changes }))),
+          ({ _tag }) => _tag
+        )
+      const file = join(parent, "file")
+      writeFileSync(file, "kept")
+      expect(yield* tagOf({ directory: file })).toBe("DataDirectoryFailure")
+      expect(yield* tagOf({ directory: "" })).toBe("DataDirectoryFailure")
+      expect(yield* tagOf({ nodeName: "a b/" })).toBe("SettingRefused")
+      expect(readdirSync(parent)).toEqual(["file"])
+    }).pipe(Effect.provide(kek))
+  )
+
+  it.live("accepts a directory with a slash at its end", () =>
+    Effect.gen(function* () {
+      const { options, parent } = yield* setUp
+      yield* runProcedure(restoreSnapshot({ ...options, directory: `${options.directory}/` }))
+      expect(readdirSync(parent)).toEqual(["data"])
+    }).pipe(Effect.provide(kek))
+  )
+
   it.live("fails with a typed error without the KEK, or with too few digits of a fingerprint", () =>
     Effect.gen(function* () {
       const { options, parent } = yield* setUp
