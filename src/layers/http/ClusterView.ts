@@ -18,8 +18,8 @@ export interface Answers {
   readonly encryption: ReadonlyArray<SurveyedNode>
   /** Each node's free bytes, and the threshold below which the node rejects writes. Keyed by node name. */
   readonly space: ReadonlyMap<string, { readonly freeBytes: number; readonly refuseBytes: number }>
-  /** The members that are known to need a scrub, because their files might still hold old data. */
-  readonly unscrubbed: ReadonlyArray<string>
+  /** The members whose files might still hold old data, or `unknown` if the cluster could not say. */
+  readonly unscrubbed: ReadonlyArray<string> | "unknown"
 }
 
 export interface NodeView {
@@ -52,6 +52,8 @@ export interface ClusterView {
   readonly phase: number | undefined
   /** New values are sealed, but some older values are still in plaintext. */
   readonly hasOldInClear: boolean
+  /** A rewrite is running, so some values may still be in plaintext or under an old key. */
+  readonly isRewriting: boolean
   readonly nodes: ReadonlyArray<NodeView>
   readonly cutover: (EncryptionStatus["lastCutover"] & { readonly by: string }) | undefined
   readonly attention: ReadonlyArray<Attention>
@@ -134,6 +136,11 @@ const hasOldInClear = ({ encryption }: Answers): boolean =>
       status !== undefined && status.storageEnvelopeIndex !== 0 && status.rewrite === undefined
   )
 
+const runningRewriteOf = ({ encryption }: Answers) =>
+  encryption
+    .flatMap(({ status }) => status?.rewrite ?? [])
+    .find(({ endedIndex }) => endedIndex === 0)
+
 /** Predicts the findings of `encryption audit` from the poll's answers, without running an audit. */
 const ofRemains = (answers: Answers): ReadonlyArray<Attention> => {
   const isUrgent = false
@@ -141,11 +148,16 @@ const ofRemains = (answers: Answers): ReadonlyArray<Attention> => {
     const what = "Values written before encryption was enabled are still in plaintext"
     return [{ isUrgent, what, do: "sealog encryption rewrite" }]
   }
-  const rewrites = answers.encryption.flatMap(({ status }) => status?.rewrite ?? [])
-  const rewrite = rewrites.find(({ endedIndex }) => endedIndex === 0)
+  const rewrite = runningRewriteOf(answers)
   if (rewrite !== undefined) {
     const what = `Values are being rewritten: ${rewrite.seenCount} of about ${rewrite.rowCount}`
     return [{ isUrgent, what, do: "wait; the rewrite continues in the background" }]
+  }
+  if (answers.unscrubbed === "unknown") {
+    // No scrub can be planned before the cutover. `ofPhases` reports that case.
+    if (!answers.statuses.some(({ phase }) => phase === 2)) return []
+    const what = "Cannot check yet whether the files of the members still hold old plaintext"
+    return [{ isUrgent, what, do: "wait, or run: sealog encryption audit" }]
   }
   if (answers.unscrubbed.length === 0) return []
   const what = `Files of ${answers.unscrubbed.join(", ")} may still hold old values in plaintext`
@@ -241,6 +253,7 @@ export const of = (answers: Answers): ClusterView => {
     clusterId: statuses[0]?.clusterId,
     phase: phases.length === 0 ? undefined : Math.min(...phases),
     hasOldInClear: hasOldInClear(answers),
+    isRewriting: runningRewriteOf(answers) !== undefined,
     nodes,
     cutover: cutovers.toSorted((one, other) => other.term - one.term)[0],
     attention: attentionTo(answers, nodes)

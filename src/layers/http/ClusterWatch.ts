@@ -79,7 +79,7 @@ const spaceOf = Effect.fnUntraced(function* (
 })
 
 /**
- * Returns the members that need a scrub. Returns an empty list if no scrub can be planned, as happens before
+ * Returns the members that need a scrub. Returns `unknown` if no scrub can be planned, as happens before
  * the cutover or while a member blocks the scrub.
  */
 const unscrubbedOf = ({ scrubPlan }: Options["client"]) =>
@@ -87,7 +87,7 @@ const unscrubbedOf = ({ scrubPlan }: Options["client"]) =>
     Effect.map(({ members }) =>
       members.flatMap(({ isClean, nodeName }) => (isClean ? [] : [nodeName]))
     ),
-    Effect.orElseSucceed(() => [])
+    Effect.orElseSucceed(() => "unknown" as const)
   )
 
 type Reports = Pick<ClusterView.Answers, "space" | "unscrubbed">

@@ -114,4 +114,20 @@ describe("ClusterView", () => {
     ])
     expect(told(over)).toEqual([false])
   })
+
+  it("does not call the values sealed during a rewrite, nor files clean that it could not check", () => {
+    const during = (endedIndex: number) => {
+      const status = { storageEnvelopeIndex: 4, keys: [], rewrite: { endedIndex } }
+      return seen({ encryption: [{ id: 1, nodeName: "n1", status }] as never }).isRewriting
+    }
+    expect([during(0), during(9)]).toEqual([true, false])
+    const unknown = "Cannot check yet whether the files of the members still hold old plaintext"
+    expect(whats({ unscrubbed: "unknown" })).toEqual([unknown])
+    // Before the cutover no scrub can be planned, and the page reports the plaintext log instead.
+    const statuses = [1, 2, 3].map((id) => ({
+      ...(id === 1 ? leader : status(id)),
+      phase: 1 as const
+    }))
+    expect(whats({ statuses, unscrubbed: "unknown" })).toEqual(["The log is written in plaintext"])
+  })
 })

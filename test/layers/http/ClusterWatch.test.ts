@@ -39,6 +39,17 @@ it.live("nothing is told before the cluster was asked", () =>
   }).pipe(Effect.scoped)
 )
 
+it.live("does not report clean files if no scrub can be planned", () =>
+  Effect.gen(function* () {
+    const { states } = yield* watched({
+      status: Effect.succeed({ nodeName: "n1", incarnation: "1", role: "Leader", phase: 2 }),
+      scrubPlan: () => Effect.fail({ message: "n2 does not answer" })
+    })
+    const [state] = yield* Stream.runCollect(Stream.take(states, 1))
+    expect(state?.attention).toMatchObject([{ do: "wait, or run: sealog encryption audit" }])
+  }).pipe(Effect.scoped)
+)
+
 it.live("whoever may administer may do so again as soon as the cluster answers again", () =>
   Effect.gen(function* () {
     let asked = 0

@@ -82,18 +82,22 @@ const sealLog = {
   rehearse: true
 }
 
-/** @param {boolean} isPartly */
-const sealedTextOf = (isPartly) => (isPartly ? "sealed (new writes only)" : "sealed ✓")
+/** @param {Pick<State, "hasOldInClear" | "isRewriting">} state */
+const sealedValuesText = ({ hasOldInClear, isRewriting }) => {
+  if (hasOldInClear) return "sealed (new writes only)"
+  return isRewriting ? "sealed (rewrite running)" : "sealed ✓"
+}
 
 /** @param {State} state */
-const showPhase = ({ hasOldInClear, mayAdminister, phase }) => {
-  shown("phases", [hasOldInClear, phase], () =>
+const showPhase = ({ hasOldInClear, isRewriting, mayAdminister, phase }) => {
+  const sealedTexts = [sealedValuesText({ hasOldInClear, isRewriting }), "sealed ✓"]
+  shown("phases", [sealedTexts[0], phase], () =>
     ["Values", "Log"].map((label, index) => {
       if (phase === undefined) return made("li", { text: label })
       const isDone = index < phase
       return made("li", {
         className: isDone ? "done" : "",
-        text: `${label} ${isDone ? sealedTextOf(hasOldInClear && index === 0) : "in plaintext"}`
+        text: `${label} ${isDone ? sealedTexts[index] : "in plaintext"}`
       })
     })
   )
