@@ -24,7 +24,10 @@ export const encryptEverything: Procedure<
   ClientWay
 > = inProgram(EncryptEverything.make)
 
-/** Does what `sealog encryption rotate-kek` does. First put the new KEK where every node reads it. */
+/**
+ * Does what `sealog encryption rotate-kek` does. First add the new KEK's slot with `EncryptionAdmin.addSlot`,
+ * and only then put the new KEK where every node reads it.
+ */
 export const changeKek = (
   options: ChangeKek.Options
 ): Procedure<ChangeKek.Result, ChangeKek.Event, ChangeKek.Failure, ClientWay> =>

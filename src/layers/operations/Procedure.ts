@@ -71,6 +71,9 @@ export const run = <Event extends Tagged, E, R, E2 = never, R2 = never>(
       done = event as Tagged as Done<ResultOf<Event>>
       return Effect.void
     })
-    invariant(done !== undefined, "a procedure that does not fail ends with its result")
+    invariant(
+      done !== undefined,
+      "runProcedure needs the whole procedure; run a shortened one with Stream.runDrain"
+    )
     return done.result
   })
