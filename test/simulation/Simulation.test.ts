@@ -44,10 +44,29 @@ const seldom: ReadonlyArray<string> = [
 ]
 const common = cells.filter(({ kind, step }) => !seldom.includes(kind) && !seldom.includes(step))
 
+/**
+ * The seeds run in portions, each in a test of its own and only once. On a slow machine all seeds together
+ * take longer than a test may, although nothing hangs.
+ */
+const portionSize = 90
+const portions = Array.from({ length: Math.ceil(seedsOfThree.length / portionSize) }, (_, at) => {
+  const seeds = seedsOfThree.slice(at * portionSize, (at + 1) * portionSize)
+  let findings: Promise<ReadonlyArray<Finding>> | undefined
+  return { number: at + 1, run: () => (findings ??= run(3, seeds)) }
+})
+
 describe("a simulated cluster", () => {
-  it("of three keeps every invariant, whatever is done to it", async () => {
-    const findings = await run(3, seedsOfThree)
-    expect(violations(3, findings)).toEqual([])
+  it.each(portions)(
+    "of three keeps every invariant under any fault: portion $number",
+    async (portion) => {
+      expect(violations(3, await portion.run())).toEqual([])
+    }
+  )
+
+  it("of three meets the faults and reaches the states that it should", async () => {
+    const findings: Array<Finding> = []
+    for (const portion of portions) findings.push(...(await portion.run()))
+    expect(findings.map(({ seed }) => seed)).toEqual(seedsOfThree)
     const reached = new Set(findings.flatMap((finding) => finding.reached.map(([what]) => what)))
     const expected = [...Program.kinds, ...states].filter((what) => !seldomStates.includes(what))
     expect(expected.filter((what) => !reached.has(what))).toEqual([])
