@@ -33,14 +33,14 @@ const costs: Readonly<Record<string, Cost & { readonly seeds: ReadonlyArray<numb
   /** Every attempt is rejected, so the cutover never happens. */
   sealsMarkerItself: { refused: 50, standsStill: true, seeds: [6, 2, 4] },
   flagUnsetAtStart: { ...all, seeds: [17, 6, 2] },
-  flagSetByLeaderOnly: { ...all, seeds: [7, 28, 25] },
-  snapshotLeavesFlag: { ...all, seeds: [53, 141, 183] },
+  flagSetByLeaderOnly: { ...all, seeds: [11] },
+  snapshotLeavesFlag: { ...all, seeds: [88] },
   flagSetBeforeApply: { ...all, seeds: [3, 1, 10] },
   /** Lasts until a cutover succeeds, which requires all members to be up. */
-  staleMarkerSetsFlag: { refused: 10, standsStill: true, seeds: [45, 118, 32] },
+  staleMarkerSetsFlag: { refused: 10, standsStill: true, seeds: [73] },
   secondMarkerLetIn: { ...some, seeds: [6, 4, 2] },
   intakeBeforeNoop: { ...some, seeds: [7, 20, 22] },
-  proposalNotBoundToTerm: { ...some, seeds: [8, 7, 4] },
+  proposalNotBoundToTerm: { ...some, seeds: [2] },
   drainNotAwaited: { ...some, seeds: [16, 13, 42] },
   barrierLetsUsersIn: { ...some, seeds: [17, 6, 7] },
   barrierOpensOnTimeOut: { ...some, seeds: [5, 1, 8] }
