@@ -30,7 +30,7 @@ export class LogWriteFailure extends Schema.TaggedError<LogWriteFailure>()("LogW
 }
 
 /** Returns the failure to report. Unwraps `SharedLogFenced`, because it is not a disk fault. */
-export function unwrapFenced<E>(failure: E): E | SharedLogFenced {
+export function preferFenced<E>(failure: E): E | SharedLogFenced {
   const cause = rootCauseOf(failure)
   return cause instanceof SharedLogFenced ? cause : failure
 }

@@ -23,7 +23,7 @@ import type { Halt } from "../../domain/engine/Halt.ts"
 import type { RegistrationOutcome } from "../../domain/engine/Outcome.ts"
 import type { LogIndex, Term } from "../../domain/Ids.ts"
 import * as Limits from "../../domain/Limits.ts"
-import { unwrapFenced } from "../../domain/log/Errors.ts"
+import { preferFenced } from "../../domain/log/Errors.ts"
 import type { Message } from "../../domain/raft/Message.ts"
 import * as Position from "../../domain/raft/Position.ts"
 import type { Raft } from "../../domain/raft/Raft.ts"
@@ -261,7 +261,7 @@ const haltOf = (cause: Cause.Cause<EngineFailure>): Halt => {
   const failure = Option.getOrUndefined(Cause.findErrorOption(cause))
   if (failure === undefined) return { error: "Bug", reason }
   const place = "index" in failure ? { index: failure.index } : {}
-  return { error: unwrapFenced(failure)._tag, reason, ...place }
+  return { error: preferFenced(failure)._tag, reason, ...place }
 }
 
 /** Returns the stack of a bug in Sealog or in the state machine. Typed failures need no stack. */

@@ -9,7 +9,7 @@ import * as Runtime from "effect/Runtime"
 import * as Schema from "effect/Schema"
 import type { SharedLogFenced } from "../../domain/database-log/Errors.ts"
 import { exitCode } from "../../domain/engine/Halt.ts"
-import { unwrapFenced } from "../../domain/log/Errors.ts"
+import { preferFenced } from "../../domain/log/Errors.ts"
 import type { EngineFailure } from "../../services/engine/EngineFailure.ts"
 
 /**
@@ -41,7 +41,7 @@ export class NodeHalted extends Schema.TaggedError<NodeHalted>()("NodeHalted", {
   /** The cause as a tagged error. */
   get reason(): HaltReason {
     return isEngineFailure(this.cause)
-      ? unwrapFenced(this.cause)
+      ? preferFenced(this.cause)
       : new NodeBug({ cause: this.cause })
   }
   override get message() {

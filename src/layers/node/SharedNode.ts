@@ -11,7 +11,7 @@ import * as Layer from "effect/Layer"
 import * as Predicate from "effect/Predicate"
 import type { SharedLogNotSealed } from "../../domain/database-log/SharedLogNotSealed.ts"
 import { NodeName } from "../../domain/Ids.ts"
-import { unwrapFenced } from "../../domain/log/Errors.ts"
+import { preferFenced } from "../../domain/log/Errors.ts"
 import type { Admission } from "../../services/admission/Admission.ts"
 import type { SharedLog } from "../../services/database-log/SharedLog.ts"
 import type { Mode } from "../../services/database-log/SharedSealing.ts"
@@ -116,7 +116,7 @@ const openNode = <A, E, R>(
   return Layer.provide(SharedEngine.closingPromptly(Layer.unwrap(layer)), foundation(options)).pipe(
     Layer.catchCause((cause) =>
       Layer.unwrap<A, never, never, StartFailure | E, never>(
-        Effect.failCause(Cause.map(cause, unwrapFenced))
+        Effect.failCause(Cause.map(cause, preferFenced))
       )
     ),
     Node.isolated
