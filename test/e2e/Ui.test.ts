@@ -63,7 +63,7 @@ describe("sealog ui", () => {
     Effect.gen(function* () {
       context.skip(Browser.missing !== undefined, Browser.missing)
       const { address, connect } = yield* started()
-      const page = yield* Browser.open({ width: 1_100, height: 880 })
+      const page = yield* Browser.open({ width: 1_100, height: 930 })
       const url = yield* address
       const client = yield* connect
       const written = client.put("greeting", Buffer.from("hello"))
