@@ -27,7 +27,8 @@ const state = (more: Partial<State> = {}): State => ({
     cutover: undefined,
     attention: [],
     mayAdminister: true,
-    hasOldInClear: false
+    hasOldInClear: false,
+    isRewriting: false
   },
   nodes: [member("n1", { role: "Leader" }), member("n2"), member("n3")],
   samples: [{ atMillis: 0, writes: 1, readMillis: 1 }],
